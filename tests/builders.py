@@ -19,9 +19,9 @@ from cinderbank.facts import (
     VolumeId,
 )
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.restore.placement import Placement, Why
+from cinderbank.restore.placement import PlacementReason, VolumePlacement
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved, RestoreRequest
-from cinderbank.runs.state import Identity, Intent, Record, Transport
+from cinderbank.runs.state import Record, RunIdentity, StepIntent, Transport
 from tests.fakes.backups import describe
 from tests.fakes.clock import START
 
@@ -29,8 +29,8 @@ BACKUP_ID = BackupId("01JD0000000000000000000001")
 LONG_AGO = START - timedelta(minutes=5)
 
 
-def identity(**changes: Any) -> Identity:
-    return replace(Identity("shop", "db-nightly", "uid-1", 1, False, True), **changes)
+def identity(**changes: Any) -> RunIdentity:
+    return replace(RunIdentity("shop", "db-nightly", "uid-1", 1, False, True), **changes)
 
 
 def backup_request(**changes: Any) -> BackupRequest:
@@ -69,15 +69,15 @@ def image(status: str = "active", **changes: Any) -> ImageFacts:
     return replace(ImageFacts(ImageId("image"), "i", status, size_bytes=size), **changes)
 
 
-def intent(step: str, *, at: datetime = LONG_AGO, **changes: Any) -> Intent:
-    return replace(Intent(step, at), **changes)
+def intent(step: str, *, at: datetime = LONG_AGO, **changes: Any) -> StepIntent:
+    return replace(StepIntent(step, at), **changes)
 
 
-def seen(step: str, *, at: datetime = LONG_AGO, tries: int = 1) -> Intent:
-    return Intent(step, at, tries, resource_id=step, seen=True)
+def seen(step: str, *, at: datetime = LONG_AGO, tries: int = 1) -> StepIntent:
+    return StepIntent(step, at, tries, resource_id=step, seen=True)
 
 
-def memory(*intents: Intent, **changes: Any) -> BackupMemory:
+def memory(*intents: StepIntent, **changes: Any) -> BackupMemory:
     """Of a backup whose source is pinned, whose session is open and which travels as Raw."""
     known = BackupMemory(
         backup_id=BACKUP_ID,
@@ -90,7 +90,7 @@ def memory(*intents: Intent, **changes: Any) -> BackupMemory:
     return replace(known, **changes)
 
 
-def snapshotted(*intents: Intent, **changes: Any) -> BackupMemory:
+def snapshotted(*intents: StepIntent, **changes: Any) -> BackupMemory:
     """Of a backup whose snapshot has been available."""
     known = memory(seen("snapshot"), *intents, snapshot_taken_at=LONG_AGO, size_bytes=GIB)
     return replace(known, **changes)
@@ -123,7 +123,7 @@ def found_backup(**changes: Any) -> BackupDescription:
     return replace(found, **changes)
 
 
-def restore_memory(*intents: Intent, **changes: Any) -> RestoreMemory:
+def restore_memory(*intents: StepIntent, **changes: Any) -> RestoreMemory:
     """Of a restore that has found its backup, told the bank that it reads, and travels as Raw."""
     known = RestoreMemory(
         backup_id=BACKUP_ID,
@@ -132,7 +132,7 @@ def restore_memory(*intents: Intent, **changes: Any) -> RestoreMemory:
         size_bytes=GIB,
         content_hash=b"data".hex(),
         transport=Transport.RAW,
-        placement=Placement("ssd", Why.SAME_NAME, None, Why.DEFAULT),
+        placement=VolumePlacement("ssd", PlacementReason.SAME_NAME, None, PlacementReason.DEFAULT),
         intents=(seen("pin"), *intents),
     )
     return replace(known, **changes)

@@ -21,7 +21,7 @@ from urllib3.exceptions import ConnectTimeoutError, NameResolutionError, NewConn
 
 Network = IPv4Network | IPv6Network
 
-METADATA = tuple(
+METADATA_NETWORKS = tuple(
     map(
         ip_network,
         (
@@ -33,14 +33,14 @@ METADATA = tuple(
 )  # fmt: skip
 """Metadata services, where clouds give credentials to their own machines. They are always denied."""
 
-LOOPBACK = tuple(map(ip_network, ("127.0.0.0/8", "::1", "0.0.0.0/8", "::")))
+LOOPBACK_NETWORKS = tuple(map(ip_network, ("127.0.0.0/8", "::1", "0.0.0.0/8", "::")))
 """Includes the unspecified addresses, for which Linux also connects to the local host."""
 
-PATIENCE_SECONDS, SLOWEST_BYTES_PER_SECOND = 120.0, 2048
+RESPONSE_TIMEOUT_SECONDS, MIN_BYTES_PER_SECOND = 120.0, 2048
 """The timeout of a response starts at its first byte, and grows by a second per `MIN_BYTES_PER_SECOND` bytes."""
 
 _NAT64 = ip_network("64:ff9b::/96")
-_denied: tuple[Network, ...] = METADATA
+_denied_networks: tuple[Network, ...] = METADATA_NETWORKS
 
 
 class AddressDenied(NewConnectionError):
@@ -57,15 +57,15 @@ class AddressDenied(NewConnectionError):
         return Exception, (self.text,)
 
 
-def deny(networks: Iterable[str | Network]) -> None:
+def deny_networks(networks: Iterable[str | Network]) -> None:
     """Deny these networks and `METADATA_NETWORKS` in this process. Call it at startup; a later call replaces them."""
-    global _denied
-    _denied = tuple(dict.fromkeys((*METADATA, *map(ip_network, networks))))
+    global _denied_networks
+    _denied_networks = tuple(dict.fromkeys((*METADATA_NETWORKS, *map(ip_network, networks))))
 
 
-def denied() -> tuple[str, ...]:
+def list_denied_networks() -> tuple[str, ...]:
     """Return the denied networks as strings, which another process can pass to `deny_networks`."""
-    return tuple(map(str, _denied))
+    return tuple(map(str, _denied_networks))
 
 
 def is_denied(address: str) -> bool:
@@ -76,16 +76,16 @@ def is_denied(address: str) -> bool:
         forms += [parsed.ipv4_mapped, parsed.sixtofour]
         if parsed in _NAT64:
             forms.append(IPv4Address(int(parsed) & 0xFFFFFFFF))
-    return any(form in network for form in forms if form is not None for network in _denied)
+    return any(form in network for form in forms if form is not None for network in _denied_networks)
 
 
-class _Timed(RawIOBase):
+class _DeadlineReader(RawIOBase):
     """Reads one response within a time limit. A socket timeout is not enough, because every byte restarts it."""
 
     def __init__(self, raw: Any) -> None:
         self._raw = raw
         self.seconds_per_byte = 0.0  # headers earn no time: they could be an endless series of `100 Continue`
-        self._left_seconds: float | None = None
+        self._remaining_seconds: float | None = None
 
     def readable(self) -> bool:
         return True
@@ -97,24 +97,28 @@ class _Timed(RawIOBase):
     def readinto(self, buffer: Any) -> int:
         began = time.monotonic()
         count: int = self._raw.readinto(buffer)
-        remaining = PATIENCE_SECONDS if self._left_seconds is None else self._left_seconds - (time.monotonic() - began)
-        self._left_seconds = remaining + count * self.seconds_per_byte
-        if self._left_seconds < 0:
+        remaining = (
+            RESPONSE_TIMEOUT_SECONDS
+            if self._remaining_seconds is None
+            else self._remaining_seconds - (time.monotonic() - began)
+        )
+        self._remaining_seconds = remaining + count * self.seconds_per_byte
+        if self._remaining_seconds < 0:
             raise TimeoutError("the response is arriving too slowly")
         return count
 
 
-class _Answer(HTTPResponse):
+class _DeadlineResponse(HTTPResponse):
     def begin(self) -> None:
-        self.fp = BufferedReader(reader := _Timed(self.fp.detach()))
+        self.fp = BufferedReader(reader := _DeadlineReader(self.fp.detach()))
         super().begin()
-        reader.seconds_per_byte = 1 / SLOWEST_BYTES_PER_SECOND
+        reader.seconds_per_byte = 1 / MIN_BYTES_PER_SECOND
 
 
-class _Checked(HTTPConnection):
+class _FilteredConnection(HTTPConnection):
     """A connection that resolves the host name itself, so that it connects only to addresses that it has checked."""
 
-    response_class = _Answer
+    response_class = _DeadlineResponse
 
     def _new_conn(self) -> socket.socket:
         if self.proxy is not None:  # set by the administrator; the proxy decides where it connects
@@ -141,19 +145,19 @@ class _Checked(HTTPConnection):
             self._dns_host = name  # for the header Host and the certificate
 
 
-class _CheckedTls(_Checked, HTTPSConnection):
+class _FilteredTlsConnection(_FilteredConnection, HTTPSConnection):
     pass
 
 
-class _Pool(HTTPConnectionPool):
-    ConnectionCls = _Checked
+class _FilteredPool(HTTPConnectionPool):
+    ConnectionCls = _FilteredConnection
 
 
-class _TlsPool(HTTPSConnectionPool):
-    ConnectionCls = _CheckedTls
+class _FilteredTlsPool(HTTPSConnectionPool):
+    ConnectionCls = _FilteredTlsConnection
 
 
-def checked(pools: PoolManager) -> PoolManager:
+def install_address_filter(pools: PoolManager) -> PoolManager:
     """Make the new connections of the pool manager check their address and response speed. Return the manager."""
-    pools.pool_classes_by_scheme = {"http": _Pool, "https": _TlsPool}
+    pools.pool_classes_by_scheme = {"http": _FilteredPool, "https": _FilteredTlsPool}
     return pools

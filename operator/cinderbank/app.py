@@ -14,41 +14,41 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from cinderbank.address_filter import LOOPBACK, deny
+from cinderbank.address_filter import LOOPBACK_NETWORKS, deny_networks
 from cinderbank.api.compat import DEPRECATED, has_ranges_as_objects, owes_copies, warnings_of
 from cinderbank.compat.backup_copies import BackupCopies
 from cinderbank.config import Settings, installed_version
 from cinderbank.controllers.bank.check_reconciler import CheckReconciler
 from cinderbank.controllers.bank.copies import CopyReconciler
 from cinderbank.controllers.bank.reconciler import BankReconciler
-from cinderbank.controllers.context.banks import Banks
+from cinderbank.controllers.context.banks import BankClients
 from cinderbank.controllers.context.clients import Context, DeviceSettings
-from cinderbank.controllers.context.clouds import Clouds
+from cinderbank.controllers.context.clouds import CloudCache
 from cinderbank.controllers.context.iam_roles import AllowedRoles
 from cinderbank.controllers.context.orphans import OrphanCleaner
 from cinderbank.controllers.context.restore_index import RestoreIndex
 from cinderbank.controllers.context.set_index import SetIndex
 from cinderbank.controllers.error_status import ErrorReporter
 from cinderbank.controllers.policy.reconciler import PolicyReconciler
-from cinderbank.controllers.pvc.populator import CLAIM_LIST, Populator
+from cinderbank.controllers.pvc.populator import PVC_LIST, Populator
 from cinderbank.controllers.runs.devices import delete_device
 from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, is_in_set
 from cinderbank.controllers.standby.reconciler import StandbyReconciler
 from cinderbank.controllers.standby.restores import StandbyRestores
 from cinderbank.errors import CinderbankError, Forbidden
-from cinderbank.jobs.job import CHECK, COLLECTION, TRANSFER, Kind
+from cinderbank.jobs.job import CHECK, GC, TRANSFER, JobKind
 from cinderbank.jobs.processes import JobProcesses
-from cinderbank.kube.active_runs import RunningWork
+from cinderbank.kube.active_runs import ActiveRunPublisher
 from cinderbank.kube.client import KubeApi, KubeSecrets, connect, is_in_pod, own_namespace
-from cinderbank.kube.inventory import Inventory, Seen
+from cinderbank.kube.inventory import QueueUpdate, ResourceInventory
 from cinderbank.kube.jobs import KubeJobs, Runner
-from cinderbank.kube.leader_election import REQUEST_SECONDS, Lease
-from cinderbank.kube.namespaces import NAMESPACE, Namespaces
+from cinderbank.kube.leader_election import REQUEST_TIMEOUT_SECONDS, LeaderLease
+from cinderbank.kube.namespaces import NAMESPACE, ServedNamespaces
 from cinderbank.kube.objects import (
     BACKUP_BANK,
     BANK_CHECK,
-    CLAIM,
     CONFIG_MAP,
+    PVC,
     SECRET,
     VOLUME_BACKUP,
     VOLUME_BACKUP_POLICY,
@@ -58,7 +58,7 @@ from cinderbank.kube.objects import (
     Raw,
     key_of,
 )
-from cinderbank.kube.pvc.watch import ClaimWatches
+from cinderbank.kube.pvc.watch import PvcWatches
 from cinderbank.kube.standby_watch import StandbyWatch
 from cinderbank.kube.status_writer import KubeEvents, StatusWriter, WriteLimit
 from cinderbank.kube.watch import Informer, Resync
@@ -67,16 +67,16 @@ from cinderbank.logs import configure_logs, redact
 from cinderbank.metrics import Gauges, Metrics
 from cinderbank.openstack.rate_limit import RateLimiter
 from cinderbank.probes import ProbeServer
-from cinderbank.process import SystemClock, UlidMint, private_folder
+from cinderbank.process import SystemClock, UlidGenerator, private_folder
 
 log = logging.getLogger(__name__)
 
-LOOP_LAG_LIMIT_SECONDS = 30.0
-TRANSFERS_AT_ONCE = {False: 2, True: 8}
+MAX_LOOP_LAG_SECONDS = 30.0
+DEFAULT_TRANSFER_SLOTS = {False: 2, True: 8}
 """Default number of slots, by whether each transfer has a Pod of its own."""
-CHECKS_AT_ONCE = 1
+CHECK_SLOTS = 1
 """Concurrent checks per namespace. A check reads as fast as it can, so it may overlap with backups but not checks."""
-COLLECTIONS_AT_ONCE = 1
+GC_SLOTS = 1
 JOB_WAKE_SECONDS = 2.0
 """A job reports its progress twice a second; its object is processed at this interval, and when the job ends."""
 SET_WAKE_SECONDS = 0.2
@@ -84,8 +84,8 @@ SET_WAKE_SECONDS = 0.2
 POLICY_WAKE_SECONDS = 20.0
 """Minimum interval at which backups that start or end trigger a reconciliation of their policy."""
 
-LONGEST_SECRET_SECONDS = 600.0
-RESTING_SECONDS = 0.05
+MAX_SECRET_POLL_SECONDS = 600.0
+RETRY_STAGGER_SECONDS = 0.05
 """After a restart, objects that are in error back-off are retried one after another, at this interval."""
 
 
@@ -100,7 +100,7 @@ def run_operator(settings: Settings) -> int:
     configure_logs(as_json=settings.log_format == "json", level=settings.log_level)
     for warning in settings.warnings():
         log.warning("%s", warning)
-    deny((*settings.denied_networks, *(() if settings.allow_loopback else LOOPBACK)))
+    deny_networks((*settings.denied_networks, *(() if settings.allow_loopback else LOOPBACK_NETWORKS)))
     try:
         api = connect(
             settings.kube_connect_timeout_seconds,
@@ -109,20 +109,20 @@ def run_operator(settings: Settings) -> int:
         )
         lease = None
         if is_in_pod():
-            lease_api = connect(REQUEST_SECONDS, REQUEST_SECONDS, pool_size=1)
-            lease = Lease(lease_api, own_namespace())
+            lease_api = connect(REQUEST_TIMEOUT_SECONDS, REQUEST_TIMEOUT_SECONDS, pool_size=1)
+            lease = LeaderLease(lease_api, own_namespace())
             api.before_write = lease_api.before_write = lease.check
     except CinderbankError as error:
         log.error("%s", error.message)
         return 1
     with private_folder() as folder:
         tempfile.tempdir = str(folder)  # all temporary files are deleted with this folder
-        if lease is not None and not _stand_by(settings, lease, stop):
+        if lease is not None and not _wait_for_leadership(settings, lease, stop):
             return 0
         return Operator(settings, api, folder, stop, lease).run()
 
 
-def _stand_by(settings: Settings, lease: Lease, stop: threading.Event) -> bool:
+def _wait_for_leadership(settings: Settings, lease: LeaderLease, stop: threading.Event) -> bool:
     """Serve the probes until this process holds the Lease. Return False if it is stopped first."""
     probes = ProbeServer(
         settings.listen_address, settings.listen_port, healthz=list, readyz=lease.problems, metrics=Metrics().render
@@ -138,29 +138,29 @@ class _Observer(NamedTuple):
     """A component with per-object state. `observe` gets each listed or watched object for which `accepts` is true."""
 
     forget: Callable[[Key], None]
-    see: Callable[[Key, Raw], None] = lambda key, raw: None
-    wants: Callable[[Seen, Raw], bool] = lambda seen, raw: True
+    observe: Callable[[Key, Raw], None] = lambda key, raw: None
+    accepts: Callable[[QueueUpdate, Raw], bool] = lambda seen, raw: True
 
 
 class Operator:
     """Creates, starts and stops the components of the operator process, and routes events to the work queue."""
 
     def __init__(
-        self, settings: Settings, api: KubeApi, folder: Path, stop: threading.Event, lease: Lease | None = None
+        self, settings: Settings, api: KubeApi, folder: Path, stop: threading.Event, lease: LeaderLease | None = None
     ) -> None:
         """Create the components. Setting `stop` ends `run`. `lease` must be held, and is released at shutdown."""
         self._settings = settings
         self._folder = folder
         self._stop = stop
         self._lease = lease
-        self._resting = 0
+        self._staggered_count = 0
         self._queue: WorkQueue[Key] = WorkQueue(settings.max_concurrent_ticks, lambda key: key.namespace)
         self._context = context = self._make_context(api)
         backups, restores, banks = BackupReconciler(context), RestoreReconciler(context), BankReconciler(context)
         copies, errors = CopyReconciler(context, banks.reconcile), ErrorReporter(context)
         standby_restores = StandbyRestores(lambda key: self._queue.wake(key, SET_WAKE_SECONDS))
         standbys = StandbyReconciler(context, standby_restores)
-        self._works: dict[str, Work] = {
+        self._reconcilers: dict[str, Work] = {
             VOLUME_STANDBY: partial(errors.run, standbys.reconcile),
             VOLUME_BACKUP_POLICY: PolicyReconciler(context).reconcile,  # it reports its failures itself
             BACKUP_BANK: partial(errors.run, copies.reconcile),
@@ -168,8 +168,8 @@ class Operator:
             VOLUME_RESTORE: partial(errors.run, restores.reconcile),
             BANK_CHECK: partial(errors.run, CheckReconciler(context).reconcile),
         }
-        self._claim_watches = ClaimWatches(api, settings.namespaces, self._on_event)
-        self._populator = Populator(context, self._queue.wake, self._claim_watches.is_watched)
+        self._pvc_watches = PvcWatches(api, settings.namespaces, self._on_event)
+        self._populator = Populator(context, self._queue.wake, self._pvc_watches.is_watched)
         self._observers = [
             _Observer(lambda key: context.writer.forget(key.uid)),
             _Observer(context.sets.forget, context.sets.see, lambda _, raw: is_in_set(raw)),
@@ -178,25 +178,25 @@ class Operator:
             _Observer(backups.forget, backups.see, lambda it, _: it.must_run and it.key.kind == VOLUME_BACKUP),
             _Observer(restores.forget, restores.see, lambda it, _: it.must_run and it.key.kind == VOLUME_RESTORE),
             *(_Observer(each.forget) for each in (errors, banks, copies, standbys)),
-            *(_Observer(each.forget) for each in self._jobs),  # late: ending a job may fail
+            *(_Observer(each.forget) for each in self._runners),  # late: ending a job may fail
             _Observer(standby_restores.forget, standby_restores.see),
         ]
-        self._namespaces = namespaces = Namespaces(
+        self._namespaces = namespaces = ServedNamespaces(
             api, settings.namespaces, context.clock, on_listed=self._on_listed, on_change=self._on_namespace
         )
         self._workers: Workers[Key] = Workers(
-            self._queue, self._work, settings.max_concurrent_ticks, context.metrics.error
+            self._queue, self._process_key, settings.max_concurrent_ticks, context.metrics.error
         )
-        self._chores = {
+        self._periodic_tasks = {
             "left-in-cloud": context.left.clean,
-            "running": RunningWork(
+            "running": ActiveRunPublisher(
                 api, own_namespace(), context.inventory, context.claim_restores.count_swapping
             ).publish,
         }
-        for name in self._chores:
+        for name in self._periodic_tasks:
             self._queue.add(Key(CONFIG_MAP, "", name, ""))
         self._informer = Informer(
-            self._on_event, settings.namespaces, on_refused=self._check_namespace, is_lost=namespaces.is_lost
+            self._on_event, settings.namespaces, on_refused=self._queue_namespace_check, is_lost=namespaces.is_lost
         )
         self._resync = Resync(
             namespaces.objects,
@@ -218,7 +218,7 @@ class Operator:
     def run(self) -> int:
         """Run until `stop` is set, and return the exit code."""
         self._context.metrics.leader.set(1)
-        self._context.metrics.count_at_scrape(self._gauges)
+        self._context.metrics.count_at_scrape(self._collect_gauges)
         self._probes.start()
         log.info("cinderbank %s, probes on port %d", installed_version(), self._probes.port)
         try:
@@ -231,7 +231,7 @@ class Operator:
             return 0
         self._context.events.start()
         self._informer.start()
-        self._claim_watches.start(self._stop)
+        self._pvc_watches.start(self._stop)
         for namespace in self._settings.namespaces or (None,):
             watch = StandbyWatch(self._context.api, namespace, self._on_event, self._namespaces.is_lost)
             threading.Thread(target=watch.run, args=(self._stop,), name="standbys", daemon=True).start()
@@ -253,7 +253,7 @@ class Operator:
         idle = self._workers.join(max(1.0, deadline - time.monotonic()))
         if not idle:
             log.warning("some reconciliations are still running; the next operator will resume them")
-        for runner in self._jobs:
+        for runner in self._runners:
             runner.close()
         self._context.events.close(1.0)
         self._context.clouds.close()
@@ -262,10 +262,10 @@ class Operator:
         self._probes.close()
         log.info("ended")
 
-    def _work(self, key: Key) -> float | None:
+    def _process_key(self, key: Key) -> float | None:
         """Process one key of the work queue. Return the seconds until it is due again, or None to not requeue it."""
         if key.kind == CONFIG_MAP:
-            return self._chores[key.name]()
+            return self._periodic_tasks[key.name]()
         if key.kind == NAMESPACE:
             return self._namespaces.check(key.name)
         pause_seconds = self._namespaces.rest_seconds(key.namespace)
@@ -273,41 +273,41 @@ class Operator:
             if key.kind == SECRET:  # queued again when the objects that need it are listed
                 return self._settings.blocked_retry_seconds if pause_seconds else None
             if not pause_seconds:
-                self._on_gone(key)
+                self._on_deleted(key)
             return pause_seconds or None
         try:
             if key.kind == SECRET:
-                return self._ask(key)
-            if key.kind == CLAIM:
+                return self._poll_secret(key)
+            if key.kind == PVC:
                 return self._populator.reconcile(key)
-            if key.kind == CLAIM_LIST:
+            if key.kind == PVC_LIST:
                 return self._populator.poll(key.namespace)
-            return reconcile(key, self._context.api, self._works, self._on_gone)
+            return reconcile(key, self._context.api, self._reconcilers, self._on_deleted)
         except Forbidden:
-            self._check_namespace(key.namespace)  # an open watch continues after its permission is revoked
+            self._queue_namespace_check(key.namespace)  # an open watch continues after its permission is revoked
             raise
 
     # Events that add keys to the queue.
 
-    def _check_namespace(self, name: str) -> None:
+    def _queue_namespace_check(self, name: str) -> None:
         self._queue.add(Key(NAMESPACE, "", name, ""))
 
     def _on_namespace(self, name: str) -> None:
-        self._check_namespace(name)
+        self._queue_namespace_check(name)
         keys = self._context.inventory.keys()
         for key in sorted((each for each in keys if each.namespace == name), key=str):
             self._queue.add(key)
 
     def _on_event(self, is_deleted: bool, raw: Raw) -> None:
-        if raw["kind"] == CLAIM:
-            self._on_claim(raw)
+        if raw["kind"] == PVC:
+            self._on_pvc(raw)
         elif is_deleted:
             self._populator.see(raw)
             self._queue.add(key_of(raw))  # a worker handles the deletion, outside the event loop
         else:
-            self._see(raw)
+            self._observe(raw)
 
-    def _on_claim(self, raw: Raw) -> None:
+    def _on_pvc(self, raw: Raw) -> None:
         pvc = key_of(raw)
         self._populator.see(raw)
         for key, peer in self._context.claim_restores.of_claim(pvc.namespace, pvc.name).items():
@@ -315,22 +315,22 @@ class Operator:
                 self._queue.wake(key, SET_WAKE_SECONDS)  # the application may be down until the restore continues
 
     def _on_listed(self, raw: Raw) -> None:
-        key = self._see(raw)
+        key = self._observe(raw)
         if not self._context.inventory.is_finished(key):
             self._queue.remind(key)  # in case an earlier request was lost
 
-    def _see(self, raw: Raw) -> Key:
+    def _observe(self, raw: Raw) -> Key:
         """Pass a listed or watched object to the inventory and observers, queue what it affects, and return its key."""
         seen = self._context.inventory.see(raw)
         for observer in self._observers:
-            if observer.wants(seen, raw):
-                observer.see(seen.key, raw)
+            if observer.accepts(seen, raw):
+                observer.observe(seen.key, raw)
         if seen.key.kind in (VOLUME_BACKUP, VOLUME_RESTORE) and (owes_copies(raw) or has_ranges_as_objects(raw)):
             self._queue.remind(seen.key)  # work remains, although the inventory counts the object as finished
         if seen.must_run:
             for warning in warnings_of(raw):
                 self._context.events.say(raw, DEPRECATED, warning, warning=True)
-            self._queue.add(seen.key, self._rest_seconds(seen.next_try_at))
+            self._queue.add(seen.key, self._staggered_delay_seconds(seen.next_try_at))
         for secret in seen.secrets:
             self._queue.remind(secret, self._settings.blocked_retry_seconds)
         for key in seen.wakes:
@@ -339,16 +339,16 @@ class Operator:
             self._queue.wake(seen.policy, POLICY_WAKE_SECONDS)
         return seen.key
 
-    def _rest_seconds(self, next_try_at: datetime | None) -> float:
+    def _staggered_delay_seconds(self, next_try_at: datetime | None) -> float:
         """Return how long to delay an object that is in error back-off until `next_try_at`. A restart often corrects
         the cause, so objects are retried early, but one after another, as there may be thousands."""
         if next_try_at is None:
             return 0.0
-        self._resting += 1
+        self._staggered_count += 1
         remaining_seconds = (next_try_at - self._context.clock.now()).total_seconds()
-        return max(0.0, min(remaining_seconds, self._resting * RESTING_SECONDS))
+        return max(0.0, min(remaining_seconds, self._staggered_count * RETRY_STAGGER_SECONDS))
 
-    def _ask(self, key: Key) -> float | None:
+    def _poll_secret(self, key: Key) -> float | None:
         """Read a Secret that objects wait for, as the operator may not list or watch Secrets. A change wakes them.
         Return the seconds until the next poll, or None if no object waits."""
         secret = key.namespace, key.name
@@ -357,7 +357,7 @@ class Operator:
             return None
         self._secrets.find(*secret)
         min_seconds = self._settings.blocked_retry_seconds
-        return max(min_seconds, min(self._secrets.unchanged_seconds(*secret) / 10, LONGEST_SECRET_SECONDS))
+        return max(min_seconds, min(self._secrets.unchanged_seconds(*secret) / 10, MAX_SECRET_POLL_SECONDS))
 
     def _on_secret(self, namespace: str, name: str) -> None:
         for key in self._context.inventory.waiting_for(Key(SECRET, namespace, name, "")):
@@ -372,7 +372,7 @@ class Operator:
         if not served or key.namespace in served:  # a Job may be older than this setting
             self._queue.add(key)
 
-    def _on_gone(self, key: Key) -> None:
+    def _on_deleted(self, key: Key) -> None:
         for dependent in self._context.inventory.forget(key):
             self._queue.wake(dependent)
         for observer in self._observers:
@@ -386,17 +386,17 @@ class Operator:
         settings, folder, metrics, clock = self._settings, self._folder, Metrics(), SystemClock()
         runner = settings.job_runner
         as_pods = runner == "kubernetes" or (runner == "auto" and is_in_pod())
-        transfer_slots = settings.max_concurrent_transfers or TRANSFERS_AT_ONCE[as_pods]
+        transfer_slots = settings.max_concurrent_transfers or DEFAULT_TRANSFER_SLOTS[as_pods]
         secrets = self._secrets = KubeSecrets(api, self._on_secret)
         limiter = RateLimiter(
             settings.cloud_requests_per_second, lambda outcome: metrics.cloud_requests.labels(outcome).inc()
         )
-        transfers = self._runner(api, TRANSFER, transfer_slots, as_pods)
-        checks = self._runner(api, CHECK, CHECKS_AT_ONCE, as_pods, spare_pods=transfer_slots)
-        gc_jobs = self._runner(api, COLLECTION, COLLECTIONS_AT_ONCE, as_pods, spare_pods=transfer_slots)
-        self._jobs = (transfers, checks, gc_jobs)
+        transfers = self._make_runner(api, TRANSFER, transfer_slots, as_pods)
+        checks = self._make_runner(api, CHECK, CHECK_SLOTS, as_pods, spare_pods=transfer_slots)
+        gc_jobs = self._make_runner(api, GC, GC_SLOTS, as_pods, spare_pods=transfer_slots)
+        self._runners = (transfers, checks, gc_jobs)
         events = KubeEvents(api, socket.gethostname(), clean=redact)
-        clouds = Clouds(secrets, settings.connection_cache_size, folder / "ca", limiter)
+        clouds = CloudCache(secrets, settings.connection_cache_size, folder / "ca", limiter)
         roles = AllowedRoles(settings.web_identity_roles, settings.sts_endpoints, settings.web_identity_token_file)
         rate = settings.status_write_rate
         writer = StatusWriter(
@@ -411,14 +411,14 @@ class Operator:
             writer=writer,
             events=events,
             metrics=metrics,
-            inventory=Inventory(),
+            inventory=ResourceInventory(),
             clouds=clouds,
-            banks=Banks(secrets, settings.connection_cache_size, folder / "ca", roles=roles),
+            banks=BankClients(secrets, settings.connection_cache_size, folder / "ca", roles=roles),
             transfers=transfers,
             checks=checks,
             collections=gc_jobs,
             clock=clock,
-            identities=UlidMint(clock),
+            identities=UlidGenerator(clock),
             transfer_slots=transfer_slots,
             retry_seconds=settings.blocked_retry_seconds,
             left=OrphanCleaner(api, own_namespace(), events, clock, clouds.projects, metrics.left_in_cloud.set),
@@ -431,7 +431,7 @@ class Operator:
             started_at=clock.now(),
         )
 
-    def _runner(self, api: KubeApi, kind: Kind, slots: int, as_pods: bool, spare_pods: int = 1) -> Runner:
+    def _make_runner(self, api: KubeApi, kind: JobKind, slots: int, as_pods: bool, spare_pods: int = 1) -> Runner:
         if as_pods:
             return KubeJobs(kind, api, own_namespace(), slots, self._on_job_end, spare_pods)
         folder = self._folder / "jobs"
@@ -439,7 +439,7 @@ class Operator:
             kind, folder, slots, self._on_progress, self._queue.add, namespace_of=lambda key: key.namespace
         )
 
-    def _gauges(self) -> Gauges:
+    def _collect_gauges(self) -> Gauges:
         inventory = self._context.inventory
         return {
             "backups": inventory.phases(VOLUME_BACKUP),
@@ -448,7 +448,7 @@ class Operator:
             "bank_intact": inventory.banks_intact(),
             "bank_copy_lag_seconds": inventory.copy_lags(),
             **inventory.policies(),
-            **inventory.standbys(),
+            **inventory.standby_gauges(),
             "unprotected_volumes": inventory.unprotected_counts(),
             "namespace_served": self._namespaces.served(),
             "queue_depth": {(): self._queue.depth()},
@@ -462,7 +462,7 @@ class Operator:
         """Return the liveness failures. A slow cloud or bank is not one: a restart would only interrupt all work."""
         problems = []
         lag = self._informer.lag_seconds()
-        if self._informer.alive() and lag > LOOP_LAG_LIMIT_SECONDS:
+        if self._informer.alive() and lag > MAX_LOOP_LAG_SECONDS:
             problems.append(f"the event loop of the watches is {lag:.0f} s late")
         return problems
 

@@ -44,7 +44,7 @@ class Cache(Generic[K, V]):
             finally:
                 with self._lock:
                     self._opening.pop(key, None)
-            self._keep(key, value)
+            self._insert(key, value)
             return value
 
     def __contains__(self, key: K) -> bool:
@@ -74,7 +74,7 @@ class Cache(Generic[K, V]):
             self._values.clear()
         self._close_all(dropped)
 
-    def _keep(self, key: K, value: V) -> None:
+    def _insert(self, key: K, value: V) -> None:
         dropped = []
         with self._lock:
             self._values[key] = value

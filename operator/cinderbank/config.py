@@ -18,7 +18,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
 
-PREFIX = "CINDERBANK_"
+ENV_PREFIX = "CINDERBANK_"
 
 # For a Service named "cinderbank-x", the kubelet sets CINDERBANK_X_PORT=tcp://... and similar variables in every Pod of
 # its namespace (enableServiceLinks). These are neither our settings nor misspelled ones.
@@ -156,21 +156,21 @@ class Settings(BaseModel):
 
     def warnings(self) -> list[str]:
         """Return a warning for each deprecated setting that is set, which names its replacement."""
-        settings = ((variable_name(name), _meaning(name)) for name in sorted(self.model_fields_set))
+        settings = ((env_variable_name(name), _setting_description(name)) for name in sorted(self.model_fields_set))
         return [f"{name} still works. {text}" for name, text in settings if text.startswith("Deprecated")]
 
     @field_validator(
         "namespaces", "csi_auth_urls", "denied_networks", "web_identity_roles", "sts_endpoints", mode="before"
     )
     @classmethod
-    def _split(cls, value: object) -> object:
+    def _split_at_commas(cls, value: object) -> object:
         if isinstance(value, str):
             return tuple(dict.fromkeys(part.strip() for part in value.split(",") if part.strip()))
         return value
 
     @field_validator("ceph_clusters", mode="before")
     @classmethod
-    def _from_json(cls, value: object) -> object:
+    def _parse_json(cls, value: object) -> object:
         return json.loads(value or "[]") if isinstance(value, str) else value
 
 
@@ -193,16 +193,16 @@ def installed_version() -> str:
         return "unreleased"
 
 
-def variable_name(field: str) -> str:
-    return PREFIX + field.upper()
+def env_variable_name(field: str) -> str:
+    return ENV_PREFIX + field.upper()
 
 
 def load_settings(environ: Mapping[str, str], **overrides: Any) -> Settings:
     """Read the settings from `environ`, or raise SettingsError. `overrides` that are not None take precedence."""
-    fields = {variable_name(field): field for field in Settings.model_fields}
+    fields = {env_variable_name(field): field for field in Settings.model_fields}
     values: dict[str, Any] = {}
     for name, value in environ.items():
-        if not name.startswith(PREFIX) or _is_service_link(name, value):
+        if not name.startswith(ENV_PREFIX) or _is_service_link(name, value):
             continue
         if name not in fields:
             raise SettingsError(f"{name} is not a setting. Remove it, or use one of: {', '.join(sorted(fields))}")
@@ -211,18 +211,18 @@ def load_settings(environ: Mapping[str, str], **overrides: Any) -> Settings:
     try:
         return Settings(**values)
     except ValidationError as error:
-        raise SettingsError(_explain(error)) from error
+        raise SettingsError(_format_validation_error(error)) from error
 
 
 def _is_service_link(name: str, value: str) -> bool:
     return bool(_SERVICE_LINK_NAME.search(name) or (name.endswith("_PORT") and _SERVICE_LINK_VALUE.match(value)))
 
 
-def _explain(error: ValidationError) -> str:
+def _format_validation_error(error: ValidationError) -> str:
     lines = []
     for problem in error.errors():
         field = str(problem["loc"][0])
-        name, value = variable_name(field), f"={problem['input']!r}"
+        name, value = env_variable_name(field), f"={problem['input']!r}"
         if field == "ceph_clusters":
             name += "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in problem["loc"][1:])
             # Only the value of a known field is shown, because a key may have been pasted elsewhere.
@@ -230,16 +230,16 @@ def _explain(error: ValidationError) -> str:
                 value = ""
         lines.append(
             f"{name}{value} is invalid: {problem['msg']}. "
-            f"Description: {_meaning(field)} "
-            f"Remove it to use the default ({_shown(Settings.model_fields[field].default)})."
+            f"Description: {_setting_description(field)} "
+            f"Remove it to use the default ({_format_default(Settings.model_fields[field].default)})."
         )
     return "\n".join(lines)
 
 
-def settings_reference() -> str:
+def render_settings_reference() -> str:
     """Return the content of docs/reference/settings.md, which `make crds` writes."""
     rows = [
-        f"| `{variable_name(name)}` | {_shown(field.default)} | {_meaning(name)} |"
+        f"| `{env_variable_name(name)}` | {_format_default(field.default)} | {_setting_description(name)} |"
         for name, field in Settings.model_fields.items()
     ]
     return "\n".join(
@@ -258,9 +258,9 @@ def settings_reference() -> str:
     )
 
 
-def _meaning(field: str) -> str:
+def _setting_description(field: str) -> str:
     return (Settings.model_fields[field].description or "").replace("\n", " ")
 
 
-def _shown(value: object) -> str:
+def _format_default(value: object) -> str:
     return "not set" if value is None else "empty" if value == () else f"`{value}`"

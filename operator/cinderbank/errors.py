@@ -120,7 +120,7 @@ class BrokenInvariant(CinderbankError):
 
 
 @contextmanager
-def naming(where: str) -> Iterator[None]:
+def prefix_errors(where: str) -> Iterator[None]:
     """Prefix the message of a CinderbankError from the block with its source, such as the Secret that was refused."""
     try:
         yield
@@ -131,7 +131,7 @@ def naming(where: str) -> Iterator[None]:
         raise
 
 
-CORRECTED_BY_PEOPLE = frozenset(
+MANUAL_ACTION_REASONS = frozenset(
     {"AuthenticationFailed", "BankCredentialsRefused", "BucketNotFound", "JobRefused", "QuotaTooSmall", "TLSNotTrusted"}
     | {"ClaimHasOtherVolume", "ClaimIncompatible", "ReplaceForbidden", "SwapBroken"}
 )
@@ -140,7 +140,7 @@ CORRECTED_BY_PEOPLE = frozenset(
 
 def needs_human(reason: str, *, retryable: bool) -> bool:
     """Return whether this error sets the condition Stalled, so that Flux and Argo CD do not wait for a timeout."""
-    return not retryable or reason in CORRECTED_BY_PEOPLE or reason == BrokenInvariant.default_reason
+    return not retryable or reason in MANUAL_ACTION_REASONS or reason == BrokenInvariant.default_reason
 
 
 def format_names(names: Collection[str], between: str = ", ", most: int = 10) -> str:

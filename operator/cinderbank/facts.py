@@ -85,7 +85,7 @@ class VolumeTypeFacts:
 
 
 @dataclass(frozen=True, slots=True)
-class QuotaLeft:
+class FreeQuota:
     """The project's remaining volume quota. None means unlimited or unknown."""
 
     volumes: int | None
@@ -156,7 +156,7 @@ class Attachment:
     """The device name. Empty if Nova does not report it, in which case `is_boot` is unreliable."""
     is_boot: bool
     whole_server: str | None = None
-    """The `backup.server_metadata.Server` as JSON, if this is the server's only volume."""
+    """The `backup.server_metadata.ServerDescription` as JSON, if this is the server's only volume."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,7 +251,7 @@ class BankFacts:
 
 
 @dataclass(frozen=True, slots=True)
-class ChunksFound:
+class ChunkPresence:
     """How many chunks of a backup exist in the bank, as far as that was checked."""
 
     total: int
@@ -270,20 +270,20 @@ class ChunksFound:
 
 
 @dataclass(frozen=True, slots=True)
-class Loss:
+class BackupLoss:
     """Why a backup that was committed cannot be restored from its bank now."""
 
     reason: str
     message: str
 
     @classmethod
-    def of_damage(cls, backup_id: str, cause: str = "a check or a restore drill found it damaged") -> Loss:
+    def from_damage(cls, backup_id: str, cause: str = "a check or a restore drill found it damaged") -> BackupLoss:
         command = f"cinderbank bank check {backup_id} --level full"
         return cls("BackupDamaged", f"backup {backup_id}: {cause}. Make a new backup; `{command}` shows what is lost")
 
 
 BANK_GONE = "BankGone"
-"""The reason of a `Loss` when the bucket holds no bank any more, or another one."""
+"""The reason of a `BackupLoss` when the bucket holds no bank any more, or another one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -335,12 +335,12 @@ class JobAbsent:
     """There is no job: none was started, or a restart of the operator ended it."""
 
 
-Progress = TypeVar("Progress", covariant=True)
+ProgressT = TypeVar("ProgressT", covariant=True)
 
 
 @dataclass(frozen=True, slots=True)
-class JobRunning(Generic[Progress]):
-    progress: Progress | None
+class JobRunning(Generic[ProgressT]):
+    progress: ProgressT | None
     """None until the job reports some."""
     moved_at: datetime | None = None
     """When a transfer's `bytes_processed` last grew, or else its start time. None for other jobs."""
@@ -380,7 +380,7 @@ class LostRanges:
 
 
 @dataclass(frozen=True, slots=True)
-class Updated:
+class StandbyUpdateResult:
     """The result of updating a standby volume."""
 
     compared_all: bool
@@ -401,7 +401,7 @@ class TransferSucceeded:
     """For a drill: true if every byte of the scratch volume was compared with the backup."""
     different: LostRanges | None = None
     """For a drill: the chunks that differ. None if all bytes are the same."""
-    update: Updated | None = field(default=None, kw_only=True)
+    update: StandbyUpdateResult | None = field(default=None, kw_only=True)
 
 
 TransferFacts = JobAbsent | JobRunning[TransferProgress] | TransferSucceeded | JobFailed
@@ -440,7 +440,7 @@ class BackupSelector:
 
 
 @dataclass(frozen=True, slots=True)
-class Named:
+class NamedBackup:
     """The backup that spec.source names. An ID alone may be ambiguous, as each site writes its own part of a bank."""
 
     backup_id: BackupId
@@ -451,7 +451,7 @@ class Named:
 
 
 @dataclass(frozen=True, slots=True)
-class Warned:
+class RunWarning:
     """A warning for the user. It does not stop the backup or restore."""
 
     reason: str
@@ -487,7 +487,7 @@ class RunBackup:
 
 
 @dataclass(frozen=True, slots=True)
-class Chosen:
+class SelectedBackup:
     """The backup that matches a selector."""
 
     backup_id: BackupId
@@ -495,24 +495,24 @@ class Chosen:
     snapshot_at: datetime
     message: str
     """What was searched, for the user."""
-    warnings: tuple[Warned, ...] = ()
+    warnings: tuple[RunWarning, ...] = ()
     """Newer backups that were skipped, and other volumes that the user may have meant."""
     history: tuple[RunBackup, ...] | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
-class NoneChosen:
+class SelectionFailure:
     """No backup matches the selector, or more than one volume does."""
 
     reason: str
     message: str
 
 
-Selection = Chosen | NoneChosen
+Selection = SelectedBackup | SelectionFailure
 
 
 @dataclass(frozen=True, slots=True)
-class Resolved:
+class ResolvedBackup:
     """The backup that spec.source was resolved to. It is determined once and then kept."""
 
     backup_id: BackupId
@@ -522,7 +522,7 @@ class Resolved:
     snapshot_at: datetime
     reason: str
     message: str
-    warnings: tuple[Warned, ...] = ()
+    warnings: tuple[RunWarning, ...] = ()
     history: tuple[RunBackup, ...] | None = field(default=None, kw_only=True)
 
 
@@ -534,7 +534,7 @@ class PointKey(NamedTuple):
     volume_id: VolumeId
 
 
-CONVERTED = frozenset({"qcow2", "vdi"})
+CONVERTED_FORMATS = frozenset({"qcow2", "vdi"})
 """Disk formats of images that Cinder creates with qemu-img."""
 
 ENCRYPTION_TAG = "cinderbank.io/volume-encryption"

@@ -21,15 +21,15 @@ RESTORED_AT = "cinderbank.io/restored-at"
 """Volume metadata: when the volume was created, as in 2026-01-31T02:00:00Z."""
 CREATED_EMPTY = "cinderbank.io/created-empty"
 """Volume metadata, instead of the keys above: the UID of a VolumeRestore that found no backup of its PVC."""
-MARKS = (RESTORE_UID, RESTORED_FROM, ORIGIN, RESTORED_AT)
+RESTORE_METADATA_KEYS = (RESTORE_UID, RESTORED_FROM, ORIGIN, RESTORED_AT)
 RESTORED_BACKUP = "cinderbank.io/restored-backup"
 """Annotation of a PersistentVolume: site, ID and snapshot time of its backup, separated by spaces."""
 
-CLAIM_NAMESPACE_TAG = "cinderbank.io/pvc-namespace"
-CLAIM_NAME_TAG = "cinderbank.io/pvc-name"
+PVC_NAMESPACE_TAG = "cinderbank.io/pvc-namespace"
+PVC_NAME_TAG = "cinderbank.io/pvc-name"
 UNBOUND_TAG = "cinderbank.io/pvc-unbound"
 """Tag of a backup: the PVC that the volume's metadata names did not have the volume any more."""
-CLAIM_METADATA_TAG = "cinderbank.io/pvc-metadata-"
+PVC_METADATA_TAG = "cinderbank.io/pvc-metadata-"
 """Prefix of the tags with the PVC's labels and annotations. They are long, and not meant for lists."""
 
 SET_TAG = "cinderbank.io/set"
@@ -38,7 +38,7 @@ CONSISTENT_TAG = "cinderbank.io/consistent"
 GROUP_TAG = "cinderbank.io/group"
 BATCH_TAG = "cinderbank.io/batch"
 """Tag of a backup: the same for all volumes of one `cinderbank backup`."""
-_OF_POLICY = re.compile("(.+)-[0-9a-f]{8}-[0-9a-f]{4}-([0-9]{14})")
+_POLICY_RUN_NAME = re.compile("(.+)-[0-9a-f]{8}-[0-9a-f]{4}-([0-9]{14})")
 """Matches the name of a policy's backup or set: the policy's name, the start of a volume ID, and the run's time."""
 
 # Tags that record which VolumeBackup made a backup, so that a rebuilt cluster finds it again.
@@ -60,7 +60,7 @@ PROJECT_TAG = "cinderbank.io/project"
 """Only on a backup that was made without Kubernetes: the id of its OpenStack project."""
 IMPORTER_TAG = "cinderbank.io/imported-by"
 """Only on a backup that `bank import` has made: its owner, which is a host."""
-MAKER_TAGS = (OBJECT_TAG, NAMESPACE_UID_TAG, RUN_TAG, SET_SIZE_TAG, PROJECT_TAG, IMPORTER_TAG, *RUN_TAGS)
+CREATOR_TAGS = (OBJECT_TAG, NAMESPACE_UID_TAG, RUN_TAG, SET_SIZE_TAG, PROJECT_TAG, IMPORTER_TAG, *RUN_TAGS)
 
 NOT_OWNER = "NotOwner"
 """The reason of a refusal to delete or adopt a backup of another owner."""
@@ -75,8 +75,8 @@ SERVER_DEVICE_TAG = "cinderbank.io/server-device"
 SERVER_BOOT_TAG = "cinderbank.io/server-boot"
 
 # The CSI driver writes this metadata when it creates a volume, and never updates it.
-CSI_CLAIM_NAMESPACE = "csi.storage.k8s.io/pvc/namespace"
-CSI_CLAIM_NAME = "csi.storage.k8s.io/pvc/name"
+CSI_PVC_NAMESPACE = "csi.storage.k8s.io/pvc/namespace"
+CSI_PVC_NAME = "csi.storage.k8s.io/pvc/name"
 CSI_PERSISTENT_VOLUME = "csi.storage.k8s.io/pv/name"
 
 
@@ -88,33 +88,33 @@ class BackupOrigin(NamedTuple):
     project: str = ""
 
 
-def maker_of(tags: Mapping[str, str]) -> BackupOrigin:
+def creator_from_tags(tags: Mapping[str, str]) -> BackupOrigin:
     found = tags.get(OBJECT_TAG, "").partition("/")[0], tags.get(NAMESPACE_UID_TAG, ""), tags.get(PROJECT_TAG, "")
     return BackupOrigin(*(sys.intern(each[:64]) for each in found))
 
 
-def owner_of(tags: Mapping[str, str]) -> str:
+def owner_tag(tags: Mapping[str, str]) -> str:
     """Return NAME=VALUE of the tag that distinguishes two clusters or projects that share a site name. The namespace
     UID does not count if the backup's PVC is in another namespace. Return "" if there is no such tag."""
-    creator = maker_of(tags)
-    if creator.namespace_uid and creator.namespace in ("", tags.get(CLAIM_NAMESPACE_TAG, creator.namespace)):
+    creator = creator_from_tags(tags)
+    if creator.namespace_uid and creator.namespace in ("", tags.get(PVC_NAMESPACE_TAG, creator.namespace)):
         return sys.intern(f"{NAMESPACE_UID_TAG}={creator.namespace_uid}")
     return creator.project and sys.intern(f"{PROJECT_TAG}={creator.project}")
 
 
-def claim_of(tags: Mapping[str, str], volume_metadata: Mapping[str, str]) -> tuple[str, str] | None:
+def source_pvc(tags: Mapping[str, str], volume_metadata: Mapping[str, str]) -> tuple[str, str] | None:
     """Return the namespace and name of the backed-up PVC, from the tags or the CSI driver's metadata, or None."""
-    namespace, name = tags.get(CLAIM_NAMESPACE_TAG), tags.get(CLAIM_NAME_TAG)
+    namespace, name = tags.get(PVC_NAMESPACE_TAG), tags.get(PVC_NAME_TAG)
     if not name and UNBOUND_TAG not in tags:
-        namespace, name = volume_metadata.get(CSI_CLAIM_NAMESPACE), volume_metadata.get(CSI_CLAIM_NAME)
+        namespace, name = volume_metadata.get(CSI_PVC_NAMESPACE), volume_metadata.get(CSI_PVC_NAME)
     return (namespace, name) if namespace and name else None
 
 
-def run_of(tags: Mapping[str, str], backup_name: str) -> str | None:
+def run_id_from_tags(tags: Mapping[str, str], backup_name: str) -> str | None:
     """Return the ID that the backups of one run share at a site: POLICY/TIME, set/NAME or batch/ID. Return None for a
     backup that was made alone. The repeat of a failed backup is a separate run, as its snapshot is later."""
     set_name = tags.get(SET_TAG, "")
-    if found := _OF_POLICY.fullmatch(set_name or backup_name):
+    if found := _POLICY_RUN_NAME.fullmatch(set_name or backup_name):
         return f"{found[1][:63]}/{found[2]}"
     if set_name:
         return f"set/{set_name[:63]}"
@@ -132,16 +132,16 @@ def run_tags(tags: Mapping[str, str]) -> dict[str, str]:
     return {name: str(count) for name in RUN_TAGS if (count := read_count(tags, name))}
 
 
-def origin_of(volume_id: str, volume_metadata: Mapping[str, str]) -> str:
+def origin_volume_id(volume_id: str, volume_metadata: Mapping[str, str]) -> str:
     """Return the ID of the first volume in this volume's lineage, which is its own ID if no restore created it."""
     origin = volume_metadata.get(ORIGIN, "")
     return origin if re.fullmatch("[A-Za-z0-9._-]{1,64}", origin) else volume_id
 
 
-def marks_of_restored(volume_id: str, volume_metadata: Mapping[str, str], now: datetime) -> dict[str, str]:
+def restored_volume_metadata(volume_id: str, volume_metadata: Mapping[str, str], now: datetime) -> dict[str, str]:
     """Return the lineage metadata for a new volume that is restored from a backup of the given volume."""
     return {
         RESTORED_FROM: volume_id,
-        ORIGIN: origin_of(volume_id, volume_metadata),
+        ORIGIN: origin_volume_id(volume_id, volume_metadata),
         RESTORED_AT: f"{now.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}",
     }

@@ -36,7 +36,7 @@ _SENSITIVE_NAMES = (
     r"access[-_]?key[-_]?id|access[-_]?key|private[-_]?key|api[-_]?key|client[-_]?secret|"
     r"application[-_]credential[-_]secret|(?:auth[-_]?|subject[-_]?)?token|authorization"
 )
-_PATTERNS = (
+_SECRET_PATTERNS = (
     # key: value, key=value, "key": "value", 'aws_secret_access_key': ... The pattern must not start with a repetition:
     # a long text would be searched again from each word, while all other threads wait.
     re.compile(
@@ -59,13 +59,13 @@ _PEM = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIV
 def redact(text: str) -> str:
     """Return `text` with everything that looks like a secret replaced by ***."""
     text = _PEM.sub(REDACTED, text)
-    for pattern in _PATTERNS:
+    for pattern in _SECRET_PATTERNS:
         text = pattern.sub(rf"\g<1>{REDACTED}", text)
     return text
 
 
 @contextmanager
-def logging_about(**fields: str) -> Iterator[None]:
+def log_context(**fields: str) -> Iterator[None]:
     """Add these fields to every line that any library logs inside the block."""
     token = _context.set({**_context.get(), **fields})
     try:
@@ -75,20 +75,20 @@ def logging_about(**fields: str) -> Iterator[None]:
 
 
 class _Formatter(logging.Formatter):
-    def _fields(self, record: logging.LogRecord) -> dict[str, str]:
+    def _context_fields(self, record: logging.LogRecord) -> dict[str, str]:
         fields = {key: str(value) for key, value in _context.get().items() if value}
         extra = getattr(record, "fields", None)
         if isinstance(extra, Mapping):
             fields.update({str(key): str(value) for key, value in extra.items()})
         return fields
 
-    def _message(self, record: logging.LogRecord) -> str:
+    def _redacted_message(self, record: logging.LogRecord) -> str:
         message = record.getMessage()
         if record.exc_info:
             message = f"{message}\n{self.formatException(record.exc_info)}"
         return redact(message)
 
-    def _time(self, record: logging.LogRecord) -> str:
+    def _format_timestamp(self, record: logging.LogRecord) -> str:
         at = datetime.fromtimestamp(record.created, UTC)
         return at.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
@@ -97,12 +97,12 @@ class JsonFormatter(_Formatter):
     """One JSON object per line: time, level, logger, message, then the fields."""
 
     def format(self, record: logging.LogRecord) -> str:
-        fields = {key: redact(value) for key, value in self._fields(record).items()}
+        fields = {key: redact(value) for key, value in self._context_fields(record).items()}
         line = {
-            "time": self._time(record),
+            "time": self._format_timestamp(record),
             "level": record.levelname.lower(),
             "logger": record.name,
-            "message": self._message(record),
+            "message": self._redacted_message(record),
         }
         return json.dumps({**fields, **line})
 
@@ -112,13 +112,13 @@ class TextFormatter(_Formatter):
     must not look like a log line of ours, nor control the terminal."""
 
     def format(self, record: logging.LogRecord) -> str:
-        context = " ".join(f"{key}={redact(value)}" for key, value in self._fields(record).items())
-        message = "\n    ".join(map(_printable, self._message(record).split("\n")))
-        line = f"{self._time(record)} {record.levelname:7} {message}"
-        return f"{line}  [{_printable(context)}]" if context else line
+        context = " ".join(f"{key}={redact(value)}" for key, value in self._context_fields(record).items())
+        message = "\n    ".join(map(_escape_unprintable, self._redacted_message(record).split("\n")))
+        line = f"{self._format_timestamp(record)} {record.levelname:7} {message}"
+        return f"{line}  [{_escape_unprintable(context)}]" if context else line
 
 
-def _printable(text: str) -> str:
+def _escape_unprintable(text: str) -> str:
     return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
 
 

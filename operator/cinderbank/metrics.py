@@ -28,53 +28,56 @@ from prometheus_client.registry import Collector
 DURATION_BUCKETS_SECONDS = (
     10, 30, 60, 120, 300, 600, 1200, 1800, 3600, 7200, 14_400, 28_800, 86_400,
 )  # fmt: skip
-TICK_BUCKETS_SECONDS = (0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60)
+RECONCILE_BUCKETS_SECONDS = (0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60)
 
-MOST_REASONS = 100
+MAX_ERROR_REASONS = 100
 """Limits the label's cardinality. Our own reasons are few, but a cloud could keep returning new ones."""
 
-ALL_OTHERS = "Other"
+OTHER_REASON = "Other"
 
-NAMED = ("namespace", "name")
+BY_OBJECT = ("namespace", "name")
 GAUGES = {
     "backups": (("phase",), "VolumeBackups by phase."),
     "restores": (("phase",), "VolumeRestores by phase."),
-    "bank_ready": (NAMED, "1 if the BackupBank is Ready, else 0."),
-    "bank_intact": (NAMED, "1 if the last BankCheck of the whole bank found no damage, else 0."),
+    "bank_ready": (BY_OBJECT, "1 if the BackupBank is Ready, else 0."),
+    "bank_intact": (BY_OBJECT, "1 if the last BankCheck of the whole bank found no damage, else 0."),
     "bank_copy_lag_seconds": (
-        NAMED,
+        BY_OBJECT,
         (
             "Age of the oldest backup without a copy in the bank of spec.copyTo. If there is no known"
             " one, it is the time for which copying has been failing, or 0."
         ),
     ),
-    "standby_ready": (NAMED, "1 if the VolumeStandby is Ready, else 0."),
-    "standby_lag_seconds": (NAMED, "Age of the oldest recovery point of the VolumeStandby. Missing while it has none."),
-    "standby_max_lag_seconds": (NAMED, "spec.maxLag of the VolumeStandby, or 26 hours if that is unset."),
+    "standby_ready": (BY_OBJECT, "1 if the VolumeStandby is Ready, else 0."),
+    "standby_lag_seconds": (
+        BY_OBJECT,
+        "Age of the oldest recovery point of the VolumeStandby. Missing while it has none.",
+    ),
+    "standby_max_lag_seconds": (BY_OBJECT, "spec.maxLag of the VolumeStandby, or 26 hours if that is unset."),
     "policy_rpo_met": (
-        NAMED,
+        BY_OBJECT,
         "1 if the newest good backup of every volume is younger than spec.rpo, else 0. Missing while that is unknown.",
     ),
-    "policy_rpo_seconds": (NAMED, "spec.rpo of the policy."),
+    "policy_rpo_seconds": (BY_OBJECT, "spec.rpo of the policy."),
     "policy_oldest_recovery_point_timestamp_seconds": (
-        NAMED,
+        BY_OBJECT,
         (
             "Unix time of the newest good backup of the least recently backed-up volume. For a volume without a backup,"
             " the creation time of the volume or the policy is used."
         ),
     ),
-    "policy_ready": (NAMED, "1 if the policy is Ready and its last reconciliation succeeded, else 0."),
+    "policy_ready": (BY_OBJECT, "1 if the policy is Ready and its last reconciliation succeeded, else 0."),
     "policy_backups_failing": (
-        NAMED,
+        BY_OBJECT,
         "1 if the last backup of a volume, or its hook, failed, is Stalled or is lost, else 0.",
     ),
-    "policy_volumes_selected": (NAMED, "Number of volumes that the policy selects."),
-    "policy_volumes_covered": (NAMED, "Number of selected volumes with a good backup."),
-    "policy_missed_runs": (NAMED, "Number of missed runs since the policy was created."),
-    "policy_last_success_timestamp_seconds": (NAMED, "Unix time at which the last good backup was completed."),
-    "policy_drilled": (NAMED, "1 if the last restore drill of every volume restored identical data, else 0."),
+    "policy_volumes_selected": (BY_OBJECT, "Number of volumes that the policy selects."),
+    "policy_volumes_covered": (BY_OBJECT, "Number of selected volumes with a good backup."),
+    "policy_missed_runs": (BY_OBJECT, "Number of missed runs since the policy was created."),
+    "policy_last_success_timestamp_seconds": (BY_OBJECT, "Unix time at which the last good backup was completed."),
+    "policy_drilled": (BY_OBJECT, "1 if the last restore drill of every volume restored identical data, else 0."),
     "policy_checked": (
-        NAMED,
+        BY_OBJECT,
         "Deprecated: use cinderbank_bank_intact. 1 if the last checks of spec.verify found all banks intact, else 0.",
     ),
     "unprotected_volumes": (
@@ -90,7 +93,7 @@ GAUGES = {
     "build_info": (("version",), "Always 1; the label has the version."),
 }
 """Labels and description of each gauge."""
-ONLY_GROWING = ("policy_missed_runs",)
+COMPUTED_COUNTERS = ("policy_missed_runs",)
 """These are computed like gauges, but for Prometheus they are counters. The gauge of the same name is deprecated."""
 
 Gauges = Mapping[str, Mapping[Any, float | None]]
@@ -150,7 +153,7 @@ class Metrics(Collector):
             "ticks", "Reconciliations by kind and result (ok, retryable, failed).", "kind", "result"
         )
         self.tick_seconds = self._histogram(
-            "tick_duration_seconds", "Duration of a reconciliation by kind.", "kind", TICK_BUCKETS_SECONDS
+            "tick_duration_seconds", "Duration of a reconciliation by kind.", "kind", RECONCILE_BUCKETS_SECONDS
         )
         self.status_writes = self._counter(
             "status_writes",
@@ -186,14 +189,14 @@ class Metrics(Collector):
     def error(self, reason: str) -> None:
         """Count an error. After `MAX_ERROR_REASONS` distinct reasons, count new ones as `OTHER_REASON`."""
         with self._lock:
-            if reason not in self._reasons and len(self._reasons) >= MOST_REASONS:
-                reason = ALL_OTHERS
+            if reason not in self._reasons and len(self._reasons) >= MAX_ERROR_REASONS:
+                reason = OTHER_REASON
             self._reasons.add(reason)
         self._errors.labels(reason).inc()
 
     def count_at_scrape(self, count: Callable[[], Gauges]) -> None:
         """Register `count`, which is called at each scrape and returns the values of all `GAUGES`."""
-        self._count = count
+        self._compute_gauges = count
         self.registry.register(self)
 
     def render(self) -> tuple[bytes, str]:
@@ -201,26 +204,26 @@ class Metrics(Collector):
         return generate_latest(self.registry), CONTENT_TYPE_LATEST
 
     def collect(self) -> Iterator[Metric]:
-        gauges = self._count()
+        gauges = self._compute_gauges()
         for name, (labels, text) in GAUGES.items():
             values = gauges.get(name, {})
-            if name in ONLY_GROWING:
-                yield _filled(CounterMetricFamily(f"cinderbank_{name}", text, labels=labels), values)
-            help_text = f"Deprecated: use cinderbank_{name}_total." if name in ONLY_GROWING else text
-            yield _filled(GaugeMetricFamily(f"cinderbank_{name}", help_text, labels=labels), values)
+            if name in COMPUTED_COUNTERS:
+                yield _add_samples(CounterMetricFamily(f"cinderbank_{name}", text, labels=labels), values)
+            help_text = f"Deprecated: use cinderbank_{name}_total." if name in COMPUTED_COUNTERS else text
+            yield _add_samples(GaugeMetricFamily(f"cinderbank_{name}", help_text, labels=labels), values)
         processed = {each.labels["direction"]: each.value for found in self.bytes.collect() for each in found.samples}
         help_text = "Deprecated: use cinderbank_processed_bytes_total."
-        yield _filled(CounterMetricFamily("cinderbank_bytes", help_text, labels=self.labels["bytes"]), processed)
+        yield _add_samples(CounterMetricFamily("cinderbank_bytes", help_text, labels=self.labels["bytes"]), processed)
 
 
-def _filled(family: CounterMetricFamily | GaugeMetricFamily, values: Mapping[Any, float | None]) -> Metric:
+def _add_samples(family: CounterMetricFamily | GaugeMetricFamily, values: Mapping[Any, float | None]) -> Metric:
     for labels, value in sorted(values.items()):
         if value is not None:
             family.add_metric(labels if isinstance(labels, tuple) else (labels,), value)
     return family
 
 
-def metrics_reference() -> str:
+def render_metrics_reference() -> str:
     """Return the content of docs/reference/metrics.md, which `make crds` writes."""
     metrics = Metrics()
     metrics.count_at_scrape(dict)

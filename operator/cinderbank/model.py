@@ -38,7 +38,7 @@ from cinderbank.errors import InvalidSpec
 
 T = TypeVar("T")
 
-RULES = "x-kubernetes-validations"
+CEL_RULES_KEY = "x-kubernetes-validations"
 
 _ACRONYMS = {"id": "ID", "ids": "IDs", "gib": "GiB", "mib": "MiB", "arn": "ARN"}
 
@@ -69,7 +69,7 @@ class ApiModel(BaseModel):
     def __get_pydantic_json_schema__(cls, core: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:
         schema = handler(core)
         if cls.rules:
-            handler.resolve_ref_schema(schema)[RULES] = list(cls.rules)
+            handler.resolve_ref_schema(schema)[CEL_RULES_KEY] = list(cls.rules)
         return schema
 
     @classmethod
@@ -81,7 +81,7 @@ class ApiModel(BaseModel):
         except ValidationError as error:
             fault = error.errors(include_url=False)[0]
             path = ".".join([where, *map(str, fault["loc"])])
-            value = "" if fault["type"] == "missing" else f" is {shown(fault['input'])}"
+            value = "" if fault["type"] == "missing" else f" is {short_repr(fault['input'])}"
             raise InvalidSpec(f"{path}{value}: {fault['msg']}") from error
 
     def dump(self) -> dict[str, Any]:
@@ -90,21 +90,21 @@ class ApiModel(BaseModel):
 
     def to(self, kind: type[T]) -> T:
         """Convert to a dataclass whose fields have the same names."""
-        found: T = adapter(kind).validate_python(self.model_dump())
+        found: T = type_adapter(kind).validate_python(self.model_dump())
         return found
 
 
-adapter: Callable[[Any], TypeAdapter[Any]] = cache(TypeAdapter)
+type_adapter: Callable[[Any], TypeAdapter[Any]] = cache(TypeAdapter)
 """Returns the cached pydantic adapter of a type, which converts a dict to a dataclass."""
 
 
-def shown(value: object, limit: int = 80) -> str:
+def short_repr(value: object, limit: int = 80) -> str:
     """Return the `repr` of a value for an error message, truncated to `limit` characters."""
     text = repr(value)
     return text if len(text) <= limit else text[: limit - 3] + "..."
 
 
-def clipped(text: str, limit: int) -> str:
+def truncate_text(text: str, limit: int) -> str:
     """Truncate `text` to `limit` characters. The API server would refuse a status with a text that is too long."""
     return text if len(text) <= limit else text[: limit - 1] + "…"
 
@@ -120,7 +120,7 @@ def rule(cel: str, message: str, *, field: str | None = None) -> dict[str, str]:
     return found
 
 
-def immutable(field: str, way_out: str, *, required: bool = False) -> dict[str, str]:
+def immutable_rule(field: str, way_out: str, *, required: bool = False) -> dict[str, str]:
     """Return a CEL rule that forbids setting, changing or removing `field`. `way_out` is the advice in its message."""
     same = f"self.{field} == oldSelf.{field}"
     if not required:
@@ -128,14 +128,14 @@ def immutable(field: str, way_out: str, *, required: bool = False) -> dict[str, 
     return rule(same, f"{field} cannot be changed; {way_out}", field=field)
 
 
-def exactly_one(*fields: str) -> dict[str, str]:
+def exactly_one_rule(*fields: str) -> dict[str, str]:
     present = ", ".join(f"has(self.{field})" for field in fields)
     return rule(
         f"[{present}].filter(one, one).size() == 1", f"set exactly one of {', '.join(fields[:-1])} and {fields[-1]}"
     )
 
 
-def one_way(field: str, message: str) -> dict[str, str]:
+def one_way_rule(field: str, message: str) -> dict[str, str]:
     """Return a CEL rule that keeps the boolean `field` true once it is true."""
     return rule(
         f"!(has(oldSelf.{field}) && oldSelf.{field}) || (has(self.{field}) && self.{field})", message, field=field
@@ -143,7 +143,7 @@ def one_way(field: str, message: str) -> dict[str, str]:
 
 
 @dataclass(frozen=True)
-class Ruled:
+class FieldRule:
     """Adds a CEL rule to a field. Only the API server evaluates it."""
 
     cel: str
@@ -151,11 +151,11 @@ class Ruled:
 
     def __get_pydantic_json_schema__(self, core: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:
         schema = handler(core)
-        return {**schema, RULES: [*schema.get(RULES, ()), rule(self.cel, self.message)]}
+        return {**schema, CEL_RULES_KEY: [*schema.get(CEL_RULES_KEY, ()), rule(self.cel, self.message)]}
 
 
 @dataclass(frozen=True)
-class Matching:
+class RegexRule:
     """A text that must match `regex`. The API server and the operator check it and use the same message.
 
     It becomes a CEL rule instead of the schema's `pattern`, whose error message shows only the regex. `regex` must not
@@ -169,7 +169,7 @@ class Matching:
         return no_info_after_validator_function(self._check, handler(source))
 
     def __get_pydantic_json_schema__(self, core: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:
-        return Ruled(f"self.matches(r'{self.regex}')", self.message).__get_pydantic_json_schema__(core, handler)
+        return FieldRule(f"self.matches(r'{self.regex}')", self.message).__get_pydantic_json_schema__(core, handler)
 
     def _check(self, text: str) -> str:
         # In RE2 $ matches only the end of the text; in Python also before a final newline.
@@ -179,13 +179,13 @@ class Matching:
 
 
 @dataclass(frozen=True)
-class Cut:
+class TruncateTo:
     """Truncates a status field to `limit` characters, so that a long text from a cloud cannot invalidate the status."""
 
     limit: int
 
     def __get_pydantic_core_schema__(self, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
-        return no_info_after_validator_function(lambda text: clipped(text, self.limit), handler(source))
+        return no_info_after_validator_function(lambda text: truncate_text(text, self.limit), handler(source))
 
     def __get_pydantic_json_schema__(self, core: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:
         return {**handler(core), "maxLength": self.limit}
@@ -194,8 +194,8 @@ class Cut:
 # --- texts, numbers and times that several kinds use -------------------------------------------
 
 Count = Annotated[int, Field(ge=0)]
-Word = Annotated[str, Cut(1024)]
-Text = Annotated[str, Cut(32768)]
+ShortText = Annotated[str, TruncateTo(1024)]
+Text = Annotated[str, TruncateTo(32768)]
 
 
 def kubernetes_time(at: datetime) -> str:
@@ -207,32 +207,32 @@ Time = Annotated[AwareDatetime, PlainSerializer(kubernetes_time, return_type=str
 """A point in time. It is written in UTC and without loss, so that reading returns the same value."""
 
 
-def seconds_left(until: datetime, now: datetime, longest: timedelta) -> float:
+def seconds_until(until: datetime, now: datetime, longest: timedelta) -> float:
     """Return the seconds until `until`, or 0 if it has passed. Also return 0 if it is more than `longest` away, because
     such a time was written while the clock was wrong."""
     return (until - now).total_seconds() if now < until <= now + longest else 0.0
 
 
 _LABEL = "[a-z0-9]([a-z0-9-]*[a-z0-9])?"
-UUID_FORM = "^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$"
+UUID_PATTERN = "^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$"
 
 
 def uuid_checks(message: str) -> tuple[object, ...]:
     """Return the annotations of a field that takes a UUID and converts it to lower case."""
-    return Field(max_length=36), Matching(UUID_FORM, message), AfterValidator(str.lower)
+    return Field(max_length=36), RegexRule(UUID_PATTERN, message), AfterValidator(str.lower)
 
 
 ObjectName = Annotated[
     str,
     Field(max_length=253),
-    Matching(
+    RegexRule(
         f"^{_LABEL}([.]{_LABEL})*$", "must be the name of a Kubernetes object in this namespace, such as openstack"
     ),
 ]
 SiteName = Annotated[
     str,
     Field(max_length=63),
-    Matching(f"^{_LABEL}$", "must be a short name of lower-case letters, digits and -, such as paris-1"),
+    RegexRule(f"^{_LABEL}$", "must be a short name of lower-case letters, digits and -, such as paris-1"),
 ]
 VolumeUUID = Annotated[
     str, *uuid_checks("must be a volume's UUID as shown by `openstack volume list`; for a name use volumeName")
@@ -240,23 +240,23 @@ VolumeUUID = Annotated[
 BackupULID = Annotated[
     str,
     Field(max_length=26),
-    Matching(
+    RegexRule(
         "^[0-9A-HJKMNP-TV-Z]{26}$",
         "must be a backup ID: 26 upper-case letters and digits, as in status.backupID of a VolumeBackup",
     ),
 ]
 Tags = Annotated[
     dict[str, Annotated[str, Field(max_length=255)]],
-    Ruled("self.all(key, key.size() >= 1 && key.size() <= 63)", "a tag's name must have 1 to 63 characters"),
+    FieldRule("self.all(key, key.size() >= 1 && key.size() <= 63)", "a tag's name must have 1 to 63 characters"),
 ]
 CloudID = Annotated[str, Field(max_length=64, pattern="^[A-Za-z0-9][A-Za-z0-9._-]*$")]
 """An id from a cloud. The pattern prevents a forged one from changing a URL."""
 
 # --- durations, as Go and Kubernetes write them, and with days and weeks; ours are 1 second to 30 days ---
 
-_SHAPE = "^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$"
-_MESSAGE = "must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m, 1h30m or 7d"
-_LONGEST = timedelta(days=30)
+_DURATION_PATTERN = "^([0-9]{1,2}w([0-9]{1,2}d)?|[0-9]{1,2}d|[0-9]{1,7}[hms])([0-9]{1,7}[hms])*$"
+_DURATION_MESSAGE = "must be a duration from 1s to 720h (30d) in w, d, h, m and s, such as 15m, 1h30m or 7d"
+_MAX_DURATION = timedelta(days=30)
 _CEL_SECONDS = (
     "duration('0s' + self.find('([0-9]+[hms])+$')).getSeconds()"
     " + 86400 * int('0' + self.find('[0-9]+d').replace('d', ''))"
@@ -267,16 +267,16 @@ _CEL_SECONDS = (
 Duration = Annotated[
     str,
     Field(max_length=24),
-    Matching(_SHAPE, _MESSAGE),
+    RegexRule(_DURATION_PATTERN, _DURATION_MESSAGE),
     WithJsonSchema(
         {
             "type": "string",
             "maxLength": 24,
             # One rule instead of two: duration() fails for another format, which would hide this message.
-            RULES: [
+            CEL_RULES_KEY: [
                 rule(
-                    f"self.matches('{_SHAPE}') && [{_CEL_SECONDS}].all(s, s >= 1 && s <= {_LONGEST.total_seconds():.0f})",
-                    _MESSAGE,
+                    f"self.matches('{_DURATION_PATTERN}') && [{_CEL_SECONDS}].all(s, s >= 1 && s <= {_MAX_DURATION.total_seconds():.0f})",
+                    _DURATION_MESSAGE,
                 )
             ],
         }
@@ -286,9 +286,9 @@ Duration = Annotated[
 
 def parse_duration(text: str, field: str) -> timedelta:
     """Parse a duration of 1 second to 30 days, such as `1h30m`. Raise InvalidSpec, naming `field`, if invalid."""
-    found = read_duration(text) if re.fullmatch(_SHAPE, text) else None
-    if not found or found > _LONGEST:
-        raise InvalidSpec(f"{field} is {shown(text)}: {_MESSAGE}")
+    found = read_duration(text) if re.fullmatch(_DURATION_PATTERN, text) else None
+    if not found or found > _MAX_DURATION:
+        raise InvalidSpec(f"{field} is {short_repr(text)}: {_DURATION_MESSAGE}")
     return found
 
 
@@ -297,10 +297,10 @@ def parse_duration(text: str, field: str) -> timedelta:
 SecretKey = Annotated[
     str,
     Field(max_length=253),
-    Matching("^[A-Za-z0-9._-]+$", "must be a key of the Secret: letters, digits, dots, - and _"),
+    RegexRule("^[A-Za-z0-9._-]+$", "must be a key of the Secret: letters, digits, dots, - and _"),
 ]
 CloudName = Annotated[
-    str, Field(max_length=253), Matching("^[^ ]+$", "must be the name of an entry below `clouds:` in clouds.yaml")
+    str, Field(max_length=253), RegexRule("^[^ ]+$", "must be the name of an entry below `clouds:` in clouds.yaml")
 ]
 
 
@@ -361,11 +361,13 @@ def condition_path(type_: str, part: str = "status") -> str:
     return f'.status.conditions[?(@.type=="{type_}")].{part}'
 
 
-AGE = Column("Age", ".metadata.creationTimestamp", "Age of this object", type="date")
-REASON = Column("Reason", condition_path("Ready", "reason"), "Reason of the Ready condition")
-MESSAGE = Column("Message", condition_path("Ready", "message"), "Message of the Ready condition", wide=True)
+AGE_COLUMN = Column("Age", ".metadata.creationTimestamp", "Age of this object", type="date")
+REASON_COLUMN = Column("Reason", condition_path("Ready", "reason"), "Reason of the Ready condition")
+MESSAGE_COLUMN = Column("Message", condition_path("Ready", "message"), "Message of the Ready condition", wide=True)
 # Not of type date: kubectl shows that as an age, and one in the future as <invalid>.
-LOCKED_UNTIL = Column("Locked-Until", ".status.lockedUntil", "When the Object Lock of the backup expires", wide=True)
+LOCKED_UNTIL_COLUMN = Column(
+    "Locked-Until", ".status.lockedUntil", "When the Object Lock of the backup expires", wide=True
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -392,14 +394,14 @@ class Resource:
 # --- metav1 Conditions ---------------------------------------------------------------------------
 
 
-class Condition(ApiModel):
+class ApiCondition(ApiModel):
     """A standard Kubernetes condition, which `kubectl wait` and GitOps tools can read."""
 
     type: Annotated[str, Field(max_length=316)]
     """Type of the condition, such as Ready, Reconciling or Stalled."""
     status: Literal["True", "False", "Unknown"]
     """Status of the condition: True, False or Unknown."""
-    reason: Annotated[str, Field(min_length=1), Cut(1024)]
+    reason: Annotated[str, Field(min_length=1), TruncateTo(1024)]
     """Machine-readable reason in CamelCase. It is stable, so scripts can rely on it."""
     message: Text
     """Human-readable explanation, including what to do. The wording may change in any release."""
@@ -410,11 +412,11 @@ class Condition(ApiModel):
 
 
 Conditions = Annotated[
-    tuple[Condition, ...],
+    tuple[ApiCondition, ...],
     Field(max_length=16, json_schema_extra={"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["type"]}),
 ]
 
-WAITING = [
+INITIAL_CONDITIONS = [
     {
         "type": "Ready",
         "status": "Unknown",
@@ -426,22 +428,22 @@ WAITING = [
 """Default of status.conditions. Without it, kstatus reports Current before the operator has seen the object."""
 
 
-def condition_of(conditions: Iterable[Condition] | None, type_: str) -> Condition | None:
+def find_condition(conditions: Iterable[ApiCondition] | None, type_: str) -> ApiCondition | None:
     return next((each for each in conditions or () if each.type == type_), None)
 
 
 def merge_conditions(
     found: Iterable[facts.Condition], previous: object, generation: int, now: datetime
-) -> tuple[Condition, ...]:
+) -> tuple[ApiCondition, ...]:
     """Convert the conditions `found` to status.conditions. A condition whose status is unchanged keeps its
     lastTransitionTime from `previous`, the stored JSON, in which invalid entries are ignored."""
     since: dict[tuple[str, str], datetime] = {}
     for raw in previous if isinstance(previous, list | tuple) else ():
         with suppress(ValueError):  # includes pydantic's ValidationError
-            old = Condition.model_validate(raw)
+            old = ApiCondition.model_validate(raw)
             since[old.type, old.status] = old.last_transition_time
     return tuple(
-        Condition.model_validate(
+        ApiCondition.model_validate(
             {
                 "type": each.type,
                 "status": each.status,

@@ -11,7 +11,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 log = logging.getLogger(__name__)
 
 
-Check = Callable[[], list[str]]
+ProbeCheck = Callable[[], list[str]]
 """Returns descriptions of the current problems; empty if there are none."""
 
 
@@ -20,7 +20,13 @@ class ProbeServer:
     reconciliation can block. A check that raises an error counts as failed."""
 
     def __init__(
-        self, address: str, port: int, *, healthz: Check, readyz: Check, metrics: Callable[[], tuple[bytes, str]]
+        self,
+        address: str,
+        port: int,
+        *,
+        healthz: ProbeCheck,
+        readyz: ProbeCheck,
+        metrics: Callable[[], tuple[bytes, str]],
     ) -> None:
         class Handler(BaseHTTPRequestHandler):
             timeout = 10  # a client that sends nothing must not occupy a thread
@@ -28,9 +34,9 @@ class ProbeServer:
             def do_GET(self) -> None:
                 match self.path.split("?", 1)[0]:
                     case "/healthz":
-                        self._answer(*_verdict(healthz))
+                        self._answer(*_run_probe(healthz))
                     case "/readyz":
-                        self._answer(*_verdict(readyz))
+                        self._answer(*_run_probe(readyz))
                     case "/metrics":
                         body, content_type = metrics()
                         self._answer(200, body, content_type)
@@ -47,7 +53,7 @@ class ProbeServer:
             def log_message(self, format: str, *args: object) -> None:
                 log.debug(format, *args)
 
-        self._server = _server(address, port, Handler)
+        self._server = _make_server(address, port, Handler)
         self._thread = threading.Thread(target=self._server.serve_forever, args=(0.1,), name="probes", daemon=True)
 
     @property
@@ -63,7 +69,7 @@ class ProbeServer:
         self._server.server_close()
 
 
-def _server(address: str, port: int, handler: type[BaseHTTPRequestHandler]) -> ThreadingHTTPServer:
+def _make_server(address: str, port: int, handler: type[BaseHTTPRequestHandler]) -> ThreadingHTTPServer:
     """Return a server that listens on `address`: a host name, or an IPv4 or IPv6 address. `::` means every address of
     both families, or of IPv4 alone if the kernel has no IPv6. Raises OSError."""
     address = address.removeprefix("[").removesuffix("]")
@@ -83,7 +89,7 @@ def _server(address: str, port: int, handler: type[BaseHTTPRequestHandler]) -> T
     return Server((address, port), handler)
 
 
-def _verdict(check: Check) -> tuple[int, bytes]:
+def _run_probe(check: ProbeCheck) -> tuple[int, bytes]:
     """Run the check, and return the HTTP status and body: 200, or 503 with the problems."""
     try:
         problems = check()

@@ -22,7 +22,7 @@ class SystemClock:
         return datetime.now(UTC)
 
 
-class UlidMint:
+class UlidGenerator:
     """Creates backup IDs: ULIDs of a 48-bit millisecond time and 80 random bits, unordered within a millisecond."""
 
     def __init__(self, clock: SystemClock) -> None:
@@ -40,7 +40,7 @@ def state_folder() -> Path:
 
 
 def keep_freed_memory() -> None:
-    """Make the malloc of glibc reuse the buffers of chunks, as `jobs.processes.MALLOC` does for a job. Otherwise the
+    """Make the malloc of glibc reuse the buffers of chunks, as `jobs.processes.MALLOC_ENV` does for a job. Otherwise the
     kernel zeroes each of them again. Other C libraries stay as they are."""
     trim_threshold, mmap_threshold, arena_max = -1, -3, -8
     if mallopt := getattr(ctypes.CDLL(None), "mallopt", None):
@@ -81,18 +81,18 @@ def private_folder() -> Iterator[Path]:
     If an operator was killed, the next one deletes its folder, which may contain secrets of transfers. A file lock,
     which only a living process can hold, shows whether a folder is still in use.
     """
-    folder, lock = _own_folder()
+    folder, lock = _create_locked_folder()
     try:
         for other in folder.parent.glob(f"{FOLDER_PREFIX}*"):
             if other != folder:
-                _remove_if_left_behind(other)
+                _remove_if_orphaned(other)
         yield folder
     finally:
         os.close(lock)
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def _own_folder() -> tuple[Path, int]:
+def _create_locked_folder() -> tuple[Path, int]:
     """Create a temporary folder, and return it with the file descriptor that holds its lock."""
     while True:
         folder = Path(tempfile.mkdtemp(prefix=FOLDER_PREFIX))
@@ -107,7 +107,7 @@ def _own_folder() -> tuple[Path, int]:
         os.close(lock)
 
 
-def _remove_if_left_behind(folder: Path) -> None:
+def _remove_if_orphaned(folder: Path) -> None:
     try:
         lock = os.open(folder / "lock", os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW)
     except OSError:

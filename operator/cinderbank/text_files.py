@@ -8,7 +8,7 @@ from pathlib import Path
 
 from cinderbank.errors import InvalidSpec
 
-_MARKS = (
+_BYTE_ORDER_MARKS = (
     (codecs.BOM_UTF32_LE, "utf-32"),
     (codecs.BOM_UTF32_BE, "utf-32"),
     (codecs.BOM_UTF16_LE, "utf-16"),
@@ -16,9 +16,9 @@ _MARKS = (
 )
 
 
-def text_of(content: bytes, where: str) -> str:
+def decode_text(content: bytes, where: str) -> str:
     """Decode a file, with LF as line ends. Raise InvalidSpec, which names `where` but shows none of the content."""
-    encoding = next((name for mark, name in _MARKS if content.startswith(mark)), None)
+    encoding = next((name for mark, name in _BYTE_ORDER_MARKS if content.startswith(mark)), None)
     if encoding is None and 0 in content[:2]:  # UTF-16 without a mark
         encoding = "utf-16-be" if content[0] == 0 else "utf-16-le"
     try:
@@ -29,7 +29,7 @@ def text_of(content: bytes, where: str) -> str:
     return text.lstrip("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
 
 
-def invisible_in(text: str) -> str:
+def special_space_hint(text: str) -> str:
     """Return an error message suffix that names the first tab or special space, which YAML rejects, or "" if none."""
     found = re.search("[\t\xa0\u2000-\u200b\u202f\u3000]", text)
     if found is None:
@@ -45,4 +45,4 @@ def read_text(path: Path, most_bytes: int) -> str:
         content = file.read(most_bytes + 1)
     if len(content) > most_bytes:
         raise InvalidSpec(f"{path} is longer than {most_bytes} bytes; is it the right file?")
-    return text_of(content, str(path))
+    return decode_text(content, str(path))

@@ -16,69 +16,71 @@ from typing import Any, NamedTuple
 import yaml
 
 from cinderbank.errors import InvalidSpec
-from cinderbank.text_files import invisible_in
+from cinderbank.text_files import special_space_hint
 
-DEPTH_LIMIT = 20
+MAX_DEPTH = 20
 """PyYAML's time grows with the square of the depth: six seconds for 5000 brackets."""
 
-NODE_LIMIT = 50_000
+MAX_ALIAS_NODES = 50_000
 """Number of values that all aliases together may stand for. Each caller limits the size of the file itself."""
 
-_CHARACTER_LIMIT = 16 << 20
+_MAX_ALIAS_CHARACTERS = 16 << 20
 """Length of the text that all aliases together may stand for."""
-_EXPANDED_DEPTH_LIMIT = 100
+_MAX_ALIAS_DEPTH = 100
 
 _QUOTED = re.compile(r"""(handle|alias|anchor|tag|character|but found|but got) (?:'(?!<)(?:[^'\\]|\\.)*'|"[^"]*")""")
 
 
-class _Size(NamedTuple):
+class _ExpandedSize(NamedTuple):
     """The size of a YAML value after its aliases are expanded."""
 
     nodes: int = 1
     characters: int = 0
     depth: int = 0
 
-    def with_child(self, child: _Size) -> _Size:
-        return _Size(self.nodes + child.nodes, self.characters + child.characters, max(self.depth, child.depth + 1))
+    def with_child(self, child: _ExpandedSize) -> _ExpandedSize:
+        return _ExpandedSize(
+            self.nodes + child.nodes, self.characters + child.characters, max(self.depth, child.depth + 1)
+        )
 
 
-class _Loader(yaml.SafeLoader):
+class _LimitedLoader(yaml.SafeLoader):
     def __init__(self, text: str, where: str, *, ignores_tags: bool) -> None:
         super().__init__(text)
         self._where, self._ignores_tags = where, ignores_tags
-        self._open: list[tuple[str | None, _Size]] = []
-        self._sizes: dict[str, _Size] = {}
-        self._aliased = _Size(0)
+        self._open_nodes: list[tuple[str | None, _ExpandedSize]] = []
+        self._anchor_sizes: dict[str, _ExpandedSize] = {}
+        self._alias_total = _ExpandedSize(0)
 
     def get_event(self) -> Any:
         event: Any = super().get_event()  # type: ignore[no-untyped-call]
-        line = _line(event.start_mark)
+        line = _line_prefix(event.start_mark)
         if isinstance(event, yaml.AliasEvent):
-            self._complete(None, self._expanded(event.anchor, line))
+            self._finish_node(None, self._count_alias(event.anchor, line))
         elif isinstance(event, yaml.CollectionStartEvent):
-            self._open.append((event.anchor, _Size()))
-            if len(self._open) > DEPTH_LIMIT:
-                raise InvalidSpec(f"{self._where} is nested more than {DEPTH_LIMIT} levels deep")
+            self._open_nodes.append((event.anchor, _ExpandedSize()))
+            if len(self._open_nodes) > MAX_DEPTH:
+                raise InvalidSpec(f"{self._where} is nested more than {MAX_DEPTH} levels deep")
         elif isinstance(event, yaml.CollectionEndEvent):
-            self._complete(*self._open.pop())
+            self._finish_node(*self._open_nodes.pop())
         elif isinstance(event, yaml.ScalarEvent):
             if (event.tag or "").startswith("!") and not self._ignores_tags:
                 raise InvalidSpec(f"{self._where}: {line}a value begins with !, which YAML drops; put it in quotes")
-            self._complete(event.anchor, _Size(1, len(event.value)))
+            self._finish_node(event.anchor, _ExpandedSize(1, len(event.value)))
         return event
 
-    def _expanded(self, anchor: str | None, line: str) -> _Size:
+    def _count_alias(self, anchor: str | None, line: str) -> _ExpandedSize:
         """Add an alias to the total and return its size. Raise InvalidSpec if it has no anchor or exceeds a limit."""
-        if (size := self._sizes.get(anchor or "")) is None:
+        if (size := self._anchor_sizes.get(anchor or "")) is None:
             raise InvalidSpec(
                 f"{self._where} is not YAML, because it has an alias without an anchor before it: {line}replace it by"
                 " its value, or quote a text that begins with *"
             )
-        self._aliased = self._aliased.with_child(size)
+        self._alias_total = self._alias_total.with_child(size)
         for found, limit, unit in (
-            (self._aliased.nodes, NODE_LIMIT, "values"),
-            (self._aliased.characters, _CHARACTER_LIMIT, "characters"),
-            (self._aliased.depth, _EXPANDED_DEPTH_LIMIT, "nested levels"),
+            (self._alias_total.nodes, MAX_ALIAS_NODES, "values"),
+            (self._alias_total.characters, _MAX_ALIAS_CHARACTERS, "characters"),
+            (self._alias_total.depth, _MAX_ALIAS_DEPTH, "nested levels"),
         ):
             if found > limit:
                 raise InvalidSpec(
@@ -86,20 +88,20 @@ class _Loader(yaml.SafeLoader):
                 )
         return size
 
-    def _complete(self, anchor: str | None, size: _Size) -> None:
+    def _finish_node(self, anchor: str | None, size: _ExpandedSize) -> None:
         if anchor:
-            self._sizes[anchor] = size
-        if self._open:
-            self._open[-1] = self._open[-1][0], self._open[-1][1].with_child(size)
+            self._anchor_sizes[anchor] = size
+        if self._open_nodes:
+            self._open_nodes[-1] = self._open_nodes[-1][0], self._open_nodes[-1][1].with_child(size)
 
-    def document(self) -> yaml.Node | None:
+    def single_document(self) -> yaml.Node | None:
         """Return the only non-empty document, or None. Raise InvalidSpec if there are several."""
         found = None
         while self.check_node():
             node = self.get_node()
             if node is not None and node.value != "":
                 if found is not None:
-                    line = _line(node.start_mark)
+                    line = _line_prefix(node.start_mark)
                     raise InvalidSpec(
                         f"{self._where} has several YAML documents: {line}remove the `---` before this line"
                     )
@@ -116,7 +118,7 @@ class _Loader(yaml.SafeLoader):
         found = {}
         for key, value in node.value:
             if not isinstance(key, yaml.ScalarNode):
-                line = _line(key.start_mark)
+                line = _line_prefix(key.start_mark)
                 raise InvalidSpec(
                     f"{self._where}: {line}a key is a list or a mapping; quote a text that begins with {{"
                 )
@@ -126,8 +128,8 @@ class _Loader(yaml.SafeLoader):
 
 def load(text: str, where: str) -> Any:
     """Parse YAML with its usual types, or return None if it is empty. Raise InvalidSpec, which begins with `where`."""
-    with _loading(text, where, ignores_tags=False) as loader:
-        node = loader.document()
+    with _open_loader(text, where, ignores_tags=False) as loader:
+        node = loader.single_document()
         return None if node is None else loader.construct_document(node)
 
 
@@ -141,8 +143,8 @@ def load_as_text(
 ) -> Any:
     """Parse like `load`, but keep scalars as strings or None, so that `project_id: 0123` stays as it is. Top-level keys
     in `typed` keep their types. `on_repeated` is called for each top-level key that occurs more than once."""
-    with _loading(text, where, ignores_tags=ignores_tags) as loader:
-        node = loader.document()
+    with _open_loader(text, where, ignores_tags=ignores_tags) as loader:
+        node = loader.single_document()
         if isinstance(node, yaml.MappingNode):
             for key, count in Counter(key.value for key, _ in node.value if isinstance(key, yaml.ScalarNode)).items():
                 if count > 1:
@@ -151,19 +153,21 @@ def load_as_text(
 
 
 @contextmanager
-def _loading(text: str, where: str, *, ignores_tags: bool) -> Iterator[_Loader]:
+def _open_loader(text: str, where: str, *, ignores_tags: bool) -> Iterator[_LimitedLoader]:
     """Yield a loader for `text`, and convert its errors to InvalidSpec without quoting the content."""
     if "\t" in text:
         with suppress(ValueError, RecursionError):  # JSON may be indented with tabs, and YAML may not
             json.loads(text)
             text = text.replace("\t", " ")
     try:
-        yield _Loader(text, where, ignores_tags=ignores_tags)
+        yield _LimitedLoader(text, where, ignores_tags=ignores_tags)
     except yaml.MarkedYAMLError as error:
         # str(error) would repeat the lines around the error. The problem itself may quote a secret, too:
         # `password: !Secret!1` is an undefined tag handle '!Secret!'.
         problem = _QUOTED.sub(r"\1 ***", error.problem or "").replace("character *** that", "a character that")
-        raise InvalidSpec(f"{where} is not YAML: {_line(error.problem_mark)}{problem}{invisible_in(text)}") from None
+        raise InvalidSpec(
+            f"{where} is not YAML: {_line_prefix(error.problem_mark)}{problem}{special_space_hint(text)}"
+        ) from None
     except yaml.reader.ReaderError as error:
         line = text.count("\n", 0, error.position) + 1
         raise InvalidSpec(f"{where} is not YAML: line {line}: it has a control character") from None
@@ -173,5 +177,5 @@ def _loading(text: str, where: str, *, ignores_tags: bool) -> Iterator[_Loader]:
         ) from None
 
 
-def _line(mark: Any) -> str:
+def _line_prefix(mark: Any) -> str:
     return f"line {mark.line + 1}: " if mark else ""

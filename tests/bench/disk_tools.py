@@ -21,9 +21,9 @@ from cinderbank.bank.format.crypto import parse_kek
 from cinderbank.cli.bank_config.file import open_backup
 from cinderbank.facts import BackupId, Device, VolumeFacts
 from cinderbank.jobs.job import Job, JobAccess, Request
-from cinderbank.jobs.processes import TUNING
+from cinderbank.jobs.processes import TUNING_ENV
 from cinderbank.ports.jobs import BackupTransfer, CheckRequest, RestoreTransfer
-from cinderbank.process import SystemClock, UlidMint
+from cinderbank.process import SystemClock, UlidGenerator
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
@@ -93,7 +93,7 @@ class Own(DiskTool):
     def __init__(self, store: LocalStore, disk: Path, beside: LocalStore, name: str = names.OWN) -> None:
         super().__init__(store, disk)
         self.name = name
-        self.environment = {**store.keys, "PYTHONPATH": str(CLONE / "operator"), **TUNING}
+        self.environment = {**store.keys, "PYTHONPATH": str(CLONE / "operator"), **TUNING_ENV}
         described: dict[str, object] = {"endpoint": store.endpoint, "bucket": BUCKET, "prefix": self.prefix}
         keks = []
         if name == names.OWN_ENCRYPTED:
@@ -106,7 +106,7 @@ class Own(DiskTool):
         patches = False if name == names.OWN_WITHOUT_PATCHES else None
         self._access = BankConfig(there, keys, SITE, keks=tuple(keks), patches=patches)
         self._bank = StoredBank(S3Store(near, keys), SITE, keks=keks, patches=patches)
-        self._mint = UlidMint(SystemClock())
+        self._mint = UlidGenerator(SystemClock())
 
     def backup(self) -> str:
         self._backup_id = self._mint.mint_backup_id()

@@ -18,7 +18,7 @@ from shlex import quote
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.index import Geometry
-from cinderbank.nbd.server import MOST_CLIENTS, uri_of
+from cinderbank.nbd.server import MAX_CLIENTS, nbd_uri
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from tests.bench import file_systems, names, shell
@@ -94,7 +94,7 @@ def _require_equal(expected: Path, found: Path) -> None:
 
 def _served(bench: Bench, tree: Tree, store: LocalStore, folder: Path, case: str) -> None:
     disk, socket, environment = folder / "disk", folder / "disk.sock", _as_user(tree, store)
-    size_bytes, uri = QUICK_SERVED_BYTES if bench.options.quick else SERVED_BYTES, quote(uri_of(socket))
+    size_bytes, uri = QUICK_SERVED_BYTES if bench.options.quick else SERVED_BYTES, quote(nbd_uri(socket))
     own = _backed_up(store, disk, size_bytes, case)
     about = Measurement(names.READ_ALL, names.SERVED, case, size_gib=size_bytes / GIB)
 
@@ -163,7 +163,7 @@ def _serving(own: Own, socket: Path, environment: dict[str, str]) -> Iterator[in
 def _random_reads(tree: Tree, uri: str, size_bytes: int) -> str:
     """A command that starts the clients at once, and fails if a read does."""
     chance, clients = random.Random(0), []
-    for _ in range(MOST_CLIENTS):
+    for _ in range(MAX_CLIENTS):
         lengths = chance.choices(READ_BYTES, k=READS_OF_CLIENT)
         reads = " ".join(f"-c 'read -q {chance.randrange(0, size_bytes - each, 512)} {each}'" for each in lengths)
         clients.append(f"{quote(str(tree.bin / 'inside'))} qemu-io -r -f raw {reads} {uri} & pids+=($!);")

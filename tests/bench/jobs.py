@@ -15,7 +15,7 @@ from pathlib import Path
 from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY
 from cinderbank.controllers.context.clouds import CLOUDS_YAML
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP
-from cinderbank.kube.paths import collection_path
+from cinderbank.kube.paths import kind_path
 from tests.bench.backups import spec, watch
 from tests.bench.bench import Bench, Done
 from tests.bench.ground import SITE
@@ -96,7 +96,7 @@ def _measure(bench: Bench, site: Site, action: str, runner: str, many: int, slot
             home.apply(*(_object(VOLUME_BACKUP, f"backup-{number}", spec(number)) for number in range(many)))
             for number in range(many):
                 home.wait_phase("vbk", f"backup-{number}", "Completed", seconds=LIMIT_SECONDS)
-            one = site.cluster.request("GET", collection_path(VOLUME_BACKUP, home.name))["items"][0]
+            one = site.cluster.request("GET", kind_path(VOLUME_BACKUP, home.name))["items"][0]
             counts = {
                 "slots": slots,
                 "transfers at once": cloud.most_downloads,

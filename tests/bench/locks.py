@@ -22,13 +22,13 @@ from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import parse_kek
-from cinderbank.bank.format.index import MOST_WIDE_PART_ENTRIES, Geometry
+from cinderbank.bank.format.index import MAX_WIDE_PART_ENTRIES, Geometry
 from cinderbank.bank.metadata import state
-from cinderbank.bank.object_lock.locks import Lock, both_copies, index_parts, named_objects, shared_versions
+from cinderbank.bank.object_lock.locks import LockSetting, index_parts, named_objects, optional_copies, shared_versions
 from cinderbank.bank.store.interface import run_parallel
 from cinderbank.bank.store.versions import LockMode
 from cinderbank.facts import BackupId
-from cinderbank.process import SystemClock, UlidMint
+from cinderbank.process import SystemClock, UlidGenerator
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
 from cinderbank.transfer.backup import run_backup
@@ -43,7 +43,7 @@ from tests.bench.wire import Request, Wire, wire
 from tests.rig.s3_servers import ROOT_KEYS
 
 BUCKET = "locked"
-LOCK = Lock(LockMode.COMPLIANCE, 30)
+LOCK = LockSetting(LockMode.COMPLIANCE, 30)
 CHUNK_BYTES, BLOCK_BYTES = 16 << 10, 1 << 10
 CHUNKS, NIGHTS = 2_048, 35
 QUICK_CHUNKS, QUICK_NIGHTS = 128, 12
@@ -107,14 +107,14 @@ def _month(store: LocalStore, seen: Wire, case: str, chunks: int, nights: int) -
     few requests would mean nothing then."""
     clock, disk = _Clock(), store.folder / case
     keks = (parse_kek(base64.b64encode(os.urandom(32)), "the bench's key"),) if case == names.ENCRYPTED else ()
-    geometry = Geometry(chunks * CHUNK_BYTES, CHUNK_BYTES, MOST_WIDE_PART_ENTRIES, BLOCK_BYTES)
+    geometry = Geometry(chunks * CHUNK_BYTES, CHUNK_BYTES, MAX_WIDE_PART_ENTRIES, BLOCK_BYTES)
     generations: dict[datetime, Generation] = {}
 
-    def opened(endpoint: str, lock: Lock | None) -> closing[S3Store]:
+    def opened(endpoint: str, lock: LockSetting | None) -> closing[S3Store]:
         location = S3Location(endpoint, BUCKET, f"{case}-{'locked' if lock else 'open'}")
         return closing(S3Store(location, S3Credentials(ROOT_KEYS.access_key, ROOT_KEYS.secret_key)))
 
-    def back_up(backup_id: BackupId, lock: Lock | None) -> list[Request]:
+    def back_up(backup_id: BackupId, lock: LockSetting | None) -> list[Request]:
         """With a bank that is newly opened, so that nothing is remembered from the night before."""
         with opened(seen.endpoint, lock) as counted_store:
             bank = StoredBank(counted_store, SITE, now=clock.now, keks=keks, patches=True, lock=lock)
@@ -127,7 +127,7 @@ def _month(store: LocalStore, seen: Wire, case: str, chunks: int, nights: int) -
     with opened(store.endpoint, LOCK) as direct:
         for night in _nights(disk, chunks, nights):
             clock.ahead = timedelta(days=night)
-            backup_id = UlidMint(clock).mint_backup_id()
+            backup_id = UlidGenerator(clock).mint_backup_id()
             without, requests = back_up(backup_id, None), back_up(backup_id, LOCK)
             bank = StoredBank(direct, SITE, read_only=True, now=clock.now, keks=keks)
             until, needed, patched = _needs(bank, direct, backup_id)
@@ -165,14 +165,16 @@ def _nights(disk: Path, chunks: int, nights: int) -> Iterable[int]:
 
 def _needs(bank: StoredBank, store: S3Store, backup_id: BackupId) -> tuple[datetime, set[str], int]:
     """Until when the seal claims the lock, the keys of all objects that the backup needs, and its chunks with patches."""
-    sealed = state.committed(store, SITE, backup_id)
+    sealed = state.read_live_commit(store, SITE, backup_id)
     if sealed is None or sealed.seal.locked_until is None:
         raise ValueError(f"backup {backup_id} claims no lock")
     reader = BackupReader.of_seal(store, SITE, backup_id, sealed, bank.keys)
     entries = list(reader.entries())
     needed = {
         *named_objects(entries, reader.manifest.sessions),
-        *both_copies(*index_parts(reader.manifest), layout.manifest(*sealed.key), layout.seal(*sealed.key)),
+        *optional_copies(
+            *index_parts(reader.manifest), layout.manifest(*sealed.key), layout.commit_record(*sealed.key)
+        ),
         *(each.key for each in shared_versions(store)),
     }
     return sealed.seal.locked_until, needed, sum(bool(each.packs) for each in entries)

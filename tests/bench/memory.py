@@ -9,7 +9,7 @@ import sys
 import time
 from dataclasses import replace
 
-from cinderbank.jobs.processes import MALLOC
+from cinderbank.jobs.processes import MALLOC_ENV
 from tests.bench.bench import Bench
 from tests.bench.measurement import Measurement
 from tests.bench.names import OWN, PEAK
@@ -44,7 +44,7 @@ def _program(size_gib: int) -> dict[str, float]:
     environment = {
         **os.environ,
         "PYTHONPATH": f"{ROOT / 'operator'}{os.pathsep}{ROOT}",
-        **MALLOC,
+        **MALLOC_ENV,
         "OPENBLAS_NUM_THREADS": "1",
     }
     done = subprocess.run(

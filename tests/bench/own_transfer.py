@@ -15,9 +15,9 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.crypto import parse_kek
 from cinderbank.facts import ImageFacts, ImageId, VolumeFacts, VolumeId
 from cinderbank.jobs.job import Job, JobAccess, JobCloud
-from cinderbank.jobs.processes import MALLOC
+from cinderbank.jobs.processes import MALLOC_ENV
 from cinderbank.ports.jobs import BackupTransfer
-from cinderbank.process import SystemClock, UlidMint
+from cinderbank.process import SystemClock, UlidGenerator
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
@@ -41,7 +41,7 @@ class OwnTransfer:
         self._image_id = ImageId(image_id)
         self._clouds_yaml = clouds_yaml
         self._key = base64.b64encode(os.urandom(32)) if encrypted else None
-        self._backup_id = UlidMint(SystemClock()).mint_backup_id()
+        self._backup_id = UlidGenerator(SystemClock()).mint_backup_id()
         keys = target.keys
         self._access = BankConfig(
             S3Location(target.endpoint, target.bucket.name, target.prefix),
@@ -78,7 +78,7 @@ class OwnTransfer:
         return f"exec {_cinderbank()} bank export {bank} {self._backup_id} - > /dev/null"
 
     def environment(self) -> Mapping[str, str]:
-        return {**self._target.keys, "PYTHONPATH": str(ROOT / "operator"), **MALLOC, "OPENBLAS_NUM_THREADS": "1"}
+        return {**self._target.keys, "PYTHONPATH": str(ROOT / "operator"), **MALLOC_ENV, "OPENBLAS_NUM_THREADS": "1"}
 
     def clean(self) -> None:
         self._store.close()

@@ -22,7 +22,7 @@ from typing import Any
 from cinderbank.facts import BackupId
 from cinderbank.kube.client import KubeApi, connect
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY
-from cinderbank.kube.paths import collection_path, object_path
+from cinderbank.kube.paths import kind_path, object_path
 from tests.bench import policy_scale
 from tests.bench.bench import Bench, Done
 from tests.bench.cost import Watch
@@ -237,7 +237,7 @@ class PoliciesJob:
             time.sleep(LOOK_SECONDS)
 
     def _list(self, kind: str) -> Iterator[Object]:
-        return self._api.list_all(collection_path(kind, self._home.name))
+        return self._api.list_all(kind_path(kind, self._home.name))
 
     def _each_of(self, kind: str, act: Callable[[str, int], object]) -> None:
         names = [each["metadata"]["name"] for each in self._list(kind)]

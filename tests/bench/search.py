@@ -11,7 +11,7 @@ from pathlib import Path
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.client.catalog import from_cluster
-from cinderbank.facts import BackupSelector, Chosen, VolumeId
+from cinderbank.facts import BackupSelector, SelectedBackup, VolumeId
 from tests.bench.bench import Bench
 from tests.bench.measurement import Measurement
 from tests.bench.names import OWN
@@ -32,7 +32,7 @@ def run(bench: Bench, stage: None) -> None:
 def _measure(bench: Bench, store: LargeBank) -> None:
     def find(bank: StoredBank, volume: int, selector: BackupSelector) -> None:
         found = bank.select(selector)
-        if not isinstance(found, Chosen) or found.backup_id != store.newest(volume).backup_id or found.warnings:
+        if not isinstance(found, SelectedBackup) or found.backup_id != store.newest(volume).backup_id or found.warnings:
             raise AssertionError(found)
 
     def claims(bank: StoredBank, volumes: range) -> None:

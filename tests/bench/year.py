@@ -21,8 +21,8 @@ import numpy as np
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES
 from cinderbank.facts import BackupId
-from cinderbank.jobs.processes import TUNING
-from cinderbank.process import SystemClock, UlidMint
+from cinderbank.jobs.processes import TUNING_ENV
+from cinderbank.process import SystemClock, UlidGenerator
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_restore
@@ -47,7 +47,7 @@ def run(bench: Bench, workload: str, folder: Path, recorded_nights: int) -> None
     """In a process with the allocator's settings of a Job, which halve its CPU."""
     nights = QUICK_NIGHTS if bench.options.quick else names.YEAR_NIGHTS
     words = [sys.executable, "-m", __name__, *map(str, (folder, recorded_nights, nights))]
-    with subprocess.Popen(words, cwd=CLONE, env={**os.environ, **TUNING}, stdout=subprocess.PIPE) as living:
+    with subprocess.Popen(words, cwd=CLONE, env={**os.environ, **TUNING_ENV}, stdout=subprocess.PIPE) as living:
         assert living.stdout is not None
         for action, night, counts in map(json.loads, living.stdout):
             bench.note(Measurement(action, names.OWN, workload, night, counts=counts))
@@ -98,7 +98,7 @@ class _Bank:
         self._disk = disk
         self._store = MemoryStore()
         self._bank = StoredBank(self._store, SITE)
-        self._mint = UlidMint(SystemClock())
+        self._mint = UlidGenerator(SystemClock())
         self._last: BackupId | None = None
 
     def back_up(self) -> None:

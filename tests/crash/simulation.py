@@ -12,8 +12,8 @@ from cinderbank.errors import CinderbankError
 from cinderbank.facts import GIB, VolumeFacts, VolumeId
 from cinderbank.ports.ceph import CephKeys
 from cinderbank.restore.reconcile import RESTORE
-from cinderbank.runs.reconcile import TickResult, tick, tick_blocked
-from cinderbank.runs.steps import Offline, TickContext
+from cinderbank.runs.reconcile import ReconcileResult, reconcile_blocked, reconcile_run
+from cinderbank.runs.steps import OfflineContext, ReconcileContext
 from tests.builders import BACKUP_ID, backup_record, backup_request, restore_record
 from tests.fakes.bank import FakeBank, Session
 from tests.fakes.cinder import FakeCinder
@@ -44,12 +44,12 @@ class Site:
         self.claims = FakeClaims(self.cloud, self.faults)
         self.identities = FakeIdentities()
         self.steps: list[str] = []
-        self.results: list[TickResult] = []
+        self.results: list[ReconcileResult] = []
         self.crashes = 0
         self.ceph: CephKeys | None = None
 
-    def world(self) -> TickContext:
-        return TickContext(
+    def world(self) -> ReconcileContext:
+        return ReconcileContext(
             self.stored.open(),
             self.clock,
             FakeCinder(self.cloud),
@@ -72,12 +72,12 @@ class BackupSimulation(Site):
         record = backup_record(request=backup_request(**request))
         self.stored: FakeObject = FakeObject(record, self.faults)
 
-    def tick(self) -> TickResult:
-        return tick(BACKUP, self.stored.record, self.world())
+    def tick(self) -> ReconcileResult:
+        return reconcile_run(BACKUP, self.stored.record, self.world())
 
-    def blocked(self, error: CinderbankError) -> TickResult:
-        offline = Offline(self.stored.open(), self.clock)
-        return tick_blocked(BACKUP, self.stored.record, offline, error)
+    def blocked(self, error: CinderbankError) -> ReconcileResult:
+        offline = OfflineContext(self.stored.open(), self.clock)
+        return reconcile_blocked(BACKUP, self.stored.record, offline, error)
 
     def request(self, **changes: Any) -> None:
         """Somebody edits the spec."""
@@ -98,8 +98,8 @@ class RestoreSimulation(Site):
         record = replace(record, request=replace(record.request, **request))
         self.stored: FakeObject = FakeObject(record, self.faults)
 
-    def tick(self) -> TickResult:
-        return tick(RESTORE, self.stored.record, self.world())
+    def tick(self) -> ReconcileResult:
+        return reconcile_run(RESTORE, self.stored.record, self.world())
 
     def request(self, **changes: Any) -> None:
         """Somebody edits the spec."""

@@ -6,11 +6,11 @@ from dataclasses import dataclass, field, fields, replace
 from datetime import datetime, timedelta
 
 from cinderbank.facts import GIB, VolumeId
-from cinderbank.restore.pvc_state import ClaimMode, Peer, SwapSet, Undone
+from cinderbank.restore.pvc_state import PeerRestore, PvcMode, RollbackSet, UndoSource
 from cinderbank.restore.reconcile import RESTORE
-from cinderbank.restore.steps import ClaimRequest, SwapContext
+from cinderbank.restore.steps import PvcRequest, RollbackContext
 from cinderbank.runs.pvc.interface import CSI_DRIVER, PersistentVolumeFacts, PodFacts, ReclaimPolicy
-from cinderbank.runs.reconcile import tick
+from cinderbank.runs.reconcile import reconcile_run
 from tests.builders import restore_record
 from tests.crash.simulation import OLD, RestoreSimulation
 from tests.fakes.claims import NAMESPACE, FakeClaims
@@ -104,9 +104,9 @@ class Swaps(RestoreSimulation):
         self.restores: dict[str, FakeObject] = {}
         self._jobs: dict[str, FakeTransfers] = {}
         self._due: dict[str, datetime | None] = {}
-        self._views: list[list[Peer]] = [[]] * (lag + 1)
+        self._views: list[list[PeerRestore]] = [[]] * (lag + 1)
 
-    def add(self, name: str, claim: ClaimRequest, **request) -> FakeObject:
+    def add(self, name: str, claim: PvcRequest, **request) -> FakeObject:
         record = restore_record()
         identity = replace(record.identity, namespace=NAMESPACE, name=name, uid=f"uid-{name}")
         record = replace(record, identity=identity, request=replace(record.request, claim=claim, **request))
@@ -119,14 +119,14 @@ class Swaps(RestoreSimulation):
         return [
             self.add(
                 f"{order}-{claim}",
-                ClaimRequest(
+                PvcRequest(
                     claim,
                     reclaim_policy=ReclaimPolicy.INHERIT,
-                    mode=ClaimMode.REPLACE,
+                    mode=PvcMode.REPLACE,
                     old_volume=self.claims.claims[claim].volume_name,
-                    set=SwapSet(order, size or len(claims)),
+                    set=RollbackSet(order, size or len(claims)),
                 ),
-                undoes=Undone(f"{undoes}-{claim}") if undoes else None,
+                undoes=UndoSource(f"{undoes}-{claim}") if undoes else None,
             )
             for claim in claims
         ]
@@ -135,7 +135,7 @@ class Swaps(RestoreSimulation):
         stored.change(replace(stored.record, request=replace(stored.record.request, **changes)))
         self._due[stored.record.identity.name] = self.clock.now()
 
-    def _peers(self) -> list[Peer]:
+    def _peers(self) -> list[PeerRestore]:
         found = []
         for number, (name, stored) in enumerate(self.restores.items()):
             asked, memory = stored.record.request.claim, stored.record.memory
@@ -143,21 +143,23 @@ class Swaps(RestoreSimulation):
                 ended = (memory.outcome.phase, memory.outcome.final) if memory.outcome else ("", False)
                 stage, decision = (memory.swap.stage, memory.swap.decision) if memory.swap else (None, None)
                 found.append(
-                    Peer(
+                    PeerRestore(
                         name, f"uid-{name}", f"{number:03}", asked.name, asked.mode, asked.set, stage, *ended, decision
                     )
                 )
         return found
 
-    def _undone(self, name: str) -> Undone | None:
+    def _undone(self, name: str) -> UndoSource | None:
         memory = self.restores[name].record.memory if name in self.restores else None
         return (
-            Undone(name, f"uid-{name}", memory.swap.old_volume) if memory and memory.outcome and memory.swap else None
+            UndoSource(name, f"uid-{name}", memory.swap.old_volume)
+            if memory and memory.outcome and memory.swap
+            else None
         )
 
     def _guard(self) -> None:
         records = [each.record for each in self.restores.values() if self.has_guard and not each.gone]
-        swapping = (it.memory for it in records if it.request.mode is ClaimMode.REPLACE and not it.request.dry_run)
+        swapping = (it.memory for it in records if it.request.mode is PvcMode.REPLACE and not it.request.dry_run)
         self.claims.guarded = {memory.claim.name for memory in swapping if memory.claim and not memory.outcome}
 
     def _tick(self, name: str) -> None:
@@ -165,9 +167,9 @@ class Swaps(RestoreSimulation):
         plain = self.world()
         self._guard()
         given = {each.name: getattr(plain, each.name) for each in fields(plain)}
-        world = SwapContext(**given, peers=lambda: self._views[0], find_undone=self._undone)
+        world = RollbackContext(**given, peers=lambda: self._views[0], find_undone=self._undone)
         try:
-            result = tick(RESTORE, self.stored.record, world)
+            result = reconcile_run(RESTORE, self.stored.record, world)
         except Crash:
             self.crashes += 1
             self.transfers.restart()

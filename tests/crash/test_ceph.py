@@ -16,9 +16,9 @@ from cinderbank.backup.steps import Incremental
 from cinderbank.errors import Forbidden, Retryable, Unavailable, Unsupported
 from cinderbank.facts import GIB, JobFailed
 from cinderbank.ports.ceph import CephAccess
-from cinderbank.restore.placement import Wanted
+from cinderbank.restore.placement import PlacementRequest
 from cinderbank.runs import intents
-from cinderbank.runs.state import Intent, Phase, Transport
+from cinderbank.runs.state import Phase, StepIntent, Transport
 from tests.crash import test_devices, test_given_snapshot, test_pvcs
 from tests.crash.simulation import crash_points, run
 from tests.crash.test_devices import KINDS, assert_failed, finish
@@ -281,7 +281,7 @@ def test_an_encrypted_volume_uses_a_device(kind: str) -> None:
 
 @pytest.mark.parametrize("then", ["Device", "Glance"])
 def test_plaintext_is_not_written_into_the_image_of_an_encrypted_type(then: str) -> None:
-    simulation = site("restore", then, wanted=Wanted("luks"), size_gib=2)
+    simulation = site("restore", then, wanted=PlacementRequest("luks"), size_gib=2)
     simulation.cloud.volume_types.append("luks")
     memory = run(simulation).stored.record.memory
     assert memory.outcome.reason == "Restored" and len(simulation.cloud.volumes) == 1
@@ -366,7 +366,7 @@ def test_ids_in_the_intents_reach_no_job(kind: str) -> None:
         ids = {intents.SNAPSHOT: snapshot.id}
     else:
         edit(simulation, created_volume_id=other.id)
-    forged = [Intent(step, simulation.clock.now(), 1, each, seen=True) for step, each in ids.items()]
+    forged = [StepIntent(step, simulation.clock.now(), 1, each, seen=True) for step, each in ids.items()]
     edit(simulation, intents=(*simulation.stored.record.memory.intents, *forged))
     assert finish(simulation).transport is Transport.CEPH
     opened = {each for image in simulation.transfers.in_ceph for each in (image.volume_id, image.snapshot_id)}

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from cinderbank.facts import GIB, QuotaLeft
-from cinderbank.policy.stuck_cleanup import need_of, without_room
+from cinderbank.facts import GIB, FreeQuota
+from cinderbank.policy.stuck_cleanup import quota_held_by, volumes_lacking_quota
 from tests.builders import volume
 from tests.crash.test_ceph import UNUSABLE
 from tests.crash.test_quota import Project
@@ -47,8 +47,8 @@ def test_a_set_with_hooks_needs_only_its_snapshots(project):
 
 def test_a_policy_counts_only_the_snapshots_that_a_stuck_clean_up_leaves():
     source = volume(size_gib=10)
-    quota = QuotaLeft(volumes=0, gib=30, snapshots=3, per_volume_gib=1)
-    assert not without_room({source.id: [need_of(source, {"snapshot"})]}, quota)
+    quota = FreeQuota(volumes=0, gib=30, snapshots=3, per_volume_gib=1)
+    assert not volumes_lacking_quota({source.id: [quota_held_by(source, {"snapshot"})]}, quota)
 
 
 @pytest.mark.parametrize(("gigabytes", "snapshots"), [(40, 3), (30, 4)])

@@ -13,10 +13,10 @@ import pytest
 from cinderbank.backup.steps import EncryptedVolumes
 from cinderbank.errors import Forbidden, OutcomeUnknown, OverQuota, Unavailable, Unsupported
 from cinderbank.facts import ENCRYPTION_TAG, GIB, VolumeId
-from cinderbank.restore.placement import Wanted
+from cinderbank.restore.placement import PlacementRequest
 from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs.intents import UNFINISHED
-from cinderbank.runs.state import Phase, Timeouts, Transport
+from cinderbank.runs.state import Phase, RunTimeouts, Transport
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, every, run
 from tests.crash.test_backup import assert_backed_up, assert_no_leftovers
@@ -36,7 +36,7 @@ CLUSTERS: dict[str, dict[str, Any]] = {
 
 
 def site(kind: str, cluster: str = "same project", **request: Any) -> Any:
-    request["timeouts"] = Timeouts(attach=timedelta(seconds=3))
+    request["timeouts"] = RunTimeouts(attach=timedelta(seconds=3))
     made = BackupSimulation(**request) if kind == "backup" else RestoreSimulation(drill=kind == "drill", **request)
     made.transfers.devices = FakeDevices(made.cloud, **CLUSTERS[cluster])
     cloud = made.cloud  # fewer ticks that only wait
@@ -236,7 +236,7 @@ def test_its_plain_text_is_written_only_to_a_volume_that_is_encrypted_as_before(
     assert finish(encrypted("restore")).outcome.reason == "Restored"
     assert finish(encrypted("drill")).outcome.reason == "Verified"
     for volume_type, reason in (("ssd", "VolumeNotEncrypted"), ("weak", "EncryptionDiffers")):
-        simulation = encrypted("restore", wanted=Wanted(volume_type))
+        simulation = encrypted("restore", wanted=PlacementRequest(volume_type))
         assert_failed(simulation, reason)
         assert "StartTransfer" not in simulation.steps
     without = encrypted("restore")

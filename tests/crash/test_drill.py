@@ -18,10 +18,10 @@ from cinderbank.errors import (
     Unavailable,
 )
 from cinderbank.facts import Condition, JobFailed
-from cinderbank.restore.drill import MOST_TRIES
+from cinderbank.restore.drill import MAX_REPORT_TRIES
 from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.intents import DRILL_TAG, RESTORE_TAG, drill_volume_name
-from cinderbank.runs.state import Outcome, Phase, Transport
+from cinderbank.runs.state import Phase, RunOutcome, Transport
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import (
     OLD,
@@ -56,7 +56,7 @@ EFFECTS = effects_of_a_clean_run()
 POINTS = [(n, when) for n in range(EFFECTS) for when in ("before", "after")]
 
 
-def outcome_of(simulation: RestoreSimulation) -> Outcome:
+def outcome_of(simulation: RestoreSimulation) -> RunOutcome:
     outcome = simulation.stored.record.memory.outcome
     assert outcome is not None and outcome.final
     return outcome
@@ -352,7 +352,7 @@ def test_a_difference_waits_until_it_can_be_reported() -> None:
 )
 def test_a_difference_that_can_never_be_reported_ends_and_is_told(error: CinderbankError) -> None:
     simulation = drill_that_finds_a_difference()
-    simulation.faults.fail_next("report_difference", error, times=MOST_TRIES)
+    simulation.faults.fail_next("report_difference", error, times=MAX_REPORT_TRIES)
     run(simulation, ticks=4000)
     assert_nothing_left(simulation)
     outcome = outcome_of(simulation)
@@ -366,7 +366,7 @@ def test_a_difference_that_can_never_be_reported_ends_and_is_told(error: Cinderb
 
 def test_a_difference_waits_for_a_bank_that_is_away_as_long_as_it_takes() -> None:
     simulation = drill_that_finds_a_difference()
-    simulation.faults.fail_next("report_difference", Unavailable("away"), times=MOST_TRIES + 5)
+    simulation.faults.fail_next("report_difference", Unavailable("away"), times=MAX_REPORT_TRIES + 5)
     run(simulation, ticks=4000)
     assert_different(simulation)
 

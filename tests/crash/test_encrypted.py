@@ -10,8 +10,8 @@ import pytest
 from cinderbank.backup.steps import EncryptedVolumes
 from cinderbank.errors import Forbidden, InvalidSpec, OutcomeUnknown, Unavailable
 from cinderbank.facts import GIB, ImageId
-from cinderbank.ports.cloud import Secret
-from cinderbank.restore.placement import Wanted
+from cinderbank.ports.cloud import KeyManagerSecret
+from cinderbank.restore.placement import PlacementRequest
 from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.intents import image_name
 from cinderbank.runs.state import Phase, Transport
@@ -38,7 +38,7 @@ def restore(**request: Any) -> RestoreSimulation:
     simulation.cloud.volume_types.append("luks")
     session = simulation.bank.sessions[BACKUP_ID]
     session.size_bytes = SIZE
-    session.key = Secret(KEY, "symmetric", "aes", 256)
+    session.key = KeyManagerSecret(KEY, "symmetric", "aes", 256)
     return simulation
 
 
@@ -339,13 +339,13 @@ def test_a_key_manager_that_is_away_keeps_nothing_but_its_own_secret(stage: str,
 @pytest.mark.parametrize(
     ("wanted", "kind", "reason"),
     [
-        (Wanted(volume_type="other"), replace(LUKS, cipher="aes-cbc-essiv"), "EncryptionDiffers"),
-        (Wanted(volume_type="other"), replace(LUKS, provider="luks2"), "EncryptionDiffers"),
-        (Wanted(volume_type="other"), replace(LUKS, key_size_bits=512), "EncryptionDiffers"),
-        (Wanted(volume_type="ssd"), LUKS, "VolumeFailed"),
+        (PlacementRequest(volume_type="other"), replace(LUKS, cipher="aes-cbc-essiv"), "EncryptionDiffers"),
+        (PlacementRequest(volume_type="other"), replace(LUKS, provider="luks2"), "EncryptionDiffers"),
+        (PlacementRequest(volume_type="other"), replace(LUKS, key_size_bits=512), "EncryptionDiffers"),
+        (PlacementRequest(volume_type="ssd"), LUKS, "VolumeFailed"),
     ],
 )
-def test_a_type_that_does_not_fit_ends_it(wanted: Wanted, kind: Any, reason: str) -> None:
+def test_a_type_that_does_not_fit_ends_it(wanted: PlacementRequest, kind: Any, reason: str) -> None:
     simulation = restore(wanted=wanted)
     simulation.cloud.volume_types.append("other")
     simulation.cloud.encrypted_types["other"] = kind
@@ -394,7 +394,7 @@ def test_a_drill_is_refused_before_anything_is_made() -> None:
 @pytest.mark.parametrize("default", [False, True])
 def test_a_drill_into_an_encrypted_type_proves_nothing_and_leaves_no_key(default: bool) -> None:
     """An image of its scratch volume is ciphertext: a good backup must not be told as another one."""
-    wanted = Wanted() if default else Wanted(volume_type="luks")
+    wanted = PlacementRequest() if default else PlacementRequest(volume_type="luks")
     simulation = RestoreSimulation(drill=True, wanted=wanted)
     simulation.cloud.volume_types = ["luks", "other"] if default else ["ssd", "luks"]
     run(simulation)

@@ -9,14 +9,14 @@ import pytest
 
 from cinderbank.backup.steps import DeletionPolicy
 from cinderbank.errors import Forbidden, InvalidSpec, OutcomeUnknown, OverQuota, SourceGone, Unavailable
-from cinderbank.facts import GIB, ChunksFound, QuotaLeft
-from cinderbank.runs.state import Outcome, Phase, Timeouts
+from cinderbank.facts import GIB, ChunkPresence, FreeQuota
+from cinderbank.runs.state import Phase, RunOutcome, RunTimeouts
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, Simulation, run
 from tests.crash.test_backup import assert_backed_up, assert_no_leftovers
 from tests.fakes.faults import Crash
 
 
-def assert_failed(simulation: BackupSimulation, reason: str) -> Outcome:
+def assert_failed(simulation: BackupSimulation, reason: str) -> RunOutcome:
     outcome = simulation.stored.record.memory.outcome
     assert outcome is not None
     assert (outcome.phase, outcome.reason, outcome.final) == (Phase.FAILED, reason, True)
@@ -315,7 +315,7 @@ def test_a_session_that_was_swept_away() -> None:
 
 def test_cinder_volume_died_during_the_upload() -> None:
     """Only an administrator can free the volume: told by id, tried for ever, then all is clean."""
-    simulation = BackupSimulation(timeouts=Timeouts(image=timedelta(minutes=30)))
+    simulation = BackupSimulation(timeouts=RunTimeouts(image=timedelta(minutes=30)))
     simulation.cloud.turn_out("image", "stuck")
     run(simulation, until=lambda s: s.stored.record.memory.outcome is not None)
     outcome = simulation.stored.record.memory.outcome
@@ -515,22 +515,22 @@ def test_a_status_that_is_refused_holds_the_backup_until_it_is_taken() -> None:
 
 
 @pytest.mark.parametrize(
-    ("left", "spec"), [(QuotaLeft(0, 9), {}), (QuotaLeft(9, 4), {"size_gib": 5}), (QuotaLeft(None, 0), {"drill": True})]
+    ("left", "spec"), [(FreeQuota(0, 9), {}), (FreeQuota(9, 4), {"size_gib": 5}), (FreeQuota(None, 0), {"drill": True})]
 )
-def test_a_restore_larger_than_the_quota_waits_before_the_first_byte(left: QuotaLeft, spec: dict[str, Any]) -> None:
+def test_a_restore_larger_than_the_quota_waits_before_the_first_byte(left: FreeQuota, spec: dict[str, Any]) -> None:
     simulation = RestoreSimulation(**spec)
     simulation.cloud.quota_left = left
     run(simulation, until=lambda s: len(s.results) == 40)
     assert conditions_of(simulation)["Stalled"] == ("True", "QuotaTooSmall")
     assert not simulation.cloud.images and not simulation.transfers.attempts
     assert simulation.bank.pins, "retention must not take the backup in the meantime"
-    simulation.cloud.quota_left = QuotaLeft(1, 5)
+    simulation.cloud.quota_left = FreeQuota(1, 5)
     assert phase_of(run(simulation)) is Phase.COMPLETED
 
 
 def test_missing_chunks_are_found_before_the_first_byte() -> None:
     plain, salvage = RestoreSimulation(), RestoreSimulation(salvage=True)
-    plain.bank.chunks = salvage.bank.chunks = ChunksFound(256, 256, 2)
+    plain.bank.chunks = salvage.bank.chunks = ChunkPresence(256, 256, 2)
     assert conditions_of(run(plain))["Stalled"] == ("True", "BackupDamaged")
     assert "create_image" not in plain.faults.effects
     assert phase_of(run(salvage)) is Phase.COMPLETED

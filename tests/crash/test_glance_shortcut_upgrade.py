@@ -10,7 +10,7 @@ import pytest
 
 from cinderbank import facts
 from cinderbank.errors import Forbidden, Unavailable, Unsupported
-from cinderbank.model import adapter
+from cinderbank.model import type_adapter
 from cinderbank.ports import jobs
 from cinderbank.runs import intents
 from cinderbank.runs.compat import is_leaving
@@ -34,10 +34,10 @@ def upgraded(state):
     site.transfers.devices = FakeDevices(site.cloud)
     site.cloud.volume_types.append("luks")
     if (job := state["job"]) and job["ends"]:
-        transfer = adapter(getattr(jobs, job["kind"])).validate_python(job["of"])
+        transfer = type_adapter(getattr(jobs, job["kind"])).validate_python(job["of"])
         site.transfers._running = (transfer, datetime.fromisoformat(job["ends"]))
     elif job:
-        site.transfers._ended = adapter(getattr(facts, job["kind"])).validate_python(job["of"])
+        site.transfers._ended = type_adapter(getattr(facts, job["kind"])).validate_python(job["of"])
     return site
 
 

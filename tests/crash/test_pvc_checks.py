@@ -7,14 +7,14 @@ from dataclasses import replace
 import pytest
 
 from cinderbank.errors import Forbidden
-from cinderbank.restore.placement import Wanted
-from cinderbank.restore.pvc_state import ClaimMode
-from cinderbank.restore.steps import ClaimRequest
+from cinderbank.restore.placement import PlacementRequest
+from cinderbank.restore.pvc_state import PvcMode
+from cinderbank.restore.steps import PvcRequest
 from cinderbank.runs.pvc.interface import ReclaimPolicy, VolumeMode
-from cinderbank.runs.pvc.storage_class import ClassFacts, DriverOptions
+from cinderbank.runs.pvc.storage_class import DriverOptions, StorageClassFacts
 from tests.crash.simulation import OLD, RestoreSimulation, run
 
-CLAIM = ClaimRequest("data", storage_class="fast", volume_mode=VolumeMode.FILESYSTEM, fs_type="ext4")
+CLAIM = PvcRequest("data", storage_class="fast", volume_mode=VolumeMode.FILESYSTEM, fs_type="ext4")
 
 
 def site_with(claim=CLAIM, nodes=(), **request):
@@ -38,13 +38,13 @@ def warnings(site):
     ],
 )
 def test_the_volume_is_created_where_a_node_is(nodes, asked, zone, warned):
-    site = run(site_with(nodes=nodes, wanted=Wanted(availability_zone=asked)))
+    site = run(site_with(nodes=nodes, wanted=PlacementRequest(availability_zone=asked)))
     assert [each.availability_zone for each in site.cloud.volumes.values()] == [zone]
     assert list(warnings(site)) == warned
 
 
 def test_the_volume_of_a_waiting_pod_is_created_in_the_zone_of_its_node():
-    site = site_with(replace(CLAIM, mode=ClaimMode.RESERVE), nodes={"az2", "az3"})
+    site = site_with(replace(CLAIM, mode=PvcMode.RESERVE), nodes={"az2", "az3"})
     site.claims.nodes = {"node-7": "az3"}
     site.claims.add_claim("data", storage_class="fast", selected_node="node-7", wants_other_data=True)
     assert run(site).claims.made[0].zone == "az3" and site.claims.claims["data"].phase == "Bound"
@@ -75,7 +75,7 @@ def test_the_class_gives_secrets_mount_options_policy_and_a_missing_type():
         "node-stage": ("${pvc.namespace}", "key-${pvc.name}"),
         "node-publish": ("${pvc.name}", "theirs"),
     }
-    site.claims.classes = {"fast": ClassFacts("fast", "nvme", options=DriverOptions(secrets, ("discard",)))}
+    site.claims.classes = {"fast": StorageClassFacts("fast", "nvme", options=DriverOptions(secrets, ("discard",)))}
     site.cloud.volume_types = ["nvme"]
     made, namespace = run(site).claims.made[0], site.stored.record.identity.namespace
     given = {"controller-publish": ("kube-system", "cloud"), "node-stage": (namespace, "key-data")}

@@ -9,16 +9,9 @@ import pytest
 
 from cinderbank.errors import Conflict, OutcomeUnknown
 from cinderbank.facts import GIB
-from cinderbank.restore.steps import ClaimRequest, OnDelete
+from cinderbank.restore.steps import OnDelete, PvcRequest
 from cinderbank.runs.intents import RESTORE_TAG, persistent_volume_name
-from cinderbank.runs.pvc.interface import (
-    ClaimedVolume,
-    NewClaim,
-    NewPersistentVolume,
-    ReclaimPolicy,
-    VolumeMode,
-    to_tags,
-)
+from cinderbank.runs.pvc.interface import NewPersistentVolume, NewPvc, PvcVolume, ReclaimPolicy, VolumeMode, pvc_to_tags
 from cinderbank.runs.state import Phase
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, Simulation, crash_points, run
@@ -28,10 +21,10 @@ from tests.sweeps import sample_and_all, sampled
 
 VOLUME_ID = "0f6cb9ac-5f5e-4b63-8c0e-6cbd1d3c3a01"
 PERSISTENT_VOLUME = persistent_volume_name("uid-1")
-CLAIM = ClaimRequest("data")
+CLAIM = PvcRequest("data")
 
 
-def simulated(claim: ClaimRequest = CLAIM, **request: Any) -> RestoreSimulation:
+def simulated(claim: PvcRequest = CLAIM, **request: Any) -> RestoreSimulation:
     return RestoreSimulation(claim=claim, **request)
 
 
@@ -78,11 +71,11 @@ def outcome_of(simulation: Simulation) -> tuple[Phase, str]:
 
 
 def test_a_claim_is_made_and_bound() -> None:
-    simulation = simulated(ClaimRequest("data", "fast", ("ReadWriteMany",), reclaim_policy=ReclaimPolicy.DELETE))
+    simulation = simulated(PvcRequest("data", "fast", ("ReadWriteMany",), reclaim_policy=ReclaimPolicy.DELETE))
     run(simulation)
     assert_claimed(simulation)
     persistent, claim = simulation.claims.made
-    assert isinstance(persistent, NewPersistentVolume) and isinstance(claim, NewClaim)
+    assert isinstance(persistent, NewPersistentVolume) and isinstance(claim, NewPvc)
     assert persistent.claim == claim.claim == simulation.stored.record.memory.claim
     assert (claim.claim.storage_class, claim.claim.access_modes) == ("fast", ("ReadWriteMany",))
     assert (persistent.reclaim_policy, persistent.zone) == (ReclaimPolicy.DELETE, "")
@@ -134,7 +127,7 @@ def test_leaving_at_every_stage_with_a_crash_everywhere(
     stage: str, how: str, policy: ReclaimPolicy, stride: int
 ) -> None:
     def left() -> RestoreSimulation:
-        simulation = simulated(ClaimRequest("data", reclaim_policy=policy))
+        simulation = simulated(PvcRequest("data", reclaim_policy=policy))
         run(simulation, until=lambda s: s.steps[-1:] == [stage])
         if how == "cancel":
             simulation.request(cancel=True)
@@ -157,7 +150,7 @@ def test_leaving_at_every_stage_with_a_crash_everywhere(
 @pytest.mark.parametrize("policy", list(ReclaimPolicy))
 @pytest.mark.parametrize("on_delete", list(OnDelete))
 def test_deleting_a_completed_restore(on_delete: OnDelete, policy: ReclaimPolicy) -> None:
-    simulation = simulated(ClaimRequest("data", reclaim_policy=policy), on_delete=on_delete)
+    simulation = simulated(PvcRequest("data", reclaim_policy=policy), on_delete=on_delete)
     run(simulation)
     simulation.stored.delete()
     run(simulation)
@@ -249,10 +242,10 @@ def test_a_released_persistent_volume_goes_though_another_claim_has_the_name() -
     assert_nothing_left(simulation)
 
 
-def backed_up_as(mode: VolumeMode, claim: ClaimRequest) -> RestoreSimulation:
+def backed_up_as(mode: VolumeMode, claim: PvcRequest) -> RestoreSimulation:
     simulation = simulated(claim)
-    source = ClaimedVolume("db", "", "", ("ReadWriteOnce",), mode)
-    simulation.bank.sessions[BACKUP_ID].tags = to_tags(source, "shop")
+    source = PvcVolume("db", "", "", ("ReadWriteOnce",), mode)
+    simulation.bank.sessions[BACKUP_ID].tags = pvc_to_tags(source, "shop")
     simulation.claims.add_claim("data")
     return simulation
 
@@ -268,7 +261,7 @@ def test_raw_data_never_gets_into_a_claim_with_a_file_system_unasked() -> None:
 
 @pytest.mark.parametrize(("mode", "asked"), [(VolumeMode.BLOCK, VolumeMode.FILESYSTEM), (VolumeMode.FILESYSTEM, None)])
 def test_a_file_system_does(mode: VolumeMode, asked: VolumeMode | None) -> None:
-    simulation = backed_up_as(mode, ClaimRequest("data", volume_mode=asked))
+    simulation = backed_up_as(mode, PvcRequest("data", volume_mode=asked))
     run(simulation)
     assert_claimed(simulation, ours=False)
 
@@ -277,7 +270,7 @@ def test_a_file_system_does(mode: VolumeMode, asked: VolumeMode | None) -> None:
     ("there", "reason"), [({"volume_name": "pvc-1"}, "ClaimBound"), ({"storage_class": "slow"}, "ClaimIncompatible")]
 )
 def test_a_dry_run_tells_what_would_fail(there: dict[str, Any], reason: str) -> None:
-    simulation = simulated(ClaimRequest("data", ""), dry_run=True)
+    simulation = simulated(PvcRequest("data", ""), dry_run=True)
     simulation.claims.add_claim("data", **there)
     run(simulation)
     assert outcome_of(simulation) == (Phase.FAILED, reason)
@@ -285,7 +278,7 @@ def test_a_dry_run_tells_what_would_fail(there: dict[str, Any], reason: str) -> 
 
 
 def test_a_dry_run_plans_the_claim_and_makes_nothing() -> None:
-    simulation = simulated(ClaimRequest("data", "fast"), dry_run=True, on_delete=OnDelete.DELETE)
+    simulation = simulated(PvcRequest("data", "fast"), dry_run=True, on_delete=OnDelete.DELETE)
     run(simulation)
     assert outcome_of(simulation) == (Phase.COMPLETED, "DryRun")
     plan = simulation.stored.record.memory.claim
@@ -308,7 +301,7 @@ def test_a_dry_run_plans_the_claim_and_makes_nothing() -> None:
 @pytest.mark.parametrize("late", [False, True])
 def test_a_claim_that_can_not_have_it(there: dict[str, Any], reason: str, late: bool) -> None:
     """At best nothing was made; one that turns up while the data moves is left alone all the same."""
-    simulation = simulated(ClaimRequest("data", "", ("ReadWriteOnce",)))
+    simulation = simulated(PvcRequest("data", "", ("ReadWriteOnce",)))
     if late:
         run(simulation, until=lambda s: s.steps[-1:] == ["StartTransfer"])
     claim = simulation.claims.add_claim("data", **there)

@@ -10,8 +10,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from cinderbank.app import TRANSFERS_AT_ONCE
-from cinderbank.backup.quota import backup_standings
+from cinderbank.app import DEFAULT_TRANSFER_SLOTS
+from cinderbank.backup.quota import backup_quota_states
 from cinderbank.backup.reconcile import BACKUP as BACKUPS
 from cinderbank.controllers.context.set_index import SetIndex
 from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, is_in_set
@@ -20,7 +20,7 @@ from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.work_queue import RunQueue, WorkQueue
 from cinderbank.runs.quota_reservations import Reservations
-from cinderbank.runs.reconcile import tick
+from cinderbank.runs.reconcile import reconcile_run
 from cinderbank.runs.state import Phase, Transport
 from tests.crash.simulation import BackupSimulation
 from tests.crash.test_sets import hook
@@ -48,7 +48,7 @@ class CountingCinder(FakeCinder):
 class Project(House):
     """One project, and an operator with the slots that it has in a cluster."""
 
-    def __init__(self, *sizes_gib, slots=TRANSFERS_AT_ONCE[True]):
+    def __init__(self, *sizes_gib, slots=DEFAULT_TRANSFER_SLOTS[True]):
         self.keys, self.slots, self.stalled, self.begun = [], slots, set(), []
         super().__init__()
         cloud = self.cloud
@@ -336,8 +336,8 @@ def test_backups_take_turns_at_the_quota_of_the_project_of_the_nodes():
         clock.advance(1)
         for number, run in enumerate(runs):
             record = run.stored.record
-            result = tick(BACKUPS, record, replace(run.world(), ask_quota=partial(quota.ask, number)))
-            quota.see(number, backup_standings(record.request, result.memory, clock.now(), ""), clock.now())
+            result = reconcile_run(BACKUPS, record, replace(run.world(), ask_quota=partial(quota.ask, number)))
+            quota.see(number, backup_quota_states(record.request, result.memory, clock.now(), ""), clock.now())
             phases[number] = result.report.phase
     assert ([*phases.values()], cloud.over_quota) == ([Phase.COMPLETED] * 3, [])
 

@@ -6,11 +6,11 @@ from dataclasses import replace
 
 import pytest
 
-from cinderbank.bank.format.records import MAX_TEXT
+from cinderbank.bank.format.records import MAX_TEXT_CHARS
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, Unavailable, Unsupported
 from cinderbank.runs.intents import RESTORE_TAG, UNFINISHED, without_tags
 from cinderbank.runs.state import Transport
-from cinderbank.runs.volume_properties import LEFT_OUT_TAG, MOST_CHARACTERS, MOST_VALUE_CHARACTERS, storable
+from cinderbank.runs.volume_properties import LEFT_OUT_TAG, MAX_TOTAL_CHARACTERS, MAX_VALUE_CHARACTERS, trim_properties
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, BackupSimulation, RestoreSimulation, every, run
 from tests.crash.test_backup import assert_backed_up
@@ -114,7 +114,7 @@ def test_a_property_that_the_schema_of_glance_refuses_is_not_taken_for_the_forma
 
 def test_a_value_that_is_too_long_for_the_bank_is_named_by_the_backup_and_by_its_restore():
     site = BackupSimulation()
-    site.cloud.volumes["source"].image_metadata.update(BOOTS, license="x" * (MAX_TEXT + 1))
+    site.cloud.volumes["source"].image_metadata.update(BOOTS, license="x" * (MAX_TEXT_CHARS + 1))
     assert_backed_up(run(site))
     [session] = site.bank.sessions.values()
     assert session.source.image_metadata == BOOTS
@@ -126,8 +126,8 @@ def test_a_value_that_is_too_long_for_the_bank_is_named_by_the_backup_and_by_its
 
 
 def test_many_long_values_fit_into_a_status_and_their_names_into_a_tag():
-    long = {f"{number:03}".ljust(255, "k"): "x" * MOST_VALUE_CHARACTERS for number in range(500)}
-    kept, tags = storable(replace(OLD, image_metadata=long | BOOTS))
-    assert BOOTS.items() < kept.image_metadata.items() and MOST_VALUE_CHARACTERS == MAX_TEXT
-    assert sum(len(key + value) for key, value in kept.image_metadata.items()) <= MOST_CHARACTERS
+    long = {f"{number:03}".ljust(255, "k"): "x" * MAX_VALUE_CHARACTERS for number in range(500)}
+    kept, tags = trim_properties(replace(OLD, image_metadata=long | BOOTS))
+    assert BOOTS.items() < kept.image_metadata.items() and MAX_VALUE_CHARACTERS == MAX_TEXT_CHARS
+    assert sum(len(key + value) for key, value in kept.image_metadata.items()) <= MAX_TOTAL_CHARACTERS
     assert len(tags[LEFT_OUT_TAG]) <= 255 and tags[LEFT_OUT_TAG].endswith(" more")

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from cinderbank.errors import Forbidden, InvalidSpec, OutcomeUnknown, Unsupported
-from cinderbank.facts import BackupId, BackupSelector, ChunksFound, QuotaLeft
-from cinderbank.lineage import marks_of_restored
-from cinderbank.restore.placement import Wanted
+from cinderbank.facts import BackupId, BackupSelector, ChunkPresence, FreeQuota
+from cinderbank.lineage import restored_volume_metadata
+from cinderbank.restore.placement import PlacementRequest
 from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.state import Phase
@@ -38,7 +38,11 @@ def assert_restored(simulation: RestoreSimulation) -> None:
     (volume,) = simulation.cloud.volumes.values()
     assert (volume.id, volume.content, volume.status) == (memory.created_volume_id, "data", "available")
     assert (volume.name, volume.volume_type, volume.bootable) == ("db", "ssd", False)
-    assert volume.metadata == {"app": "shop", RESTORE_TAG: "uid-1", **marks_of_restored(OLD.id, {}, volume.created_at)}
+    assert volume.metadata == {
+        "app": "shop",
+        RESTORE_TAG: "uid-1",
+        **restored_volume_metadata(OLD.id, {}, volume.created_at),
+    }
     assert volume.image_metadata == {}
     assert simulation.cloud.images == {}
     assert simulation.bank.pins == set()
@@ -289,8 +293,8 @@ def test_a_dry_run_makes_nothing_wherever_it_crashes(on_delete: OnDelete) -> Non
     for number in range(clean.faults.begun):
         for when in ("before", "after"):
             simulation = by_volume(dry_run=True, on_delete=on_delete)
-            simulation.cloud.quota_left = QuotaLeft(0, 0)
-            simulation.bank.chunks = ChunksFound(256, 256, 2)
+            simulation.cloud.quota_left = FreeQuota(0, 0)
+            simulation.bank.chunks = ChunkPresence(256, 256, 2)
             simulation.faults.crashes = {(number, when)}
             run(simulation)
             assert set(simulation.faults.effects) == {"publish"}
@@ -306,7 +310,7 @@ def test_a_dry_run_makes_nothing_wherever_it_crashes(on_delete: OnDelete) -> Non
 
 
 def test_a_type_or_zone_that_is_not_here() -> None:
-    simulation = RestoreSimulation(wanted=Wanted(volume_type="gold"))
+    simulation = RestoreSimulation(wanted=PlacementRequest(volume_type="gold"))
     run(simulation)
     outcome = simulation.stored.record.memory.outcome
     assert outcome is not None and outcome.reason == "VolumeTypeNotFound"

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from cinderbank import lineage
-from cinderbank.restore.steps import ClaimRequest
-from cinderbank.runs.pvc.interface import ClaimedVolume, VolumeMode, to_tags
-from cinderbank.runs.pvc.metadata import ClaimMetadata
+from cinderbank.restore.steps import PvcRequest
+from cinderbank.runs.pvc.interface import PvcVolume, VolumeMode, pvc_to_tags
+from cinderbank.runs.pvc.metadata import PvcMetadata
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, RestoreSimulation, run
 from tests.fakes.devices import FakeDevices
@@ -40,13 +40,19 @@ def restored(request):
     ],
 )
 def test_a_volume_has_the_metadata_of_its_own_driver_only(restored, had, of_driver, wanted):
-    assert {key: value for key, value in restored(had, of_driver).items() if key not in lineage.MARKS} == wanted
+    assert {
+        key: value for key, value in restored(had, of_driver).items() if key not in lineage.RESTORE_METADATA_KEYS
+    } == wanted
 
 
 @pytest.mark.parametrize(("had", "origin"), [("", OLD.id), ("first", "first"), ("x" * 300, OLD.id)], ids=len)
 def test_a_volume_names_its_source_and_the_first_of_its_line(restored, had, origin):
     found = restored({lineage.ORIGIN: had, lineage.RESTORED_FROM: "earlier"})
-    assert (found[lineage.RESTORED_FROM], found[lineage.ORIGIN], set(found)) == (OLD.id, origin, set(lineage.MARKS))
+    assert (found[lineage.RESTORED_FROM], found[lineage.ORIGIN], set(found)) == (
+        OLD.id,
+        origin,
+        set(lineage.RESTORE_METADATA_KEYS),
+    )
 
 
 def warnings_of(site):
@@ -63,22 +69,22 @@ def warnings_of(site):
     ],
 )
 def test_the_plan_names_each_default_for_a_backup_that_has_only_the_name_of_its_claim(asked, unknown):
-    old = replace(OLD, metadata={lineage.CSI_CLAIM_NAMESPACE: "shop", lineage.CSI_CLAIM_NAME: "data"})
-    found = warnings_of(RestoreSimulation(old, claim=ClaimRequest("data", **asked), dry_run=True))
+    old = replace(OLD, metadata={lineage.CSI_PVC_NAMESPACE: "shop", lineage.CSI_PVC_NAME: "data"})
+    found = warnings_of(RestoreSimulation(old, claim=PvcRequest("data", **asked), dry_run=True))
     said = found.get("ClaimNotRecorded", "")
     assert [field for field in ("volumeMode", "fsType", "storageClassName") if field in said] == unknown
     assert "ClaimLabelsNotRestored" in found
 
 
 def test_the_plan_names_the_labels_that_an_existing_claim_lacks():
-    site = RestoreSimulation(claim=ClaimRequest("data"), dry_run=True)
-    had = ClaimedVolume("data", "", metadata=ClaimMetadata({"app": "db", "backup": "daily"}))
-    site.bank.sessions[BACKUP_ID].tags = to_tags(had, "shop")
+    site = RestoreSimulation(claim=PvcRequest("data"), dry_run=True)
+    had = PvcVolume("data", "", metadata=PvcMetadata({"app": "db", "backup": "daily"}))
+    site.bank.sessions[BACKUP_ID].tags = pvc_to_tags(had, "shop")
     site.claims.add_claim("data", labels={"app": "db"})
     assert "does not get backup, because it exists" in warnings_of(site)["ClaimLabelsNotRestored"]
 
 
 def test_the_plan_says_that_a_backup_has_its_claim_but_not_the_labels():
-    site = RestoreSimulation(claim=ClaimRequest("data"), dry_run=True)
-    site.bank.sessions[BACKUP_ID].tags = to_tags(ClaimedVolume("data", "", "fast"), "shop")
+    site = RestoreSimulation(claim=PvcRequest("data"), dry_run=True)
+    site.bank.sessions[BACKUP_ID].tags = pvc_to_tags(PvcVolume("data", "", "fast"), "shop")
     assert "backup has none" in warnings_of(site)["ClaimLabelsNotRestored"]

@@ -6,7 +6,7 @@ import pytest
 
 from cinderbank.facts import GIB, MIB
 from cinderbank.runs.state import Transport
-from cinderbank.runs.transport.disk_size import MOST_EXTRA_BYTES
+from cinderbank.runs.transport.disk_size import MAX_EXTRA_DISK_BYTES
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, every, run
 from tests.crash.test_backup import assert_backed_up
@@ -57,7 +57,7 @@ def test_a_raw_image_shows_the_size_if_glance_does_not_look_into_others():
     assert stored_bytes(run(site)) == CYLINDERS and site.stored.record.memory.transport is Transport.RAW
 
 
-@pytest.mark.parametrize("inner_bytes", [GIB - MIB, GIB + MIB, GIB + MOST_EXTRA_BYTES + MIB, 8 * GIB])
+@pytest.mark.parametrize("inner_bytes", [GIB - MIB, GIB + MIB, GIB + MAX_EXTRA_DISK_BYTES + MIB, 8 * GIB])
 def test_a_disk_that_cinder_has_unpacked_does_not_pass_for_a_rounded_one(inner_bytes):
     site = BackupSimulation(transport=Transport.VDI)
     site.cloud.volumes["source"].content = f"qcow2 of {inner_bytes // MIB} MiB: data"

@@ -17,7 +17,7 @@ from cinderbank.backup.sets import CONSISTENT_TAG, SET_TAG, TOGETHER_TAG
 from cinderbank.controllers.context.set_index import SetIndex
 from cinderbank.controllers.runs.reconciler import is_in_set
 from cinderbank.errors import OutcomeUnknown, OverQuota, Unavailable
-from cinderbank.facts import QuotaLeft
+from cinderbank.facts import FreeQuota
 from cinderbank.kube.objects import VOLUME_BACKUP, Key, Raw, key_of
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.work_queue import RunQueue, WorkQueue, reconcile
@@ -44,10 +44,10 @@ class LimitedCinder(FakeCinder):
 
     most_snapshots = most_gib = 10_000
 
-    def quota_left(self) -> QuotaLeft:
+    def quota_left(self) -> FreeQuota:
         self.cloud.settle()
         snapshots, volumes = len(self.cloud.snapshots), sum(bool(v.snapshot_id) for v in self.cloud.volumes.values())
-        return QuotaLeft(None, self.most_gib - snapshots - volumes, self.most_snapshots - snapshots)
+        return FreeQuota(None, self.most_gib - snapshots - volumes, self.most_snapshots - snapshots)
 
     def create_snapshot(self, *given: Any, **named: Any) -> Any:
         if not self.quota_left().snapshots or not self.quota_left().gib:

@@ -16,7 +16,7 @@ from cinderbank.errors import (
     Unavailable,
     Unsupported,
 )
-from cinderbank.restore.steps import ClaimRequest
+from cinderbank.restore.steps import PvcRequest
 from cinderbank.runs.state import Phase, Transport
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, run
 from tests.crash.test_backup import assert_backed_up
@@ -236,7 +236,7 @@ def test_one_stuck_resource_holds_no_other(verb, left, status):
 
 
 def unbound():
-    site = begun("restore", claim=ClaimRequest("data"))
+    site = begun("restore", claim=PvcRequest("data"))
     site.claims.bind_seconds = 1e9
     return run(site, until=lambda it: "CreateClaim" in it.steps)
 
@@ -251,7 +251,7 @@ def test_a_claim_that_never_binds_costs_the_image_and_not_the_restored_volume():
 
 @pytest.mark.parametrize("verb", ["volumes_tagged", "create_claim"])
 def test_a_finished_volume_outlasts_a_long_outage(verb):
-    site = begun("restore", "CreateVolume", claim=ClaimRequest("data"))
+    site = begun("restore", "CreateVolume", claim=PvcRequest("data"))
     site.faults.fail_next(verb, Unavailable("503"), times=60)
     site.faults.fail_next("set_bootable", Unavailable("503"))
     live(site, 12)

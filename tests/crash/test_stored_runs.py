@@ -7,7 +7,7 @@ import pytest
 
 from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, identity_of
 from cinderbank.facts import LostRanges
-from cinderbank.model import adapter
+from cinderbank.model import type_adapter
 from cinderbank.runs.state import Record
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, every, run
 from tests.fakes.bank import Session
@@ -32,8 +32,8 @@ def continued(state, seconds_later=30):
     site.clock.advance((datetime.fromisoformat(state["time"]) - site.clock.now()).total_seconds() + seconds_later)
     site.cloud._ids = state["ids"]
     for name, kind in (("volumes", Volume), ("snapshots", Snapshot), ("images", Image)):
-        setattr(site.cloud, name, {each["id"]: adapter(kind).validate_python(each) for each in state[name]})
-    site.bank.sessions = adapter(dict[str, Session]).validate_python(state["sessions"])
+        setattr(site.cloud, name, {each["id"]: type_adapter(kind).validate_python(each) for each in state[name]})
+    site.bank.sessions = type_adapter(dict[str, Session]).validate_python(state["sessions"])
     site.bank.pins = set(map(tuple, state["pins"]))
     spec = reconciler.spec.read(raw["spec"], "spec")
     request = spec.to_request("db") if is_backup else spec.to_request(spec.source.bank.backup_id, "main")

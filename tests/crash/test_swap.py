@@ -10,19 +10,19 @@ import pytest
 
 from cinderbank import lineage
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unavailable
-from cinderbank.facts import GIB, BackupSelector, NoneChosen, Warned
-from cinderbank.restore.pvc_state import ClaimMode, SwapStage, Undone
+from cinderbank.facts import GIB, BackupSelector, RunWarning, SelectionFailure
+from cinderbank.restore.pvc_state import PvcMode, RollbackStage, UndoSource
 from cinderbank.restore.reconcile import RESTORE
-from cinderbank.restore.steps import ClaimRequest, OnDelete
+from cinderbank.restore.steps import OnDelete, PvcRequest
 from cinderbank.runs.pvc.interface import ReclaimPolicy
-from cinderbank.runs.pvc.storage_class import ClassFacts
-from cinderbank.runs.reconcile import tick_blocked
-from cinderbank.runs.steps import Offline
+from cinderbank.runs.pvc.storage_class import StorageClassFacts
+from cinderbank.runs.reconcile import reconcile_blocked
+from cinderbank.runs.steps import OfflineContext
 from tests.crash.swaps import Swaps, condition, outcomes
 from tests.sweeps import sample_and_all, sampled
 
 CLAIMS = ("data-0", "wal-0", "data-1")
-RESERVE = ClaimRequest("data-0", mode=ClaimMode.RESERVE)
+RESERVE = PvcRequest("data-0", mode=PvcMode.RESERVE)
 
 
 def installed(lag=0, **options):
@@ -252,7 +252,7 @@ def test_an_undo_that_is_canceled_while_its_secret_is_missing_is_reverted_later(
     site.run(until=lambda: "HoldClaim" in site.steps)
     for each in undone * 3:
         site.edit(each, cancel=True)
-        tick_blocked(RESTORE, each.record, Offline(each.open(), site.clock), InvalidSpec("no Secret"))
+        reconcile_blocked(RESTORE, each.record, OfflineContext(each.open(), site.clock), InvalidSpec("no Secret"))
     assert site.run() and outcomes(undone) == ["Canceled"] * 3
     assert_whole(site, restarts=1)
 
@@ -292,8 +292,8 @@ def test_a_second_restore_into_the_claim_fails_and_its_plan_warns():
 def test_the_plan_warns_of_a_manifest_that_names_the_old_volume():
     site = installed()
     site.claims.claims["data-1"] = replace(site.claims.claims["data-1"], names_volume=True)
-    asked = ClaimRequest("data-1", mode=ClaimMode.REPLACE, old_volume=site.first[2])
-    plan = site.add("plan", asked, dry_run=True, warnings=(Warned("NewerBackupPassedOver", "damaged"),) * 16)
+    asked = PvcRequest("data-1", mode=PvcMode.REPLACE, old_volume=site.first[2])
+    plan = site.add("plan", asked, dry_run=True, warnings=(RunWarning("NewerBackupPassedOver", "damaged"),) * 16)
     assert site.run()
     reasons = [each.reason for each in plan.record.memory.plan.warnings]
     assert "ClaimNamesVolume" in reasons and len(reasons) == 16, "as many as a status has room for"
@@ -319,8 +319,8 @@ def test_an_undo_gets_no_volume_that_its_own_restore_has_not_kept(change):
 
 def test_the_old_volume_cannot_be_that_of_another_claim():
     site = installed()
-    asked = ClaimRequest("data-1", mode=ClaimMode.REPLACE, old_volume=site.first[0])
-    wrong = [site.add("wrong", asked), site.add("undo", replace(asked, name="new"), undoes=Undone("wrong"))]
+    asked = PvcRequest("data-1", mode=PvcMode.REPLACE, old_volume=site.first[0])
+    wrong = [site.add("wrong", asked), site.add("undo", replace(asked, name="new"), undoes=UndoSource("wrong"))]
     assert site.run() and outcomes(wrong) == ["ClaimChanged", "NothingToUndo"]
     assert_untouched(site)
 
@@ -356,7 +356,7 @@ def test_a_reserved_volume_waits_for_days_without_image_or_pin_and_the_first_syn
     site = Swaps()
     held = site.add("all", RESERVE)
     assert not site.run(seconds=3 * 86400)
-    assert held.record.memory.swap.stage is SwapStage.RESERVED and not site.claims.claims
+    assert held.record.memory.swap.stage is RollbackStage.RESERVED and not site.claims.claims
     assert (condition(held, "Ready").reason, condition(held, "Stalled").status) == ("WaitingForClaim", "False")
     assert "UnpinReader" in site.steps and not site.cloud.images
     site.claims.install(db0=("data-0",))
@@ -405,9 +405,9 @@ def test_a_cancel_at_any_moment_deletes_no_volume_that_a_claim_has(stride):
 
 def without_backup(doubt, reason="NoBackupFits"):
     site = Swaps()
-    site.bank.select = lambda selector: NoneChosen(reason, "none matches")
+    site.bank.select = lambda selector: SelectionFailure(reason, "none matches")
     site.bank.doubt_about = lambda claim, bank_id: doubt
-    site.claims.classes = {"fast": ClassFacts("fast", volume_type="ssd", fs_type="xfs")}
+    site.claims.classes = {"fast": StorageClassFacts("fast", volume_type="ssd", fs_type="xfs")}
     site.claims.add_claim("data-0", wants_other_data=True, requested_bytes=5 * GIB, storage_class="fast")
     return site
 
@@ -426,7 +426,9 @@ def test_a_claim_without_a_backup_gets_one_empty_volume_as_its_class_would_make_
         assert site.run(seconds=2 * 3600) and outcomes([filled]) == ["CreatedEmpty"]
         [made], [wanted] = site.cloud.volumes.values(), site.claims.made
         assert (made.size_gib, made.volume_type, wanted.claim.fs_type) == (5, "ssd", "xfs")
-        assert wanted.reclaim_policy is ReclaimPolicy.DELETE and not made.metadata.keys() & set(lineage.MARKS)
+        assert wanted.reclaim_policy is ReclaimPolicy.DELETE and not made.metadata.keys() & set(
+            lineage.RESTORE_METADATA_KEYS
+        )
         if not site.crashes:
             break
 

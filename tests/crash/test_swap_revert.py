@@ -7,8 +7,8 @@ from itertools import count, product
 import pytest
 
 from cinderbank.errors import AuthRefused, Conflict, Forbidden, Unavailable
-from cinderbank.restore.pvc_state import Decision
-from cinderbank.runs.pvc.interface import PodFacts, SwapChecks
+from cinderbank.restore.pvc_state import RollbackDecision
+from cinderbank.runs.pvc.interface import PodFacts, RollbackChecks
 from tests.crash.swaps import condition, outcomes
 from tests.crash.test_swap import (
     CLAIMS,
@@ -52,7 +52,7 @@ def decisions(site):
 def test_a_claim_that_is_not_bound_in_time_reverts_its_set_despite_a_kill_at_any_effect(undoes, stride):
     before = begun(undoes)
     before.claims.unbindable = new_volume(members(before)[1])
-    before.run(until=lambda: Decision.WITHDRAWING in decisions(before))
+    before.run(until=lambda: RollbackDecision.WITHDRAWING in decisions(before))
     for number in count(stride // 2, stride):
         site = copy_of(before)
         site.faults.crashes = {(site.faults.begun + number, "after")}
@@ -75,7 +75,7 @@ def test_a_cancel_at_any_step_ends_with_all_old_volumes_or_all_new_ones(undoes, 
         assert site.run()
         seen.add(decision := decisions(site).pop())
         assert decisions(site) == {decision}
-        if decision is Decision.REVERTING:
+        if decision is RollbackDecision.REVERTING:
             assert outcomes(members(site)) == ["SwapReverted", "Canceled", "SwapReverted"]
             assert_put_back(site, site.had)
         else:
@@ -83,7 +83,7 @@ def test_a_cancel_at_any_step_ends_with_all_old_volumes_or_all_new_ones(undoes, 
             assert len(site.cloud.volumes) == 6 and len(site.claims.pods) == 2 and not site.claims.mixed
             assert_handed_back(site.claims)
         going.run(until=lambda: going.steps[-1] != "Wait")
-    assert seen == {Decision.REVERTING, Decision.CONFIRMED}
+    assert seen == {RollbackDecision.REVERTING, RollbackDecision.CONFIRMED}
 
 
 def test_nothing_is_put_back_once_a_pod_has_started_on_a_new_volume():
@@ -91,7 +91,7 @@ def test_nothing_is_put_back_once_a_pod_has_started_on_a_new_volume():
     site.claims.unbindable = new_volume(members(site)[1])
     assert not site.run(seconds=900) and list(site.claims.pods) == ["db1"]
     site.edit(members(site)[1], cancel=True)
-    assert not site.run(seconds=900) and decisions(site) == {Decision.CONFIRMED}
+    assert not site.run(seconds=900) and decisions(site) == {RollbackDecision.CONFIRMED}
     site.claims.unbindable = ""
     assert site.run()
     assert_swapped(site, members(site))
@@ -102,7 +102,7 @@ def test_a_pod_that_is_scheduled_just_before_its_new_claim_is_deleted_turns_the_
     site = begun()
     app, delete = site.claims, site.claims.delete_claim
     app.unbindable = new_volume(members(site)[1])
-    site.run(until=lambda: Decision.WITHDRAWING in decisions(site))
+    site.run(until=lambda: RollbackDecision.WITHDRAWING in decisions(site))
 
     def schedule_first(name, *more):
         if name == "data-1":
@@ -161,9 +161,9 @@ def test_an_obstacle_after_the_transfer_delays_the_swap_and_then_fails_it(troubl
     [back], usual = site.swap("back", "data-1"), site.claims.checks
     site.run(until=lambda: "StartTransfer" in site.steps)
     if trouble == "SwapBlocked":
-        site.faults.fail_next("check_swap", Unavailable("failed calling webhook"), times=10 if is_brief else 1000)
+        site.faults.fail_next("check_rollback", Unavailable("failed calling webhook"), times=10 if is_brief else 1000)
     else:
-        site.claims.checks = SwapChecks(is_guarded=False)
+        site.claims.checks = RollbackChecks(is_guarded=False)
         site.run(seconds=200 if is_brief else 3600)
         site.claims.checks = usual
     assert site.run() and outcomes([back]) == ["Replaced" if is_brief else trouble]
@@ -178,9 +178,9 @@ def test_a_set_that_has_lost_its_way_back_goes_forward_despite_a_cancel(loss):
     if loss == "old volume":
         del site.claims.volumes[site.first[2]]
     else:
-        site.has_guard, site.claims.checks, site.claims.bind_seconds = False, SwapChecks(), 0
+        site.has_guard, site.claims.checks, site.claims.bind_seconds = False, RollbackChecks(), 0
     if loss == "RBAC":
-        site.faults.fail_next("check_swap", Forbidden("no list", reason="ReplaceForbidden"), times=1000)
+        site.faults.fail_next("check_rollback", Forbidden("no list", reason="ReplaceForbidden"), times=1000)
     site.edit(members(site)[2], cancel=True)
     assert site.run() and outcomes(members(site)) == ["Replaced"] * 3
     assert len(site.claims.pods) == 2 and not site.claims.mixed and site.claims.provisioned == site.first

@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from cinderbank.errors import CinderbankError, OutcomeUnknown, Unavailable
-from cinderbank.model import seconds_left
+from cinderbank.model import seconds_until
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, Simulation, run
 from tests.fakes.clock import START
 
@@ -69,6 +69,6 @@ def _fails_ahead(simulation: Simulation, verb: str, error: CinderbankError, ahea
 def test_a_pause_that_is_longer_than_any_is_over() -> None:
     """So it is with looks at banks, their collections, checks, catalogues and copies."""
     hour = timedelta(hours=1)
-    assert seconds_left(START + hour, START, hour) == 3600
-    assert seconds_left(START - hour, START, hour) == 0
-    assert seconds_left(START + timedelta(days=30), START, hour) == 0
+    assert seconds_until(START + hour, START, hour) == 3600
+    assert seconds_until(START - hour, START, hour) == 0
+    assert seconds_until(START + timedelta(days=30), START, hour) == 0

@@ -19,7 +19,7 @@ from typing import NamedTuple
 import pytest
 import yaml
 
-from cinderbank.bank.format.crypto import encoded_kek
+from cinderbank.bank.format.crypto import encode_kek
 from cinderbank.runs.intents import BACKUP_TAG, UNFINISHED
 from tests.e2e.test_copies import is_copied
 from tests.e2e.test_pods import DEPLOYMENT, HOOK, in_pod, pod
@@ -191,7 +191,7 @@ def add_locked_bank(site: Site, home: Namespace, name: str) -> None:
         "maintenance": {"suspend": True},
     }
     credentials = secret(name, {"access-key-id": keys.access_key, "secret-access-key": keys.secret_key})
-    home.apply(credentials, secret("key", {"key": encoded_kek(KEK).decode()}), bank)
+    home.apply(credentials, secret("key", {"key": encode_kek(KEK).decode()}), bank)
 
 
 def run_policy(home: Namespace, trigger: str) -> Object:

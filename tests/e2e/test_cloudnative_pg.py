@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.spec_overrides import deep_merge
 from tests.e2e.conftest import Running, Scene
 from tests.e2e.test_pvcs import bound, claim, driver  # noqa: F401  a fixture
 from tests.stage.cloud import MIB, until
@@ -46,7 +46,9 @@ STATEFUL_SET: Object = {
             "spec": {"schedulerName": "nobody", "containers": [{"name": "cache", "image": "localhost/none"}]},
         },
         # Only the field manager shows that this label is not a controller's.
-        "volumeClaimTemplates": [merged(claim("data", "cinder"), {"metadata": {"labels": {"example.com/team": "a"}}})],
+        "volumeClaimTemplates": [
+            deep_merge(claim("data", "cinder"), {"metadata": {"labels": {"example.com/team": "a"}}})
+        ],
     },
 }
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from minio.deleteobjects import DeleteObject
 
-from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encode_kek
 from tests.e2e.conftest import Running, Scene, make_scene
 from tests.stage.cloud import Content
 from tests.stage.namespace import Object, condition
@@ -51,7 +51,7 @@ def banks(stage: Stage, a: Running, b: Running) -> Iterator[Banks]:
     vault["spec"]["encryption"] = {"keySecretRef": {"name": "vault-key"}}
     found = Banks(scene, bucket, first, vault)
     found.client.make_bucket(bucket)
-    key = encoded_kek(KeyEncryptionKey(os.urandom(32))).decode()
+    key = encode_kek(KeyEncryptionKey(os.urandom(32))).decode()
     for namespace in (scene.at_a, scene.at_b):
         namespace.secret("vault-key", {"key": key})
     yield found

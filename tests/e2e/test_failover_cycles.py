@@ -8,8 +8,8 @@ import time
 
 import pytest
 
-from cinderbank.ui.lists import lists_of
-from cinderbank.ui.object_cache import item_of
+from cinderbank.ui.lists import build_lists
+from cinderbank.ui.object_cache import to_cached_object
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.e2e.test_rebuild import write
 from tests.e2e.test_standby_application import PROTECT, RESTORE, shops, site_a_killed, standby_volumes, wait_for_standby  # noqa: F401  a fixture
@@ -151,6 +151,8 @@ def test_two_cycles_give_the_data_of_the_last_complete_run(stage, gate, shops): 
         LIMIT_SECONDS,
         "a RecoveryPoint for each backup",
     )
-    rows = lists_of(map(item_of, first.home.items("bank,vbp,vbk,vrs,recoverypoints")), time.time()).rows["volumes"]
+    rows = build_lists(map(to_cached_object, first.home.items("bank,vbp,vbk,vrs,recoverypoints")), time.time()).rows[
+        "volumes"
+    ]
     assert {row["volumeID"] for row in rows[:2]} == {*first.volumes().values()}
     assert [row["superseded"] for row in rows] == [False] * 2 + [True] * 8

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.client.advice import advice
+from cinderbank.client.advice import advice_for
 from cinderbank.config import installed_version
 from tests.stage.bank_shell import BankShell
 from tests.stage.cloud import Content
@@ -77,6 +77,6 @@ def test_describe_has_its_advice(installed: Path, stage: Stage, tmp_path: Path) 
         team.run("patch", "vbk", "db", "--subresource=status", "--type=merge", "-p", json.dumps({"status": status}))
         words = f"kubectl-cinderbank describe backup/db -n {team.name}"
         said = run(installed, words, tmp_path, KUBECONFIG=str(team.kubeconfig))
-        assert advice("BankNotFound").meaning.replace("`", "") in " ".join(said.replace("`", "").split())
+        assert advice_for("BankNotFound").meaning.replace("`", "") in " ".join(said.replace("`", "").split())
     finally:
         team.delete("namespace", team.name)

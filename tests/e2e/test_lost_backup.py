@@ -35,7 +35,7 @@ def test_a_volume_backup_is_ready_only_while_its_bank_has_it(stage, a, b):
         assert condition(shows("BackupGone"), "Banked")["status"] == "False"
         for key, body in saved.items():
             store.put(key, body)
-        store.delete_many([layout.tomb(site, backup_id)])
+        store.delete_many([layout.tombstone(site, backup_id)])
         assert "loss" not in shows("Committed")["status"]
         StoredBank(store, site).delete(site, backup_id)
         shows("BackupGone")

@@ -11,7 +11,7 @@ from itertools import count
 
 import pytest
 
-from cinderbank.bank.format.crypto import encoded_kek
+from cinderbank.bank.format.crypto import encode_kek
 from cinderbank.lineage import GROUP_TAG
 from cinderbank.standby.cleanup import HEARTBEAT_TAG
 from tests.e2e.test_policy import children, policy
@@ -69,7 +69,7 @@ class Sites:
     def furnish(self, site, home, /, **bank):
         encryption = {"keySecretRef": {"name": "key"}}
         site.furnish(home, prefix=self.home.name, maintenance={"suspend": True}, encryption=encryption, **bank)
-        home.secret("key", {"key": encoded_kek(KEK).decode()})
+        home.secret("key", {"key": encode_kek(KEK).decode()})
 
     def _serve(self, site, home, settings, at_end, /, **bank):
         self.furnish(site, home, **bank)

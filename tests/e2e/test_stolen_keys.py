@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from cinderbank.bank.format.crypto import encoded_kek
+from cinderbank.bank.format.crypto import encode_kek
 from tests.contract.bank.conftest import ready
 from tests.fakes.backups import SITE
 from tests.fakes.locked_site import DAY, KEK, LOCK
@@ -67,7 +67,7 @@ def test_the_runbook_as_written(a, b, name, is_encrypted, tmp_path):
     )
     here = Person(a.site, a.namespace("stolen"), tmp_path / "a")
     there = Person(b.site, b.namespace(here.namespace.name), tmp_path / "b")
-    (key_file := tmp_path / "key").write_bytes(encoded_kek(KEK))
+    (key_file := tmp_path / "key").write_bytes(encode_kek(KEK))
     volume_id = a.site.make_volume("db", Content(size_gib=1, used_mib=9))
     wanted = {each: hashlib.sha256(site.contents[each].ljust(GIB, b"\0")).hexdigest() for each in young}
     made = back_up_by_the_operator(here, bucket, keys, volume_id, ["--key-file", key_file] * is_encrypted)

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from selenium.webdriver.common.keys import Keys
 
-from cinderbank.bank.layout import tomb
+from cinderbank.bank.layout import tombstone
 from cinderbank.kube.paths import object_path
 from tests.e2e.conftest import Running
 from tests.rig import apt, kubernetes
@@ -323,14 +323,14 @@ def test_a_volume_is_backed_up_protected_and_its_backup_deleted(browser: Browser
 
         browser.driver.find_element("link text", "Backups").click()
         browser.wait("Backups 2 ", "#backups")
-        assert tomb("site-a", backup_id) not in bucket.keys(namespace.name)
+        assert tombstone("site-a", backup_id) not in bucket.keys(namespace.name)
         browser.click(f"Delete backup {name}")
         browser.wait(f"{backup_id} of volume '{volume}'", "dialog")
         browser.wait("bank permanently", "dialog")
         browser.click("Delete backup")
         namespace.wait_gone("vbk", name, seconds=600)
         browser.wait("Backups 1 ", "#backups")
-        assert tomb("site-a", backup_id) in bucket.keys(namespace.name)
+        assert tombstone("site-a", backup_id) in bucket.keys(namespace.name)
         assert browser.complaints() == []
     namespace.run("delete", "namespace", namespace.name)
     a.site.cloud.delete_volume(volume_id)

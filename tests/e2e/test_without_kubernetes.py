@@ -19,7 +19,7 @@ from typing import Any
 
 import pytest
 
-from cinderbank.cli.backends.local import AT_ONCE
+from cinderbank.cli.backends.local import MAX_PARALLEL_RUNS
 from tests.rig import s3
 from tests.stage.bank_shell import BankShell
 from tests.stage.bucket import Bucket
@@ -191,7 +191,7 @@ def test_a_missing_right_ends_the_command_and_keys_that_only_read_can_restore(sh
 
 @pytest.mark.nightly
 def test_two_commands_at_once_begin_one_bank_and_one_has_more_volumes_than_slots(sh: Shell) -> None:
-    others = [sh.a.cloud.make_blank_volume(f"{sh.name}-{number}", 1) for number in range(AT_ONCE + 1)]
+    others = [sh.a.cloud.make_blank_volume(f"{sh.name}-{number}", 1) for number in range(MAX_PARALLEL_RUNS + 1)]
     with sh.started(sh.backup) as process:
         sh.run(f"backup {' '.join(others)} --bank bank.yaml --cloud a")
         ended(process, 0)

@@ -139,7 +139,7 @@ def reseal(store: MemoryStore, old: bytes, new: bytes, backup_id: BackupId = BAC
     before = object_digest(store.objects[key]).encode()
     store.rewrite(key, old, new)
     after = object_digest(store.objects[key]).encode()
-    store.rewrite(layout.seal(SITE, backup_id, VOLUME), before, after)
+    store.rewrite(layout.commit_record(SITE, backup_id, VOLUME), before, after)
 
 
 def sample(pieces: Iterable[str], tail: int = 0) -> bytes:

@@ -11,15 +11,15 @@ from cinderbank.facts import (
     BackupId,
     BackupSelector,
     BankFacts,
-    Chosen,
-    ChunksFound,
-    NoneChosen,
+    ChunkPresence,
+    SelectedBackup,
     Selection,
+    SelectionFailure,
     VolumeFacts,
     VolumeId,
 )
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.ports.cloud import Secret
+from cinderbank.ports.cloud import KeyManagerSecret
 from tests.fakes.clock import START
 from tests.fakes.contents import content_format
 from tests.fakes.faults import Faults
@@ -40,7 +40,7 @@ class Session:
     data_bytes: int | None = None
     transport: str | None = None
     tags: dict[str, str] = field(default_factory=dict)
-    key: Secret | None = None
+    key: KeyManagerSecret | None = None
 
 
 def sha512_of(content: str) -> str:
@@ -53,7 +53,7 @@ class FakeBank:
     faults: Faults
     sessions: dict[str, Session] = field(default_factory=dict)
     pins: set[tuple[str, str]] = field(default_factory=set)
-    chunks: ChunksFound = field(default_factory=lambda: ChunksFound(256, 256, 0))
+    chunks: ChunkPresence = field(default_factory=lambda: ChunkPresence(256, 256, 0))
     asked: list[tuple[str, str | None, VolumeId | None]] = field(default_factory=list)
     """What `find` was called with."""
     different: set[str] = field(default_factory=set)
@@ -100,7 +100,7 @@ class FakeBank:
     def keeps_secrets(self) -> bool:
         return self.encrypted
 
-    def escrowed_key(self, site: str, backup_id: BackupId) -> Secret:
+    def escrowed_key(self, site: str, backup_id: BackupId) -> KeyManagerSecret:
         self.faults.read("escrowed_key")
         session = self.sessions.get(backup_id)
         if session is None or session.key is None:
@@ -176,9 +176,9 @@ class FakeBank:
             if selector.as_of is None or session.snapshot_at <= selector.as_of
         ]
         if not found:
-            return NoneChosen("NoBackupFits", f"{len(self.sessions)} backups were read")
+            return SelectionFailure("NoBackupFits", f"{len(self.sessions)} backups were read")
         backup_id, snapshot_at = found[-1]
-        return Chosen(BackupId(backup_id), "site-a", snapshot_at, "the newest that matches")
+        return SelectedBackup(BackupId(backup_id), "site-a", snapshot_at, "the newest that matches")
 
     def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
         self.faults.read("doubt_about")
@@ -189,11 +189,11 @@ class FakeBank:
                 continue
             if session.source is None or not session.manifest:
                 return f"backup {backup_id} may belong to this PVC, and cannot be read"
-            if claim in (lineage.claim_of(tags, session.source.metadata) for tags in (session.tags, {})):
+            if claim in (lineage.source_pvc(tags, session.source.metadata) for tags in (session.tags, {})):
                 return f"backup {backup_id} belongs to PVC {'/'.join(claim)}"
         return ""
 
-    def find_chunks(self, site: str, backup_id: BackupId) -> ChunksFound:
+    def find_chunks(self, site: str, backup_id: BackupId) -> ChunkPresence:
         self.faults.read("find_chunks")
         return self.chunks
 

@@ -10,8 +10,8 @@ from datetime import datetime
 from cinderbank.errors import Conflict, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import (
     GIB,
+    FreeQuota,
     ImageId,
-    QuotaLeft,
     SnapshotFacts,
     SnapshotId,
     UserMessage,
@@ -398,6 +398,6 @@ class FakeCinder:
         self._faults.read("availability_zones")
         return list(self.cloud.availability_zones)
 
-    def quota_left(self) -> QuotaLeft | None:
+    def quota_left(self) -> FreeQuota | None:
         self._faults.read("quota_left")
         return self.quota.left()

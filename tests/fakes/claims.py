@@ -11,18 +11,18 @@ from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.pvc.interface import (
     CSI_DRIVER,
     REPLACE_FORBIDDEN,
-    SWAP_FINALIZER,
-    ClaimFacts,
-    NewClaim,
+    ROLLBACK_FINALIZER,
     NewPersistentVolume,
+    NewPvc,
     PersistentVolumeFacts,
     PodFacts,
+    PvcFacts,
     ReclaimPolicy,
-    SwapChecks,
+    RollbackChecks,
     has_volume,
 )
-from cinderbank.runs.pvc.metadata import ClaimMetadata
-from cinderbank.runs.pvc.storage_class import ClassFacts
+from cinderbank.runs.pvc.metadata import PvcMetadata
+from cinderbank.runs.pvc.storage_class import StorageClassFacts
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Faults
 
@@ -39,27 +39,27 @@ class FakeClaims:
     zones: set[str] = field(default_factory=set)
     """Where the driver's nodes are."""
     allowed: bool = True
-    claims: dict[str, ClaimFacts] = field(default_factory=dict)
+    claims: dict[str, PvcFacts] = field(default_factory=dict)
     volumes: dict[str, PersistentVolumeFacts] = field(default_factory=dict)
-    made: list[NewPersistentVolume | NewClaim] = field(default_factory=list)
+    made: list[NewPersistentVolume | NewPvc] = field(default_factory=list)
     strange_deletes: list[str] = field(default_factory=list)
     """The names of deleted claims and volumes that no restore had created."""
-    classes: dict[str, ClassFacts] | None = None
+    classes: dict[str, StorageClassFacts] | None = None
     """None: every class exists, without parameters."""
     nodes: dict[str, str] = field(default_factory=dict)
     """The zone of each node that has a name."""
     pods: dict[str, tuple[PodFacts, tuple[str, ...]]] = field(default_factory=dict)
     """The scheduled Pods, each with its claims."""
     may_replace: bool = True
-    checks: SwapChecks = field(default_factory=lambda: SwapChecks(is_guarded=True))
+    checks: RollbackChecks = field(default_factory=lambda: RollbackChecks(is_guarded=True))
     backing_off: set[str] = field(default_factory=set)
     """StatefulSets that have failed to create a Pod on a deleted claim, and do not try again by themselves."""
     _together_since: dict[str, datetime] = field(default_factory=dict)
     _uids: int = 0
 
-    def add_claim(self, name: str, **changes: object) -> ClaimFacts:
+    def add_claim(self, name: str, **changes: object) -> PvcFacts:
         """Create a claim, as a user would."""
-        claim = ClaimFacts(NAMESPACE, name, self._uid(), access_modes=("ReadWriteOnce",))
+        claim = PvcFacts(NAMESPACE, name, self._uid(), access_modes=("ReadWriteOnce",))
         self.claims[name] = replace(claim, **changes)  # type: ignore[arg-type]
         return self.claims[name]
 
@@ -81,7 +81,7 @@ class FakeClaims:
         if not self.allowed:
             raise Forbidden("not from this cloud", reason="ClaimsNotAllowed")
 
-    def find_claim(self, name: str) -> ClaimFacts | None:
+    def find_claim(self, name: str) -> PvcFacts | None:
         self.faults.read("find_claim")
         self._settle()
         return self.claims.get(name)
@@ -91,7 +91,7 @@ class FakeClaims:
         self._settle()
         return self.volumes.get(name)
 
-    def find_claim_of(self, volume_id: VolumeId) -> tuple[ClaimFacts, PersistentVolumeFacts] | None:
+    def find_claim_of(self, volume_id: VolumeId) -> tuple[PvcFacts, PersistentVolumeFacts] | None:
         self.faults.read("find_claim_of")
         self._settle()
         for claim in self.claims.values():
@@ -110,9 +110,9 @@ class FakeClaims:
     def is_node_in(self, node: str, zone: str) -> bool:
         return self.nodes.get(node) == zone
 
-    def find_class(self, name: str) -> ClassFacts | None:
+    def find_class(self, name: str) -> StorageClassFacts | None:
         self.faults.read("find_class")
-        return ClassFacts(name) if self.classes is None else self.classes.get(name)
+        return StorageClassFacts(name) if self.classes is None else self.classes.get(name)
 
     def create_persistent_volume(self, wanted: NewPersistentVolume) -> str:
         name = wanted.claim.persistent_volume
@@ -140,12 +140,12 @@ class FakeClaims:
             )
         return self.volumes[name].uid
 
-    def create_claim(self, wanted: NewClaim) -> str:
+    def create_claim(self, wanted: NewPvc) -> str:
         with self.faults.effect("create_claim"):
             if wanted.claim.name in self.claims:
                 raise Conflict(f"{wanted.claim.name} already exists")
             self.made.append(wanted)
-            metadata = wanted.claim.metadata or ClaimMetadata()
+            metadata = wanted.claim.metadata or PvcMetadata()
             made = self.add_claim(
                 wanted.claim.name,
                 volume_name=wanted.claim.persistent_volume,
@@ -184,12 +184,12 @@ class FakeClaims:
             self.claims[name] = replace(found, deleting=True)
             self._finish_deletions()
 
-    def check_replacing(self, claim: ClaimFacts | None, volume: PersistentVolumeFacts | None) -> None:
+    def check_replacing(self, claim: PvcFacts | None, volume: PersistentVolumeFacts | None) -> None:
         if not self.may_replace:
             raise Forbidden("no right to patch", reason=REPLACE_FORBIDDEN)
 
-    def check_swap(self, wanted, old, pods) -> SwapChecks:
-        self.faults.read("check_swap")
+    def check_rollback(self, wanted, old, pods) -> RollbackChecks:
+        self.faults.read("check_rollback")
         return self.checks
 
     def pods_using(self, claim: str) -> list[PodFacts]:
@@ -209,17 +209,17 @@ class FakeClaims:
         with self.faults.effect("wake_stateful_set"):
             self.backing_off.discard(name)
 
-    def hold_claim(self, claim: ClaimFacts, *, is_held: bool) -> None:
+    def hold_claim(self, claim: PvcFacts, *, is_held: bool) -> None:
         with self.faults.effect("hold_claim"):
             if self.claims.get(claim.name) != claim:
                 raise Conflict(f"{claim.name} was changed")
             if is_held and claim.deleting:
                 raise Forbidden("no new finalizers can be added if the object is being deleted")
-            others = tuple(each for each in claim.finalizers if each != SWAP_FINALIZER)
-            self.claims[claim.name] = replace(claim, finalizers=others + (SWAP_FINALIZER,) * is_held)
+            others = tuple(each for each in claim.finalizers if each != ROLLBACK_FINALIZER)
+            self.claims[claim.name] = replace(claim, finalizers=others + (ROLLBACK_FINALIZER,) * is_held)
             self._finish_deletions()
 
-    def disown_claim(self, claim: ClaimFacts) -> None:
+    def disown_claim(self, claim: PvcFacts) -> None:
         with self.faults.effect("disown_claim"):
             if self.claims.get(claim.name) != claim:
                 raise Conflict(f"{claim.name} was changed")
@@ -255,7 +255,7 @@ class FakeClaims:
                 del self.claims[claim.name]
                 self._release(claim)
 
-    def _release(self, claim: ClaimFacts) -> None:
+    def _release(self, claim: PvcFacts) -> None:
         volume = self.volumes.get(claim.volume_name)
         if volume is not None and volume.claim_uid == claim.uid:
             self._reclaim(volume)
@@ -267,7 +267,7 @@ class FakeClaims:
         else:
             self.volumes[volume.name] = replace(volume, phase="Released")
 
-    def fits(self, claim: ClaimFacts, volume: PersistentVolumeFacts) -> bool:
+    def fits(self, claim: PvcFacts, volume: PersistentVolumeFacts) -> bool:
         """What Kubernetes compares even for a volume that is reserved for the claim."""
         has_modes = set(claim.access_modes) <= set(volume.access_modes) and claim.volume_mode == volume.volume_mode
         return has_modes and claim.requested_bytes <= volume.size_gib * GIB

@@ -12,9 +12,9 @@ from datetime import datetime, timedelta
 from cinderbank.errors import Unsupported
 from cinderbank.facts import (
     GIB,
+    FreeQuota,
     ImageFacts,
     ImageId,
-    QuotaLeft,
     ServerFacts,
     SnapshotFacts,
     SnapshotId,
@@ -172,7 +172,7 @@ class FakeCloud:
     """By type, as far as the cloud shows it."""
     """The first one is the default. The same applies to the zones."""
     availability_zones: list[str] = field(default_factory=lambda: ["nova"])
-    quota_left: QuotaLeft | None = field(default_factory=lambda: QuotaLeft(None, None))
+    quota_left: FreeQuota | None = field(default_factory=lambda: FreeQuota(None, None))
     """What a project without `quotas` reports; it is not enforced. None: the cloud shows no quota to any project."""
     quotas: dict[str, dict[str, int]] = field(default_factory=dict)
     """The enforced limits of each project, by Cinder's names. The usual project is the empty text."""

@@ -9,7 +9,7 @@ from cinderbank.cache import Cache
 from cinderbank.controllers.context.clients import Context, DeviceSettings
 from cinderbank.controllers.context.owner_cache import OwnerCache
 from cinderbank.controllers.context.restore_index import RestoreIndex
-from cinderbank.kube.inventory import Inventory
+from cinderbank.kube.inventory import ResourceInventory
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.work_queue import RunQueue
 from tests.fakes.clock import FakeClock
@@ -31,7 +31,7 @@ class FakeContext(Context):
             "writer": self,
             "events": self,
             "metrics": self,
-            "inventory": Inventory(),
+            "inventory": ResourceInventory(),
             "clock": FakeClock(),
             "transfer_slots": 1,
             "turns": RunQueue(1, lambda key: None),

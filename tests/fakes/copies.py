@@ -13,7 +13,7 @@ from cinderbank.bank.format.manifest import Manifest
 from cinderbank.facts import BackupId, TransferProgress
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy import run_copy
-from cinderbank.transfer.pipeline import Limits
+from cinderbank.transfer.pipeline import TransferLimits
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import BACKUP, SITE, bank_on
 from tests.fakes.object_store import MemoryStore
@@ -44,7 +44,7 @@ class Pair:
         allow_plain: bool = False,
         source: StoredBank | None = None,
         target: StoredBank | None = None,
-        limits: Limits | None = None,
+        limits: TransferLimits | None = None,
     ) -> Manifest:
         """One attempt; a journal object for each chunk."""
         meter = ProgressMeter(size_bytes, lambda progress: None)
@@ -53,7 +53,7 @@ class Pair:
             source or self.bank_a(),
             target or self.bank_b(),
             meter,
-            limits=limits or Limits(1, 1, 1),
+            limits=limits or TransferLimits(1, 1, 1),
         )
         self.progress = meter.now()
         return done

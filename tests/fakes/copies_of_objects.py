@@ -8,5 +8,5 @@ from tests.fakes.object_store import MemoryStore
 
 def lose_second_copies(store: MemoryStore) -> None:
     """Delete the second copy of each object."""
-    for key in [key for key in store.objects if layout.first(key) != key]:
+    for key in [key for key in store.objects if layout.first_copy(key) != key]:
         del store.objects[key]

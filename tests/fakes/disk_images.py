@@ -8,8 +8,15 @@ from collections.abc import Iterable, Iterator, Mapping
 import numpy as np
 
 from cinderbank.bank.format.index import allocation_map
-from cinderbank.transfer.image_reader import DISCARDED, UNALLOCATED, VDI_BLOCK_BYTES, VDI_SIGNATURE, VDI_VERSION, Extent
-from cinderbank.transfer.image_writer import Layout
+from cinderbank.transfer.image_reader import (
+    DISCARDED,
+    UNALLOCATED,
+    VDI_BLOCK_BYTES,
+    VDI_SIGNATURE,
+    VDI_VERSION,
+    DataExtent,
+)
+from cinderbank.transfer.image_writer import Qcow2Layout
 
 MIB = VDI_BLOCK_BYTES
 VDI_FIELDS = {
@@ -60,7 +67,7 @@ def qcow2_with(content: bytes, chunk_bytes: int) -> bytes:
     """The image that a restore sends of a volume."""
     chunks = list(cut(content, chunk_bytes))
     maps = [allocation_map(chunk.ljust(chunk_bytes, b"\0")) for chunk in chunks]
-    made = Layout(len(content), chunk_bytes, np.array(maps, np.uint64))
+    made = Qcow2Layout(len(content), chunk_bytes, np.array(maps, np.uint64))
     data = [chunk[a:b] for index, chunk in enumerate(chunks) for a, b in made.runs(index)]
     return b"".join([*made.metadata(), *data, bytes(made.padding_bytes)])
 
@@ -93,7 +100,7 @@ def cut(body: bytes | bytearray, block_bytes: int) -> Iterator[bytes]:
         yield bytes(body[start : start + block_bytes])
 
 
-def joined(extents: Iterable[Extent], size_bytes: int) -> bytes:
+def joined(extents: Iterable[DataExtent], size_bytes: int) -> bytes:
     """The volume; fails when extents go back, are empty, overlap or leave the volume."""
     volume, at = bytearray(size_bytes), 0
     for extent in extents:

@@ -8,7 +8,7 @@ from concurrent.futures import Executor, Future
 from contextvars import copy_context
 from typing import Any, NamedTuple
 
-from cinderbank.bank.store.interface import THREADS, Body, DeleteFailure, Listed
+from cinderbank.bank.store.interface import EXECUTOR_FACTORY, Body, DeleteFailure, ListingRow
 from tests.fakes.object_store import MemoryStore
 
 PAGE_ROWS = 1000
@@ -33,7 +33,7 @@ class FarStore(MemoryStore):
         self.requests.clear()
         self.round_trips = 0
         context = copy_context()
-        context.run(THREADS.set, lambda _: _Counted(self))
+        context.run(EXECUTOR_FACTORY.set, lambda _: _Counted(self))
         context.run(work)
         return Cost(len(self.requests), self.round_trips)
 
@@ -53,21 +53,21 @@ class FarStore(MemoryStore):
                 del self._sorted[bisect_left(self._sorted, key)]
             return super().delete_many(keys)
 
-    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
         for number, row in enumerate(super().list_keys(prefix, delimiter, start_after)):
             if number and not number % PAGE_ROWS:
                 self._do("LIST", prefix, list)
             yield row
 
-    def _rows(self, prefix: str, delimiter: str, start_after: str) -> list[Listed]:
+    def _rows(self, prefix: str, delimiter: str, start_after: str) -> list[ListingRow]:
         first = max(bisect_left(self._sorted, prefix), bisect_right(self._sorted, start_after))
-        rows: dict[str, Listed] = {}
+        rows: dict[str, ListingRow] = {}
         for key in self._sorted[first : bisect_left(self._sorted, prefix + "\U0010ffff")]:
             if delimiter and (end := key.find(delimiter, len(prefix))) >= 0:
-                rows[key[: end + 1]] = Listed(key[: end + 1], is_prefix=True)
+                rows[key[: end + 1]] = ListingRow(key[: end + 1], is_prefix=True)
             else:
                 kind = self.classes.get(key, "STANDARD")
-                rows[key] = Listed(key, len(self.objects[key]), False, self.modified[key], kind)
+                rows[key] = ListingRow(key, len(self.objects[key]), False, self.modified[key], kind)
         return list(rows.values())
 
 

@@ -16,7 +16,7 @@ from cinderbank import lineage
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.format.records import BankHeader
-from cinderbank.bank.store.interface import Body, DeleteFailure, Listed, joined
+from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, join_body
 from cinderbank.facts import BackupId, PointKey, VolumeId
 from tests.fakes.backups import NOW, SITE
 from tests.fakes.many_backups import BANK_ID, seal_one
@@ -32,7 +32,7 @@ def volume_id(number: int) -> VolumeId:
 
 
 def claim_tags(number: int) -> dict[str, str]:
-    return {lineage.CLAIM_NAMESPACE_TAG: "shop", lineage.CLAIM_NAME_TAG: f"data-{number}"}
+    return {lineage.PVC_NAMESPACE_TAG: "shop", lineage.PVC_NAME_TAG: f"data-{number}"}
 
 
 class LargeBank:
@@ -52,9 +52,9 @@ class LargeBank:
         self._made = lru_cache(64)(self._make)
         names = [layout.BANK]
         for key in map(self.key, range(backups)):
-            names += (layout.seal(*key), layout.manifest(*key), layout.index_part(*key, 1, 0))
-        self._keys = sorted([*names, *map(layout.second, names)])
-        self._written[layout.second(layout.BANK)] = self._written[layout.BANK]
+            names += (layout.commit_record(*key), layout.manifest(*key), layout.index_part(*key, 1, 0))
+        self._keys = sorted([*names, *map(layout.second_copy, names)])
+        self._written[layout.second_copy(layout.BANK)] = self._written[layout.BANK]
 
     def key(self, number: int) -> PointKey:
         run, volume = divmod(number, self.volumes)
@@ -85,7 +85,7 @@ class LargeBank:
         self._count("GET")
         if key in self._written or not self._has(key):
             return self._written.get(key)
-        return self._made(int(_backup_in(key)[10:])).get(layout.first(key), b"")
+        return self._made(int(_backup_in(key)[10:])).get(layout.first_copy(key), b"")
 
     def head(self, key: str) -> int | None:
         self._count("HEAD")
@@ -97,7 +97,7 @@ class LargeBank:
             insort(self._keys, key)
         elif if_absent:
             return False
-        self._written[key], self._written_at[key] = joined(body), self.now
+        self._written[key], self._written_at[key] = join_body(body), self.now
         return True
 
     def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
@@ -107,20 +107,20 @@ class LargeBank:
             self._written.pop(key, None)
         return []
 
-    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
         place = max(bisect_left(self._keys, prefix), bisect_right(self._keys, start_after))
         end = bisect_left(self._keys, prefix + "~")
         while True:
             self._count("LIST")
-            page: list[Listed] = []
+            page: list[ListingRow] = []
             while place < end and len(page) < PAGE_ROWS:
                 key = self._keys[place]
                 folder, found, _ = key[len(prefix) :].partition("/") if delimiter else ("", "", "")
                 if found:
-                    page.append(Listed(f"{prefix}{folder}/", is_prefix=True))
+                    page.append(ListingRow(f"{prefix}{folder}/", is_prefix=True))
                     place = bisect_left(self._keys, f"{prefix}{folder}0")  # "0" follows "/"
                 else:
-                    page.append(Listed(key, 1, last_modified=self._modified(key)))
+                    page.append(ListingRow(key, 1, last_modified=self._modified(key)))
                     place += 1
             yield from page
             if place >= end:
@@ -133,4 +133,4 @@ class LargeBank:
 
 
 def _backup_in(key: str) -> str:
-    return key[-63:-37] if "/seals/" in key else layout.first(key).split("/")[4]
+    return key[-63:-37] if "/seals/" in key else layout.first_copy(key).split("/")[4]

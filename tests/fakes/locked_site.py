@@ -11,23 +11,23 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry
-from cinderbank.bank.history.losses import History
-from cinderbank.bank.history.point_in_time import Originals
-from cinderbank.bank.object_lock.locks import Lock
+from cinderbank.bank.history.losses import BankHistory
+from cinderbank.bank.history.point_in_time import FirstVersionView
+from cinderbank.bank.object_lock.locks import LockSetting
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import for_each
-from cinderbank.bank.store.versions import LockMode, Retention
+from cinderbank.bank.store.interface import map_parallel
+from cinderbank.bank.store.versions import LockMode, LockRetention
 from cinderbank.errors import Forbidden
 from cinderbank.facts import ImageFacts
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.pipeline import Limits
+from cinderbank.transfer.pipeline import TransferLimits
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import CHUNK, IMAGE, SITE, VOLUME, backup_transfer
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.volumes import read_backup
 
 DAY = timedelta(days=1)
-LOCK = Lock(LockMode.COMPLIANCE, 30)
+LOCK = LockSetting(LockMode.COMPLIANCE, 30)
 KEK = KeyEncryptionKey(bytes(range(32)))
 BLOCK = 64
 
@@ -66,7 +66,7 @@ class LockedSite:
         asked = backup_transfer(self.content, attempt)
         source, image = replace(asked.source, id=self.volume_id, name="aged"), ImageFacts(IMAGE, "image", "active")
         asked = replace(asked, backup_id=backup_id, source=source, image=image, snapshot_at=bank.now())
-        geometry, limits = Geometry(size, CHUNK, self.part_entries, BLOCK), Limits(1, self.in_flight, 2)
+        geometry, limits = Geometry(size, CHUNK, self.part_entries, BLOCK), TransferLimits(1, self.in_flight, 2)
         run_backup(asked, bank, glance.api(), ProgressMeter(size, lambda _: None), geometry, limits=limits)
 
     def seal(self, backup_id):
@@ -99,8 +99,8 @@ class LockedSite:
         reader = BackupReader.open(self.store, SITE, backup_id, self.bank().keys)
         place = SITE, backup_id, self.volume_id
         parts = (layout.index_part(*place, part.attempt, n) for n, part in enumerate(reader.manifest.parts))
-        keys = filter(layout.parse_wrapped_key, redundancy.names(self.store, "keys/"))
-        small = redundancy.both("bank.json", *keys, layout.seal(*place), layout.manifest(*place), *parts)
+        keys = filter(layout.parse_wrapped_key, redundancy.list_names(self.store, "keys/"))
+        small = redundancy.both_keys("bank.json", *keys, layout.commit_record(*place), layout.manifest(*place), *parts)
         chunks = (
             each.key for entry in reader.entries() if not entry.is_hole for each in reader.manifest.objects(entry)
         )
@@ -108,7 +108,7 @@ class LockedSite:
 
 
 def lives_of(site):
-    history = History(Originals(site.store), site.options["keks"])
+    history = BankHistory(FirstVersionView(site.store), site.options["keks"])
     return list(history.lives(history.backups()))
 
 
@@ -119,18 +119,18 @@ def ravage(store, destroy, now):
     with as many other bytes, and deletes every second one.
     """
     keys = sorted({each.key for each in store.list_versions("")})
-    for_each(destroy, list(store.list_versions("")))
+    map_parallel(destroy, list(store.list_versions("")))
     left = {each.key: each for each in reversed(list(store.list_versions(""))) if not each.is_marker}
 
     def hit(number):
         key = keys[number]
         try:
             if (version := left.get(key)) and (lock := store.retention(key, version.id)) and lock.until > now + DAY:
-                store.retain(version, Retention(lock.mode, lock.until + timedelta(seconds=1)))
+                store.retain(version, LockRetention(lock.mode, lock.until + timedelta(seconds=1)))
             store.put(key, b"?" * (version.size_bytes if version else 9))
             if number % 2:
                 store.delete_many([key])
         except Forbidden:
             assert not key.startswith(layout.site_prefix(SITE))
 
-    for_each(hit, range(len(keys)))
+    map_parallel(hit, range(len(keys)))

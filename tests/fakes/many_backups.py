@@ -11,7 +11,7 @@ from cinderbank.bank.catalog import listing
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import Manifest, PartRef
-from cinderbank.bank.format.records import Seal
+from cinderbank.bank.format.records import CommitRecord
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.facts import BackupId, PointKey, VolumeId
@@ -53,5 +53,5 @@ def seal_one(store: ObjectStore, key: PointKey, **about: Any) -> None:
 def seal_body(store: ObjectStore, key: PointKey, body: bytes) -> None:
     """Put `body` as the manifest of `key`, whatever it is, and a seal that names it."""
     store.put(layout.manifest(*key), body)
-    seal = Seal("OK", manifests.object_digest(body), CHUNK, 0)
-    store.put(layout.seal(*key), seal.dump())
+    seal = CommitRecord("OK", manifests.object_digest(body), CHUNK, 0)
+    store.put(layout.commit_record(*key), seal.dump())

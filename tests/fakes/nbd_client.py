@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import struct
 
-from cinderbank.nbd.protocol import Session
+from cinderbank.nbd.protocol import NbdSession
 
 
 def counted(text):
@@ -33,7 +33,7 @@ READ, WRITE, DISCONNECT, FLUSH, TRIM, STATUS = 0, 1, 2, 3, 4, 7
 def exchange(disk, sent, errors=None):
     """All that the server answers to these bytes, after its greeting."""
     answer = io.BytesIO()
-    Session(disk, io.BytesIO(sent).read, answer.write, ([] if errors is None else errors).append).run()
+    NbdSession(disk, io.BytesIO(sent).read, answer.write, ([] if errors is None else errors).append).run()
     assert answer.getvalue().startswith(b"NBDMAGICIHAVEOPT")
     return answer.getvalue()[18:]
 

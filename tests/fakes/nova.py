@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cinderbank.backup.server_metadata import AttachedVolume, Server
+from cinderbank.backup.server_metadata import AttachedVolume, ServerDescription
 from cinderbank.facts import Attachment, ServerFacts, VolumeId
 from tests.fakes.cloud import FakeCloud
 
@@ -21,9 +21,9 @@ class FakeNova:
         server = self.find_server(server_id)
         return None if server is None else self.describe(server, set_id).attachment_of(volume_id)
 
-    def describe(self, server: ServerFacts, set_id: str) -> Server:
+    def describe(self, server: ServerFacts, set_id: str) -> ServerDescription:
         volumes = tuple(AttachedVolume(volume_id=each) for each in server.volume_ids)
-        return Server(id=server.id, name=server.name, set_id=set_id, volumes=volumes)
+        return ServerDescription(id=server.id, name=server.name, set_id=set_id, volumes=volumes)
 
     def servers(self) -> Sequence[ServerFacts]:
         self.cloud.faults.read("servers")

@@ -12,7 +12,15 @@ from typing import Any, Literal
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import with_sum
-from cinderbank.bank.store.interface import ARCHIVED_REASON, THREADS, Body, DataWithheld, DeleteFailure, Listed, joined
+from cinderbank.bank.store.interface import (
+    ARCHIVED_REASON,
+    EXECUTOR_FACTORY,
+    Body,
+    DataWithheld,
+    DeleteFailure,
+    ListingRow,
+    join_body,
+)
 from cinderbank.errors import DataCorrupt, Forbidden, Unavailable
 
 When = Literal["before", "after"]
@@ -43,7 +51,7 @@ def _hooked(hook: Callable[[int, str, str], object], count: int, verb: str, key:
     if hook is _no_hook:
         return
     context = copy_context()
-    context.run(THREADS.set, lambda _: _InTurn())
+    context.run(EXECUTOR_FACTORY.set, lambda _: _InTurn())
     context.run(hook, count, verb, key)
 
 
@@ -99,7 +107,7 @@ class MemoryStore:
 
     def spoil(self, key: str, body: bytes | None = None) -> None:
         """Put `body` in the place of the object and of its second copy; without one, a bit of each flips."""
-        for each in (key, layout.second(key)):
+        for each in (key, layout.second_copy(key)):
             if body is None:
                 self.flip(each, 8 * (len(self.objects[each]) // 2))
             else:
@@ -118,7 +126,7 @@ class MemoryStore:
 
     def lose(self, key: str) -> None:
         """The object and its second copy are gone."""
-        for each in (key, layout.second(key)):
+        for each in (key, layout.second_copy(key)):
             del self.objects[each]
 
     def _read(self, key: str) -> bytes | None:
@@ -167,7 +175,7 @@ class MemoryStore:
             if if_absent and self.honours_conditions and key in self.objects:
                 return False
             if key not in self._dropped:
-                self.objects[key] = joined(body)
+                self.objects[key] = join_body(body)
                 self.modified[key] = self.now
                 self.classes.pop(key, None)
                 self.archived.discard(key)
@@ -188,13 +196,13 @@ class MemoryStore:
         assert isinstance(answer, list)
         return answer
 
-    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
         rows = self._do("LIST", prefix, lambda: self._rows(prefix, delimiter, start_after))
         assert isinstance(rows, list)
         yield from rows
 
-    def _rows(self, prefix: str, delimiter: str, start_after: str) -> list[Listed]:
-        rows: dict[str, Listed] = {}
+    def _rows(self, prefix: str, delimiter: str, start_after: str) -> list[ListingRow]:
+        rows: dict[str, ListingRow] = {}
         for key, body in sorted([each for each in list(self.objects.items()) if each[0].startswith(prefix)]):
             if key <= start_after:
                 continue
@@ -204,9 +212,9 @@ class MemoryStore:
             rest = key[len(prefix) :]
             if delimiter and delimiter in rest:
                 common = prefix + rest.split(delimiter)[0] + delimiter
-                rows[common] = Listed(common, is_prefix=True)
+                rows[common] = ListingRow(common, is_prefix=True)
             else:
-                rows[key] = Listed(
+                rows[key] = ListingRow(
                     key, len(body), False, self.modified.get(key, self.now), self.classes.get(key, "STANDARD")
                 )
         return list(rows.values())

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from cinderbank.errors import OverQuota
-from cinderbank.facts import QuotaLeft
+from cinderbank.facts import FreeQuota
 from tests.fakes.cloud import FakeCloud
 
 CINDER_DEFAULTS = {"volumes": 10, "snapshots": 10, "gigabytes": 1000}
@@ -42,14 +42,14 @@ class FakeQuota:
                 self._cloud.over_quota.append(name)
                 raise OverQuota(f"exceeds the quota '{name}' of {limits[name]}", status_code=413)
 
-    def left(self) -> QuotaLeft | None:
+    def left(self) -> FreeQuota | None:
         cloud = self._cloud
         if self._project not in cloud.quotas or cloud.quota_left is None:
             return cloud.quota_left
         used = self.used()
         self._has_seen_a_snapshot |= used["snapshots"] > 0
         left = {name: max(0, limit - used[name]) for name, limit in self._limits().items()}
-        return QuotaLeft(
+        return FreeQuota(
             volumes=left.pop("volumes", None),
             gib=left.pop("gigabytes", None),
             snapshots=left.pop("snapshots", None),

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from cinderbank.errors import Conflict, SourceGone
-from cinderbank.runs.state import Memory, Record, Report
+from cinderbank.runs.state import Memory, Record, RunReport
 from tests.fakes.faults import Faults
 
 
@@ -17,11 +17,11 @@ class FakeObject:
     record: Any
     """A Record; its request and memory are a backup's or a restore's."""
     faults: Faults
-    report: Report | None = None
+    report: RunReport | None = None
     version: int = 0
     gone: bool = False
     events: list[tuple[str, str, bool]] = field(default_factory=list)
-    reports: list[Report] = field(default_factory=list)
+    reports: list[RunReport] = field(default_factory=list)
 
     def open(self) -> FakeRecords:
         return FakeRecords(self, self.version)
@@ -42,24 +42,24 @@ class FakeRecords:
     stored: FakeObject
     version: int
 
-    def remember(self, memory: Memory, report: Report) -> None:
+    def remember(self, memory: Memory, report: RunReport) -> None:
         with self.stored.faults.effect("remember"):
             self._write(memory, report)
 
-    def publish(self, memory: Memory, report: Report) -> None:
+    def publish(self, memory: Memory, report: RunReport) -> None:
         if memory == self.stored.record.memory and self._kept(report) == self.stored.report:
             return
         with self.stored.faults.effect("publish"):
             self._write(memory, report)
 
-    def _write(self, memory: Memory, report: Report) -> None:
+    def _write(self, memory: Memory, report: RunReport) -> None:
         self._check()
         self.stored.change(replace(self.stored.record, memory=memory))
         self.stored.report = self._kept(report)
         self.stored.reports.append(self.stored.report)
         self.version = self.stored.version
 
-    def _kept(self, report: Report) -> Report:
+    def _kept(self, report: RunReport) -> RunReport:
         """The status as displayed. A report without progress keeps the previous progress."""
         last = None if self.stored.report is None else self.stored.report.progress
         return report if report.progress is not None else replace(report, progress=last)

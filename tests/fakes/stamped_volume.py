@@ -7,13 +7,13 @@ import re
 from dataclasses import dataclass, field
 
 from cinderbank.bank.data.patching import geometry_for
-from cinderbank.bank.data.stamps import HOLE, stamp_of
-from cinderbank.bank.data.writer import sweep_journal
+from cinderbank.bank.data.stamps import HOLE_STAMP, stamp_of
+from cinderbank.bank.data.writer import delete_journal
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import SourceHash
 from cinderbank.bank.metadata import state
 from cinderbank.transfer.change_tracking import ChangeTracker
-from cinderbank.transfer.pipeline import Attempt, Limits
+from cinderbank.transfer.pipeline import BackupAttempt, TransferLimits
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import CHUNK, SITE, VOLUME, describe
 from tests.fakes.volumes import BACKUPS, Volume
@@ -32,7 +32,9 @@ class StampedVolume(Volume):
         return self.content[index * CHUNK : (index + 1) * CHUNK]
 
     def stamp(self, index):
-        return self.fixed_stamps.get(index) or (stamp_of(self.chunk(index).hex()) if any(self.chunk(index)) else HOLE)
+        return self.fixed_stamps.get(index) or (
+            stamp_of(self.chunk(index).hex()) if any(self.chunk(index)) else HOLE_STAMP
+        )
 
     def write_unnoticed(self, index, data):
         self.fixed_stamps[index] = self.stamp(index)
@@ -45,8 +47,8 @@ class StampedVolume(Volume):
         geometry = Geometry(size, CHUNK, self.part_entries, self.block_bytes)
         geometry = geometry_for(geometry, has_patches=bank.has_patches)
         about, snapshot = describe(self.content, 0, backup_id), (image or f"snapshot-{number}", None, None)
-        meter, limits = ProgressMeter(size, lambda _: None), Limits(1, self.in_flight, self.journal_entries)
-        running = Attempt(bank, about, snapshot, attempt, intent, geometry, keys, meter, limits, None)
+        meter, limits = ProgressMeter(size, lambda _: None), TransferLimits(1, self.in_flight, self.journal_entries)
+        running = BackupAttempt(bank, about, snapshot, attempt, intent, geometry, keys, meter, limits, None)
         self.reads = []
 
         def read(index):
@@ -55,7 +57,7 @@ class StampedVolume(Volume):
 
         tracker = ChangeTracker(running, geometry, keys, read, reads_everything=self.reads_everything)
         stamps = tracker.store(map(self.stamp, range(geometry.chunk_count)))
-        sweep_journal(self.store, running.finish(SourceHash(), None, None, None, stamps).key.session)
+        delete_journal(self.store, running.finish(SourceHash(), None, None, None, stamps).key.session)
         return meter.now()
 
     def chunks_read_by(self, number, attempt=1):

@@ -18,8 +18,8 @@ from cinderbank.facts import (
     TransferSucceeded,
 )
 from cinderbank.ports.ceph import CEPH_UNUSABLE, RbdVolume
-from cinderbank.ports.cloud import Secret
-from cinderbank.ports.jobs import BackupTransfer, CompareTransfer, Transfer, device_in, volume_in
+from cinderbank.ports.cloud import KeyManagerSecret
+from cinderbank.ports.jobs import BackupTransfer, CompareTransfer, Transfer, job_device, job_volume
 from cinderbank.runs.qcow2_layout import max_qcow2_length_bytes
 from tests.fakes.bank import FakeBank, sha512_of
 from tests.fakes.cloud import FakeCloud, Image, Volume
@@ -68,7 +68,7 @@ class FakeTransfers:
         if self._running is None:
             return self._ended
         transfer, ends_at = self._running
-        if self.devices and self.devices.attach_problem and device_in(transfer):
+        if self.devices and self.devices.attach_problem and job_device(transfer):
             return JobRunning(None, waiting=self.devices.attach_problem)
         if self.cloud.clock.now() < ends_at - timedelta(seconds=self.seconds) and self._attach_seconds(transfer):
             return JobRunning(None, waiting="its Pod is ContainerCreating", is_starting=True)
@@ -86,9 +86,9 @@ class FakeTransfers:
             if not isinstance(transfer, CompareTransfer):
                 assert transfer.attempt not in self.attempts, "an attempt number was used twice"
                 self.attempts.append(transfer.attempt)
-            if self.devices and (device := device_in(transfer)):
+            if self.devices and (device := job_device(transfer)):
                 self.devices.attach(device.volume_id)
-            if isinstance(image := volume_in(transfer), RbdVolume):
+            if isinstance(image := job_volume(transfer), RbdVolume):
                 self.in_ceph.append(image)
             self._running = (transfer, self.cloud.after(self._attach_seconds(transfer) + self.seconds))
             session = self.bank.sessions.get(transfer.backup_id)
@@ -101,7 +101,7 @@ class FakeTransfers:
             self._ended = JobAbsent()
 
     def _attach_seconds(self, transfer: Transfer) -> float:
-        return self.devices.attach_seconds if self.devices and device_in(transfer) else 0.0
+        return self.devices.attach_seconds if self.devices and job_device(transfer) else 0.0
 
     def _interrupt(self) -> None:
         if self.devices:
@@ -112,10 +112,10 @@ class FakeTransfers:
         if self._failures:
             return self._failures.pop(0)
         progress = TransferProgress(transfer.size_bytes, transfer.size_bytes)
-        if device := device_in(transfer):
+        if device := job_device(transfer):
             assert self.cloud.volumes[device.volume_id].status == "in-use"
             return self._on_volume(transfer, self.cloud.volumes[device.volume_id], progress)
-        if isinstance(target := volume_in(transfer), RbdVolume):
+        if isinstance(target := job_volume(transfer), RbdVolume):
             return self.ceph_failure or self._in_ceph(transfer, target, progress)
         if isinstance(transfer, BackupTransfer):
             return self._banked(transfer, progress)
@@ -200,7 +200,7 @@ class FakeTransfers:
             found = self.cloud.secrets.get(image.encryption_key_id or "")
             if found is None:
                 return JobFailed("EncryptionKeyNotFound", "the key is gone", False)
-            session.key = Secret(found.payload, "symmetric", "aes", 256)
+            session.key = KeyManagerSecret(found.payload, "symmetric", "aes", 256)
         session.transport = image.disk_format.capitalize()
         session.tags = dict(transfer.tags)
         session.data_bytes = int(transfer.size_bytes * self.used)

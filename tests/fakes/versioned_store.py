@@ -6,8 +6,8 @@ import hashlib
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from cinderbank.bank.store.interface import Peeked, joined
-from cinderbank.bank.store.versions import BucketLock, LockMode, Retention, Version
+from cinderbank.bank.store.interface import PeekResult, join_body
+from cinderbank.bank.store.versions import BucketLock, LockMode, LockRetention, Version
 from cinderbank.errors import DataCorrupt, Retryable
 from tests.fakes.object_store import MemoryStore
 
@@ -16,7 +16,7 @@ from tests.fakes.object_store import MemoryStore
 class Kept:
     version: Version
     body: bytes = b""
-    retention: Retention | None = None
+    retention: LockRetention | None = None
     extended_at: datetime | None = None
 
 
@@ -70,7 +70,7 @@ class VersionedMemoryStore(MemoryStore):
                 raise Retryable("the date must be in the future", reason="BankRefused")
             if if_absent and key in self.objects:
                 return False
-            self._add(key, joined(body), retention)
+            self._add(key, join_body(body), retention)
             return True
 
         return self._do("PUT", key, act)
@@ -94,7 +94,7 @@ class VersionedMemoryStore(MemoryStore):
 
     def peek_version(self, version, count_bytes):
         body = self.get_version(version, version.size_bytes)
-        return None if body is None else Peeked(body[:count_bytes])
+        return None if body is None else PeekResult(body[:count_bytes])
 
     def retention(self, key, version_id=""):
         found = self._do("GET RETENTION", key, lambda: self._find(key, version_id))

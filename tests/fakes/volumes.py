@@ -10,7 +10,7 @@ from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.metadata import state
 from cinderbank.facts import BackupId, ImageFacts, ImageId, TransferProgress
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.pipeline import Limits
+from cinderbank.transfer.pipeline import TransferLimits
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import CHUNK, SITE, VOLUME, backup_transfer, bank_on
 from tests.fakes.glance_images import FakeGlance
@@ -56,7 +56,9 @@ class Volume:
         )
         meter = ProgressMeter(len(self.content), lambda progress: None)
         geometry = Geometry(len(self.content), CHUNK, self.part_entries, self.block_bytes)
-        run_backup(asked, bank, glance.api(), meter, geometry, limits=Limits(1, self.in_flight, self.journal_entries))
+        run_backup(
+            asked, bank, glance.api(), meter, geometry, limits=TransferLimits(1, self.in_flight, self.journal_entries)
+        )
         return meter.now()
 
     def back_up(self, number: int, attempt: int = 1) -> TransferProgress:

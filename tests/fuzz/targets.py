@@ -13,24 +13,24 @@ from random import Random
 from cinderbank.bank import layout
 from cinderbank.bank.data.patching import patch_for
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.data.writer import JOURNAL_ENTRIES, JOURNAL_HEADER_BYTES, Journal, Resumption, SourceIdentity
+from cinderbank.bank.data.writer import JOURNAL_ENTRIES, JOURNAL_HEADER_BYTES, Journal, JournalReader, SourceIdentity
 from cinderbank.bank.format import index, manifest
 from cinderbank.bank.format.block_hashes import decode_rows
-from cinderbank.bank.format.chunk import HASH_BYTES, MAX_CHUNK_BYTES, Envelope, Header, Holds
+from cinderbank.bank.format.chunk import HASH_BYTES, MAX_CHUNK_BYTES, Envelope, EnvelopeKind, Header
 from cinderbank.bank.format.crypto import KeyEncryptionKey, WrappedKey
-from cinderbank.bank.format.index import Entry, Geometry, Named, StoredObject
-from cinderbank.bank.format.patch import decode_pack, patched
-from cinderbank.bank.format.records import BankHeader, Intent, Seal, Tombstone
+from cinderbank.bank.format.index import Entry, Geometry, IndexedObject, StoredObject
+from cinderbank.bank.format.patch import apply_patches, decode_pack
+from cinderbank.bank.format.records import BankHeader, CommitRecord, SessionIntent, Tombstone
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.metadata import damage_reports
-from cinderbank.bank.metadata.damage_reports import Damage, Ranges, Report
+from cinderbank.bank.metadata.damage_reports import Damage, DamageReport, RangeSet
 from cinderbank.bank.metadata.keyring import Keyring
-from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, joined
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, join_body
 from cinderbank.cli.bank_config.file import BankFile
 from cinderbank.errors import CinderbankError, DataCorrupt
 from cinderbank.jobs import job
 from cinderbank.nbd.cached_disk import CachedDisk
-from cinderbank.nbd.protocol import Session
+from cinderbank.nbd.protocol import NbdSession
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
@@ -167,7 +167,7 @@ _WIDE = Geometry(3 * CHUNK - 1000, CHUNK, 50, 64)
 _MANIFESTS = _PLAIN.objects[MANIFEST_KEY], _PATCHED.objects[layout.manifest(SITE, BACKUPS[2], VOLUME)]
 
 
-def _plain_samples(holds: Holds, without_bytes: int = 0) -> tuple[bytes, ...]:
+def _plain_samples(holds: EnvelopeKind, without_bytes: int = 0) -> tuple[bytes, ...]:
     envelopes = ((key, body) for key, body in _PATCHED.objects.items() if body.startswith(b"OSBK"))
     plains = (
         bytes(Envelope().decode(body, MAX_CHUNK_BYTES, key, may_be_less=True, holds=holds))
@@ -179,14 +179,14 @@ def _plain_samples(holds: Holds, without_bytes: int = 0) -> tuple[bytes, ...]:
 
 def read_pack(body: bytes) -> None:
     envelope = Envelope()
-    pack = joined(envelope.with_hash(body, CHUNK_KEY, Holds.PATCHES))
+    pack = join_body(envelope.with_hash(body, CHUNK_KEY, EnvelopeKind.PATCHES))
     for patch in decode_pack(envelope, pack, CHUNK, CHUNK_KEY).values():
-        assert len(patched(envelope, bytes(CHUNK - 1), [patch], CHUNK_KEY)) == CHUNK - 1
+        assert len(apply_patches(envelope, bytes(CHUNK - 1), [patch], CHUNK_KEY)) == CHUNK - 1
 
 
 def read_block_hashes(body: bytes) -> None:
     envelope, full = Envelope(), StoredObject(AttemptRef(SITE, BACKUP, 1), 0, CHUNK)
-    stored = joined(envelope.with_hash(body, CHUNK_KEY, Holds.BLOCK_HASHES))
+    stored = join_body(envelope.with_hash(body, CHUNK_KEY, EnvelopeKind.BLOCK_HASHES))
     for row in decode_rows(envelope, stored, _WIDE, CHUNK_KEY).values():
         patch_for(envelope, 0, bytes(HASH_BYTES), bytes(CHUNK), row, [full])
 
@@ -196,11 +196,11 @@ def read_wide_index(body: bytes) -> None:
     count = max(1, len(body) // index.WIDE_ENTRY_BYTES)
     entries = list(index.read_part(body, Geometry(count * CHUNK, CHUNK, count, 64), 0, 3, "fuzz"))
     assert b"".join(index.pack_entry(each, index.WIDE_ENTRY_BYTES) for each in entries) == body
-    numbers, owners = index.named_objects(index.columns(body, index.WIDE_ENTRY_BYTES), with_hashes=True)
+    numbers, owners = index.referenced_objects(index.entry_columns(body, index.WIDE_ENTRY_BYTES), with_hashes=True)
     assert set(zip(owners.tolist(), numbers.tolist(), strict=True)) == {
         (named.session << 16 | named.attempt, named.number)
         for each in entries
-        for named in (Named(each.session, each.attempt, each.index), *each.packs, each.hashes)
+        for named in (IndexedObject(each.session, each.attempt, each.index), *each.packs, each.hashes)
         if named and not each.is_hole
     }
 
@@ -216,7 +216,7 @@ def read_journal(body: bytes) -> None:
     plain = text.ljust(JOURNAL_HEADER_BYTES) + entries.ljust(JOURNAL_ENTRIES * index.WIDE_ENTRY_BYTES, b"\0")
     store = MemoryStore()
     store.put(_JOURNAL_KEY, Envelope().encode(plain, _JOURNAL_KEY))
-    earlier = Resumption(store, SessionRef(SITE, BACKUP), 2, _SOURCE, _WIDE)
+    earlier = JournalReader(store, SessionRef(SITE, BACKUP), 2, _SOURCE, _WIDE)
     for number in range(_WIDE.chunk_count):
         for known in earlier.at(number):
             assert {each.ref for each in known.objects} == {AttemptRef(SITE, BACKUP, 1)}
@@ -228,7 +228,7 @@ def _journal_samples() -> tuple[bytes, ...]:
     store, width = MemoryStore(), index.WIDE_ENTRY_BYTES
     journal = Journal(store, SessionRef(SITE, BACKUP), 1, _SOURCE, most_entries=2, entry_bytes=width)
     journal.note(Entry(0, b"h" * HASH_BYTES, 1, 100, 0, 1))
-    journal.note(Entry(2, b"i" * HASH_BYTES, 1, 0, 0, 1, (Named(0, 1, 1, 300),)))
+    journal.note(Entry(2, b"i" * HASH_BYTES, 1, 0, 0, 1, (IndexedObject(0, 1, 1, 300),)))
     plain = bytes(Envelope().decode(store.objects[_JOURNAL_KEY], MAX_CHUNK_BYTES, _JOURNAL_KEY, may_be_less=True))
     text = _without_sum(plain[:JOURNAL_HEADER_BYTES])
     return (text + b"\n" + plain[JOURNAL_HEADER_BYTES:][: 2 * width],)
@@ -242,7 +242,7 @@ def _without_sum(body: bytes) -> bytes:
 # Marks: the first byte says which.
 
 _MARKS: tuple[Callable[[bytes, str], object], ...] = (
-    BankHeader.parse, Intent.parse, Seal.parse, Tombstone.parse, WrappedKey.parse,
+    BankHeader.parse, SessionIntent.parse, CommitRecord.parse, Tombstone.parse, WrappedKey.parse,
 )  # fmt: skip
 
 
@@ -254,9 +254,9 @@ def read_mark(body: bytes) -> None:
 def _mark_samples() -> tuple[bytes, ...]:
     prefixes = {"bank.json": 0, "intents": 1, "seals": 2, "tombs": 3, "keys/": 4}
     store = _bank(encrypted=True)
-    intent = Intent(VOLUME)
+    intent = SessionIntent(VOLUME)
     store.objects[layout.intent(SITE, BACKUP)] = intent.dump()
-    store.objects[layout.tomb(SITE, BACKUP)] = Tombstone(VOLUME).dump()
+    store.objects[layout.tombstone(SITE, BACKUP)] = Tombstone(VOLUME).dump()
     return tuple(
         bytes([number]) + body
         for name, number in prefixes.items()
@@ -285,12 +285,12 @@ def _vdi_samples() -> tuple[bytes, ...]:
 
 def read_report(body: bytes) -> None:
     if len(body) <= damage_reports.MAX_REPORT_BYTES:
-        Report.parse(body, "fuzz")
+        DamageReport.parse(body, "fuzz")
 
 
 def _report_samples() -> tuple[bytes, ...]:
-    damage = Damage({AttemptRef(SITE, BACKUP, 1): Ranges([(1, 4), (9, 9)])})
-    return (Report(NOW, "full", damage).dump(), Report(NOW, "sample", Damage()).dump())
+    damage = Damage({AttemptRef(SITE, BACKUP, 1): RangeSet([(1, 4), (9, 9)])})
+    return (DamageReport(NOW, "full", damage).dump(), DamageReport(NOW, "sample", Damage()).dump())
 
 
 def _from_file(read: Callable[[Path], object]) -> Callable[[bytes], object]:
@@ -335,7 +335,7 @@ _NBD_SAMPLES = (
 def read_nbd(body: bytes) -> None:
     """No input is an error of the disk, and the answers are dropped."""
     errors: list[CinderbankError] = []
-    Session(_DISK, io.BytesIO(body).read, len, errors.append).run()
+    NbdSession(_DISK, io.BytesIO(body).read, len, errors.append).run()
     assert not errors
 
 
@@ -350,10 +350,12 @@ TARGETS = {
     "nbd": Target(read_nbd, _NBD_SAMPLES, _json_bytes),
     "manifest": Target(read_manifest, _MANIFESTS + tuple(map(_without_sum, _MANIFESTS)), _json_bytes),
     "pack": Target(
-        read_pack, _plain_samples(Holds.PATCHES, HASH_BYTES), lambda body: _json_bytes(body) + 2 * MAX_CHUNK_BYTES
+        read_pack,
+        _plain_samples(EnvelopeKind.PATCHES, HASH_BYTES),
+        lambda body: _json_bytes(body) + 2 * MAX_CHUNK_BYTES,
     ),
-    "block-hashes": Target(read_block_hashes, _plain_samples(Holds.BLOCK_HASHES, HASH_BYTES), _json_bytes),
-    "wide-index": Target(read_wide_index, _plain_samples(Holds.WIDE_ENTRIES), _json_bytes),
+    "block-hashes": Target(read_block_hashes, _plain_samples(EnvelopeKind.BLOCK_HASHES, HASH_BYTES), _json_bytes),
+    "wide-index": Target(read_wide_index, _plain_samples(EnvelopeKind.WIDE_ENTRIES), _json_bytes),
     "journal": Target(read_journal, _journal_samples(), _json_bytes),
     "encrypted-manifest": Target(
         read_encrypted_manifest,
@@ -366,6 +368,6 @@ TARGETS = {
     "marks": Target(read_mark, _mark_samples(), _json_bytes),
     "vdi": Target(read_vdi, _vdi_samples(), _json_bytes),
     "scrub": Target(read_report, _report_samples(), _json_bytes),
-    "job": Target(_from_file(job.load), _job_samples(), _json_bytes),
+    "job": Target(_from_file(job.load_job), _job_samples(), _json_bytes),
     "bank-file": Target(_from_file(BankFile.read), (_BANK_FILE, b"endpoint: https://s3\nbucket: b\n"), _json_bytes),
 }

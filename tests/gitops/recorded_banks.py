@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from cinderbank.api.backup_bank import BackupBankSpec
-from cinderbank.api.bank_conditions import BankFound
+from cinderbank.api.bank_conditions import BankValidation
 from cinderbank.api.bank_status import EncryptionStatus
 from cinderbank.bank.verify.store_check import OtherWriters
 from cinderbank.controllers.bank.reconciler import BankReconciler
@@ -25,20 +25,20 @@ SPEC = {
     "catalog": {"suspend": True},
     "s3": {"endpoint": "https://s3.example.org", "bucket": "backups", "credentialsSecretRef": {"name": "bank"}},
 }
-GOOD = BankFound(bank_id="one")
-ANOTHER = BankFound(bank_id="two")
+GOOD = BankValidation(bank_id="one")
+ANOTHER = BankValidation(bank_id="two")
 LIAR = StoreCapabilities(True, False, True, True)
 
-LOOKS: list[tuple[str, BankFound | Exception, str]] = [
+LOOKS: list[tuple[str, BankValidation | Exception, str]] = [
     ("good", GOOD, CURRENT),
     ("away", Unavailable("x", reason="BankUnavailable"), IN_PROGRESS),
     ("keys are refused", AuthRefused("x", reason="BankCredentialsRefused"), FAILED),
     ("a bug of ours", ZeroDivisionError("oops"), IN_PROGRESS),
     ("rights are missing", Forbidden("x", reason="BankAccessDenied"), FAILED),
     ("no Secret", InvalidSpec("x", reason="SecretNotFound"), FAILED),
-    ("shared by mistake", BankFound("one", others=OtherWriters(("somebody",))), CURRENT),
+    ("shared by mistake", BankValidation("one", others=OtherWriters(("somebody",))), CURRENT),
     ("another bank", ANOTHER, FAILED),
-    ("a store that lies", BankFound("one", capabilities=LIAR, problems=("not listed",)), FAILED),
+    ("a store that lies", BankValidation("one", capabilities=LIAR, problems=("not listed",)), FAILED),
 ]
 
 
@@ -48,7 +48,7 @@ class Bank:
     def __init__(self) -> None:
         self.clock = FakeClock()
         self.raw: Raw = an_object(BACKUP_BANK, {}, spec=SPEC)
-        self.answer: BankFound | Exception = GOOD
+        self.answer: BankValidation | Exception = GOOD
 
     def validate(
         self,
@@ -58,12 +58,12 @@ class Bank:
         writer: str,
         known: EncryptionStatus | None,
         proven: StoreCapabilities | None,
-    ) -> BankFound:
+    ) -> BankValidation:
         if isinstance(self.answer, Exception):
             raise self.answer
         return self.answer
 
-    def run(self, answer: BankFound | Exception) -> dict[str, Any]:
+    def run(self, answer: BankValidation | Exception) -> dict[str, Any]:
         """The object after a look that finds this."""
         self.answer = answer
         self.clock.advance(3600)

@@ -4,24 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cinderbank.api.recovery_point import status_of
-from cinderbank.ports.bank import Described, Unreadable
+from cinderbank.api.recovery_point import point_status
+from cinderbank.ports.bank import ReadableBackup, UnreadableBackup
 from tests.fakes.backups import NOW, describe
 from tests.gitops.kstatus import CURRENT, FAILED
 from tests.gitops.recorded import Recorded, an_object, unseen
 
 KIND = "RecoveryPoint"
-WHOLE = Described(describe(b"x" * 5000), False)
+WHOLE = ReadableBackup(describe(b"x" * 5000), False)
 
-MIRRORED: list[tuple[str, Described | Unreadable, bool, str]] = [
+MIRRORED: list[tuple[str, ReadableBackup | UnreadableBackup, bool, str]] = [
     ("whole", WHOLE, False, CURRENT),
     ("damage was found", WHOLE, True, FAILED),
-    ("cannot be read", Unreadable("BankKeyMissing", "no key"), False, FAILED),
+    ("cannot be read", UnreadableBackup("BankKeyMissing", "no key"), False, FAILED),
 ]
 
 
 def record_points() -> Iterator[Recorded]:
     yield unseen(KIND)
     for situation, found, degraded, expected in MIRRORED:
-        status = status_of(found, degraded, None, 1, NOW)
+        status = point_status(found, degraded, None, 1, NOW)
         yield Recorded(situation, an_object(KIND, status), expected)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from cinderbank.controllers.policy.reconciler import BATCH
+from cinderbank.controllers.policy.reconciler import BATCH_SIZE
 from cinderbank.errors import Unavailable
 from cinderbank.facts import VolumeId
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY
@@ -23,7 +23,7 @@ def rests(house: House) -> None:
 
 
 def runs(house: House) -> None:
-    house.clouds.found = [volume(n) for n in range(BATCH + 5)]
+    house.clouds.found = [volume(n) for n in range(BATCH_SIZE + 5)]
     house.clock.advance(24 * HOUR)
     house.tick()
     assert "run" in house.status

@@ -13,7 +13,7 @@ from cinderbank.api.kinds import RESOURCES
 from cinderbank.backup.steps import DeletionPolicy
 from cinderbank.errors import Forbidden, InvalidSpec, Unavailable
 from cinderbank.restore.steps import OnDelete
-from cinderbank.runs.reconcile import TickResult
+from cinderbank.runs.reconcile import ReconcileResult
 from cinderbank.runs.state import Phase
 from tests.crash.simulation import BackupSimulation, RestoreSimulation, Simulation, run, scratch_is_restored
 from tests.fakes.clock import START
@@ -148,7 +148,7 @@ def _kind(simulation: Simulation) -> str:
 
 
 def _recorded(
-    kind: str, situation: str, result: TickResult, expected: str, *, generation: int = 1, previous: object = None
+    kind: str, situation: str, result: ReconcileResult, expected: str, *, generation: int = 1, previous: object = None
 ) -> Recorded:
     memory, report = result.memory, result.report
     now = result.memory.completed_at or result.memory.started_at or START

@@ -7,15 +7,15 @@ from dataclasses import replace
 from datetime import timedelta
 
 from cinderbank.api.volume_standby import (
-    Content,
     Handover,
-    Lease,
     StandbyBackup,
+    StandbyContent,
+    StandbyLease,
     StandbyVolume,
     VolumeStandbySpec,
     VolumeStandbyStatus,
 )
-from cinderbank.controllers.context.clients import merged
+from cinderbank.controllers.context.clients import status_conditions
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_STANDBY, key_of
@@ -37,7 +37,7 @@ SPEC = {
 KEY = key_of(an_object(VOLUME_STANDBY, {}))
 TARGET = StandbyBackup(backup_id=BACKUP, snapshotTime=NOW)
 WRITTEN = {"contentHash": "hash", "sizeGiB": 1, "transport": "Ceph", "updatedAt": "then", "restore": "db"}
-CONTENT = Content.read(TARGET.dump() | WRITTEN, "content")
+CONTENT = StandbyContent.read(TARGET.dump() | WRITTEN, "content")
 NEW = StandbyVolume(source="shop/data", target=TARGET)
 FILLED = copy_with(NEW, volume_id=VOLUME, content=CONTENT, recovery_point=CONTENT)
 
@@ -58,14 +58,16 @@ def record(
     entries = tuple(status.with_summary(each, seen) for each in entries)
     conditions = status.conditions(entries, replace(seen, bank_error=error), ())
     assert [each.reason for each in conditions if each.type == "Synced"] == [reason]
-    found = VolumeStandbyStatus(observed_generation=1, conditions=merged(raw, conditions, NOW), volumes=entries)
+    found = VolumeStandbyStatus(
+        observed_generation=1, conditions=status_conditions(raw, conditions, NOW), volumes=entries
+    )
     return Recorded(reason, {**raw, "status": found.dump()}, expected)
 
 
 def record_standbys() -> Iterator[Recorded]:
     seen = seen_with()
     updating = copy_with(FILLED, target=copy_with(TARGET, backup_id=OTHER_BACKUP), content=None, snapshot_id=VOLUME)
-    lease = Lease(restore="failover", uid="uid-3", mode=StandbyMode.AUTO, backup_id=BACKUP)
+    lease = StandbyLease(restore="failover", uid="uid-3", mode=StandbyMode.AUTO, backup_id=BACKUP)
     yield unseen(VOLUME_STANDBY)
     yield record("NoBackupFits", FAILED, seen)
     yield record(NEEDS_TRANSPORT, FAILED, seen, with_failure(NEW, NEEDS_TRANSPORT, "only Glance", NOW))

@@ -14,7 +14,7 @@ import pytest
 
 from cinderbank.errors import CinderbankError
 from cinderbank.kube.client import connect
-from cinderbank.kube.paths import claim_path, namespace_path, persistent_volume_path
+from cinderbank.kube.paths import namespace_path, persistent_volume_path, pvc_path
 from tests.rig.helm import helm
 from tests.stage.cloud import until
 from tests.stage.docs import shell
@@ -128,7 +128,7 @@ class Installed:
         return refusal_of(self.api.merge_patch, f"{persistent_volume_path(self.named(name))}?dryRun=All", change)
 
     def changes_claim(self, change: Object) -> str:
-        return refusal_of(self.api.merge_patch, f"{claim_path(self.team.name, 'bound')}?dryRun=All", change)
+        return refusal_of(self.api.merge_patch, f"{pvc_path(self.team.name, 'bound')}?dryRun=All", change)
 
     def deletes(self, name: str) -> str:
         path = persistent_volume_path(self.named(name))
@@ -242,7 +242,7 @@ def test_of_a_claim_it_changes_only_its_finalizer(operator: Installed) -> None:
         {"spec": {"volumeAttributesClassName": "fast"}},
     ):
         assert "only its own finalizer" in operator.changes_claim(change), change
-    path = claim_path(operator.team.name, "bound-kept")
+    path = pvc_path(operator.team.name, "bound-kept")
     for finalizers in ([PROTECTION, FINALIZER], [PROTECTION]):
         changed = operator.api.merge_patch(path, {"metadata": {"finalizers": finalizers}})
         assert changed["metadata"]["finalizers"] == finalizers

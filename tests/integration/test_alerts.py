@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from cinderbank.kube.active_runs import NAME as RUNNING
+from cinderbank.kube.active_runs import CONFIG_MAP_NAME as RUNNING
 from cinderbank.metrics import GAUGES, Metrics
 from tests.rig.helm import helm
 from tests.rig.up import up

@@ -182,7 +182,7 @@ def test_gone_from_the_bank_is_gone_here(
     site: Site, home: Namespace, operator: OperatorProcess, store: S3Store
 ) -> None:
     synced(home, recoveryPoints=6)
-    store.put(layout.tomb(OTHER_SITE, numbered_id(1)), Tombstone(VOLUME).dump())
+    store.put(layout.tombstone(OTHER_SITE, numbered_id(1)), Tombstone(VOLUME).dump())
     synced(home, recoveryPoints=5)
     assert point_name("main", numbered(1, OTHER_SITE)) not in points(home)
     home.apply(a_bank(site, home, maxEntries=0))

@@ -20,20 +20,29 @@ from cinderbank.api.volume_restore import VolumeRestoreStatus
 from cinderbank.backup.steps import BackupMemory
 from cinderbank.facts import (
     BackupId,
-    ChunksFound,
+    ChunkPresence,
     Condition,
+    FreeQuota,
     ImageId,
-    QuotaLeft,
-    Resolved,
+    ResolvedBackup,
+    RunWarning,
     TransferProgress,
     VolumeFacts,
     VolumeId,
-    Warned,
 )
 from cinderbank.kube.status_writer import apply_status
-from cinderbank.restore.placement import Placement, Plan, Why
+from cinderbank.restore.placement import DryRunPlan, PlacementReason, VolumePlacement
 from cinderbank.restore.steps import RestoreMemory
-from cinderbank.runs.state import Intent, LastError, Memory, Outcome, Phase, Report, Temporary, Transport
+from cinderbank.runs.state import (
+    Memory,
+    Phase,
+    RecordedError,
+    RunOutcome,
+    RunReport,
+    StepIntent,
+    TempResource,
+    Transport,
+)
 from tests.rig.cluster import ApiError, Cluster
 from tests.rig.kubernetes import cluster as rig_cluster
 from tests.stage.namespace import Namespace, Refused
@@ -457,20 +466,20 @@ FULL = BackupMemory(
     snapshot_taken_at=NOW,
     size_bytes=20 << 30,
     content_hash="ab" * 64,
-    intents=(Intent("CreateSnapshot", NOW),),
+    intents=(StepIntent("CreateSnapshot", NOW),),
     transfer_attempt=2,
     failures=1,
     next_try_at=NOW,
-    last_error=LastError("QuotaExceeded", "too much", NOW, retryable=True, request_id="req-1"),
+    last_error=RecordedError("QuotaExceeded", "too much", NOW, retryable=True, request_id="req-1"),
     manifest_digest="sha256:" + "0" * 64,
-    outcome=Outcome(Phase.COMPLETED, "Completed", "all is well", NOW, final=True),
+    outcome=RunOutcome(Phase.COMPLETED, "Completed", "all is well", NOW, final=True),
     completed_at=NOW,
 )
-REPORT = Report(
+REPORT = RunReport(
     Phase.COMPLETED,
     (Condition("Ready", "True", "Completed", "all is well"),),
     TransferProgress(20 << 30, 20 << 30, 1 << 30, 1 << 20, 0, 2e8, 0.0),
-    (Temporary("image", ImageId("1f6c"), "n"),),
+    (TempResource("image", ImageId("1f6c"), "n"),),
 )
 
 
@@ -484,15 +493,15 @@ def test_a_full_status_is_kept_to_the_last_field(cluster: Cluster, namespace: Na
     assert found == status
     assert VolumeBackupStatus.remembered(found) == FULL
 
-    warned = (Warned("VolumeTypeSubstituted", "another"),)
+    warned = (RunWarning("VolumeTypeSubstituted", "another"),)
     shared = {each.name: getattr(FULL, each.name) for each in fields(Memory)}
     restored = RestoreMemory(
         **shared | {"transport": Transport.QCOW2},
         created_volume_id=VolumeId(OTHER_VOLUME),
         image_proven=ImageId("i-1"),
-        resolved=Resolved(BACKUP, "main", "paris-1", NOW, "NewestThatFits", "of 3"),
-        placement=Placement(None, Why.DEFAULT, "nova", Why.SAME_NAME, warned),
-        plan=Plan(20, 4096, QuotaLeft(1, None), ChunksFound(9, 9, 1, "p"), warned),
+        resolved=ResolvedBackup(BACKUP, "main", "paris-1", NOW, "NewestThatFits", "of 3"),
+        placement=VolumePlacement(None, PlacementReason.DEFAULT, "nova", PlacementReason.SAME_NAME, warned),
+        plan=DryRunPlan(20, 4096, FreeQuota(1, None), ChunkPresence(9, 9, 1, "p"), warned),
     )
     body = restore()
     create(cluster, namespace, body)
@@ -548,7 +557,7 @@ def test_a_backup_id_never_changes(cluster: Cluster, namespace: Namespace) -> No
 def test_the_columns_show_how_it_goes(cluster: Cluster, namespace: Namespace) -> None:
     body = backup()
     create(cluster, namespace, body)
-    moving = Report(
+    moving = RunReport(
         Phase.TRANSFERRING,
         (Condition("Ready", "False", "InProgress", "copying"),),
         TransferProgress(100, 41, rate_bytes_per_second=212 * 2**20, eta_seconds=200),

@@ -16,7 +16,7 @@ from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.config import installed_version, load_settings
 from cinderbank.errors import Forbidden
 from cinderbank.kube.jobs import IDENTITY_VOLUME
-from cinderbank.kube.pvc.client import KubeClaims
+from cinderbank.kube.pvc.client import KubePvcs
 from tests.rig.helm import helm
 from tests.stage.cloud import until
 from tests.stage.docs import blocks, shell
@@ -224,7 +224,7 @@ def test_without_the_right_to_persistent_volumes_the_reason_names_the_file(site:
     site.install_persistent_volumes()
     site.namespace(OPERATOR_NAMESPACE).run("delete", "-f", str(PERSISTENT_VOLUMES))
     with site.operator_api() as api:
-        claims = KubeClaims(api, "default", refusal=None)
+        claims = KubePvcs(api, "default", refusal=None)
 
         def refusal() -> str:
             try:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from cinderbank.kube.jobs import KIND_LABEL, OBJECT
+from cinderbank.kube.jobs import KIND_LABEL, OBJECT_ANNOTATION
 from cinderbank.stores.s3.store import S3Store
 from tests.integration.test_bank_check import LIMIT_SECONDS, a_check, ended, home, intact, store  # noqa: F401
 from tests.stage.cloud import until
@@ -55,7 +55,7 @@ def found(site: Site, plural: str, check: str) -> list[Object]:
         kind: json.loads(namespace.run("get", kind, "-l", f"{KIND_LABEL}=check", "-o", "json"))["items"]
         for kind in {"jobs", plural}
     }
-    jobs = [job for job in items["jobs"] if job["metadata"]["annotations"][OBJECT].endswith(f"/{check}")]
+    jobs = [job for job in items["jobs"] if job["metadata"]["annotations"][OBJECT_ANNOTATION].endswith(f"/{check}")]
     uids = {job["metadata"]["uid"] for job in jobs}
     if plural == "jobs":
         return jobs

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encode_kek
 from cinderbank.bank.format.records import BankHeader
 from tests.stage.bucket import Bucket
 from tests.stage.cloud import until
@@ -124,7 +124,7 @@ def test_a_bank_that_is_given_a_key_says_its_id_and_never_the_key(
     )
     assert "entry current of Secret" in condition(refused, "Stalled")["message"]
     kek = KeyEncryptionKey(os.urandom(32))
-    encoded = encoded_kek(kek).decode()
+    encoded = encode_kek(kek).decode()
     home.secret("bank-keys", {"current": encoded})
     ready = home.wait("bank", "locked", lambda o: condition(o, "Ready")["status"] == "True", seconds=LIMIT_SECONDS)
     told = ready["status"]["encryption"]

@@ -19,7 +19,7 @@ from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import BankFacts, VolumeId
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
-from cinderbank.kube.paths import collection_path, object_path
+from cinderbank.kube.paths import kind_path, object_path
 from cinderbank.kube.status_writer import KubeEvents, StatusWriter
 from cinderbank.policy.schedule import Run
 from cinderbank.policy.volume_selection import RUN_LABEL, VOLUME_LABEL, read_run_label
@@ -87,7 +87,7 @@ class Operator:
         raise AssertionError("it does not come to rest")
 
     def children(self, kind: str = VOLUME_BACKUP) -> list[Raw]:
-        listed = self.api.list_all(collection_path(kind, self.namespace))
+        listed = self.api.list_all(kind_path(kind, self.namespace))
         return [{"kind": kind, **each} for each in listed]
 
     def end(self, phase: str = "Completed") -> None:

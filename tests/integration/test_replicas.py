@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from cinderbank.kube.leader_election import NAME
+from cinderbank.kube.leader_election import LEASE_NAME
 from tests.integration.test_operator_process import LIMIT_SECONDS, VOLUME, metric
 from tests.stage.cloud import until
 from tests.stage.namespace import Namespace, Object
@@ -198,7 +198,7 @@ def test_an_end_in_order_releases_the_lease(home: Namespace, replicas: tuple[Rep
     print(f"took over {time.monotonic() - began_at:.1f} s after an end in order")
     works(home, "two")
     assert second.stop() == 0
-    after = home.get("lease", NAME)
+    after = home.get("lease", LEASE_NAME)
     assert after is not None
     assert not after["spec"].get("holderIdentity")
 

@@ -18,10 +18,10 @@ from cinderbank.controllers.context.orphans import OrphanCleaner
 from cinderbank.errors import Conflict, SourceGone, Unavailable
 from cinderbank.facts import BackupId, Condition
 from cinderbank.kube.client import KubeApi, KubeSecrets
-from cinderbank.kube.paths import collection_path, object_path
+from cinderbank.kube.paths import kind_path, object_path
 from cinderbank.kube.status_writer import KubeEvents, KubeRecords, StatusWriter
 from cinderbank.runs.intents import LATE_SECONDS, MADE_IN_CLOUD
-from cinderbank.runs.state import Memory, Phase, Report
+from cinderbank.runs.state import Memory, Phase, RunReport
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
@@ -87,8 +87,8 @@ def removed(bench: Bench) -> KubeRecords:
     return records
 
 
-def report(phase: Phase = Phase.SNAPSHOTTING, message: str = "") -> Report:
-    return Report(phase, (Condition("Ready", "False", "Working", message),))
+def report(phase: Phase = Phase.SNAPSHOTTING, message: str = "") -> RunReport:
+    return RunReport(phase, (Condition("Ready", "False", "Working", message),))
 
 
 def test_status_is_ours_and_nothing_else_is_touched(api: KubeApi, namespace: Namespace) -> None:
@@ -111,7 +111,7 @@ def test_what_is_no_longer_told_goes_away(api: KubeApi, namespace: Namespace) ->
     bench = Bench(api, namespace)
     more = (Condition("Ready", "False", "Working", ""), Condition("Banked", "False", "NotYet", ""))
     records = bench.records()
-    records.remember(MEMORY, Report(Phase.SNAPSHOTTING, more))
+    records.remember(MEMORY, RunReport(Phase.SNAPSHOTTING, more))
     records.publish(MEMORY, report())
     types = [condition["type"] for condition in bench.read()["status"]["conditions"]]
     assert types == ["Ready"]
@@ -219,9 +219,9 @@ def test_secrets_are_read_by_name(api: KubeApi, namespace: Namespace) -> None:
 
 
 def test_lists_come_in_chunks_and_whole(api: KubeApi, namespace: Namespace, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cinderbank.kube.client.LIST_CHUNK", 3)
+    monkeypatch.setattr("cinderbank.kube.client.LIST_PAGE_SIZE", 3)
     namespace.apply(*[backup(f"b-{n}", source={"volumeName": "none"}) for n in range(8)])
-    found = list(api.list_all(collection_path(KIND, namespace.name)))
+    found = list(api.list_all(kind_path(KIND, namespace.name)))
     assert sorted(raw["metadata"]["name"] for raw in found) == [f"b-{n}" for n in range(8)]
     assert {raw["kind"] for raw in found} == {KIND}
 

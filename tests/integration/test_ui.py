@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from cinderbank.kube.paths import collection_path
+from cinderbank.kube.paths import kind_path
 from tests.stage.cloud import until
 from tests.stage.site import Site
 from tests.ui import samples
@@ -58,7 +58,7 @@ def test_each_deed_needs_the_session_the_rights_and_a_plan_and_happens_once(site
     }
 
     def versions() -> dict[str, str]:
-        paths = (collection_path(kind, namespace.name) for kind in ("VolumeBackup", "VolumeBackupPolicy"))
+        paths = (kind_path(kind, namespace.name) for kind in ("VolumeBackup", "VolumeBackupPolicy"))
         found = (each["metadata"] for path in paths for each in site.cluster.request("GET", path)["items"])
         return {each["name"]: each["resourceVersion"] for each in found}
 

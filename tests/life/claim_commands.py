@@ -10,12 +10,12 @@ import urllib3
 
 from cinderbank.client import cluster
 from cinderbank.client.diagnostics.doctor import examine_objects
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.facts import JobFailed
-from cinderbank.kube.paths import claim_path, collection_path, object_path
+from cinderbank.kube.paths import kind_path, object_path, pvc_path
 from cinderbank.ports.jobs import BackupTransfer
-from cinderbank.ui.lists import lists_of
-from cinderbank.ui.object_cache import item_of
+from cinderbank.ui.lists import build_lists
+from cinderbank.ui.object_cache import to_cached_object
 from tests.life.clock import DAY, HOUR, MINUTE
 from tests.life.control_plane import STATEFUL_SETS
 from tests.life.forks import in_fork
@@ -72,7 +72,7 @@ class Shop:
     def shown(self):
         """The volumes of the restores on the page, the reasons of their problems there, and what `doctor` finds."""
         restores = json.loads(json.dumps(self.restores()))
-        rows = lists_of(map(item_of, restores), self.site.clock.now().timestamp()).rows
+        rows = build_lists(map(to_cached_object, restores), self.site.clock.now().timestamp()).rows
         found = [each.level for each in examine_objects(restores)]
         return sorted(it["volume"] for it in rows["activity"]), [it["reason"] for it in rows["problems"]], found
 
@@ -173,10 +173,10 @@ def backups_of_one_command_are_one_run(shop):
 
 
 def a_stateful_set_needs_backups_of_its_replicas_but_not_of_idle_ones(shop):
-    claim = shop.kube.get(claim_path("team", "data-db-0"))
+    claim = shop.kube.get(pvc_path("team", "data-db-0"))
     for name in ("data-db-1", "data-db-extra-0"):
         shop.kube.create(
-            claim_path("team"), {"metadata": {"name": name}, "spec": merged(claim["spec"], {"volumeName": None})}
+            pvc_path("team"), {"metadata": {"name": name}, "spec": deep_merge(claim["spec"], {"volumeName": None})}
         )
     said = shop.runs("restore --statefulset db --replace --yes")
     assert mentions(said, "scaled-down", "not changed", "data-db-1") and "extra" not in said
@@ -272,7 +272,7 @@ def a_lost_cluster_gets_the_last_volume_of_each_claim(shop):
     shop.lose_the_cluster()
     assert "Do not sync yet" in shop.runs("restore --all --claims --yes")
     said = shop.runs(RESERVE)
-    assert "(web-root)" in said and "may begin" in said and not shop.kube.stored(claim_path("team"))
+    assert "(web-root)" in said and "may begin" in said and not shop.kube.stored(pvc_path("team"))
     assert "Create the PVC wal" in shop.runs(f"wait {' '.join(shop.names())}")
     assert "Reserved" in shop.runs(f"describe {shop.names()[0]}") and "Nothing was found" in shop.runs(
         "get restores --problems"
@@ -302,11 +302,11 @@ def an_empty_volume_does_not_count_as_restored(shop):
     shop.runs(f"cancel {shop.names()[0]}")
     spec = shop.restores()[0]["spec"]
     claim["dataSourceRef"] = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "none"}
-    shop.kube.create(claim_path("team"), {"metadata": {"name": "new"}, "spec": claim})
+    shop.kube.create(pvc_path("team"), {"metadata": {"name": "new"}, "spec": claim})
     tags = {"cinderbank.io/pvc-namespace": "team", "cinderbank.io/pvc-name": "new"}
     bank_id = shop.kube.get(object_path("BackupBank", "team", "main"))["status"]["bankID"]
     bank = {"bankRef": {"name": "main"}, "selector": {"tags": tags}, "emptyIfNone": {"bankID": bank_id}}
-    spec = merged(spec, {"cancel": None, "target": {"persistentVolumeClaim": {"name": "new"}}}) | {
+    spec = deep_merge(spec, {"cancel": None, "target": {"persistentVolumeClaim": {"name": "new"}}}) | {
         "source": {"bank": bank}
     }
     body = {
@@ -315,7 +315,7 @@ def an_empty_volume_does_not_count_as_restored(shop):
         "metadata": {"name": "empty"},
         "spec": spec,
     }
-    shop.kube.create(collection_path("VolumeRestore", "team"), body)
+    shop.kube.create(kind_path("VolumeRestore", "team"), body)
     shop.runs("wait restore/empty")
     shop.site.run(6 * MINUTE)
     assert mentions(shop.runs("describe restore/empty"), "Data:", "no backup", "empty") and "CreatedEmpty" in shop.runs(

@@ -6,7 +6,7 @@ from functools import partial
 
 from cinderbank.errors import Unavailable
 from cinderbank.facts import JobFailed
-from cinderbank.kube.paths import claim_path, object_path, persistent_volume_path, secret_path
+from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path, secret_path
 from cinderbank.ports.jobs import RestoreTransfer
 from tests.life.clock import HOUR, MINUTE
 from tests.life.team import CLAIMS
@@ -66,7 +66,7 @@ def roll_back(life):
 
 def fail_to_roll_back(life, backup, words):
     def state():
-        claims = [life.kube.get(claim_path("team", name))["metadata"] for name in CLAIMS]
+        claims = [life.kube.get(pvc_path("team", name))["metadata"] for name in CLAIMS]
         volumes = [each["spec"] for each in life.kube.stored(persistent_volume_path())]
         return claims, volumes, [*life.site.plane.history], {*life.cloud.volumes}
 

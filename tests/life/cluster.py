@@ -14,9 +14,9 @@ import urllib3
 
 from cinderbank.api.crds import structural_schema
 from cinderbank.api.kinds import RESOURCES
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import CinderbankError, Forbidden, SourceGone
-from cinderbank.kube.paths import collection_path
+from cinderbank.kube.paths import kind_path
 from tests.fakes.kube import FakeKube, _has_fields, _selects
 from tests.fakes.kube_server import PLURALS
 
@@ -103,7 +103,7 @@ class Cluster(FakeKube):
         """Then the command is killed."""
 
     def put(self, path, body):
-        body = copied(merged(body, ADMITTED[plural_of(path)]) if plural_of(path) in ADMITTED else body)
+        body = copied(deep_merge(body, ADMITTED[plural_of(path)]) if plural_of(path) in ADMITTED else body)
         uid = str(UUID(int=self.rng.getrandbits(128), version=4))
         body["metadata"] |= {"uid": uid, "creationTimestamp": f"{self.clock.now():%FT%TZ}", "generation": 1}
         if body.get("kind") in SPECS:
@@ -123,7 +123,7 @@ class Cluster(FakeKube):
         if "/persistentvolumeclaims" not in path or not self.has_guard:
             return
         claim = body["metadata"]
-        for restore in self.stored(collection_path("VolumeRestore", path.split("/")[-2])):
+        for restore in self.stored(kind_path("VolumeRestore", path.split("/")[-2])):
             about, spec, status = restore["metadata"], restore["spec"], restore["status"]
             target = spec.get("target", {}).get("persistentVolumeClaim", {})
             if (

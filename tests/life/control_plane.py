@@ -7,7 +7,7 @@ operator sees the states in between. All is in the namespace `team`, on one node
 import math
 
 from cinderbank.errors import Forbidden
-from cinderbank.kube.paths import claim_path, collection_path, object_path, persistent_volume_path
+from cinderbank.kube.paths import kind_path, object_path, persistent_volume_path, pvc_path
 from tests.life.cluster import CLAIM_PROTECTION, VOLUME_PROTECTION
 
 DRIVER = "cinder.csi.openstack.org"
@@ -76,7 +76,7 @@ class ControlPlane:
             controllers = [
                 *((self._keep_replicas, each) for each in self.kube.objects.paths(STATEFUL_SETS)),
                 *((do, each) for each in self.kube.objects.paths(PODS) for do in (self._schedule, self._run)),
-                *((do, each) for each in self.kube.objects.paths(claim_path("team")) for do in self._of_claims),
+                *((do, each) for each in self.kube.objects.paths(pvc_path("team")) for do in self._of_claims),
                 *((do, each) for each in self.kube.objects.paths(persistent_volume_path()) for do in self._of_volumes),
             ]
             for do, path in self.rng.sample(controllers, len(controllers)):
@@ -98,7 +98,7 @@ class ControlPlane:
 
     def volume_of(self, claim_name):
         """The PersistentVolume of a claim that is bound."""
-        claim = self.kube.get(claim_path("team", claim_name))
+        claim = self.kube.get(pvc_path("team", claim_name))
         if claim is None or claim["status"]["phase"] != "Bound":
             return None
         return self.kube.get(persistent_volume_path(claim["spec"]["volumeName"]))
@@ -139,7 +139,7 @@ class ControlPlane:
             claim = f"{name_of(template)}-{name}"
             body = template | {"metadata": template["metadata"] | {"name": claim}}
             try:
-                own[claim] = self.kube.get(claim_path("team", claim)) or self.kube.create(claim_path("team"), body)
+                own[claim] = self.kube.get(pvc_path("team", claim)) or self.kube.create(pvc_path("team"), body)
             except Forbidden:
                 self._again(REFUSED_SECONDS)
                 return
@@ -152,7 +152,7 @@ class ControlPlane:
 
     def _schedule(self, path, pod):
         """The plugin volumebinding of the scheduler."""
-        claims = {each: self.kube.get(each) for each in (claim_path("team", name) for name in claims_of(pod))}
+        claims = {each: self.kube.get(each) for each in (pvc_path("team", name) for name in claims_of(pod))}
         if "nodeName" in pod["spec"] or not all(claims.values()) or any(map(is_deleting, claims.values())):
             return
         for where, claim in claims.items():
@@ -172,7 +172,7 @@ class ControlPlane:
             self.kube.drop(path)
             self._unmount(name)
         elif "nodeName" in pod["spec"] and pod["status"]["phase"] == "Pending":
-            if any(is_deleting(self.kube.objects[claim_path("team", each)]) for each in claims_of(pod)):
+            if any(is_deleting(self.kube.objects[pvc_path("team", each)]) for each in claims_of(pod)):
                 return
             handles = (self.volume_of(each)["spec"]["csi"]["volumeHandle"] for each in claims_of(pod))
             self.mounted[name] = [self.cloud.volumes[each] for each in handles]
@@ -240,8 +240,8 @@ class ControlPlane:
             self._let_go(path, claim, CLAIM_PROTECTION)
 
     def _collect_garbage(self):
-        claims = {each["metadata"]["uid"] for each in self.kube.stored(claim_path("team"))}
-        for raw in self.kube.stored(collection_path("VolumeRestore", "team")):
+        claims = {each["metadata"]["uid"] for each in self.kube.stored(pvc_path("team"))}
+        for raw in self.kube.stored(kind_path("VolumeRestore", "team")):
             owners = {each["uid"] for each in raw["metadata"].get("ownerReferences", ()) if each["apiVersion"] == "v1"}
             if owners and not owners & claims and not is_deleting(raw):
                 self.kube.remove(object_path("VolumeRestore", "team", name_of(raw)))
@@ -254,7 +254,7 @@ class ControlPlane:
         if "uid" not in wanted:
             phase = "Available"
         else:
-            claim = self.kube.get(claim_path(wanted["namespace"], wanted["name"]))
+            claim = self.kube.get(pvc_path(wanted["namespace"], wanted["name"]))
             if not (claim and _is_for(volume, claim) and claim["spec"].get("volumeName") in (None, name_of(volume))):
                 phase = "Released"
         if phase != volume["status"]["phase"]:

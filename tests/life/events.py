@@ -6,11 +6,11 @@ from functools import partial
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.metadata.keyring import add_kek, remove_kek
-from cinderbank.client.cluster import new
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.cluster import new_object
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Conflict, Forbidden, OutcomeUnknown, Retryable, Unavailable
 from cinderbank.facts import JobFailed
-from cinderbank.kube.paths import claim_path, collection_path, object_path, secret_path
+from cinderbank.kube.paths import kind_path, object_path, pvc_path, secret_path
 from cinderbank.ports.jobs import BackupTransfer
 from tests.fakes.cinder import FakeCinder
 from tests.life.claim_events import CLAIM_ACTS
@@ -45,7 +45,7 @@ def apply_a_policy_anew(life):
 
 def _apply_anew(life, app, changes):
     """As a GitOps tool does: it has another uid and no status."""
-    old = merged(life.team.policy(app), {"spec": changes})
+    old = deep_merge(life.team.policy(app), {"spec": changes})
     life.kube.remove(path := object_path("VolumeBackupPolicy", "team", app))
     life.site.run(5)
     life.kube.put(path, old | {"metadata": {"namespace": "team", "name": app}})
@@ -56,7 +56,7 @@ def apply_a_policy_that_adopts_and_expires(life):
     if not life.is_calm():
         return False
     app = life.rng.choice([*DISKS])
-    for raw in life.kube.list_all(collection_path("VolumeBackup", "team"), f"cinderbank.io/policy={app}"):
+    for raw in life.kube.list_all(kind_path("VolumeBackup", "team"), f"cinderbank.io/policy={app}"):
         life.kube.drop(object_path("VolumeBackup", "team", raw["metadata"]["name"]))
     rules = {"adopt": life.rng.choice(("Keep", "Prune", "Prune")), "expireGoneAfter": life.rng.choice([*EXPIRY])}
     return _apply_anew(life, app, {"retention": rules})
@@ -165,7 +165,7 @@ def damage_a_backup_and_check(life, disk=None):
             life.site.stores["cinderbank"].lose(key)
         backup.is_damaged = True
         life.promises.kept = life.promises.needed()
-        life.kube.create(collection_path("BankCheck", "team"), new("BankCheck", "all", {"bankRef": {"name": "main"}}))
+        life.kube.create(kind_path("BankCheck", "team"), new_object("BankCheck", "all", {"bankRef": {"name": "main"}}))
     return backup
 
 
@@ -221,7 +221,7 @@ def a_volume_leaves_its_selector(life):
     def label(value):
         disk.selected.append((life.site.clock.now().replace(microsecond=0), value == disk.app))
         if disk.app == "db":
-            life.kube.merge_patch(claim_path("team", disk.name), {"metadata": {"labels": {"app": value}}})
+            life.kube.merge_patch(pvc_path("team", disk.name), {"metadata": {"labels": {"app": value}}})
         else:
             disk.volume.metadata["backup"] = value
 

@@ -7,7 +7,7 @@ but never later.
 from datetime import datetime, timedelta
 
 from cinderbank.client.cluster import condition
-from cinderbank.kube.paths import collection_path
+from cinderbank.kube.paths import kind_path
 from tests.life.team import DISKS
 
 EXPIRY = {"12h": timedelta(hours=12), "3d": timedelta(days=3)}
@@ -64,7 +64,7 @@ class Expiry:
 
     def _remaining(self, app, volume_id):
         """Returns the IDs of the policy's backups of this volume that nothing entitles to stay."""
-        objects = [*self.site.kube.list_all(collection_path("VolumeBackup", "team"), f"cinderbank.io/policy={app}")]
+        objects = [*self.site.kube.list_all(kind_path("VolumeBackup", "team"), f"cinderbank.io/policy={app}")]
         held = {raw["status"].get("backupID") for raw in objects if raw["spec"].get("hold")}
         stored = [each for disk in self.team.of(app) for each in self.team.whole(disk) if each.run]
         # Only adoption sets a hold here, and it has no reason to hold the last backup of a volume.

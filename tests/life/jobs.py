@@ -8,11 +8,11 @@ from functools import partial
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import Geometry
-from cinderbank.cli.bank.as_job import run_check, run_collection
+from cinderbank.cli.bank.as_job import run_check, run_gc
 from cinderbank.errors import CinderbankError, Retryable, SourceGone
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning, LostRanges, TransferSucceeded
 from cinderbank.jobs.job import ObjectJobs
-from cinderbank.ports.jobs import BackupTransfer, CheckRequest, CollectionRequest, CompareTransfer, CopyTransfer
+from cinderbank.ports.jobs import BackupTransfer, CheckRequest, CompareTransfer, CopyTransfer, GcRequest
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.progress import ProgressMeter
@@ -78,8 +78,8 @@ class Jobs:
         bank = self._open(access.bank)
         if isinstance(request, CheckRequest):
             return run_check(request, bank, lambda progress: None)
-        if isinstance(request, CollectionRequest):
-            return run_collection(request, bank)
+        if isinstance(request, GcRequest):
+            return run_gc(request, bank)
         meter = ProgressMeter(request.size_bytes, lambda progress: None)
         if isinstance(request, CopyTransfer):
             copy = run_copy(request, bank, self._open(access.target), meter)

@@ -5,10 +5,10 @@ import random
 from dataclasses import replace
 from functools import partial
 
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.facts import JobFailed
-from cinderbank.kube.paths import claim_path, object_path
-from cinderbank.lineage import CLAIM_METADATA_TAG, CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
+from cinderbank.kube.paths import object_path, pvc_path
+from cinderbank.lineage import PVC_METADATA_TAG, PVC_NAME_TAG, PVC_NAMESPACE_TAG
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs.pvc.creator import CONTROLLED_TAG, MANAGED_BY, MANAGER_TAG, OWNER_TAG
 from tests.life.claim_commands import RESERVE as RUNBOOK
@@ -57,8 +57,8 @@ class Scene:
         spec = {"storageClassName": "fast", "accessModes": ["ReadWriteOnce"], "volumeMode": "Filesystem"}
         spec["resources"] = {"requests": {"storage": "1Gi"}}
         for name, given in claims.items():
-            metadata = merged(given, {"name": name, "labels": {"app": "new"}})
-            self.kube.create(claim_path("team"), {"metadata": metadata, "spec": dict(spec)})
+            metadata = deep_merge(given, {"name": name, "labels": {"app": "new"}})
+            self.kube.create(pvc_path("team"), {"metadata": metadata, "spec": dict(spec)})
             pod = {"containers": [{"name": "app"}], "volumes": [{"persistentVolumeClaim": {"claimName": name}}]}
             self.kube.create(PODS, {"metadata": {"name": name, "labels": {}}, "spec": pod})
         self.site.run(MINUTE)
@@ -102,7 +102,7 @@ class Scene:
 
     def offers(self, claims):
         """Exactly these PVCs exist, each with its data, labels and annotations. CloudNativePG skips one with an owner."""
-        found = {each["metadata"]["name"]: each["metadata"] for each in self.kube.list_all(claim_path("team"))}
+        found = {each["metadata"]["name"]: each["metadata"] for each in self.kube.list_all(pvc_path("team"))}
         assert found.keys() == claims.keys(), sorted(found)
         for name, had in claims.items():
             assert self.volume(name).content == name and not found[name].get("ownerReferences")
@@ -141,7 +141,7 @@ def an_older_backup_is_judged_by_its_labels_and_a_guess_is_named(scene):
 
 
 def a_backup_without_labels_is_reserved_but_does_not_allow_the_sync(scene):
-    scene.store_tags(without=(*RECORD, CLAIM_METADATA_TAG))
+    scene.store_tags(without=(*RECORD, PVC_METADATA_TAG))
     scene.lose({"pg-1": CNPG})
     for words in ("restore --all --claims --dry-run", RUNBOOK, RUNBOOK):
         said = scene.runs(words, 1)
@@ -151,8 +151,8 @@ def a_backup_without_labels_is_reserved_but_does_not_allow_the_sync(scene):
 
 
 def a_mapped_namespace_keeps_the_labels_of_the_controller(scene):
-    scene.store_tags(changed={CLAIM_NAMESPACE_TAG: "old"})
-    created = {"pg-1": CNPG, "pg-x7kq": merged(RANDOM_NAMES, {"labels": {"db.example.com/namespace": "old"}})}
+    scene.store_tags(changed={PVC_NAMESPACE_TAG: "old"})
+    created = {"pg-1": CNPG, "pg-x7kq": deep_merge(RANDOM_NAMES, {"labels": {"db.example.com/namespace": "old"}})}
     scene.lose(created)
     said = scene.runs(f"{RUNBOOK} --map-namespace old=team")
     assert mentions(said, "label", "old namespace") and "find their data: team/pg-x7kq." in said
@@ -173,7 +173,7 @@ def an_earlier_reservation_is_not_enough(scene):
 def a_former_primary_is_not_offered_to_the_controller(scene):
     scene.back_up({"pg-1": CNPG})
     before = scene.site.clock.now()
-    for path in (f"{PODS}/pg-1", claim_path("team", "pg-1")):
+    for path in (f"{PODS}/pg-1", pvc_path("team", "pg-1")):
         scene.kube.delete(path, scene.kube.get(path)["metadata"]["uid"])
     scene.lose({"pg-2": CNPG})
     assert "ClaimOutdated" not in scene.runs(f"restore --all --claims --dry-run --as-of {before:%FT%TZ}", 1)
@@ -185,7 +185,7 @@ def a_former_primary_is_not_offered_to_the_controller(scene):
 def a_last_manual_backup_does_not_hide_that_a_pvc_is_gone(scene):
     scene.back_up({"pg-1": CNPG})
     scene.runs("backup --claim pg-1 --wait")
-    for path in (f"{PODS}/pg-1", claim_path("team", "pg-1")):
+    for path in (f"{PODS}/pg-1", pvc_path("team", "pg-1")):
         scene.kube.delete(path, scene.kube.get(path)["metadata"]["uid"])
     scene.lose({"pg-2": CNPG})
     assert "ClaimOutdated" in scene.runs(RUNBOOK, 1)
@@ -196,7 +196,7 @@ def a_repeated_backup_does_not_outdate_the_others(scene):
     def fail(claim):
         for jobs in scene.site.jobs.values():
             jobs.failure_of = lambda it: (
-                JobFailed("DataCorrupt", "no", False) if getattr(it, "tags", {}).get(CLAIM_NAME_TAG) == claim else None
+                JobFailed("DataCorrupt", "no", False) if getattr(it, "tags", {}).get(PVC_NAME_TAG) == claim else None
             )
 
     fail("pg-2")

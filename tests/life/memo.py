@@ -50,11 +50,17 @@ def _by_identity(method):
 def remember_results():
     model.ApiModel.read = _by_content(model.ApiModel.read.__func__)
     RunStatus.remembered = _by_content(RunStatus.remembered.__func__)
-    records.Seal.parse = remembering(records.Seal.parse)
+    records.CommitRecord.parse = remembering(records.CommitRecord.parse)
     for spec in (VolumeBackupSpec, VolumeRestoreSpec):
         spec.to_request = _by_identity(spec.to_request)
     modules = [vars(module) for name, module in sys.modules.items() if name.startswith("cinderbank")]
-    for function in (model.parse_duration, manifest._parse, layout.parse_seal, layout.first, listing.begun_at):
+    for function in (
+        model.parse_duration,
+        manifest._parse_json,
+        layout.parse_commit_key,
+        layout.first_copy,
+        listing.begun_at,
+    ):
         faster = remembering(function)
         for names in modules:
             if names.get(function.__name__) is function:

@@ -7,7 +7,7 @@ from itertools import product
 from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
 from cinderbank.cli.exit_codes import REFUSED
 from cinderbank.errors import AuthRefused, Forbidden, Unavailable
-from cinderbank.kube.paths import collection_path, object_path, secret_path
+from cinderbank.kube.paths import kind_path, object_path, secret_path
 from cinderbank.model import API_VERSION
 from tests.life.clock import HOUR, MINUTE
 from tests.life.forks import in_fork
@@ -45,7 +45,7 @@ class Shop:
 
     def create(self, kind, name, **spec):
         body = {"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": name}, "spec": CLOUD | spec}
-        self.kube.create(collection_path(kind, "team"), body)
+        self.kube.create(kind_path(kind, "team"), body)
 
     def back_up(self, name, disk="files", **spec):
         source = {"volumeID": self.team.disks[disk].volume.id}

@@ -2,17 +2,17 @@
 
 from contextlib import suppress
 
-from cinderbank.client.pvc.swaps import named, replacing
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.pvc.rollbacks import build_named_restore, with_replace_mode
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec
-from cinderbank.kube.paths import claim_path, collection_path
+from cinderbank.kube.paths import kind_path, pvc_path
 from tests.life import claim_commands
 from tests.life.claim_commands import REPLACE, UNDO
 from tests.life.clock import MINUTE
 from tests.life.control_plane import PODS, STATEFUL_SETS, is_deleting, name_of
 from tests.life.messages import mentions
 
-CLAIM = claim_path("team", "data-db-0")
+CLAIM = pvc_path("team", "data-db-0")
 FINALIZER = "snapshot.storage.kubernetes.io/pvc-as-source-protection"
 LARGER = {"spec": {"resources": {"requests": {"storage": "5Gi"}}}}
 prepare = claim_commands.prepare
@@ -26,14 +26,14 @@ def _is_refused(shop, *facts, words=REPLACE):
     before = list(shop.site.plane.history)
     assert mentions(shop.runs(words, 1), *facts)
     shop.site.run(MINUTE)
-    assert shop.site.plane.history == before and not any(map(is_deleting, shop.kube.stored(claim_path("team"))))
+    assert shop.site.plane.history == before and not any(map(is_deleting, shop.kube.stored(pvc_path("team"))))
 
 
 def _before_each_new_claim(shop, act):
     create = shop.kube.create
 
     def creating(path, body):
-        if path.startswith(claim_path("team")):
+        if path.startswith(pvc_path("team")):
             act(create, body, "dryRun" in path)
         return create(path, body)
 
@@ -55,12 +55,12 @@ def a_controller_that_is_always_first_does_not_get_the_name(shop):
         "annotations": {"argocd.argoproj.io/sync-options": "Delete=false", "kapp.k14s.io/original": "{}"},
     }
     shop.kube.merge_patch(CLAIM, {"metadata": own, "spec": {"volumeAttributesClassName": "gold"}})
-    manifest, tries = merged(_template(shop), LARGER | {"metadata": {"name": "data-db-0"}}), []
+    manifest, tries = deep_merge(_template(shop), LARGER | {"metadata": {"name": "data-db-0"}}), []
 
     def sync(create, body, is_dry):
         with suppress(Forbidden, Conflict):
             tries.append(shop.kube.get(CLAIM))
-            create(claim_path("team"), manifest)
+            create(pvc_path("team"), manifest)
 
     _before_each_new_claim(shop, sync)
     for words, data in ((REPLACE, "second"), (UNDO, "live")):
@@ -78,7 +78,7 @@ def a_fitting_claim_that_passes_a_failed_guard_is_no_error(shop):
     def sync(create, body, is_dry):
         if not is_dry and body["metadata"]["name"] == "data-db-0" and "volumeName" in body["spec"]:
             shop.kube.has_guard = False
-            create(claim_path("team"), merged(_template(shop), {"metadata": {"name": "data-db-0"}}))
+            create(pvc_path("team"), deep_merge(_template(shop), {"metadata": {"name": "data-db-0"}}))
 
     _before_each_new_claim(shop, sync)
     assert "already exists" not in _says(shop, REPLACE) and not shop.kube.has_guard
@@ -86,7 +86,9 @@ def a_fitting_claim_that_passes_a_failed_guard_is_no_error(shop):
 
 
 def a_template_that_does_not_fit_is_refused_in_every_mode(shop):
-    shop.kube.merge_patch(f"{STATEFUL_SETS}/db", {"spec": {"volumeClaimTemplates": [merged(_template(shop), LARGER)]}})
+    shop.kube.merge_patch(
+        f"{STATEFUL_SETS}/db", {"spec": {"volumeClaimTemplates": [deep_merge(_template(shop), LARGER)]}}
+    )
     for how in ("--statefulset db", "--claim data-db-0", "-l app=db"):
         _is_refused(shop, "--size-gib 5", words=f"restore {how} --replace --yes")
     shop.runs(f"{REPLACE} --size-gib 5")
@@ -100,8 +102,8 @@ def a_foreign_finalizer_stops_the_plan_and_a_manifest(shop):
         "source": {"backupRef": {"name": name_of(backup)}},
         "cloudCredentialsRef": backup["spec"]["cloudCredentialsRef"],
     }
-    spec = replacing(spec, "data-db-0", shop.kube.get(CLAIM)["spec"]["volumeName"])
-    shop.kube.create(collection_path("VolumeRestore", "team"), named("data-db-0", "manifest", spec))
+    spec = with_replace_mode(spec, "data-db-0", shop.kube.get(CLAIM)["spec"]["volumeName"])
+    shop.kube.create(kind_path("VolumeRestore", "team"), build_named_restore("data-db-0", "manifest", spec))
     shop.site.run(MINUTE)
     [restore] = shop.restores()
     assert restore["status"]["outcome"]["reason"] == "SwapBlocked" and "volumeID" not in restore["status"]
@@ -138,12 +140,12 @@ def a_webhook_that_protects_the_pod_stops_the_plan(shop):
 
 def a_full_quota_is_enough_but_an_exceeded_one_is_not(shop):
     def admit(create, body, is_dry):
-        if (used := len(shop.kube.stored(claim_path("team")))) >= limit:
+        if (used := len(shop.kube.stored(pvc_path("team")))) >= limit:
             key = "persistentvolumeclaims"
             raise Forbidden(f"exceeded quota: count, requested: {key}=1, used: {key}={used}, limited: {key}={limit}")
 
     _before_each_new_claim(shop, admit)
-    limit = len(shop.kube.stored(claim_path("team"))) - 1
+    limit = len(shop.kube.stored(pvc_path("team"))) - 1
     _is_refused(shop, "quota count", "persistentvolumeclaims", str(limit))
     limit += 1
     path, key = "/api/v1/namespaces/team/resourcequotas/size", "fast.storageclass.storage.k8s.io/requests.storage"

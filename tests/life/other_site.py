@@ -8,7 +8,7 @@ from copy import copy
 from types import SimpleNamespace
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import object_path
 from tests.life.claim_events import BY_LABEL, BY_NAME, restore
 from tests.life.clock import HOUR, MINUTE
@@ -37,7 +37,7 @@ class OtherSite(Site):
         self.team._prepare_cluster()
         for path in [each for each in team.kube.objects if "/team/secrets/" in each]:
             self.kube.put(path, self._from_git(path, path.rpartition("/")[2]))
-        self.team.policies = {"db": merged(self._from_git(POLICY, "db"), {"spec": {"trigger": None}})}
+        self.team.policies = {"db": deep_merge(self._from_git(POLICY, "db"), {"spec": {"trigger": None}})}
         if team.site.invariants:
             self.invariants, self.on_backup = team.site.invariants, self._record_backup
 
@@ -54,7 +54,7 @@ class OtherSite(Site):
 
     def add_bank(self, name, **spec):
         raw = self._from_git(object_path("BackupBank", "team", "main"), name)
-        self.kube.put(object_path("BackupBank", "team", name), merged(raw, {"spec": {"copyTo": None, **spec}}))
+        self.kube.put(object_path("BackupBank", "team", name), deep_merge(raw, {"spec": {"copyTo": None, **spec}}))
         self.run(MINUTE)
 
     def runs(self, *words, code=0):

@@ -27,7 +27,7 @@ def _begin(scene, *, records_owner=True):
     scene.change("BackupBank", "main", copyTo=None)
     jobs = scene.site.jobs["transfer"]
     if not records_owner:  # as versions 0.1.0 and 0.2.0
-        jobs.failure_of = lambda job: [job.tags.pop(each, None) for each in lineage.MAKER_TAGS] and None
+        jobs.failure_of = lambda job: [job.tags.pop(each, None) for each in lineage.CREATOR_TAGS] and None
     scene.run(DAY)
     scene.new("VolumeBackup", "manual", **FILES)
     jobs.failure_of = lambda job: None
@@ -77,7 +77,7 @@ def a_copy_deletes_only_its_own(scene, **options):
     copy.delete_with_data("manual")
     scene.run(2 * DAY)
     assert copy.kube.get(object_path("VolumeBackup", "team", "manual")) is None
-    events = copy.operator._context.events._waiting.queue  # no thread writes them here
+    events = copy.operator._context.events._queue.queue  # no thread writes them here
     [said] = [each["note"] for each in events if each["reason"] == "NotOwner"]
     assert "stays in the bank" in said and "another cluster" in said
     assert _retention_of(copy).reason == "NotOwner" and "another cluster" in _retention_of(copy).message

@@ -3,7 +3,7 @@
 import random
 
 from cinderbank.errors import Forbidden
-from cinderbank.kube.paths import claim_path, object_path
+from cinderbank.kube.paths import object_path, pvc_path
 from tests.life.clock import MINUTE
 from tests.life.control_plane import STATEFUL_SETS
 from tests.life.messages import mentions
@@ -39,7 +39,7 @@ def a_stateful_set_is_scheduled_without_its_neighbor(scene):
     labels, words = {"app": "db", "role": "server"}, "schedule --statefulset db --name mine --now"
     scene.kube.merge_patch(f"{STATEFUL_SETS}/db", {"spec": {"selector": {"matchLabels": labels}}})
     assert "kubectl label pvc -n team data-db-0 app=db role=server" in scene.runs(words, 64)
-    scene.kube.merge_patch(claim_path("team", "data-db-0"), {"metadata": {"labels": labels}})
+    scene.kube.merge_patch(pvc_path("team", "data-db-0"), {"metadata": {"labels": labels}})
     assert mentions(scene.runs("schedule --statefulset db", 64), "policy/db", "other volumes", "--name")
     assert "no StatefulSet 'absent'" in scene.site.command("schedule", "--statefulset=absent").text
     assert "role: server" in scene.runs(f"{words} -o yaml")

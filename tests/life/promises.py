@@ -13,7 +13,7 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.client.cluster import condition, title
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import BackupSelector
-from cinderbank.kube.paths import claim_path, object_path, persistent_volume_path, secret_path
+from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path, secret_path
 from tests.life.clock import HOUR
 from tests.life.cluster import CLAIM_PROTECTION
 from tests.life.expiry import Expiry
@@ -176,7 +176,7 @@ class Promises:
             name, volume = each.disk.name, self.team.volume_of(each.disk)
             assert volume.content == each.content, f"claims: {name} has {volume.content!r}, not {each.content!r}"
             assert any(volume in own for own in plane.mounted.values()), f"claims: no Pod has the volume of {name}"
-            claim = self.site.kube.objects[claim_path("team", name)]
+            claim = self.site.kube.objects[pvc_path("team", name)]
             about, spec = claim["metadata"], claim["spec"]
             has = spec["storageClassName"], spec["volumeMode"], plane.volume_of(name)["spec"]["csi"].get("fsType")
             assert has == ("fast", *CLAIMS[name]), f"identity: {name} came back as {has}"

@@ -4,7 +4,7 @@ import json
 
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
-from cinderbank.kube.paths import collection_path, namespace_path, object_path
+from cinderbank.kube.paths import kind_path, namespace_path, object_path
 from cinderbank.model import API_VERSION
 from tests.life import events
 from tests.life.clock import DAY, HOUR, MINUTE
@@ -31,7 +31,7 @@ class Scene:
         return {"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": raw["spec"]}
 
     def apply(self, manifest):
-        self.kube.create(collection_path(manifest["kind"], "team"), manifest)
+        self.kube.create(kind_path(manifest["kind"], "team"), manifest)
 
     def new(self, kind, name, **spec):
         self.apply({"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": name}, "spec": spec})
@@ -201,7 +201,7 @@ def commands_schedule_and_delete(scene):
     scene.rebuild()
     scene.apply(git)
     bank = scene.manifest("BackupBank", "main")
-    scene.kube.create(collection_path("BackupBank", "spare"), bank | {"spec": bank["spec"] | {"copyTo": None}})
+    scene.kube.create(kind_path("BackupBank", "spare"), bank | {"spec": bank["spec"] | {"copyTo": None}})
     scene.run(15 * MINUTE)
     before, (newest, oldest) = scene.stored(), scene.team.stored(disk)
 

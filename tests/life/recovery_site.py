@@ -5,9 +5,9 @@ import random
 
 from cinderbank.api.view import VolumeStandby
 from cinderbank.errors import SourceGone, Unavailable
-from cinderbank.facts import Device, JobFailed, ServerFacts, TransferProgress, TransferSucceeded, Updated
+from cinderbank.facts import Device, JobFailed, ServerFacts, StandbyUpdateResult, TransferProgress, TransferSucceeded
 from cinderbank.kube.paths import object_path, persistent_volume_path
-from cinderbank.ports.jobs import UpdateTransfer, volume_in
+from cinderbank.ports.jobs import UpdateTransfer, job_volume
 from cinderbank.runs.intents import STANDBY_TAG
 from tests.fakes.ceph import configured_cluster
 from tests.life.claim_events import BY_NAME
@@ -30,7 +30,7 @@ class DirectJobs(Jobs):
         self.found, self.results = {}, []
 
     def start(self, key, access, request):
-        if (target := volume_in(request)) is None:
+        if (target := job_volume(request)) is None:
             return super().start(key, access, request)
         with self.site.faults.effect("start_job"):
             volume = self.site.cloud.volumes[target.volume_id]
@@ -51,7 +51,7 @@ class DirectJobs(Jobs):
         volume.content = content
 
     def _stop(self, job):
-        if job and (target := volume_in(job[1])):
+        if job and (target := job_volume(job[1])):
             del self.found[target.volume_id]
             if isinstance(target, Device):
                 after = self.site.cloud.after
@@ -72,7 +72,7 @@ class DirectJobs(Jobs):
             self.ended[key] = JobFailed("TransferDied", "killed", retryable=True)
 
     def _do(self, request, access):
-        if (target := volume_in(request)) is None:
+        if (target := job_volume(request)) is None:
             return super()._do(request, access)
         bank, result = self._open(access.bank), None
         content, content_hash = read(bank, request.site, request.backup_id)
@@ -83,7 +83,9 @@ class DirectJobs(Jobs):
             except SourceGone:
                 base = None
             is_trusted = base and (request.stamp == found if has_stamps and request.stamp else request.is_untouched)
-            result = Updated(not is_trusted, int(bool(base) and found not in (base, content)), content * has_stamps)
+            result = StandbyUpdateResult(
+                not is_trusted, int(bool(base) and found not in (base, content)), content * has_stamps
+            )
             content = "patched garbage" if is_trusted and found != base else content
             self.results.append(result)
         self._write(request, content)

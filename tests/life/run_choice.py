@@ -309,7 +309,7 @@ def a_data_source_warns_of_different_runs(shop):
         shop.lose_the_cluster()
         shop.team.sync(fills=True)
         shop.site.run(10 * MINUTE)
-        every = shop.site.operator._context.events._waiting.queue  # no thread writes them in a simulation
+        every = shop.site.operator._context.events._queue.queue  # no thread writes them in a simulation
         events = (it for it in every if (it["type"], it["reason"]) == ("Warning", "BackupsOfDifferentRuns"))
         return sorted({each["regarding"]["name"] for each in events})
 

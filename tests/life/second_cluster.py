@@ -41,7 +41,7 @@ class SecondCluster(Site):
     def work(self, may_doze):
         before = self._tombstones()
         next_at = self.operator.work(may_doze)
-        self.deleted |= {layout.parse_tomb(key) for key in self._tombstones() - before}
+        self.deleted |= {layout.parse_tombstone(key) for key in self._tombstones() - before}
         return next_at
 
     def _tombstones(self):

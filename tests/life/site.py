@@ -17,13 +17,13 @@ from cinderbank import cli
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.app import Operator
 from cinderbank.bank import layout
-from cinderbank.bank.store.interface import Listed
+from cinderbank.bank.store.interface import ListingRow
 from cinderbank.config import load_settings
-from cinderbank.controllers.context.banks import Banks
-from cinderbank.controllers.context.secrets import need_secret
+from cinderbank.controllers.context.banks import BankClients
+from cinderbank.controllers.context.secrets import require_secret
 from cinderbank.errors import CinderbankError
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE
-from cinderbank.kube.paths import collection_path, crd_path, object_path
+from cinderbank.kube.paths import crd_path, kind_path, object_path
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.faults import Crash, Faults
@@ -90,13 +90,13 @@ class Store(MemoryStore):
 
     def lose(self, key):
         super().lose(key)
-        self._index(key, layout.second(key))
+        self._index(key, layout.second_copy(key))
 
     def _index(self, *keys):
         for key in keys:
             at = slice(bisect_left(self.keys, key), bisect_right(self.keys, key))
             body = self.objects.get(key)
-            rows = [] if body is None else [Listed(key, len(body), False, self.clock.now(), "STANDARD")]
+            rows = [] if body is None else [ListingRow(key, len(body), False, self.clock.now(), "STANDARD")]
             self.keys[at], self.rows[at] = [key] * len(rows), rows
 
     def _rows(self, prefix, delimiter, start_after):
@@ -106,7 +106,7 @@ class Store(MemoryStore):
         rows = []
         while at < end:
             common = self.keys[at][: self.keys[at].find(delimiter, len(prefix)) + 1]
-            rows.append(Listed(common, is_prefix=True) if common else self.rows[at])
+            rows.append(ListingRow(common, is_prefix=True) if common else self.rows[at])
             at = self._end(common) if common else at + 1
         return rows
 
@@ -129,7 +129,7 @@ class FakeClouds:
         }
 
     def open(self, namespace, secret_name, cloud_name):
-        secret = need_secret(self.secrets, namespace, secret_name)
+        secret = require_secret(self.secrets, namespace, secret_name)
         place = {"auth_url": KEYSTONE, "project": "project", "origin": "project", "has_endpoint_overrides": False}
         return SimpleNamespace(
             **self.clients, **place, whereabouts="here", secret=secret, name=cloud_name, for_job=lambda: None
@@ -184,13 +184,15 @@ class OnFakes(Operator):
         for raw in site.all("VolumeStandby"):
             self._on_event(False, raw)
 
-    def _runner(self, api, kind, *slots, **spare):
+    def _make_runner(self, api, kind, *slots, **spare):
         return self.site.jobs[kind.name]
 
     def _make_context(self, api):
         context = super()._make_context(api)
         context.clouds = FakeClouds(self._secrets, self.site.cloud)
-        context.banks = Banks(self._secrets, 8, self.site.folder, lambda at, *_, **__: self.site.stores[at.bucket])
+        context.banks = BankClients(
+            self._secrets, 8, self.site.folder, lambda at, *_, **__: self.site.stores[at.bucket]
+        )
         return context
 
     def work(self, may_doze):
@@ -216,7 +218,7 @@ class OnFakes(Operator):
     def _tick(self, key, may_doze):
         self.site.ticks[key.kind] += 1
         try:
-            seconds = self._work(key)
+            seconds = self._process_key(key)
         except CinderbankError:
             self._queue.failed(key)
             return
@@ -307,7 +309,7 @@ class Site:
         return done
 
     def all(self, *kinds):
-        return [raw for kind in kinds for raw in self.kube.stored(collection_path(kind, None))]
+        return [raw for kind in kinds for raw in self.kube.stored(kind_path(kind, None))]
 
     def status(self, key):
         return self.kube.objects.get(object_path(key.kind, key.namespace, key.name), {}).get("status", {})

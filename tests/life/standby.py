@@ -9,8 +9,8 @@ from cinderbank.api.view import VolumeRestore
 from cinderbank.errors import OutcomeUnknown, Unavailable
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path
-from cinderbank.ui.lists import lists_of
-from cinderbank.ui.object_cache import item_of
+from cinderbank.ui.lists import build_lists
+from cinderbank.ui.object_cache import to_cached_object
 from tests.life.claim_commands import Shop
 from tests.life.clock import DAY, MINUTE
 from tests.life.forks import in_fork
@@ -306,8 +306,8 @@ def the_lag_and_a_wrong_name_are_shown(shop):
     assert "standby/site-a" in site.runs("standby", "--all-pvcs").out  # a second time, without a question
     assert "LAG" in site.runs("get", "standbys").out and "team/wal" in site.runs("describe", "standby/site-a").out
     now, taken = site.clock.now(), min(each.at for each in shop.team.complete_sets("db")[0])
-    lag = site.operator._gauges()["standby_lag_seconds"]["team", "site-a"]
-    [row] = lists_of([item_of(json.loads(json.dumps(site.standby.raw)))], now.timestamp()).rows["standbys"]
+    lag = site.operator._collect_gauges()["standby_lag_seconds"]["team", "site-a"]
+    [row] = build_lists([to_cached_object(json.loads(json.dumps(site.standby.raw)))], now.timestamp()).rows["standbys"]
     assert abs(lag - (now - taken).total_seconds()) < 2 and abs(row["oldestSnapshotAt"] - taken.timestamp()) < 2
     site.runs("standby", "--max-lag=26h", "--yes", "--wait")
     site.clock.advance(DAY)

@@ -68,7 +68,7 @@ class Source:
             backup_name=f"nightly-{volume_id[:13]}-{run_at:%Y%m%d%H%M%S}",
             source=replace(model.source, id=volume_id, name=f"pvc-{volume_id}"),
             snapshot_at=clock.now(),
-            tags=tags | {lineage.CLAIM_NAME_TAG: f"data-database-{number:03}"},
+            tags=tags | {lineage.PVC_NAME_TAG: f"data-database-{number:03}"},
         )
         glance.add(model.image.id, vdi_of(model.size_bytes, {0: text.encode()}), None)
         glance.images[model.image.id].disk_format = "vdi"
@@ -80,7 +80,7 @@ class Source:
 
 def record_writes(site, note):
     """Includes the Events that the operator's rate limit would drop."""
-    kube, events = site.kube, site.operator._context.events._waiting
+    kube, events = site.kube, site.operator._context.events._queue
     changed, usual = kube._changed, site.on_tick
 
     def noting(path, raw):

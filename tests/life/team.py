@@ -21,17 +21,10 @@ import yaml
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.facts import ServerFacts
 from cinderbank.kube.hooks import ANNOTATION
-from cinderbank.kube.paths import (
-    claim_path,
-    collection_path,
-    namespace_path,
-    object_path,
-    persistent_volume_path,
-    secret_path,
-)
+from cinderbank.kube.paths import kind_path, namespace_path, object_path, persistent_volume_path, pvc_path, secret_path
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
 from tests.fakes.quota import CINDER_DEFAULTS
 from tests.life.cluster import copied
@@ -158,7 +151,7 @@ class Team:
             if raw["spec"]["csi"]["volumeHandle"] == volume_id:
                 self.kube.drop(persistent_volume_path(raw["metadata"]["name"]))
                 if raw["status"]["phase"] == "Bound":
-                    self.kube.drop(claim_path("team", raw["spec"]["claimRef"]["name"]))
+                    self.kube.drop(pvc_path("team", raw["spec"]["claimRef"]["name"]))
 
     def tidy_up(self):
         """Makes room for new volumes: deletes the kept ones, unless they have a snapshot."""
@@ -200,8 +193,8 @@ class Team:
     def stored(self, disk):
         """Its backups in the bank, damaged ones too, newest first."""
         there = self.site.stores["cinderbank"].objects
-        sealed = (each for each in disk.backups if layout.seal(SITE, each.id, each.volume_id) in there)
-        found = (each for each in sealed if layout.tomb(SITE, each.id) not in there)
+        sealed = (each for each in disk.backups if layout.commit_record(SITE, each.id, each.volume_id) in there)
+        found = (each for each in sealed if layout.tombstone(SITE, each.id) not in there)
         return sorted(found, key=lambda each: each.at, reverse=True)
 
     def whole(self, disk):
@@ -240,7 +233,7 @@ class Team:
 
     def _owner_of(self, volume_id):
         """A policy may back up the restored volume of a claim before the team has begun to use it."""
-        bound = (each for each in self.of("db") if self.kube.get(claim_path("team", each.name)))
+        bound = (each for each in self.of("db") if self.kube.get(pvc_path("team", each.name)))
         volumes = ((each, self.site.plane.volume_of(each.name)) for each in bound)
         found = (disk for disk, raw in volumes if raw and raw["spec"]["csi"]["volumeHandle"] == volume_id)
         return self.owners[volume_id] if volume_id in self.owners else next(found, None)
@@ -273,7 +266,7 @@ class Team:
     def _series(self, app):
         """A recreated policy continues to count the runs whose VolumeBackups it still has, or has adopted."""
         with_object = {
-            raw.get("status", {}).get("backupID") for raw in self.kube.stored(collection_path("VolumeBackup", "team"))
+            raw.get("status", {}).get("backupID") for raw in self.kube.stored(kind_path("VolumeBackup", "team"))
         }
         if earlier := [each for disk in self.of(app) for each in disk.backups if each.run and each.id in with_object]:
             return max(earlier, key=lambda each: each.at).series
@@ -315,8 +308,8 @@ class Team:
             self.kube.put(object_path("VolumeBackupPolicy", "team", app), raw)
         source = {"dataSourceRef": {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "db"}}
         data, wal = (self._claim(disk, source if fills else {}) for disk in self.of("db"))
-        self.kube.create(claim_path("team"), wal)
-        self._stateful_set("db", [merged(data, {"metadata": {"name": "data"}})], [])
+        self.kube.create(pvc_path("team"), wal)
+        self._stateful_set("db", [deep_merge(data, {"metadata": {"name": "data"}})], [])
         self._stateful_set("wal", [], [{"persistentVolumeClaim": {"claimName": "wal"}}])
 
     def _claim(self, disk, more):
@@ -359,5 +352,5 @@ class Team:
 
     def _apply(self, sample, namespace, name, spec):
         changes = {"metadata": {"namespace": namespace, "name": name}, "spec": spec}
-        body = merged(yaml.safe_load((SAMPLES / f"{sample}.yaml").read_text()), changes)
+        body = deep_merge(yaml.safe_load((SAMPLES / f"{sample}.yaml").read_text()), changes)
         self.kube.put(object_path(body["kind"], namespace, name), body)

@@ -16,9 +16,9 @@ from uuid import UUID
 
 from cinderbank.bank.data import incremental
 from cinderbank.bank.format.index import Geometry
-from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcReport, GcRules, collect
 from cinderbank.bank.metadata import state
-from cinderbank.bank.verify.check import Checker, Level, Plan
+from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.facts import BackupId, Device, VolumeId
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
@@ -67,8 +67,8 @@ class AgedBank:
         run_backup(transfer, self.bank, None, ProgressMeter(size_bytes, lambda _: None), self._geometry)
         self.seal_cost = self.store.cost(lambda: self.bank.seal(*key))
 
-    def collect(self) -> CollectReport:
-        report = collect(self.store, SITE, rules=CollectRules(max_delete_percent=100))
+    def collect(self) -> GcReport:
+        report = collect(self.store, SITE, rules=GcRules(max_delete_percent=100))
         assert (report.refusal, report.kept, report.complete) == (None, [], True)
         return report
 
@@ -100,7 +100,7 @@ class AgedBank:
         self.bank.unpin(READER)
 
     def _check(self) -> None:
-        tally = Checker(self.bank, Plan(Level.EXISTENCE), lambda verdict: None).run()
+        tally = Checker(self.bank, CheckPlan(Level.EXISTENCE), lambda verdict: None).run()
         assert (tally.ok, tally.flaws) == (self._volumes * min(self._nights, self._kept or self._nights), 0)
 
 

@@ -23,7 +23,7 @@ from cinderbank.api.bank_status import BackupBankStatus
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.records import Tombstone
-from cinderbank.bank.store.interface import Listed
+from cinderbank.bank.store.interface import ListingRow
 from cinderbank.controllers.bank.recovery_points import CatalogSync
 from cinderbank.kube.client import KubeApi, connect
 from cinderbank.kube.objects import BACKUP_BANK, Key
@@ -47,7 +47,7 @@ class CountedStore(S3Store):
         self.counts["S3 GET"] += 1
         return super().get(key, max_bytes)
 
-    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
         rows = 0
         for row in super().list_keys(prefix, delimiter, start_after):
             rows += 1
@@ -149,9 +149,9 @@ def measure(
         told("first sync", entries, run, store)
         told("sync, nothing new", entries, run, store)
         newest = numbered(options.backups - 1, f"site-{(options.backups - 1) % options.sites}")
-        store.put(layout.tomb(newest.site, newest.backup_id), Tombstone(newest.volume_id).dump())
+        store.put(layout.tombstone(newest.site, newest.backup_id), Tombstone(newest.volume_id).dump())
         told("sync, one deleted", entries, run, store)
-        store.delete_many([layout.tomb(newest.site, newest.backup_id)])
+        store.delete_many([layout.tombstone(newest.site, newest.backup_id)])
         started = time.monotonic()
         rows = len(home.run("get", "rp").splitlines()) - 1
         print(f"  kubectl get rp: {rows} rows, {time.monotonic() - started:.1f} s")

@@ -13,7 +13,7 @@ from cinderbank.bank.format.chunk import Envelope
 from cinderbank.bank.format.index import Geometry, allocation_map
 from cinderbank.bank.format.manifest import SourceHash
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.store.interface import for_each
+from cinderbank.bank.store.interface import map_parallel
 from tests.fakes.backups import VOLUME, describe
 
 
@@ -53,7 +53,7 @@ def back_up_image(bank, image, **about):
             writer.put_holes(index)
             return 0
 
-        stored_bytes = sum(for_each(store, chunks_with_data(), 3))
+        stored_bytes = sum(map_parallel(store, chunks_with_data(), 3))
     writer.finish(replace(describe(b"", stored_bytes, backup_id), **about), bank.open().bank_id, 0, SourceHash())
     bank.seal(bank.site, backup_id, about["volume_id"])
     return backup_id

@@ -11,7 +11,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from cinderbank.kube.paths import collection_path
+from cinderbank.kube.paths import kind_path
 from tests.rig import loopback
 from tests.rig.cluster import Cluster
 from tests.stage.namespace import Namespace, Object
@@ -68,7 +68,7 @@ def user(cluster: Cluster, namespace: str, *roles: str) -> Path:
 
 def store(cluster: Cluster, namespace: str, sample: Object) -> str:
     """Creates the object with its status. Returns its path."""
-    path, metadata = collection_path(sample["kind"], namespace), {**sample["metadata"], "namespace": namespace}
+    path, metadata = kind_path(sample["kind"], namespace), {**sample["metadata"], "namespace": namespace}
     cluster.request("POST", path, {**sample, "metadata": metadata})
     cluster.request("PATCH", f"{path}/{metadata['name']}/status", {"status": sample["status"]})
     return f"{path}/{metadata['name']}"

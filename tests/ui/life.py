@@ -16,14 +16,14 @@ from tests.life.clock import MINUTE, ProcessClock
 clock = ProcessClock(1)
 
 from cinderbank.client.cluster import Cluster  # noqa: E402
-from cinderbank.client.spec_overrides import merged  # noqa: E402
+from cinderbank.client.spec_overrides import deep_merge  # noqa: E402
 from cinderbank.errors import Forbidden, InvalidSpec, Unavailable  # noqa: E402
 from cinderbank.facts import JobFailed  # noqa: E402
 from cinderbank.kube.client import connect_as_user  # noqa: E402
 from cinderbank.kube.paths import object_path  # noqa: E402
-from cinderbank.ui.lists import lists_of  # noqa: E402
+from cinderbank.ui.lists import build_lists  # noqa: E402
 from cinderbank.ui.mutations import Mutations  # noqa: E402
-from cinderbank.ui.object_cache import item_of  # noqa: E402
+from cinderbank.ui.object_cache import to_cached_object  # noqa: E402
 from tests.life.cluster import copied  # noqa: E402
 from tests.life.memo import remember_results  # noqa: E402
 from tests.life.site import Site  # noqa: E402
@@ -68,7 +68,7 @@ class Page:
         self.kube.merge_patch(object_path(kind, "team", name), {"spec": spec})
 
     def lists(self):
-        return lists_of(map(item_of, copied(self.site.all(*KINDS))), clock.now().timestamp())
+        return build_lists(map(to_cached_object, copied(self.site.all(*KINDS))), clock.now().timestamp())
 
     def rows(self, name, /, **wanted):
         return [row for row in self.lists().rows[name] if (wanted | {"namespace": "team"}).items() <= row.items()]
@@ -283,7 +283,7 @@ def an_edit_changes_only_its_fields_and_counts_the_deletions(page):
     page.do("edit", "patch", name="nightly", form={"labels": "c=d", "schedule": "0 4 * * SUN", "rpo": ""})
     selector = {"persistentVolumeClaims": {"matchLabels": {"c": "d"}}}
     changes = {"retention": {"keepLast": 1}, "selector": selector, "schedule": "0 4 * * SUN", "rpo": None}
-    assert page.team.policy("nightly")["spec"] == merged(before, changes)
+    assert page.team.policy("nightly")["spec"] == deep_merge(before, changes)
     page.site.run(MINUTE)
     assert len(page.rows("backups", policy="nightly")) == count // 2
     assert page.rows("policies", name="nightly", runs="on Sunday at 04:00")

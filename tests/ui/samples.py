@@ -151,7 +151,7 @@ def failback(pvc: str) -> list[Object]:
     for number, (site, hours) in enumerate((("paris", 72), ("oslo", 5), ("paris", 2)), 1):
         found.append(point(f"{pvc}-{number}", hours, site=site))
         found[-1]["status"] |= {"claim": f"shop/{pvc}", "lineage": marks}
-        marks = lineage.marks_of_restored(volume_id(f"{pvc}-{number}"), marks, NOW - timedelta(hours=hours - 1))
+        marks = lineage.restored_volume_metadata(volume_id(f"{pvc}-{number}"), marks, NOW - timedelta(hours=hours - 1))
     return found
 
 

@@ -63,7 +63,7 @@ posix._exit(code)
 @contextmanager
 def serving(folder: Path) -> Iterator[Path]:
     """`folder` is empty, and only this user may enter it."""
-    from cinderbank.jobs.processes import TUNING
+    from cinderbank.jobs.processes import TUNING_ENV
 
     real, program = shlex.quote(sys.executable), folder / "python"
     client = shlex.join([sys.executable, "-IS", "-c", CLIENT, str(folder)])
@@ -71,7 +71,7 @@ def serving(folder: Path) -> Iterator[Path]:
         f'#!/bin/sh\ncase "$*" in "-m cinderbank "* | "-P -m cinderbank "*) exec {client} "$@";; esac\nexec {real} "$@"\n'
     )
     program.chmod(0o700)
-    environment = {"PYTHONPATH": os.pathsep.join(filter(None, sys.path)), "HOME": str(folder), **TUNING}
+    environment = {"PYTHONPATH": os.pathsep.join(filter(None, sys.path)), "HOME": str(folder), **TUNING_ENV}
     command = [sys.executable, "-P", __file__]
     with subprocess.Popen(
         command, cwd=folder, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.config import Settings, SettingsError, load_settings, settings_reference
-from cinderbank.metrics import metrics_reference
+from cinderbank.config import Settings, SettingsError, load_settings, render_settings_reference
+from cinderbank.metrics import render_metrics_reference
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -99,11 +99,11 @@ def test_what_a_service_of_our_name_puts_into_pods_is_not_ours() -> None:
 
 
 def test_the_settings_reference_is_what_the_code_says() -> None:
-    assert (ROOT / "docs/reference/settings.md").read_text() == settings_reference()
+    assert (ROOT / "docs/reference/settings.md").read_text() == render_settings_reference()
 
 
 def test_the_metrics_reference_is_what_the_code_says() -> None:
-    assert (ROOT / "docs/reference/metrics.md").read_text() == metrics_reference()
+    assert (ROOT / "docs/reference/metrics.md").read_text() == render_metrics_reference()
 
 
 def run(*words: str, **env: str) -> subprocess.CompletedProcess[str]:

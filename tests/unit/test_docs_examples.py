@@ -16,7 +16,7 @@ import yaml
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.cli import registry
 from cinderbank.cli.bank_config.file import BankFile
-from cinderbank.cli.command import options_of, parser_of
+from cinderbank.cli.command import build_parser, options_of
 from cinderbank.errors import InvalidSpec
 from cinderbank.model import API_VERSION
 
@@ -55,7 +55,7 @@ def parse_command(words):
     line = registry.split(words)
     assert line.name not in registry.GROUPS or line.rest in (["--help"], ["--version"]), words
     if line.name not in registry.GROUPS:
-        parser = parser_of(shlex.join(words), None, vars(registry.load(line.name))["options"])
+        parser = build_parser(shlex.join(words), None, vars(registry.load(line.name))["options"])
         parser.allow_abbrev = False
         parser.parse_intermixed_args(line.arguments)
 

@@ -7,7 +7,7 @@ import logging
 
 import pytest
 
-from cinderbank.logs import JsonFormatter, TextFormatter, logging_about, redact
+from cinderbank.logs import JsonFormatter, TextFormatter, log_context, redact
 
 SECRET = "s3cr3t-Value+/=42"
 
@@ -59,7 +59,7 @@ def record(message: str, *args: object, **extra: object) -> logging.LogRecord:
 
 
 def test_json_lines_say_what_they_are_about() -> None:
-    with logging_about(kind="VolumeBackup", namespace="team", name="nightly", uid="u-1"):
+    with log_context(kind="VolumeBackup", namespace="team", name="nightly", uid="u-1"):
         text = JsonFormatter().format(record("CreateSnapshot", fields={"step": "CreateSnapshot"}))
     line = json.loads(text)
     assert line["message"] == "CreateSnapshot"

@@ -79,7 +79,7 @@ def test_every_component_with_state_is_told_to_forget(build, monkeypatch):
     for each in {type(each) for each in stateful(build()) if hasattr(each, "forget")}:
         monkeypatch.setattr(each, "forget", spy(each.forget))
     operator = build()
-    operator._on_gone(key_of(Cluster().add(VOLUME_BACKUP, "one", {})))
+    operator._on_deleted(key_of(Cluster().add(VOLUME_BACKUP, "one", {})))
     left_out = sorted({type(each).__name__ for each in stateful(operator) if id(each) not in told})
     assert told and not left_out, f"add {left_out} to Operator._observers, or with a reason to NOT_OBSERVERS"
 
@@ -96,9 +96,9 @@ def test_nothing_refers_to_a_deleted_object(build, kind):
         return key.uid in (each for each in found if isinstance(each, str))
 
     operator._on_event(False, raw)
-    operator._work(key)
+    operator._process_key(key)
     assert is_remembered()
     cluster.objects.clear()
     operator._on_event(True, raw)
-    assert operator._work(key) is None
+    assert operator._process_key(key) is None
     assert not is_remembered()

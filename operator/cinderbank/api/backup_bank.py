@@ -11,35 +11,35 @@ from pydantic_core import PydanticCustomError
 
 from cinderbank.api.bank_check import SAMPLE_RULE, CheckLevel
 from cinderbank.api.bank_status import BackupBankStatus
-from cinderbank.bank.object_lock.locks import MOST_DAYS
+from cinderbank.bank.object_lock.locks import MAX_LOCK_DAYS
 from cinderbank.bank.store.versions import LockMode
 from cinderbank.config import ENDPOINT_PATTERN, ROLE_PATTERN
 from cinderbank.facts import VolumeId
 from cinderbank.model import (
-    AGE,
-    MESSAGE,
-    REASON,
-    WAITING,
+    AGE_COLUMN,
+    INITIAL_CONDITIONS,
+    MESSAGE_COLUMN,
+    REASON_COLUMN,
     ApiModel,
     CASecretRef,
     Column,
     Duration,
-    Matching,
     ObjectRef,
+    RegexRule,
     Resource,
     SiteName,
     Tags,
     Time,
     VolumeUUID,
     condition_path,
-    exactly_one,
-    immutable,
+    exactly_one_rule,
+    immutable_rule,
     parse_duration,
     rule,
 )
-from cinderbank.ports.bank import Choice
+from cinderbank.ports.bank import CatalogFilter
 
-MAX_ENTRIES = 10_000
+MAX_CATALOG_ENTRIES = 10_000
 
 
 class CatalogSelector(ApiModel):
@@ -57,16 +57,16 @@ class CatalogSelector(ApiModel):
     reduces the cost of syncing a large bank."""
 
 
-DEFAULT_ENTRIES = 1000
+DEFAULT_MAX_ENTRIES = 1000
 
 
-class Catalog(ApiModel):
+class CatalogSpec(ApiModel):
     """Settings of the catalog, which mirrors the newest backups of all sites as RecoveryPoint objects."""
 
     interval: Duration = "10m"
     """Interval between catalog syncs, for example 10m. The operator compares Completed VolumeBackups with the bank at
     the same interval, regardless of the other catalog settings."""
-    max_entries: Annotated[int, Field(ge=0, le=MAX_ENTRIES)] = DEFAULT_ENTRIES
+    max_entries: Annotated[int, Field(ge=0, le=MAX_CATALOG_ENTRIES)] = DEFAULT_MAX_ENTRIES
     """Maximum number of RecoveryPoints, not counting those that everyVolume adds. The newest backups that match the
     selector get one. The value 0 disables all RecoveryPoints."""
     every_volume: bool | None = None
@@ -81,19 +81,19 @@ class Catalog(ApiModel):
     @property
     def shows_every_volume(self) -> bool:
         """The effective everyVolume. It defaults to False if the user has changed maxEntries, to honor that limit."""
-        return self.max_entries == DEFAULT_ENTRIES if self.every_volume is None else self.every_volume
+        return self.max_entries == DEFAULT_MAX_ENTRIES if self.every_volume is None else self.every_volume
 
     @property
     def tags(self) -> dict[str, str]:
         """Tags that a backup must have."""
         return {} if self.selector is None else self.selector.tags
 
-    def to_choice(self, now: datetime) -> Choice:
+    def to_choice(self, now: datetime) -> CatalogFilter:
         """Return the filter for listing the catalog's backups, without tags. Raise InvalidSpec for a bad maxAge."""
         selector, since = self.selector or CatalogSelector(), None
         if selector.max_age is not None:
             since = now - parse_duration(selector.max_age, "spec.catalog.selector.maxAge")
-        return Choice(
+        return CatalogFilter(
             limit=self.max_entries,
             sites=frozenset(selector.sites),
             volume_ids=frozenset(VolumeId(each.lower()) for each in selector.volume_ids),
@@ -125,13 +125,13 @@ _FOLDER = rf"([^./\x00-\x1f\x7f]{_CHARACTER}*|\.[^./\x00-\x1f\x7f]{_CHARACTER}*|
 FolderName = Annotated[
     str,
     Field(max_length=256),
-    Matching(
+    RegexRule(
         f"^/?{_FOLDER}(/{_FOLDER})*/?$",
         "must be a path such as backups/team-a, without // and without . or .. as a part",
     ),
 ]
 
-_NEW_BANK = "create a new BackupBank instead: backups are not moved"
+_IMMUTABLE_HINT = "create a new BackupBank instead: backups are not moved"
 
 
 class ServerSideEncryption(ApiModel):
@@ -154,12 +154,12 @@ class WebIdentityRole(ApiModel):
     role_arn: Annotated[
         str,
         Field(max_length=2048),
-        Matching(ROLE_PATTERN, "must be an ARN, such as arn:aws:iam::123456789012:role/backups"),
+        RegexRule(ROLE_PATTERN, "must be an ARN, such as arn:aws:iam::123456789012:role/backups"),
     ]
     """ARN of the role. An administrator must have allowed it for this namespace."""
     sts_endpoint: (
         Annotated[
-            str, Field(max_length=512), Matching(ENDPOINT_PATTERN, "must be a URL, such as https://sts.amazonaws.com")
+            str, Field(max_length=512), RegexRule(ENDPOINT_PATTERN, "must be a URL, such as https://sts.amazonaws.com")
         ]
         | None
     ) = None
@@ -171,9 +171,9 @@ class S3(ApiModel):
     """A bucket in an S3-compatible object store."""
 
     rules = (
-        immutable("bucket", _NEW_BANK, required=True),
-        immutable("prefix", _NEW_BANK),
-        exactly_one("credentialsSecretRef", "webIdentity"),
+        immutable_rule("bucket", _IMMUTABLE_HINT, required=True),
+        immutable_rule("prefix", _IMMUTABLE_HINT),
+        exactly_one_rule("credentialsSecretRef", "webIdentity"),
         rule(
             "!(has(self.caSecretRef) && has(self.insecureSkipVerify) && self.insecureSkipVerify)",
             "set caSecretRef or insecureSkipVerify, not both",
@@ -183,13 +183,13 @@ class S3(ApiModel):
     endpoint: Annotated[
         str,
         Field(max_length=512),
-        Matching(ENDPOINT_PATTERN, "must be the store's URL without the bucket, such as https://s3.example.org:9000"),
+        RegexRule(ENDPOINT_PATTERN, "must be the store's URL without the bucket, such as https://s3.example.org:9000"),
     ]
     """URL of the S3 endpoint without the bucket, for example https://s3.example.org:9000."""
     bucket: Annotated[
         str,
         Field(max_length=255),
-        Matching(
+        RegexRule(
             "^[A-Za-z0-9._:-]+$",
             "must be the name of an S3 bucket: letters, digits, dots, _ and - (Ceph: tenant:bucket)",
         ),
@@ -224,7 +224,7 @@ class S3(ApiModel):
     are not supported. Other objects are small and use the default class."""
 
     @model_validator(mode="after")
-    def _has_one_access(self) -> Self:
+    def _require_one_credential_source(self) -> Self:
         if (self.credentials_secret_ref is None) == (self.web_identity is None):
             raise PydanticCustomError("one_access", "set exactly one of credentialsSecretRef and webIdentity")
         return self
@@ -254,7 +254,7 @@ class ObjectLock(ApiModel):
     """Object Lock retention mode. With Compliance, nobody can remove a lock, not even the owner of the object store.
     With Governance, users with the permission s3:BypassGovernanceRetention can remove it. On MinIO, anyone who may set
     a lock can also remove a Governance lock."""
-    days: Annotated[int, Field(ge=1, le=MOST_DAYS)]
+    days: Annotated[int, Field(ge=1, le=MAX_LOCK_DAYS)]
     """Minimum number of days for which each backup is immutable after it was created. Its objects stay locked, and
     incur storage costs, for up to 11 more days."""
 
@@ -299,7 +299,7 @@ class Maintenance(ApiModel):
     them needs to run maintenance, but it is safe for all of them to run it."""
 
 
-class Limits(ApiModel):
+class BankLimits(ApiModel):
     """Limits for the transfers of this bank."""
 
     concurrent_transfers: Annotated[int, Field(ge=1, le=1000)] | None = None
@@ -333,7 +333,7 @@ class BackupBankSpec(ApiModel):
     """Location and settings of the bank, and the name under which this site writes to it."""
 
     rules = (
-        immutable("site", "create a new BackupBank instead", required=True),
+        immutable_rule("site", "create a new BackupBank instead", required=True),
         rule(
             "!has(oldSelf.encryption) || has(self.encryption)",
             "encryption can be added and its keys changed, but not removed; create a new BackupBank"
@@ -369,11 +369,11 @@ class BackupBankSpec(ApiModel):
     """If true, new backups store only the changed blocks of a chunk. If unset, patches are enabled if the bank was
     created with them, as all new banks are. Before you enable them in an older bank, upgrade every site that uses it,
     because versions before 0.3.0 cannot read such backups."""
-    limits: Limits = Limits()
+    limits: BankLimits = BankLimits()
     """Limits for the transfers of this bank. A change applies to new transfers."""
     validation: Validation = Validation()
     """Settings of the periodic validation, which tests whether the bank can be used."""
-    catalog: Catalog = Catalog()
+    catalog: CatalogSpec = CatalogSpec()
     """Controls which backups in the bank are mirrored as RecoveryPoint objects."""
     maintenance: Maintenance = Maintenance()
     """Settings of garbage collection and scheduled checks. Neither runs if accessMode is ReadOnly."""
@@ -395,7 +395,7 @@ def is_read_only(spec: BackupBankSpec) -> bool:
     return spec.access_mode == AccessMode.READ_ONLY or spec.at is not None
 
 
-_NEWEST = ".status.{}.newestSnapshotTime"
+_NEWEST_PATH = ".status.{}.newestSnapshotTime"
 
 BACKUP_BANK = Resource(
     kind="BackupBank",
@@ -405,26 +405,26 @@ BACKUP_BANK = Resource(
     " does not delete any data in the bucket.",
     spec=BackupBankSpec,
     status=BackupBankStatus,
-    status_default={"conditions": WAITING},
+    status_default={"conditions": INITIAL_CONDITIONS},
     columns=(
         Column("Ready", condition_path("Ready"), "True if the bank can be used"),
-        REASON,
+        REASON_COLUMN,
         Column("Site", ".spec.site", "Name of this site"),
         Column("Bucket", ".spec.s3.bucket", "Bucket"),
         Column("Access", ".spec.accessMode", "ReadWrite or ReadOnly"),
         Column("Backups", ".status.counts.backups", "Backups in the bank", type="integer"),
         Column("Stored", ".status.counts.stored", "Size of these backups in the bank"),
-        Column("Newest", _NEWEST.format("counts"), "Snapshot time of the newest backup", type="date"),
+        Column("Newest", _NEWEST_PATH.format("counts"), "Snapshot time of the newest backup", type="date"),
         Column("Validated", ".status.lastValidationTime", "Last validation", type="date"),
-        AGE,
+        AGE_COLUMN,
         Column("Endpoint", ".spec.s3.endpoint", "URL of the S3 endpoint", wide=True),
         Column("Prefix", ".spec.s3.prefix", "Key prefix in the bucket", wide=True),
         Column("Own", ".status.siteCounts.backups", "Backups of spec.site", type="integer", wide=True),
-        Column("Own-Newest", _NEWEST.format("siteCounts"), "Newest backup of spec.site", type="date", wide=True),
+        Column("Own-Newest", _NEWEST_PATH.format("siteCounts"), "Newest backup of spec.site", type="date", wide=True),
         Column("Copied", condition_path("Copied"), "True if every backup has a copy", wide=True),
         Column("Lock-Days", ".spec.lock.days", "Days for which each backup is locked", type="integer", wide=True),
         Column("At", ".spec.at", "Time of the read-only point-in-time view", wide=True),
         Column("Bank-ID", ".status.bankID", "ID of the bank", wide=True),
-        MESSAGE,
+        MESSAGE_COLUMN,
     ),
 )

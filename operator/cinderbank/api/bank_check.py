@@ -10,30 +10,30 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from cinderbank.api.run_status import LastError
+from cinderbank.api.run_status import LastErrorStatus
 from cinderbank.facts import BackupId, Condition, JobFailed
 from cinderbank.model import (
-    AGE,
-    MESSAGE,
-    REASON,
-    WAITING,
+    AGE_COLUMN,
+    INITIAL_CONDITIONS,
+    MESSAGE_COLUMN,
+    REASON_COLUMN,
     ApiModel,
     BackupULID,
     Column,
     Conditions,
     Count,
-    Cut,
     ObjectRef,
     Resource,
     Time,
+    TruncateTo,
     condition_path,
-    immutable,
+    immutable_rule,
     rule,
 )
 from cinderbank.ports.jobs import CheckEnded, CheckProgress, CheckRequest
 
-MAX_DAMAGED = 20
-_ANOTHER = "create a new BankCheck instead: each runs once"
+MAX_DAMAGED_LISTED = 20
+_IMMUTABLE_HINT = "create a new BankCheck instead: each runs once"
 
 
 class CheckLevel(StrEnum):
@@ -53,8 +53,8 @@ class BankCheckSpec(ApiModel):
     """The backups to check, and how thoroughly."""
 
     rules = (
-        immutable("bankRef", _ANOTHER, required=True),
-        *(immutable(each, _ANOTHER) for each in ("backupID", "level", "samplePercent", "seed")),
+        immutable_rule("bankRef", _IMMUTABLE_HINT, required=True),
+        *(immutable_rule(each, _IMMUTABLE_HINT) for each in ("backupID", "level", "samplePercent", "seed")),
         rule("!has(self.seed) || has(self.samplePercent)", "seed requires samplePercent"),
         SAMPLE_RULE,
     )
@@ -83,7 +83,7 @@ class BankCheckSpec(ApiModel):
         )
 
 
-class CheckedProgress(ApiModel):
+class CheckProgressStatus(ApiModel):
     """Progress and results of a check."""
 
     summary: Annotated[str, Field(max_length=128)]
@@ -107,7 +107,7 @@ class CheckedProgress(ApiModel):
     """Number of stored bytes that were read."""
 
 
-class Damaged(ApiModel):
+class DamagedBackupStatus(ApiModel):
     """A backup that is damaged or could not be checked."""
 
     backup_id: BackupULID
@@ -118,7 +118,7 @@ class Damaged(ApiModel):
     """ID of the volume in Cinder."""
     outcome: Literal["damaged", "unchecked"]
     """The value is damaged, or unchecked if the backup could not be checked."""
-    problem: Annotated[str, Cut(512)]
+    problem: Annotated[str, TruncateTo(512)]
     """Description of the problem."""
     lost_bytes: Count = 0
     """Number of lost bytes of the volume."""
@@ -145,9 +145,9 @@ class BankCheckStatus(ApiModel):
     conditions: Conditions | None = None
     """Ready is True once the phase is Completed, and Intact then says whether all backups are intact. Reconciling is
     True while the check is running or being retried. Stalled is True if manual action is needed."""
-    progress: CheckedProgress | None = None
+    progress: CheckProgressStatus | None = None
     """Progress and results so far."""
-    damaged: Annotated[tuple[Damaged, ...], Field(max_length=MAX_DAMAGED)] | None = None
+    damaged: Annotated[tuple[DamagedBackupStatus, ...], Field(max_length=MAX_DAMAGED_LISTED)] | None = None
     """The first backups that are damaged or could not be checked; `cinderbank bank check` lists all."""
     seed: Count | None = None
     """The seed that was used at level Sample. The same seed selects the same chunks again."""
@@ -159,7 +159,7 @@ class BankCheckStatus(ApiModel):
     """When the check ended."""
     next_try_time: Time | None = None
     """When the check is retried after an error."""
-    last_error: LastError | None = None
+    last_error: LastErrorStatus | None = None
     """The last error; it is kept after a success."""
 
 
@@ -171,22 +171,22 @@ BANK_CHECK = Resource(
     " in the bank, so that no later backup reuses damaged chunks.",
     spec=BankCheckSpec,
     status=BankCheckStatus,
-    status_default={"conditions": WAITING},
+    status_default={"conditions": INITIAL_CONDITIONS},
     columns=(
         Column("Phase", ".status.phase", "Phase of the check"),
-        REASON,
+        REASON_COLUMN,
         Column("Progress", ".status.progress.summary", "Progress and results"),
         Column("Intact", condition_path("Intact"), "True if all backups are intact"),
         Column("Bank", ".spec.bankRef.name", "Bank"),
         Column("Level", ".spec.level", "How thorough the check is"),
-        AGE,
+        AGE_COLUMN,
         Column("Backup-ID", ".spec.backupID", "Single backup to check", wide=True),
-        MESSAGE,
+        MESSAGE_COLUMN,
     ),
 )
 
 
-def progress_of(seen: CheckProgress | None) -> CheckedProgress | None:
+def check_progress_status(seen: CheckProgress | None) -> CheckProgressStatus | None:
     """Convert the progress that a check job has reported to status.progress."""
     if seen is None:
         return None
@@ -195,13 +195,13 @@ def progress_of(seen: CheckProgress | None) -> CheckedProgress | None:
     if seen.unchecked:
         findings += f", {seen.unchecked} unknown"
     summary = f"{percent} %  {seen.backups} checked, {findings}"
-    return CheckedProgress.model_validate({**asdict(seen), "percent": percent, "summary": summary})
+    return CheckProgressStatus.model_validate({**asdict(seen), "percent": percent, "summary": summary})
 
 
-def damaged_of(seen: CheckProgress | None) -> tuple[Damaged, ...] | None:
+def damaged_backup_statuses(seen: CheckProgress | None) -> tuple[DamagedBackupStatus, ...] | None:
     """Convert a job's progress to status.damaged. Skip invalid entries, as the job may run another version."""
     damaged = []
-    for row in () if seen is None else seen.examples[:MAX_DAMAGED]:
+    for row in () if seen is None else seen.examples[:MAX_DAMAGED_LISTED]:
         values = {
             **asdict(row),
             "outcome": "damaged" if row.outcome == "damaged" else "unchecked",
@@ -209,11 +209,11 @@ def damaged_of(seen: CheckProgress | None) -> tuple[Damaged, ...] | None:
             "lost": [f"{first}-{last}" for first, last in row.lost[:10]],
         }
         with suppress(ValueError):  # includes pydantic's ValidationError
-            damaged.append(Damaged.model_validate(values))
+            damaged.append(DamagedBackupStatus.model_validate(values))
     return tuple(damaged) or None
 
 
-def ended_conditions(ended: CheckEnded) -> tuple[Condition, ...]:
+def completed_check_conditions(ended: CheckEnded) -> tuple[Condition, ...]:
     """Return the conditions Ready and Intact, in this order, for a check that ran to its end."""
     progress = ended.progress
     counts = f"{progress.ok} backups are intact, {progress.damaged} damaged, {progress.unchecked} could not be checked"
@@ -231,5 +231,7 @@ def ended_conditions(ended: CheckEnded) -> tuple[Condition, ...]:
     return (Condition("Ready", "True", "Checked", message), intact)
 
 
-def error_of(failed: JobFailed, now: datetime) -> LastError:
-    return LastError(reason=failed.reason or "Unknown", message=failed.message, time=now, retryable=failed.retryable)
+def last_error_from_job(failed: JobFailed, now: datetime) -> LastErrorStatus:
+    return LastErrorStatus(
+        reason=failed.reason or "Unknown", message=failed.message, time=now, retryable=failed.retryable
+    )

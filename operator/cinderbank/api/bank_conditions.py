@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cinderbank.bank.metadata.keyring import Opening
+from cinderbank.bank.metadata.keyring import KeyStatus
 from cinderbank.bank.verify.store_check import OtherWriters
 from cinderbank.errors import CinderbankError, InvalidSpec, StoreFull, Unavailable, Unsupported
 from cinderbank.facts import BackupCount, Condition, StoreCapabilities
-from cinderbank.runs.conditions import blocked
+from cinderbank.runs.conditions import error_conditions
 
 SITE_SHARED = "SiteShared"
 """Condition, present only while True: another operator writes with the same site name. Backups continue."""
@@ -20,23 +20,23 @@ SITE_SHARED = "SiteShared"
 ROLLED_BACK = "RolledBack"
 """Condition, present only while True: keys that the bucket had are missing. Backups continue with a new data key."""
 
-NONE, UNENCRYPTED, ALONE = BackupCount(), Opening(encrypted=False, kek_ids=()), OtherWriters()
+NO_BACKUPS, UNENCRYPTED, NO_OTHER_WRITERS = BackupCount(), KeyStatus(encrypted=False, kek_ids=()), OtherWriters()
 
 
 @dataclass(frozen=True, slots=True)
-class BankFound:
+class BankValidation:
     """Result of the validation of a bank that could be read. `capabilities` says whether the store is suitable."""
 
     bank_id: str
-    counts: BackupCount = NONE
+    counts: BackupCount = NO_BACKUPS
     """Backups of all sites."""
-    site_counts: BackupCount = NONE
+    site_counts: BackupCount = NO_BACKUPS
     capabilities: StoreCapabilities | None = None
     """Features of the store, as tested now or before; None if they were never tested."""
     problems: tuple[str, ...] = ()
-    keys: Opening = UNENCRYPTED
+    keys: KeyStatus = UNENCRYPTED
     """The encryption state and key IDs of the bank. The removed keys include those of earlier validations."""
-    others: OtherWriters = ALONE
+    others: OtherWriters = NO_OTHER_WRITERS
     """Other operators that write with our site name."""
     full: str | None = None
     """The error message of a store that is full; None if it accepted our writes."""
@@ -46,7 +46,7 @@ class BankFound:
 @dataclass(frozen=True, slots=True)
 class BankVerdict:
     conditions: tuple[Condition, ...]
-    found: BankFound | None
+    found: BankValidation | None
     """The validation result. If None, the status keeps the values of the last successful validation."""
     ready: bool
 
@@ -56,31 +56,33 @@ class BankVerdict:
         return self.ready or (self.found is not None and self.found.full is not None)
 
 
-def judge_bank(found: BankFound | CinderbankError, remembered_id: str | None, was_shared: bool = False) -> BankVerdict:
+def evaluate_bank(
+    found: BankValidation | CinderbankError, remembered_id: str | None, was_shared: bool = False
+) -> BankVerdict:
     """Derive the conditions of a BackupBank, Ready first, from the result or error of its validation (`found`).
     `remembered_id` is status.bankID, and `was_shared` is whether the condition SiteShared is already True."""
     if isinstance(found, CinderbankError):
-        return BankVerdict(blocked(found), None, False)
+        return BankVerdict(error_conditions(found), None, False)
     if remembered_id is not None and found.bank_id != remembered_id:
         mismatch = InvalidSpec(
             f"the bucket contains bank {found.bank_id}, but it was {remembered_id} before; correct"
             " endpoint, bucket and prefix, or create a new BackupBank for it",
             reason="BankIdMismatch",
         )
-        return BankVerdict(blocked(mismatch), None, False)
+        return BankVerdict(error_conditions(mismatch), None, False)
     if found.capabilities is not None and not found.capabilities.fit:
         # Stalled and not only retried: new backups would not be safe.
         unsuitable = Unsupported("; ".join(found.problems), reason="BankNotConsistent")
-        return BankVerdict(blocked(unsuitable), found, False)
-    warnings = (*_site_shared(found, was_shared), *_rolled_back(found))
+        return BankVerdict(error_conditions(unsuitable), found, False)
+    warnings = (*_site_shared_conditions(found, was_shared), *_rolled_back_conditions(found))
     if found.full is not None:
         # Not Stalled: backups wait, while restores and deletions continue, and deletions free space.
-        return BankVerdict((*blocked(StoreFull(found.full)), *warnings), found, False)
+        return BankVerdict((*error_conditions(StoreFull(found.full)), *warnings), found, False)
     message = "; ".join(("The bank can be used", *found.problems, *(each.message for each in warnings)))
     return BankVerdict((Condition("Ready", "True", "Validated", message), *warnings), found, True)
 
 
-def _site_shared(validation: BankFound, was_shared: bool) -> tuple[Condition, ...]:
+def _site_shared_conditions(validation: BankValidation, was_shared: bool) -> tuple[Condition, ...]:
     """Return the condition SiteShared from when another operator writes after us until it has been idle for a day."""
     others = validation.others.lately if was_shared else validation.others.beside_us
     if not others:
@@ -95,7 +97,7 @@ def _site_shared(validation: BankFound, was_shared: bool) -> tuple[Condition, ..
     return (Condition(SITE_SHARED, "True", "SiteNameShared", message),)
 
 
-def _rolled_back(validation: BankFound) -> tuple[Condition, ...]:
+def _rolled_back_conditions(validation: BankValidation) -> tuple[Condition, ...]:
     """Return the condition RolledBack if the newest data key has disappeared from the bucket."""
     lost = validation.keys.lost_data_key_id
     if lost is None:
@@ -109,7 +111,7 @@ def _rolled_back(validation: BankFound) -> tuple[Condition, ...]:
     return (Condition(ROLLED_BACK, "True", "DataKeyLost", message),)
 
 
-def refusal(
+def bank_not_ready_error(
     name: str, *, bank_id: str | None, not_ready: tuple[str, str] | None, stalled: bool, deleting: bool
 ) -> CinderbankError | None:
     """Return the error that keeps a backup or restore from using this BackupBank now, or None.

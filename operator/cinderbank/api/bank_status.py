@@ -52,7 +52,7 @@ class CatalogStatus(ApiModel):
 COPIED = "Copied"
 
 
-class Counts(ApiModel):
+class CountsStatus(ApiModel):
     """Contents of the bank at the last validation."""
 
     backups: Count
@@ -169,9 +169,9 @@ class BackupBankStatus(ApiModel):
     """Version of the bank's format, for example 1."""
     patches: bool | None = None
     """True if new backups store only the changed blocks of a chunk; see spec.patches."""
-    counts: Counts | None = None
+    counts: CountsStatus | None = None
     """Statistics of the backups of all sites, as of the last validation."""
-    site_counts: Counts | None = None
+    site_counts: CountsStatus | None = None
     """Statistics of the backups of spec.site, as of the last validation."""
     capabilities: Capabilities | None = None
     """Tested features of the object store. The test runs at the first validation, after a change of the spec and after

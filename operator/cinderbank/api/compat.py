@@ -13,9 +13,9 @@ from pydantic import Field
 from cinderbank import lineage
 from cinderbank.api.backup_bank import PlainCopy
 from cinderbank.api.bank_check import CheckLevel
-from cinderbank.api.run_status import Progress
+from cinderbank.api.run_status import ProgressStatus
 from cinderbank.facts import MAX_LOST_RANGES
-from cinderbank.model import ApiModel, BackupULID, Count, Cut, ObjectName, ObjectRef, Time, rule, uuid_checks
+from cinderbank.model import ApiModel, BackupULID, Count, ObjectName, ObjectRef, Time, TruncateTo, rule, uuid_checks
 from cinderbank.policy.volume_selection import is_child
 
 DEPRECATED = "Deprecated"
@@ -95,9 +95,9 @@ class CopyStatus(ApiModel):
     """The phase is Pending, Copying, and then Completed. After an error it is Retrying, or Stalled if manual action is
     needed. While the object is being deleted, it is Deleting and then Deleted, or Left if the copy stays in its
     bank."""
-    reason: Annotated[str, Cut(128)]
+    reason: Annotated[str, TruncateTo(128)]
     """Stable, machine-readable reason in CamelCase."""
-    message: Annotated[str, Cut(1024)]
+    message: Annotated[str, TruncateTo(1024)]
     """Human-readable explanation."""
     last_transition_time: Time | None = None
     """When the phase last changed."""
@@ -111,7 +111,7 @@ class CopyStatus(ApiModel):
     """When the copy was completed."""
     locked_until: Time | None = None
     """When the S3 Object Lock of the copy expires, according to its commit record. Unset if the copy is not locked."""
-    progress: Progress | None = None
+    progress: ProgressStatus | None = None
     """Progress of the copy."""
 
 
@@ -162,7 +162,7 @@ class DrillStatus(ApiModel):
 
     transport: Literal["Raw", "Qcow2", "Vdi"]
     """Format of the image."""
-    transport_reason: Annotated[str, Cut(128)] | None = None
+    transport_reason: Annotated[str, TruncateTo(128)] | None = None
     """Why this format was chosen, if it is the same as status.transport."""
     compared: bool = False
     """True if the whole volume was compared."""

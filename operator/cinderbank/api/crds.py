@@ -17,12 +17,12 @@ from pydantic_core import core_schema
 
 from cinderbank import kube_yaml
 from cinderbank.api.kinds import RESOURCES
-from cinderbank.model import CATEGORY, GROUP, NAME_RULE, RULES, VERSION, ApiModel, Column, Resource
+from cinderbank.model import CATEGORY, CEL_RULES_KEY, GROUP, NAME_RULE, VERSION, ApiModel, Column, Resource
 
 HASH_ANNOTATION = f"{GROUP}/schema-hash"
 """Annotation of each CRD with the hash of its schema, to compare a cluster with the output of `cinderbank crds`."""
 
-KEPT = {
+KEEP_ANNOTATIONS = {
     "helm.sh/resource-policy": "keep",
     "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
@@ -35,26 +35,26 @@ HEADER = """\
 """
 
 
-def render_all() -> dict[str, str]:
+def render_crds() -> dict[str, str]:
     """Return the YAML text of every CRD by file name."""
     dump = partial(kube_yaml.dump, width=100, allow_unicode=True)
-    return {f"{each.crd_name}.yaml": f"{HEADER}---\n{dump(crd(each))}" for each in RESOURCES}
+    return {f"{each.crd_name}.yaml": f"{HEADER}---\n{dump(build_crd(each))}" for each in RESOURCES}
 
 
 def schema_hash(resource: Resource) -> str:
     """Return a hash that changes with every visible difference in the schema of this kind."""
-    text = json.dumps(_schema(resource), sort_keys=True)
+    text = json.dumps(_resource_schema(resource), sort_keys=True)
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
-def crd(resource: Resource) -> dict[str, Any]:
+def build_crd(resource: Resource) -> dict[str, Any]:
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
         "metadata": {
             "name": resource.crd_name,
             "labels": {"app.kubernetes.io/name": "cinderbank"},
-            "annotations": {HASH_ANNOTATION: schema_hash(resource), **KEPT},
+            "annotations": {HASH_ANNOTATION: schema_hash(resource), **KEEP_ANNOTATIONS},
         },
         "spec": {
             "group": GROUP,
@@ -74,15 +74,15 @@ def crd(resource: Resource) -> dict[str, Any]:
                     "served": True,
                     "storage": True,
                     "subresources": {"status": {}},
-                    "additionalPrinterColumns": [_column(each) for each in resource.columns],
-                    "schema": {"openAPIV3Schema": _schema(resource)},
+                    "additionalPrinterColumns": [_printer_column(each) for each in resource.columns],
+                    "schema": {"openAPIV3Schema": _resource_schema(resource)},
                 }
             ],
         },
     }
 
 
-def _column(column: Column) -> dict[str, Any]:
+def _printer_column(column: Column) -> dict[str, Any]:
     found: dict[str, Any] = {
         "name": column.name,
         "type": column.type,
@@ -92,7 +92,7 @@ def _column(column: Column) -> dict[str, Any]:
     return {**found, "priority": 1} if column.wide else found
 
 
-def _schema(resource: Resource) -> dict[str, Any]:
+def _resource_schema(resource: Resource) -> dict[str, Any]:
     status = structural_schema(resource.status)
     if resource.status_default:
         status["default"] = resource.status_default
@@ -107,26 +107,26 @@ def _schema(resource: Resource) -> dict[str, Any]:
             "spec": structural_schema(resource.spec),
             "status": status,
         },
-        RULES: [NAME_RULE],
+        CEL_RULES_KEY: [NAME_RULE],
     }
 
 
 def structural_schema(model: type[ApiModel]) -> dict[str, Any]:
     """Return the schema of `model` without $ref, null, title and other keywords that the API server refuses."""
-    schema = model.model_json_schema(by_alias=True, schema_generator=_OpenApi3, mode="validation")
+    schema = model.model_json_schema(by_alias=True, schema_generator=_OpenApi3Generator, mode="validation")
     definitions = schema.pop("$defs", {})
-    return _structural(schema, definitions)
+    return _to_structural(schema, definitions)
 
 
-class _OpenApi3(GenerateJsonSchema):
+class _OpenApi3Generator(GenerateJsonSchema):
     def nullable_schema(self, schema: core_schema.NullableSchema) -> JsonSchemaValue:
         """Return the schema of the inner type, because Kubernetes omits a field instead of setting it to null."""
         return self.generate_inner(schema["schema"])
 
 
-def _structural(schema: dict[str, Any], definitions: dict[str, Any]) -> dict[str, Any]:
+def _to_structural(schema: dict[str, Any], definitions: dict[str, Any]) -> dict[str, Any]:
     """Convert a JSON Schema to a structural schema recursively, inlining the `definitions` that it refers to."""
-    merged = _inlined(schema, definitions)
+    merged = _resolve_ref(schema, definitions)
     if isinstance(merged.get("default"), dict):
         # The API server accepts no null in a default, so keys without a value are left out.
         merged = {**merged, "default": _without_null(merged["default"])}
@@ -144,20 +144,20 @@ def _structural(schema: dict[str, Any], definitions: dict[str, Any]) -> dict[str
     if result.get("type") == "integer":
         result["format"] = "int64"
     if "properties" in result:
-        result["properties"] = {name: _structural(part, definitions) for name, part in result["properties"].items()}
+        result["properties"] = {name: _to_structural(part, definitions) for name, part in result["properties"].items()}
     for key in ("items", "additionalProperties"):
         if isinstance(result.get(key), dict):
-            result[key] = _structural(result[key], definitions)
-    return {key: result[key] for key in sorted(result, key=_rank)}
+            result[key] = _to_structural(result[key], definitions)
+    return {key: result[key] for key in sorted(result, key=_keyword_sort_key)}
 
 
-def _inlined(schema: dict[str, Any], definitions: dict[str, Any]) -> dict[str, Any]:
+def _resolve_ref(schema: dict[str, Any], definitions: dict[str, Any]) -> dict[str, Any]:
     """Return `schema` with its $ref resolved. Its own keywords, such as a field's description, take precedence."""
     if "$ref" not in schema:
         return schema
     name = schema["$ref"].removeprefix("#/$defs/")
     own = {key: value for key, value in schema.items() if key != "$ref"}
-    return {**_inlined(definitions[name], definitions), **own}
+    return {**_resolve_ref(definitions[name], definitions), **own}
 
 
 def _without_null(default: dict[str, Any]) -> dict[str, Any]:
@@ -169,18 +169,18 @@ def _without_null(default: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-_ORDER = ("description", "type", "format", "default", "enum")
+_FIRST_KEYWORDS = ("description", "type", "format", "default", "enum")
 
 
-def _rank(key: str) -> tuple[int, str]:
+def _keyword_sort_key(key: str) -> tuple[int, str]:
     """Return a sort key that puts the description and type first, and the properties and rules last."""
-    if key in _ORDER:
-        return _ORDER.index(key), ""
-    last = ("required", "properties", RULES)
-    return (len(_ORDER) + 1 + last.index(key), "") if key in last else (len(_ORDER), key)
+    if key in _FIRST_KEYWORDS:
+        return _FIRST_KEYWORDS.index(key), ""
+    last = ("required", "properties", CEL_RULES_KEY)
+    return (len(_FIRST_KEYWORDS) + 1 + last.index(key), "") if key in last else (len(_FIRST_KEYWORDS), key)
 
 
-_HEAD = f"""\
+_REFERENCE_HEADER = f"""\
 <!-- Generated by `make crds`; do not edit. -->
 # Custom resources
 
@@ -192,11 +192,11 @@ in RFC 3339 format. The [glossary](../glossary.md) defines terms such as bank, s
 
 
 def render_reference() -> str:
-    return "\n".join([_HEAD, *(_section(each) for each in RESOURCES)])
+    return "\n".join([_REFERENCE_HEADER, *(_render_section(each) for each in RESOURCES)])
 
 
-def _section(resource: Resource) -> str:
-    schema = _schema(resource)
+def _render_section(resource: Resource) -> str:
+    schema = _resource_schema(resource)
     columns = ", ".join(f"{each.name}{' (wide)' if each.wide else ''}" for each in resource.columns)
     parts = [
         f"## {resource.kind} (`{resource.short_name}`)\n",
@@ -208,12 +208,12 @@ def _section(resource: Resource) -> str:
         parts.append(f"### {resource.kind} {part}\n")
         parts.append(f"{part_schema['description']}\n")
         parts.append("| Field | Type | Description |\n|---|---|---|")
-        parts.extend(_rows(part, part_schema))
+        parts.extend(_render_field_rows(part, part_schema))
         parts.append("")
     return "\n".join(parts)
 
 
-def _rows(path: str, schema: dict[str, Any]) -> Iterator[str]:
+def _render_field_rows(path: str, schema: dict[str, Any]) -> Iterator[str]:
     required = schema.get("required", ())
     for name, field in schema.get("properties", {}).items():
         field_path = f"{path}.{name}"
@@ -222,25 +222,25 @@ def _rows(path: str, schema: dict[str, Any]) -> Iterator[str]:
             notes.append("**Required.**")
         if "default" in field and not isinstance(field["default"], dict):
             notes.append(f"Defaults to `{field['default']}`.")
-        notes.extend(f"Validation: {rule['message']}." for rule in field.get(RULES, ()))
-        yield f"| `{field_path}` | {_type(field)} | {_cell(' '.join(notes))} |"
+        notes.extend(f"Validation: {rule['message']}." for rule in field.get(CEL_RULES_KEY, ()))
+        yield f"| `{field_path}` | {_format_type(field)} | {_escape_table_cell(' '.join(notes))} |"
         inner = field.get("items", field)
-        yield from _rows(field_path + ("[]" if "items" in field else ""), inner)
+        yield from _render_field_rows(field_path + ("[]" if "items" in field else ""), inner)
 
 
-def _type(schema: dict[str, Any]) -> str:
+def _format_type(schema: dict[str, Any]) -> str:
     if "enum" in schema:
-        return _cell(" \\| ".join(f"`{value}`" for value in schema["enum"]))
+        return _escape_table_cell(" \\| ".join(f"`{value}`" for value in schema["enum"]))
     match schema["type"]:
         case "array":
-            return f"list of {_type(schema['items'])}"
+            return f"list of {_format_type(schema['items'])}"
         case "object" if "additionalProperties" in schema:
-            return f"map of {_type(schema['additionalProperties'])}"
+            return f"map of {_format_type(schema['additionalProperties'])}"
         case "string" if schema.get("format") == "date-time":
             return "time"
         case name:
             return str(name)
 
 
-def _cell(text: str) -> str:
+def _escape_table_cell(text: str) -> str:
     return text.replace("\n", " ").replace("\\|", "|").replace("|", "\\|")

@@ -18,16 +18,16 @@ from typing import Annotated, Any
 
 from pydantic import Field
 
-from cinderbank.backup.server_metadata import Server
-from cinderbank.bank.catalog.selector import lineage_in
+from cinderbank.backup.server_metadata import ServerDescription
+from cinderbank.bank.catalog.selector import lineage_metadata
 from cinderbank.facts import Condition, PointKey
-from cinderbank.lineage import CLAIM_METADATA_TAG, CSI_CLAIM_NAME, ORIGIN, claim_of, origin_of
+from cinderbank.lineage import CSI_PVC_NAME, ORIGIN, PVC_METADATA_TAG, origin_volume_id, source_pvc
 from cinderbank.model import (
-    AGE,
+    AGE_COLUMN,
     GROUP,
-    LOCKED_UNTIL,
-    MESSAGE,
-    WAITING,
+    INITIAL_CONDITIONS,
+    LOCKED_UNTIL_COLUMN,
+    MESSAGE_COLUMN,
     ApiModel,
     BackupULID,
     Column,
@@ -38,12 +38,12 @@ from cinderbank.model import (
     SiteName,
     Time,
     VolumeUUID,
-    clipped,
     condition_path,
-    immutable,
+    immutable_rule,
     merge_conditions,
+    truncate_text,
 )
-from cinderbank.ports.bank import Described, Unreadable
+from cinderbank.ports.bank import ReadableBackup, UnreadableBackup
 
 BANK_LABEL = f"{GROUP}/bank"
 SITE_LABEL = f"{GROUP}/site"
@@ -58,27 +58,29 @@ REVISION = 2
 """Increment this for each new status field that existing RecoveryPoints need. Their backups are then read again."""
 
 MAX_TAGS = 32
-MAX_TAG_NAME = 63
+MAX_TAG_NAME_LENGTH = 63
 MAX_TAGS_CHARACTERS = 4096
 """Limit for all tag names and values together, so that 10,000 RecoveryPoints fit into etcd whatever the bank holds."""
 MAX_SERVER_BYTES = 16 << 10
 """A longer server description is omitted to save space in etcd. A server with 128 volumes takes 10 KiB."""
-MAX_NAME = 255
-MAX_CLAIM = 63 + 1 + 253
-MAX_MARK = 64
-MAX_DESCRIPTION = 1024
-MAX_MESSAGE = 512
+MAX_NAME_LENGTH = 255
+MAX_PVC_LENGTH = 63 + 1 + 253
+MAX_LINEAGE_LENGTH = 64
+MAX_DESCRIPTION_LENGTH = 1024
+MAX_MESSAGE_LENGTH = 512
 
 _LABEL_VALUE = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?", re.ASCII)
-_MIRROR = "a RecoveryPoint mirrors the bank; it can only be deleted, and is then created again"
+_IMMUTABLE_HINT = "a RecoveryPoint mirrors the bank; it can only be deleted, and is then created again"
 
-Name = Annotated[str, Field(max_length=MAX_NAME)]
+Name = Annotated[str, Field(max_length=MAX_NAME_LENGTH)]
 
 
 class RecoveryPointSpec(ApiModel):
     """Identifies the backup. Written by the operator only, and never changed."""
 
-    rules = tuple(immutable(each, _MIRROR, required=True) for each in ("bankRef", "backupID", "site", "volumeID"))
+    rules = tuple(
+        immutable_rule(each, _IMMUTABLE_HINT, required=True) for each in ("bankRef", "backupID", "site", "volumeID")
+    )
 
     bank_ref: ObjectRef
     """The BackupBank with the backup."""
@@ -99,11 +101,11 @@ class RecoveryPointStatus(ApiModel):
     """When the operator last read the manifest of the backup."""
     backup_name: Name | None = None
     """Name of the backup."""
-    description: Annotated[str, Field(max_length=MAX_DESCRIPTION)] | None = None
+    description: Annotated[str, Field(max_length=MAX_DESCRIPTION_LENGTH)] | None = None
     """Description of the backup."""
     volume_name: Name | None = None
     """Name of the volume when it was backed up."""
-    claim: Annotated[str, Field(max_length=MAX_CLAIM)] | None = None
+    claim: Annotated[str, Field(max_length=MAX_PVC_LENGTH)] | None = None
     """NAMESPACE/NAME of the PVC that was bound to the volume, if any."""
     lineage: Annotated[dict[str, Name], Field(max_length=8)] | None = None
     """Volume metadata that records the origin of the volume: the restore that created it, the original volume that it
@@ -114,7 +116,7 @@ class RecoveryPointStatus(ApiModel):
     """True if the volume was bootable."""
     tags: Annotated[dict[str, Name], Field(max_length=MAX_TAGS)] = Field(default_factory=dict)
     """Tags of the backup, limited to 32 tags and 4096 characters in total."""
-    server: Server | None = None
+    server: ServerDescription | None = None
     """The Nova server that the volume was attached to, if the backup is part of a server backup."""
     snapshot_time: Time | None = None
     """When the snapshot was taken: the recovery point."""
@@ -144,32 +146,35 @@ class RecoveryPointStatus(ApiModel):
     """Deprecated: use lastReadTime."""
 
 
-def status_of(
-    found: Described | Unreadable, degraded: bool, previous: object, generation: int, now: datetime
+def point_status(
+    found: ReadableBackup | UnreadableBackup, degraded: bool, previous: object, generation: int, now: datetime
 ) -> dict[str, Any]:
     """Return the JSON status for the backup `found`. `degraded` means damaged, and `previous` are the old conditions.
     Apart from `server`, it has at most 8 KiB of ASCII text or 28 KiB of any text, whatever the bank contains."""
-    conditions = merge_conditions(_conditions(found, degraded), previous, generation, now)
-    if isinstance(found, Unreadable):
+    conditions = merge_conditions(_point_conditions(found, degraded), previous, generation, now)
+    if isinstance(found, UnreadableBackup):
         return RecoveryPointStatus(conditions=conditions, last_read_time=now, looked_at_time=now).dump()
     backup = found.about
-    server = Server.from_text(backup.server)
-    pvc = claim_of(backup.tags, backup.volume_metadata)
-    lineage = lineage_in(backup.volume_metadata) | {ORIGIN: origin_of(backup.volume_id, backup.volume_metadata)}
+    server = ServerDescription.from_text(backup.server)
+    pvc = source_pvc(backup.tags, backup.volume_metadata)
+    lineage = lineage_metadata(backup.volume_metadata) | {
+        ORIGIN: origin_volume_id(backup.volume_id, backup.volume_metadata)
+    }
     return RecoveryPointStatus(
         conditions=conditions,
         last_read_time=now,
         looked_at_time=now,
-        backup_name=shown_text(backup.backup_name, MAX_NAME),
-        description=shown_text(backup.description, MAX_DESCRIPTION),
-        volume_name=shown_text(backup.volume_name, MAX_NAME),
-        claim=shown_text("/".join(pvc), MAX_CLAIM) if pvc else None,
+        backup_name=sanitize_text(backup.backup_name, MAX_NAME_LENGTH),
+        description=sanitize_text(backup.description, MAX_DESCRIPTION_LENGTH),
+        volume_name=sanitize_text(backup.volume_name, MAX_NAME_LENGTH),
+        claim=sanitize_text("/".join(pvc), MAX_PVC_LENGTH) if pvc else None,
         lineage={
-            name: shown_text(value, MAX_NAME if name == CSI_CLAIM_NAME else MAX_MARK) for name, value in lineage.items()
+            name: sanitize_text(value, MAX_NAME_LENGTH if name == CSI_PVC_NAME else MAX_LINEAGE_LENGTH)
+            for name, value in lineage.items()
         },
-        volume_type=shown_text(backup.volume_type, MAX_NAME),
+        volume_type=sanitize_text(backup.volume_type, MAX_NAME_LENGTH),
         bootable=backup.bootable,
-        tags=shown_tags(backup.tags),
+        tags=sanitize_tags(backup.tags),
         server=server if server and len(server.to_text().encode()) <= MAX_SERVER_BYTES else None,
         snapshot_time=backup.snapshot_at,
         size_gib=-(-backup.size_bytes >> 30),
@@ -185,10 +190,10 @@ def status_of(
     ).dump()
 
 
-def _conditions(backup: Described | Unreadable, is_damaged: bool) -> tuple[Condition, ...]:
+def _point_conditions(backup: ReadableBackup | UnreadableBackup, is_damaged: bool) -> tuple[Condition, ...]:
     """Return Ready, and Stalled for an unreadable or damaged backup, which in kstatus means that a human must act."""
-    if isinstance(backup, Unreadable):
-        reason, message = backup.reason, shown_text(backup.message, MAX_MESSAGE)
+    if isinstance(backup, UnreadableBackup):
+        reason, message = backup.reason, sanitize_text(backup.message, MAX_MESSAGE_LENGTH)
     elif is_damaged:
         reason = DAMAGE_FOUND
         message = (
@@ -200,31 +205,31 @@ def _conditions(backup: Described | Unreadable, is_damaged: bool) -> tuple[Condi
     return (Condition("Ready", "False", reason, message), Condition("Stalled", "True", reason, message))
 
 
-def labels_of(bank: str, key: PointKey, found: Described | Unreadable) -> dict[str, str]:
+def point_labels(bank: str, key: PointKey, found: ReadableBackup | UnreadableBackup) -> dict[str, str]:
     """Return the labels of a RecoveryPoint. Tags never become labels: they are untrusted, and tools act on labels."""
     labels = {BANK_LABEL: bank, SITE_LABEL: key.site, VOLUME_ID_LABEL: key.volume_id, BACKUP_ID_LABEL: key.backup_id}
-    if isinstance(found, Described) and _LABEL_VALUE.fullmatch(found.about.volume_name):
+    if isinstance(found, ReadableBackup) and _LABEL_VALUE.fullmatch(found.about.volume_name):
         labels[VOLUME_NAME_LABEL] = found.about.volume_name
     return labels
 
 
-def shown_text(text: str, limit: int) -> str:
+def sanitize_text(text: str, limit: int) -> str:
     """Return `text` for display in a terminal: shortened, and without control, direction and format characters."""
-    return clipped("".join(map(_shown, text[: limit + 1])), limit)
+    return truncate_text("".join(map(_sanitize_character, text[: limit + 1])), limit)
 
 
-def _shown(character: str) -> str:
+def _sanitize_character(character: str) -> str:
     # C*: control, format (bidi), surrogates, private, unassigned; Zl, Zp: line and paragraph ends.
     hidden = unicodedata.category(character)[0] == "C" or character in "\u2028\u2029"
     return "\N{REPLACEMENT CHARACTER}" if hidden else character
 
 
-def shown_tags(tags: Mapping[str, str]) -> dict[str, str]:
+def sanitize_tags(tags: Mapping[str, str]) -> dict[str, str]:
     """Return our own tags and then the others by name, as many as fit into MAX_TAGS_CHARACTERS."""
     sanitized, remaining = {}, MAX_TAGS_CHARACTERS
-    names = (name for name in tags if not name.startswith(CLAIM_METADATA_TAG))
+    names = (name for name in tags if not name.startswith(PVC_METADATA_TAG))
     for each in sorted(names, key=lambda name: (not name.startswith(f"{GROUP}/"), name))[:MAX_TAGS]:
-        name, value = shown_text(each, MAX_TAG_NAME), shown_text(tags[each], MAX_NAME)
+        name, value = sanitize_text(each, MAX_TAG_NAME_LENGTH), sanitize_text(tags[each], MAX_NAME_LENGTH)
         remaining -= len(name) + len(value)
         if remaining < 0:
             break
@@ -241,7 +246,7 @@ RECOVERY_POINT = Resource(
     " the backup.",
     spec=RecoveryPointSpec,
     status=RecoveryPointStatus,
-    status_default={"conditions": WAITING},
+    status_default={"conditions": INITIAL_CONDITIONS},
     watched=False,
     columns=(
         Column("Bank", ".spec.bankRef.name", "The BackupBank"),
@@ -250,15 +255,15 @@ RECOVERY_POINT = Resource(
         Column("Snapshot-Time", ".status.snapshotTime", "When the snapshot was taken", type="date"),
         Column("Size-GiB", ".status.sizeGiB", "Size of the volume", type="integer"),
         Column("Ready", condition_path("Ready"), "True if the backup is readable and not damaged"),
-        AGE,
+        AGE_COLUMN,
         Column("Claim", ".status.claim", "The PersistentVolumeClaim that had the volume"),
         Column("Volume-ID", ".spec.volumeID", "ID of the volume in Cinder", wide=True),
         Column("Backup-ID", ".spec.backupID", "ID of the backup, valid at any site", wide=True),
         Column("Name", ".status.backupName", "Name of the backup", wide=True),
         Column("Tags", ".status.tags", "Tags of the backup", wide=True),
         Column("Data", ".status.dataBytes", "Bytes that are not zeros", type="integer", wide=True),
-        LOCKED_UNTIL,
-        MESSAGE,
+        LOCKED_UNTIL_COLUMN,
+        MESSAGE_COLUMN,
     ),
 )
 
@@ -293,7 +298,7 @@ class PointState(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Present:
+class ExistingPoint:
     """An existing RecoveryPoint with the labels of this bank."""
 
     name: str
@@ -310,15 +315,15 @@ class Present:
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class CatalogSyncPlan:
     """The changes that a sync has to make."""
 
-    delete: tuple[Present, ...]
+    delete: tuple[ExistingPoint, ...]
     create: tuple[tuple[str, PointKey], ...]
     """The names and backups of the missing RecoveryPoints, newest first."""
-    outdated: tuple[tuple[Present, PointKey], ...]
+    outdated: tuple[tuple[ExistingPoint, PointKey], ...]
     """RecoveryPoints to read again, because they have no status or the result of a check has changed."""
-    unreadable: tuple[tuple[Present, PointKey], ...]
+    unreadable: tuple[tuple[ExistingPoint, PointKey], ...]
     """RecoveryPoints whose backup could not be read, to be retried with the oldest attempt first."""
     taken: int
     """Number of backups whose name another object already has."""
@@ -326,16 +331,18 @@ class Plan:
     """Number of RecoveryPoints that are up to date."""
 
 
-def plan(bank: str, newest: Iterable[PointKey], present: Iterable[Present], damaged: Set[PointKey]) -> Plan:
+def plan_catalog_sync(
+    bank: str, newest: Iterable[PointKey], present: Iterable[ExistingPoint], damaged: Set[PointKey]
+) -> CatalogSyncPlan:
     """Compare the backups that should have a RecoveryPoint (`newest`, newest first) with those that have one. After
     all changes are made, the next plan for the same bank is empty, except for `unreadable`."""
     wanted: dict[str, PointKey] = {}
     for key in newest:
         wanted.setdefault(point_name(bank, key), key)
     create = dict(wanted)
-    delete: list[Present] = []
-    outdated: list[tuple[Present, PointKey]] = []
-    unreadable: list[tuple[Present, PointKey]] = []
+    delete: list[ExistingPoint] = []
+    outdated: list[tuple[ExistingPoint, PointKey]] = []
+    unreadable: list[tuple[ExistingPoint, PointKey]] = []
     taken = kept = 0
     for each in present:
         wanted_key = wanted.get(each.name)
@@ -356,4 +363,4 @@ def plan(bank: str, newest: Iterable[PointKey], present: Iterable[Present], dama
             else:
                 outdated.append((each, wanted_key))
     unreadable.sort(key=lambda pair: (pair[0].read_at.timestamp() if pair[0].read_at else 0.0, pair[0].name))
-    return Plan(tuple(delete), tuple(create.items()), tuple(outdated), tuple(unreadable), taken, kept)
+    return CatalogSyncPlan(tuple(delete), tuple(create.items()), tuple(outdated), tuple(unreadable), taken, kept)

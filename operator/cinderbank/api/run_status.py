@@ -1,7 +1,7 @@
 """The status fields that VolumeBackup and VolumeRestore have in common.
 
 The operator reads back the persisted state of a run, whose fields have the names of `runs.state.Memory`. All other
-fields come from `Report` and are only shown to users.
+fields come from `RunReport` and are only shown to users.
 
 A status is untrusted, because anyone who may patch it may have written it. An invalid value in the persisted state
 raises InvalidSpec, as a guess could leave orphans in the cloud. Invalid values of other fields are ignored.
@@ -20,30 +20,30 @@ from pydantic import Field, ValidationError
 from cinderbank.errors import BrokenInvariant
 from cinderbank.facts import TransferProgress
 from cinderbank.model import (
-    WAITING,
+    INITIAL_CONDITIONS,
     ApiModel,
     BackupULID,
     CloudID,
     Conditions,
     Count,
-    Cut,
-    Matching,
     ObjectName,
+    RegexRule,
+    ShortText,
     SiteName,
     Text,
     Time,
-    Word,
-    adapter,
+    TruncateTo,
     merge_conditions,
     rule,
+    type_adapter,
 )
 from cinderbank.runs.pvc.creator import CreatorKind
 from cinderbank.runs.pvc.interface import AccessMode, VolumeMode
-from cinderbank.runs.pvc.metadata import MOST_KEY_CHARACTERS, MOST_NAMED
-from cinderbank.runs.state import TERMINAL_PHASES, Memory, Phase, Report
+from cinderbank.runs.pvc.metadata import MAX_KEY_CHARACTERS, MAX_OMITTED_KEYS
+from cinderbank.runs.state import TERMINAL_PHASES, Memory, Phase, RunReport
 from cinderbank.runs.transport.traits import traits_of
 
-TEMPORARIES_LIMIT = 64
+MAX_TEMPORARIES = 64
 
 Metadata = Annotated[dict[str, Annotated[str, Field(max_length=65536)]], Field(max_length=1024)]
 
@@ -51,34 +51,36 @@ AccessModes = Annotated[tuple[AccessMode, ...], Field(max_length=4)]
 StorageClassName = Annotated[
     str,
     Field(max_length=253),
-    Matching("^([a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$", "must be the name of a StorageClass, or empty for none"),
+    RegexRule("^([a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$", "must be the name of a StorageClass, or empty for none"),
 ]
 
 
-class ClaimMetadata(ApiModel):
+class PvcMetadataStatus(ApiModel):
     """The labels and annotations of a PVC, without those that belong to its cluster."""
 
     labels: Metadata = Field(default_factory=dict)
     """Labels of the PVC, except for cluster-specific ones."""
     annotations: Metadata = Field(default_factory=dict)
     """Annotations of the PVC, except for cluster-specific ones."""
-    left_out: Annotated[tuple[Annotated[str, Cut(MOST_KEY_CHARACTERS)], ...], Field(max_length=MOST_NAMED)] = ()
+    left_out: Annotated[
+        tuple[Annotated[str, TruncateTo(MAX_KEY_CHARACTERS)], ...], Field(max_length=MAX_OMITTED_KEYS)
+    ] = ()
     """Keys that are not kept because they are too large or invalid."""
 
 
-class ClaimCreator(ApiModel):
+class PvcCreatorStatus(ApiModel):
     """What created a backed-up PVC."""
 
     kind: CreatorKind = CreatorKind.UNKNOWN
     """Kind of creator: Manifest (a StatefulSet or a deployment tool), Controller, Pod (for an ephemeral volume) or
     Unknown."""
-    evidence: Annotated[str, Cut(512)] = ""
+    evidence: Annotated[str, TruncateTo(512)] = ""
     """The owner reference, field manager or label that identifies the creator."""
     guessed: bool = False
     """True if the evidence is weak."""
 
 
-class ClaimStatus(ApiModel):
+class PvcStatus(ApiModel):
     """A PersistentVolumeClaim and its PersistentVolume."""
 
     name: ObjectName
@@ -94,16 +96,18 @@ class ClaimStatus(ApiModel):
     fs_type: Annotated[str, Field(max_length=32)] = ""
     """File system type of the PersistentVolume, if any. It is `unknown` if the operator may not read the
     PersistentVolume."""
-    metadata: ClaimMetadata | None = None
+    metadata: PvcMetadataStatus | None = None
     """The labels and annotations that a backup stores, or that a restore gives to a PVC that it creates."""
-    creator: ClaimCreator | None = None
+    creator: PvcCreatorStatus | None = None
     """What created the backed-up PVC. Set only in a restore. See docs/databases.md."""
 
 
-class Progress(ApiModel):
+class ProgressStatus(ApiModel):
     """How far the transfer is. All figures count bytes of the volume, except bytesStored."""
 
-    summary: Word = Field(description="The most important figures in one line, for example `41 %  212 MiB/s  ETA 3m`.")
+    summary: ShortText = Field(
+        description="The most important figures in one line, for example `41 %  212 MiB/s  ETA 3m`."
+    )
     percent: Annotated[int, Field(ge=0, le=100)]
     """Percentage of the volume that has been processed. It is 100 only when the whole volume is done."""
     bytes_total: Count
@@ -125,16 +129,16 @@ class Progress(ApiModel):
     """Estimated seconds until the transfer is done. Set only while the speed has been steady for a while."""
 
 
-class VolumeEncryption(ApiModel):
+class VolumeEncryptionStatus(ApiModel):
     """How Cinder encrypts the volume. It does not contain the key."""
 
-    provider: Word
+    provider: ShortText
     """Encryption provider, for example luks."""
-    cipher: Word = ""
+    cipher: ShortText = ""
     """Cipher, for example aes-xts-plain64."""
     key_size_bits: Annotated[int, Field(ge=0, le=1 << 20)] = 0
     """Key size in bits, for example 256."""
-    control_location: Word = ""
+    control_location: ShortText = ""
     """Where the volume is decrypted. The value front-end means on the compute host."""
     key_id: Annotated[str, Field(max_length=64, pattern="^[A-Za-z0-9-]*$")] = ""
     """ID of the key in the key manager of the volume's own site."""
@@ -145,23 +149,23 @@ class SourceVolume(ApiModel):
 
     id: CloudID = Field(alias="volumeID")
     """ID of the volume in Cinder."""
-    name: Word = ""
+    name: ShortText = ""
     """Name of the volume."""
     size_gib: Count
     """Provisioned size in GiB."""
     description: Text = ""
     """Description of the volume."""
-    volume_type: Word = ""
+    volume_type: ShortText = ""
     """Volume type, for example ssd."""
-    availability_zone: Word = ""
+    availability_zone: ShortText = ""
     """Availability zone, for example nova."""
     bootable: bool = False
     """True if a server can boot from the volume."""
     encrypted: bool = False
     """True if Cinder encrypts the volume."""
-    encryption: VolumeEncryption | None = None
+    encryption: VolumeEncryptionStatus | None = None
     """How the volume is encrypted. For a restore it is set only if the key is stored in the bank with the backup."""
-    status: Word = ""
+    status: ShortText = ""
     """Cinder's status of the volume at that time, for example in-use."""
     snapshot_id: CloudID | None = None
     """ID of the snapshot that the volume was created from, if any."""
@@ -175,11 +179,11 @@ class SourceVolume(ApiModel):
     """IDs of the servers that the volume was attached to."""
 
 
-class Intent(ApiModel):
+class IntentStatus(ApiModel):
     """An action that the operator started. If the response is lost, the operator uses this record to find the
     result."""
 
-    step: Word
+    step: ShortText
     """The action, for example snapshot or transfer."""
     at: Time = Field(alias="time")
     """Time just before the request was sent."""
@@ -192,14 +196,14 @@ class Intent(ApiModel):
     """True once the result was confirmed, so that it cannot appear late."""
 
 
-class LastError(ApiModel):
+class LastErrorStatus(ApiModel):
     """The last error. It stays after a retry has succeeded."""
 
-    reason: Word
+    reason: ShortText
     """Stable, machine-readable reason, for example QuotaExceeded."""
     message: Text
     """What failed, and what to do about it."""
-    request_id: Word = ""
+    request_id: ShortText = ""
     """OpenStack request ID (req-...), for finding the request in the logs of the cloud."""
     at: Time = Field(alias="time")
     """When the error occurred."""
@@ -207,14 +211,14 @@ class LastError(ApiModel):
     """True if the operator retries automatically."""
 
 
-class Delay(ApiModel):
+class DelayStatus(ApiModel):
     """What has held the run up since its last progress."""
 
     state: Literal["Unobserved", "Failing", "Waiting", "Queued", "Working"]
     """Kind of delay. Unobserved means that the cloud, bank or cluster cannot be read. Failing means that a step or
     transfer is failing. Waiting means that a Pod, PVC or other resource is not ready. Queued means that other
     operations are ahead in the queue. Working means that the cause is resolved, but there is no new progress yet."""
-    reason: Word = ""
+    reason: ShortText = ""
     """The latest cause as a stable, machine-readable reason, for example PodNotStarted."""
     message: Text = ""
     """Human-readable explanation of the latest cause."""
@@ -231,12 +235,12 @@ class Delay(ApiModel):
     up."""
 
 
-class Outcome(ApiModel):
+class OutcomeStatus(ApiModel):
     """How the run ends. It is written once. While final is false, the cleanup is still in progress."""
 
     phase: Literal["Completed", "Failed", "Canceled"]
     """The final phase: Completed, Failed or Canceled."""
-    reason: Word
+    reason: ShortText
     """Stable, machine-readable reason in CamelCase."""
     message: Text
     """Human-readable explanation."""
@@ -246,32 +250,32 @@ class Outcome(ApiModel):
     """True once no temporary resource is left in the cloud."""
 
 
-class NoCeph(ApiModel):
+class NoCephStatus(ApiModel):
     """Why the volume is not accessed directly in Ceph."""
 
-    reason: Word
+    reason: ShortText
     """Stable, machine-readable reason, for example CephUnavailable."""
     message: Text
     """What went wrong, and what to do about it."""
 
 
-class NoDevice(ApiModel):
+class NoDeviceStatus(ApiModel):
     """Why the volume is not used as a device."""
 
-    reason: Word
+    reason: ShortText
     """Stable, machine-readable reason, for example DriverMissing."""
     message: Text
     """What is missing, and what to do about it."""
 
 
-class Temporary(ApiModel):
+class TemporaryStatus(ApiModel):
     """A temporary resource that currently exists because of this object."""
 
-    kind: Word
+    kind: ShortText
     """Kind of resource: snapshot, volume, image, persistentvolume or persistentvolumeclaim."""
     id: CloudID
     """ID of the resource in Cinder or Glance, or its UID in Kubernetes."""
-    name: Word = ""
+    name: ShortText = ""
     """Name of the resource."""
 
 
@@ -309,7 +313,7 @@ class RunStatus(ApiModel):
     conditions: Conditions | None = None
     """Ready is True when the phase is Completed. Reconciling is True while the operator is working on the object.
     Stalled is True if manual action is needed. Other conditions include Accepted, Banked and CleanedUp."""
-    progress: Progress | None = None
+    progress: ProgressStatus | None = None
     """Progress of the transfer. All byte counts except bytesStored refer to uncompressed volume data."""
     backup_id: BackupULID | None = None
     """ID of the backup in the bank: 26 letters and digits that sort by time. For a VolumeBackup it is chosen before
@@ -317,15 +321,15 @@ class RunStatus(ApiModel):
     is the backup that is restored."""
     site: SiteName | None = None
     """Site that wrote the backup (spec.site of its BackupBank)."""
-    project: Word | None = None
+    project: ShortText | None = None
     """ID, region and Keystone of the OpenStack project that contains the temporary resources."""
-    cloud: Word | None = None
+    cloud: ShortText | None = None
     """Human-readable description of the cloud, project and region. The wording may change in any release."""
-    nodes_project: Word | None = None
+    nodes_project: ShortText | None = None
     """The project of the cluster's nodes, if a volume is moved there to be attached."""
     source: SourceVolume | None = None
     """Properties of the backed-up volume at the time of the backup."""
-    claim: ClaimStatus | None = Field(alias="persistentVolumeClaim", default=None)
+    claim: PvcStatus | None = Field(alias="persistentVolumeClaim", default=None)
     """The PersistentVolumeClaim (PVC) and its PersistentVolume. In a backup, this is the PVC of the source volume. In a
     restore, it is the PVC that gets the new volume."""
     snapshot_taken_at: Time | None = Field(alias="snapshotTime", default=None)
@@ -334,14 +338,14 @@ class RunStatus(ApiModel):
     """Size of the volume in bytes."""
     content_hash: Annotated[str, Field(max_length=128, pattern="^[0-9a-f]*$")] | None = None
     """Identifies the content: SHA-256 over the hashes of its chunks."""
-    content_format: Annotated[str, Cut(64)] | None = None
+    content_format: Annotated[str, TruncateTo(64)] | None = None
     """The disk image format that the volume's own bytes look like, such as qcow2, vmdk or luks. Unset for an ordinary
     disk. A cloud may mistake such a volume for an image."""
     transport: Literal["Ceph", "Device", "Raw", "Qcow2", "Vdi"] | None = None
     """The transport in use: Ceph, Device, or the image format in which the data passes through Glance."""
-    no_ceph: NoCeph | None = None
+    no_ceph: NoCephStatus | None = None
     """Why the Ceph transport is not used, although it is configured and spec.transport allows it."""
-    no_device: NoDevice | None = None
+    no_device: NoDeviceStatus | None = None
     """Why the Device transport is not used, although spec.transport allows it."""
     transport_reason: Annotated[str, Field(max_length=64)] | None = None
     """Why this transport was chosen, as a stable, machine-readable reason, for example MostlyEmpty."""
@@ -349,25 +353,25 @@ class RunStatus(ApiModel):
     """When the backup or restore started."""
     completed_at: Time | None = Field(alias="completionTime", default=None)
     """When the phase became Completed, Failed or Canceled."""
-    outcome: Outcome | None = None
+    outcome: OutcomeStatus | None = None
     """Result of the backup or restore. It is decided once, before the cleanup of temporary resources has finished."""
-    last_error: LastError | None = None
+    last_error: LastErrorStatus | None = None
     """The last error. It stays after a retry has succeeded."""
     failures: Count = 0
     """Number of consecutive failures. The operator backs off longer after each one. spec.retryLimit applies to the
     tries in status.intents, not to this number."""
     next_try_at: Time | None = Field(alias="nextTryTime", default=None)
     """When the operator retries after a failure."""
-    delay: Delay | None = None
+    delay: DelayStatus | None = None
     """What has delayed the backup or restore since it last made progress, and for how long."""
     furthest_bytes: Count | None = None
     """Highest number of bytes that any attempt of the current transfer has processed. A new attempt counts as progress
     only after it exceeds this number."""
     transfer_attempt: Count = 0
     """How many transfers were started."""
-    temporaries: Annotated[tuple[Temporary, ...], Field(max_length=TEMPORARIES_LIMIT)] = ()
+    temporaries: Annotated[tuple[TemporaryStatus, ...], Field(max_length=MAX_TEMPORARIES)] = ()
     """Temporary resources that currently exist because of this object. Empty after the cleanup."""
-    intents: Annotated[tuple[Intent, ...], Field(max_length=32)] = ()
+    intents: Annotated[tuple[IntentStatus, ...], Field(max_length=32)] = ()
     """For internal use. Actions that the operator has started."""
 
     @classmethod
@@ -376,11 +380,11 @@ class RunStatus(ApiModel):
         if isinstance(raw, Mapping):
             raw = {k: v for k, v in raw.items() if k not in _NOT_READ_BACK and v is not None}
         found = cls.read(raw, "status").model_dump()
-        memory: Memory = adapter(cls.memory).validate_python({k: v for k, v in found.items() if v is not None})
+        memory: Memory = type_adapter(cls.memory).validate_python({k: v for k, v in found.items() if v is not None})
         return memory
 
     @classmethod
-    def of(cls, memory: Memory, report: Report, previous: object, generation: int, now: datetime) -> Self:
+    def of(cls, memory: Memory, report: RunReport, previous: object, generation: int, now: datetime) -> Self:
         """Build the status to write from the persisted state and the report. Condition times and the last progress
         carry over from the `previous` status. Raise BrokenInvariant if the API server would refuse the result."""
         before = previous if isinstance(previous, Mapping) else {}
@@ -390,8 +394,8 @@ class RunStatus(ApiModel):
             "observed_generation": generation,
             "phase": report.phase,
             "conditions": merge_conditions(report.conditions, before.get("conditions"), generation, now),
-            "progress": _progress(memory, report, before.get("progress")),
-            "temporaries": report.temporaries[:TEMPORARIES_LIMIT],
+            "progress": _updated_progress(memory, report, before.get("progress")),
+            "temporaries": report.temporaries[:MAX_TEMPORARIES],
         }
         try:
             return cls.model_validate(values).with_deprecated(memory, before)
@@ -403,7 +407,7 @@ class RunStatus(ApiModel):
         return self
 
 
-UNSEEN = {"phase": Phase.PENDING.value, "conditions": WAITING}
+INITIAL_STATUS = {"phase": Phase.PENDING.value, "conditions": INITIAL_CONDITIONS}
 """The status of a new object, before the operator has seen it."""
 
 
@@ -412,32 +416,32 @@ UNSEEN = {"phase": Phase.PENDING.value, "conditions": WAITING}
 _UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
 
 
-def progress_of(seen: TransferProgress) -> Progress:
+def transfer_progress_status(seen: TransferProgress) -> ProgressStatus:
     """Convert a job's progress to status.progress. Negative or non-finite values become 0 or are omitted."""
-    percent = _percent(seen.bytes_processed, seen.bytes_total)
-    rate = _whole(seen.rate_bytes_per_second)
-    eta = None if seen.eta_seconds is None or not math.isfinite(seen.eta_seconds) else _whole(seen.eta_seconds)
-    return Progress(
-        summary=_summary(percent, rate, eta),
+    percent = _percent_done(seen.bytes_processed, seen.bytes_total)
+    rate = _to_count(seen.rate_bytes_per_second)
+    eta = None if seen.eta_seconds is None or not math.isfinite(seen.eta_seconds) else _to_count(seen.eta_seconds)
+    return ProgressStatus(
+        summary=_format_summary(percent, rate, eta),
         percent=percent,
-        bytes_total=_whole(seen.bytes_total),
-        bytes_processed=_whole(seen.bytes_processed),
-        bytes_read=None if seen.bytes_read is None else _whole(seen.bytes_read),
-        bytes_stored=_whole(seen.bytes_stored),
-        bytes_reused=_whole(seen.bytes_reused),
-        bytes_zero=_whole(seen.bytes_zero),
+        bytes_total=_to_count(seen.bytes_total),
+        bytes_processed=_to_count(seen.bytes_processed),
+        bytes_read=None if seen.bytes_read is None else _to_count(seen.bytes_read),
+        bytes_stored=_to_count(seen.bytes_stored),
+        bytes_reused=_to_count(seen.bytes_reused),
+        bytes_zero=_to_count(seen.bytes_zero),
         rate_bytes_per_second=rate,
         eta_seconds=eta,
     )
 
 
-def at_rest(last: Progress, *, completed: bool) -> Progress:
+def final_progress(last: ProgressStatus, *, completed: bool) -> ProgressStatus:
     """Return the progress of a transfer that has ended: without rate and ETA, and at 100 % if `completed`."""
     processed = last.bytes_total if completed else last.bytes_processed
-    percent = 100 if completed else _percent(processed, last.bytes_total)
+    percent = 100 if completed else _percent_done(processed, last.bytes_total)
     return last.model_copy(
         update={
-            "summary": _summary(percent, 0, None),
+            "summary": _format_summary(percent, 0, None),
             "percent": percent,
             "bytes_processed": processed,
             "rate_bytes_per_second": 0,
@@ -446,25 +450,25 @@ def at_rest(last: Progress, *, completed: bool) -> Progress:
     )
 
 
-def _whole(number: float) -> int:
+def _to_count(number: float) -> int:
     return max(0, int(number)) if math.isfinite(number) else 0
 
 
-def _percent(done: int, total: int) -> int:
+def _percent_done(done: int, total: int) -> int:
     """Return the percentage, rounded down so that 100 means complete."""
     return min(100, max(0, done * 100 // total)) if total > 0 else 0
 
 
-def _summary(percent: int, rate: int, eta_seconds: int | None) -> str:
+def _format_summary(percent: int, rate: int, eta_seconds: int | None) -> str:
     parts = [f"{percent} %"]
     if rate and percent < 100:
-        parts.append(f"{shown_bytes(rate)}/s")
+        parts.append(f"{format_binary_size(rate)}/s")
         if eta_seconds is not None:
-            parts.append(f"ETA {shown_seconds(eta_seconds)}")
+            parts.append(f"ETA {format_short_duration(eta_seconds)}")
     return "  ".join(parts)
 
 
-def shown_bytes(count: int) -> str:
+def format_binary_size(count: int) -> str:
     """Format a number of bytes, for example 1536 as `1.5 KiB`. Values of 10 or more have no decimals."""
     value, unit = float(count), 0
     while value >= 1024 and unit < len(_UNITS) - 1:
@@ -473,7 +477,7 @@ def shown_bytes(count: int) -> str:
     return f"{value:.{digits}f} {_UNITS[unit]}"
 
 
-def shown_seconds(seconds: int) -> str:
+def format_short_duration(seconds: int) -> str:
     """Format a duration with at most two units: `45s`, `3m`, `1h5m`, `2d3h`."""
     if seconds < 60:
         return f"{seconds}s"
@@ -486,15 +490,15 @@ def shown_seconds(seconds: int) -> str:
     return f"{hours // 24}d{hours % 24}h"
 
 
-def _progress(memory: Memory, report: Report, previous: object) -> Progress | None:
+def _updated_progress(memory: Memory, report: RunReport, previous: object) -> ProgressStatus | None:
     """Return status.progress from the report, or from its `previous` value if the report has no progress."""
     try:
-        last = Progress.model_validate(previous)
+        last = ProgressStatus.model_validate(previous)
     except ValidationError:
         last = None
     if report.progress is None:
-        return last and at_rest(last, completed=report.phase is Phase.COMPLETED)
-    progress = progress_of(report.progress)
+        return last and final_progress(last, completed=report.phase is Phase.COMPLETED)
+    progress = transfer_progress_status(report.progress)
     if last and progress.bytes_read is None and traits_of(memory.transport).skips_unchanged:
         return progress.model_copy(update={"bytes_read": last.bytes_read})  # missing from the commit record
     return progress

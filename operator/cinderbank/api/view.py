@@ -34,7 +34,7 @@ from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumeBa
 from cinderbank.api.volume_restore import VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.api.volume_standby import VolumeStandbySpec, VolumeStandbyStatus
 from cinderbank.facts import RunBackup
-from cinderbank.model import ApiModel, Condition, Conditions, Time
+from cinderbank.model import ApiCondition, ApiModel, Conditions, Time
 from cinderbank.runs.state import Phase
 
 Model = TypeVar("Model", bound=ApiModel)
@@ -47,7 +47,7 @@ EPOCH = datetime.fromtimestamp(0, UTC)
 _MAPPING = (dict, Mapping)  # the test for dict is several times faster
 
 
-def view(model: type[Model], value: object) -> Model:
+def view_as(model: type[Model], value: object) -> Model:
     """Wrap JSON in a read-only view with the fields of `model`. Missing or mistyped fields read as their defaults."""
     found: Model = _view_class(model)(value if isinstance(value, _MAPPING) else {})
     return found
@@ -55,16 +55,16 @@ def view(model: type[Model], value: object) -> Model:
 
 def or_empty(part: Model | None, model: type[Model]) -> Model:
     """Return `part`, or an empty view of `model` if it is None."""
-    return view(model, None) if part is None else part
+    return view_as(model, None) if part is None else part
 
 
-def stored(part: ApiModel | None) -> Mapping[str, Any]:
+def raw_json(part: ApiModel | None) -> Mapping[str, Any]:
     """Return the JSON behind a view, with the fields that its model does not know; empty for None."""
     found: object = part
     return found.json if isinstance(found, _View) else {} if part is None else part.dump()
 
 
-def time_of(value: object) -> datetime | None:
+def parse_time_or_none(value: object) -> datetime | None:
     """Return an RFC 3339 time in UTC; None for anything else."""
     if not isinstance(value, str):
         return None
@@ -92,7 +92,7 @@ class ObjectMeta(ApiModel):
     annotations: dict[str, str] = Field(default_factory=dict)
 
 
-class Object(Generic[Spec, Status]):
+class ObjectView(Generic[Spec, Status]):
     """A view of an object as the API server returns it. Its `kind` is ignored: the items of a list have none."""
 
     spec_model: type[Spec]
@@ -100,29 +100,29 @@ class Object(Generic[Spec, Status]):
 
     def __init__(self, raw: Mapping[str, Any] | None) -> None:
         self.raw = raw or {}
-        self.metadata = view(ObjectMeta, self.raw.get("metadata"))
-        self.spec = view(self.spec_model, self.raw.get("spec"))
-        self.status = view(self.status_model, self.raw.get("status"))
+        self.metadata = view_as(ObjectMeta, self.raw.get("metadata"))
+        self.spec = view_as(self.spec_model, self.raw.get("spec"))
+        self.status = view_as(self.status_model, self.raw.get("status"))
         self._conditions: dict[str, Mapping[str, Any]] | None = None
 
     @property
     def is_deleting(self) -> bool:
         """Whether the object has a deletionTimestamp, even an unreadable one."""
-        return "deletionTimestamp" in stored(self.metadata)
+        return "deletionTimestamp" in raw_json(self.metadata)
 
-    def condition(self, type_: str) -> Condition:
+    def condition(self, type_: str) -> ApiCondition:
         """Return the condition of this type. If there is none, all its texts are empty."""
-        return view(Condition, self._condition(type_))
+        return view_as(ApiCondition, self._condition_json(type_))
 
     def holds(self, type_: str) -> bool | None:
         """Return the status of a condition; None if it is Unknown or missing."""
-        status = self._condition(type_).get("status")
+        status = self._condition_json(type_).get("status")
         return status == "True" if status in ("True", "False") else None
 
-    def _condition(self, type_: str) -> Mapping[str, Any]:
+    def _condition_json(self, type_: str) -> Mapping[str, Any]:
         if self._conditions is None:
             # Kubernetes fixes these names. A view of each condition would make this several times slower.
-            listed = stored(self.status).get("conditions")
+            listed = raw_json(self.status).get("conditions")
             self._conditions = {
                 name: each
                 for each in (reversed(listed) if isinstance(listed, (list, tuple)) else ())
@@ -138,25 +138,25 @@ class CommonStatus(ApiModel):
     conditions: Conditions | None = None
 
 
-class AnyKind(Object[ApiModel, CommonStatus]):
+class AnyKind(ObjectView[ApiModel, CommonStatus]):
     """A view of the metadata, phase and conditions of an object of any kind."""
 
     spec_model, status_model = ApiModel, CommonStatus
 
 
-class BackupBank(Object[BackupBankSpec, BackupBankStatus]):
+class BackupBank(ObjectView[BackupBankSpec, BackupBankStatus]):
     spec_model, status_model = BackupBankSpec, BackupBankStatus
 
 
-class BankCheck(Object[BankCheckSpec, BankCheckStatus]):
+class BankCheck(ObjectView[BankCheckSpec, BankCheckStatus]):
     spec_model, status_model = BankCheckSpec, BankCheckStatus
 
 
-class RecoveryPoint(Object[RecoveryPointSpec, RecoveryPointStatus]):
+class RecoveryPoint(ObjectView[RecoveryPointSpec, RecoveryPointStatus]):
     spec_model, status_model = RecoveryPointSpec, RecoveryPointStatus
 
 
-class VolumeBackup(Object[VolumeBackupSpec, VolumeBackupStatus]):
+class VolumeBackup(ObjectView[VolumeBackupSpec, VolumeBackupStatus]):
     spec_model, status_model = VolumeBackupSpec, VolumeBackupStatus
 
     @property
@@ -167,11 +167,11 @@ class VolumeBackup(Object[VolumeBackupSpec, VolumeBackupStatus]):
         return self.spec.source.volume_name or self.metadata.annotations.get(VOLUME_NAME_ANNOTATION, "")
 
 
-class VolumeBackupPolicy(Object[VolumeBackupPolicySpec, VolumeBackupPolicyStatus]):
+class VolumeBackupPolicy(ObjectView[VolumeBackupPolicySpec, VolumeBackupPolicyStatus]):
     spec_model, status_model = VolumeBackupPolicySpec, VolumeBackupPolicyStatus
 
 
-class VolumeRestore(Object[VolumeRestoreSpec, VolumeRestoreStatus]):
+class VolumeRestore(ObjectView[VolumeRestoreSpec, VolumeRestoreStatus]):
     spec_model, status_model = VolumeRestoreSpec, VolumeRestoreStatus
 
     def run_history(self) -> list[RunBackup]:
@@ -180,19 +180,21 @@ class VolumeRestore(Object[VolumeRestoreSpec, VolumeRestoreStatus]):
         return [RunBackup(*(getattr(each, it.name) for it in fields(RunBackup))) for each in listed or ()]
 
 
-class VolumeStandby(Object[VolumeStandbySpec, VolumeStandbyStatus]):
+class VolumeStandby(ObjectView[VolumeStandbySpec, VolumeStandbyStatus]):
     spec_model, status_model = VolumeStandbySpec, VolumeStandbyStatus
 
 
-Run = VolumeBackup | VolumeRestore
-Task = VolumeBackup | VolumeRestore | BankCheck
+RunView = VolumeBackup | VolumeRestore
+TaskView = VolumeBackup | VolumeRestore | BankCheck
 """The kinds that run once and have a phase."""
-Ours = BackupBank | BankCheck | RecoveryPoint | VolumeBackup | VolumeBackupPolicy | VolumeRestore | VolumeStandby
+ResourceView = (
+    BackupBank | BankCheck | RecoveryPoint | VolumeBackup | VolumeBackupPolicy | VolumeRestore | VolumeStandby
+)
 
-_BY_KIND: dict[str, type[Ours]] = {each.__name__: each for each in get_args(Ours)}
+_BY_KIND: dict[str, type[ResourceView]] = {each.__name__: each for each in get_args(ResourceView)}
 
 
-def typed(raw: Mapping[str, Any]) -> Ours:
+def view_by_kind(raw: Mapping[str, Any]) -> ResourceView:
     """Wrap a custom resource in the view class that its `kind` names."""
     return _BY_KIND[raw["kind"]](raw)
 
@@ -213,7 +215,7 @@ class _View:  # noqa: PLW1641 - JSON has no hash
         return f"{type(self).__name__}({self.json!r})"
 
 
-class _Reader(NamedTuple):
+class _FieldReader(NamedTuple):
     read: Callable[[Any], Any]
     """Converts a JSON value, or returns None if it has another type."""
     empty: Callable[[], Any]
@@ -223,17 +225,19 @@ class _Reader(NamedTuple):
 
 @cache
 def _view_class(model: type[ApiModel]) -> Any:
-    fields = {name: _property(name, field) for name, field in model.model_fields.items()}
+    fields = {name: _field_property(name, field) for name, field in model.model_fields.items()}
     return type(model.__name__, (_View,), {"__slots__": (), **fields})
 
 
-def _property(name: str, field: FieldInfo) -> property:
+def _field_property(name: str, field: FieldInfo) -> property:
     """Return the property that reads this field from a view's JSON, with a default for a missing or mistyped value."""
     key = field.alias or name
-    read, empty, plain = _reader(Annotated[(field.annotation, *field.metadata)] if field.metadata else field.annotation)
+    read, empty, plain = _reader_for(
+        Annotated[(field.annotation, *field.metadata)] if field.metadata else field.annotation
+    )
     default = None if field.is_required() else field.get_default(call_default_factory=True)
     if isinstance(default, ApiModel):
-        default = view(type(default), default.model_dump(mode="json", by_alias=True, exclude_unset=True))
+        default = view_as(type(default), default.model_dump(mode="json", by_alias=True, exclude_unset=True))
     needs_new_value = field.is_required() or isinstance(default, dict | list)
 
     def get(self: _View) -> Any:
@@ -245,58 +249,58 @@ def _property(name: str, field: FieldInfo) -> property:
     return property(get)
 
 
-def _reader(type_: Any) -> _Reader:
+def _reader_for(type_: Any) -> _FieldReader:
     origin, arguments = get_origin(type_), get_args(type_)
     if origin is Annotated:
         is_converted = any(isinstance(each, BeforeValidator) for each in arguments)
-        return _validating(type_) if is_converted else _reader(arguments[0])
+        return _pydantic_reader(type_) if is_converted else _reader_for(arguments[0])
     if origin in (Union, UnionType):
         others = [each for each in arguments if each is not NoneType]
-        return _reader(others[0])._replace(empty=NoneType) if len(others) == 1 else _validating(type_)
+        return _reader_for(others[0])._replace(empty=NoneType) if len(others) == 1 else _pydantic_reader(type_)
     if origin is Literal:
-        return _reader(type(arguments[0]))
+        return _reader_for(type(arguments[0]))
     if origin is dict:
-        return _map(_reader(arguments[1]).read)
+        return _map_reader(_reader_for(arguments[1]).read)
     if origin is list or (origin is tuple and arguments[-1] is ...):
-        return _sequence(origin, _reader(arguments[0]).read)
-    return _single(type_)
+        return _sequence_reader(origin, _reader_for(arguments[0]).read)
+    return _single_value_reader(type_)
 
 
-def _single(type_: Any) -> _Reader:
+def _single_value_reader(type_: Any) -> _FieldReader:
     if type_ is str:
-        return _Reader(lambda value: value if isinstance(value, str) else None, str, str)
+        return _FieldReader(lambda value: value if isinstance(value, str) else None, str, str)
     if type_ in (int, bool):
-        return _Reader(lambda value: value if type(value) is type_ else None, type_, type_)
+        return _FieldReader(lambda value: value if type(value) is type_ else None, type_, type_)
     if type_ is AwareDatetime:
-        return _Reader(time_of, lambda: EPOCH)
+        return _FieldReader(parse_time_or_none, lambda: EPOCH)
     if isinstance(type_, type) and issubclass(type_, Enum):
         members = {each.value: each for each in type_}
-        return _Reader(lambda value: members.get(value, value) if isinstance(value, str) else None, str)
+        return _FieldReader(lambda value: members.get(value, value) if isinstance(value, str) else None, str)
     if isinstance(type_, type) and issubclass(type_, ApiModel):
         part = _view_class(type_)
-        return _Reader(lambda value: part(value) if isinstance(value, _MAPPING) else None, lambda: part({}))
-    return _validating(type_)
+        return _FieldReader(lambda value: part(value) if isinstance(value, _MAPPING) else None, lambda: part({}))
+    return _pydantic_reader(type_)
 
 
-def _sequence(sequence_type: Any, read_entry: Callable[[Any], Any]) -> _Reader:
+def _sequence_reader(sequence_type: Any, read_entry: Callable[[Any], Any]) -> _FieldReader:
     def read(value: Any) -> Any:
         if not isinstance(value, (list, tuple)):
             return None
         return sequence_type([each for each in map(read_entry, value) if each is not None])
 
-    return _Reader(read, sequence_type)
+    return _FieldReader(read, sequence_type)
 
 
-def _map(read_entry: Callable[[Any], Any]) -> _Reader:
+def _map_reader(read_entry: Callable[[Any], Any]) -> _FieldReader:
     def read(value: Any) -> Any:
         if not isinstance(value, _MAPPING):
             return None
         return {key: found for key, each in value.items() if (found := read_entry(each)) is not None}
 
-    return _Reader(read, dict)
+    return _FieldReader(read, dict)
 
 
-def _validating(type_: Any) -> _Reader:
+def _pydantic_reader(type_: Any) -> _FieldReader:
     """Return a reader for a type whose JSON only pydantic can convert."""
     validate = TypeAdapter(type_).validate_python
 
@@ -306,4 +310,4 @@ def _validating(type_: Any) -> _Reader:
         except (ValueError, TypeError):
             return None
 
-    return _Reader(read, NoneType)
+    return _FieldReader(read, NoneType)

@@ -10,38 +10,45 @@ from pydantic import Field, ValidationError
 
 from cinderbank.api.bank_status import COPIED
 from cinderbank.api.compat import COPIES_RULES, MOST_COPIES, CopyStatuses, CopyTarget
-from cinderbank.api.run_status import UNSEEN, RunStatus
+from cinderbank.api.run_status import INITIAL_STATUS, RunStatus
 from cinderbank.backup import sets
-from cinderbank.backup.server_metadata import Server
-from cinderbank.backup.steps import BackupMemory, BackupRequest, DeletionPolicy, Earlier, EncryptedVolumes, Incremental
+from cinderbank.backup.server_metadata import ServerDescription
+from cinderbank.backup.steps import (
+    AdoptionRequest,
+    BackupMemory,
+    BackupRequest,
+    DeletionPolicy,
+    EncryptedVolumes,
+    Incremental,
+)
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, SnapshotId, VolumeId
 from cinderbank.model import (
-    AGE,
+    AGE_COLUMN,
     GROUP,
-    LOCKED_UNTIL,
-    MESSAGE,
-    REASON,
+    LOCKED_UNTIL_COLUMN,
+    MESSAGE_COLUMN,
+    REASON_COLUMN,
     ApiModel,
     BackupULID,
     CloudCredentialsRef,
     Column,
     Count,
-    Cut,
     Duration,
-    Matching,
+    FieldRule,
     ObjectName,
     ObjectRef,
+    RegexRule,
     Resource,
-    Ruled,
+    ShortText,
     Tags,
     Time,
+    TruncateTo,
     VolumeUUID,
-    Word,
     camel_case,
-    exactly_one,
-    immutable,
-    one_way,
+    exactly_one_rule,
+    immutable_rule,
+    one_way_rule,
     parse_duration,
     rule,
     uuid_checks,
@@ -54,28 +61,28 @@ VOLUME_NAME_ANNOTATION = f"{GROUP}/volume-name"
 ShortName = Annotated[
     str,
     Field(max_length=63),
-    Matching("^[a-z0-9]([a-z0-9-]*[a-z0-9])?$", "must be a name of lower-case letters, digits and -, such as shop-1"),
+    RegexRule("^[a-z0-9]([a-z0-9-]*[a-z0-9])?$", "must be a name of lower-case letters, digits and -, such as shop-1"),
 ]
-BackupIDs = Annotated[tuple[Annotated[str, Field(max_length=26)], ...], Field(max_length=sets.MOST_MEMBERS)]
+BackupIDs = Annotated[tuple[Annotated[str, Field(max_length=26)], ...], Field(max_length=sets.MAX_SET_MEMBERS)]
 
 
 class HookTarget(ApiModel):
     """A container in which a hook runs."""
 
-    hook: Word
+    hook: ShortText
     """Name of the hook."""
-    pod: Word
+    pod: ShortText
     """Name of the Pod."""
-    container: Word
+    container: ShortText
     """Name of the container."""
 
 
 class SetProblem(ApiModel):
     """Why the snapshot was not taken as requested."""
 
-    reason: Word
+    reason: ShortText
     """Stable, machine-readable reason, for example HookFailed."""
-    message: Word
+    message: ShortText
     """What happened, and what to do about it."""
     fatal: bool = False
     """True if the backup fails because of it."""
@@ -84,7 +91,7 @@ class SetProblem(ApiModel):
 class SetStatus(ApiModel):
     """How far the snapshots of the set are."""
 
-    stage: sets.Stage
+    stage: sets.SetStage
     """Stage of this member of the set. The leader goes through Freezing, Snapshotting and Thawing, while the other
     members are Following. The final stage is Done."""
     deadline: Time
@@ -95,7 +102,7 @@ class SetStatus(ApiModel):
     """Backup IDs of the members. Set only on the leader."""
     taken: BackupIDs = ()
     """The members whose snapshots were available before the thaw was requested. Only the leader lists others."""
-    targets: Annotated[tuple[HookTarget, ...], Field(max_length=sets.MOST_HOOKS * sets.MOST_PODS)] = ()
+    targets: Annotated[tuple[HookTarget, ...], Field(max_length=sets.MAX_HOOKS * sets.MAX_PODS_PER_HOOK)] = ()
     """The containers that may be frozen. Set only on the leader."""
     hooks_done: Count = 0
     """Number of hooks whose `before` command has finished. Set only on the leader."""
@@ -103,7 +110,7 @@ class SetStatus(ApiModel):
     """True if all members took their snapshots together."""
     problem: SetProblem | None = None
     """Why the snapshot was not taken as requested."""
-    waiting_for: Word = ""
+    waiting_for: ShortText = ""
     """The hook and Pod that the leader is waiting for, and why. Set only on the leader."""
     silent_since: Time | None = Field(alias="silentSinceTime", default=None)
     """The time since which a Pod has been unable to run its hook. Set only on the leader."""
@@ -112,7 +119,7 @@ class SetStatus(ApiModel):
 class LossStatus(ApiModel):
     """Why a backup that was committed cannot be restored from its bank now."""
 
-    reason: Word
+    reason: ShortText
     """Kind of loss: BackupGone, BankGone or BackupDamaged."""
     message: Annotated[str, Field(max_length=1024)]
     """What was found, and what to do about it."""
@@ -142,7 +149,7 @@ class VolumeBackupStatus(RunStatus):
     server_description: Annotated[str, Field(max_length=256 << 10)] | None = None
     """Description of the server in the format of spec.server, as JSON text. Set if the volume is the only volume of a
     server."""
-    missed_change: Annotated[str, Cut(1024)] | None = None
+    missed_change: Annotated[str, TruncateTo(1024)] | None = None
     """Set if the Ceph transport found changed data that Ceph had reported as unchanged. This backup then reads the whole
     volume. The text names the earlier backups that may contain outdated data."""
     adopted: bool | None = None
@@ -182,7 +189,7 @@ RetryLimit = Annotated[
 ]
 
 
-class Timeouts(ApiModel):
+class TimeoutsSpec(ApiModel):
     """How long a step may take before it counts as failed, for example 90s, 15m or 1h30m."""
 
     snapshot: Duration = "10m"
@@ -196,9 +203,9 @@ class Timeouts(ApiModel):
     attach: Duration = "5m"
     """Timeout for a Job with an attached device to start. After it, the transport Auto falls back to Glance."""
 
-    def to_domain(self) -> state.Timeouts:
+    def to_domain(self) -> state.RunTimeouts:
         """Convert to the timeouts that the rules use. Raise InvalidSpec for an invalid duration."""
-        return state.Timeouts(
+        return state.RunTimeouts(
             **{name: parse_duration(text, f"spec.timeouts.{camel_case(name)}") for name, text in self}
         )
 
@@ -206,7 +213,7 @@ class Timeouts(ApiModel):
 SnapshotUUID = Annotated[str, *uuid_checks("must be a snapshot's UUID, as shown by `openstack volume snapshot list`")]
 
 
-class ClaimSource(ApiModel):
+class PvcSource(ApiModel):
     """The volume that a PersistentVolumeClaim is bound to."""
 
     name: ObjectName
@@ -217,13 +224,13 @@ class ClaimSource(ApiModel):
 class BackupSource(ApiModel):
     """The volume to back up. Exactly one field must be set."""
 
-    rules = (exactly_one("volumeID", "volumeName", "persistentVolumeClaim", "snapshotID"),)
+    rules = (exactly_one_rule("volumeID", "volumeName", "persistentVolumeClaim", "snapshotID"),)
 
     volume_id: VolumeUUID | None = None
     """ID (UUID) of the volume in Cinder."""
     volume_name: Annotated[str, Field(min_length=1, max_length=255)] | None = None
     """Name of the volume in Cinder. If several volumes of the project have this name, the backup fails."""
-    persistent_volume_claim: ClaimSource | None = None
+    persistent_volume_claim: PvcSource | None = None
     """A PersistentVolumeClaim in this namespace whose volume is backed up."""
     snapshot_id: SnapshotUUID | None = None
     """ID (UUID) of an existing snapshot in Cinder to back up. No new snapshot is taken, and this one is never deleted.
@@ -235,7 +242,7 @@ class BackupSet(ApiModel):
 
     name: ShortName
     """Name of the set. Use a new name each time."""
-    size: Annotated[int, Field(ge=1, le=sets.MOST_MEMBERS)]
+    size: Annotated[int, Field(ge=1, le=sets.MAX_SET_MEMBERS)]
     """Number of VolumeBackups in the set. The members wait up to two minutes for a missing member to be created."""
     partial: bool | None = None
     """True if related volumes are missing from the set. The conditions Together and Consistent are then False."""
@@ -247,7 +254,7 @@ class PodSelector(ApiModel):
     match_labels: Annotated[
         dict[str, Annotated[str, Field(max_length=63)]],
         Field(max_length=32),
-        Ruled("self.size() > 0", "set at least one label; an empty map would match all Pods"),
+        FieldRule("self.size() > 0", "set at least one label; an empty map would match all Pods"),
     ]
     """A Pod must have all of these labels."""
 
@@ -255,7 +262,7 @@ class PodSelector(ApiModel):
 Script = Annotated[str, Field(min_length=1, max_length=2048)]
 
 
-class Hook(ApiModel):
+class HookSpec(ApiModel):
     """Commands that run in Pods before and after the snapshots."""
 
     rules = (
@@ -274,7 +281,7 @@ class Hook(ApiModel):
     before: Script | None = None
     """Command that runs with `sh -ec` before the snapshots. Read passwords from the container's environment or
     files."""
-    ready_line: Annotated[str, Field(max_length=255), Matching("^[ -~]+$", "must be one line of ASCII")] | None = None
+    ready_line: Annotated[str, Field(max_length=255), RegexRule("^[ -~]+$", "must be one line of ASCII")] | None = None
     """If set, the snapshots begin when `before` prints this line. Use it for a database lock that is released when its
     session ends. The command must keep running until its standard input is closed after the snapshots, and then exit
     with code 0."""
@@ -289,9 +296,9 @@ class Hook(ApiModel):
     """What happens if the hook fails. With Fail, the backups of the set fail. With Continue, they are created, and
     their condition Consistent is False."""
 
-    def to_domain(self) -> sets.Hook:
+    def to_domain(self) -> sets.FreezeHook:
         """Convert to the hook that the rules use. Raise InvalidSpec for an invalid duration."""
-        return sets.Hook(
+        return sets.FreezeHook(
             name=self.name,
             labels=self.pod_selector.match_labels,
             container=self.container or "",
@@ -305,23 +312,23 @@ class Hook(ApiModel):
 
 
 Hooks = Annotated[
-    tuple[Hook, ...],
-    Field(max_length=sets.MOST_HOOKS),
-    Ruled("self.all(a, self.exists_one(b, a.name == b.name))", "each hook needs a unique name"),
+    tuple[HookSpec, ...],
+    Field(max_length=sets.MAX_HOOKS),
+    FieldRule("self.all(a, self.exists_one(b, a.name == b.name))", "each hook needs a unique name"),
 ]
 
-_ANEW = "create a new VolumeBackup instead"
+_IMMUTABLE_HINT = "create a new VolumeBackup instead"
 
 
 class VolumeBackupSpec(ApiModel):
     """What to back up, and where to. Only deletionPolicy, cancel, hold and copies can be changed later."""
 
     rules = (
-        immutable("source", _ANEW, required=True),
-        immutable("cloudCredentialsRef", _ANEW, required=True),
-        immutable("bankRef", _ANEW, required=True),
+        immutable_rule("source", _IMMUTABLE_HINT, required=True),
+        immutable_rule("cloudCredentialsRef", _IMMUTABLE_HINT, required=True),
+        immutable_rule("bankRef", _IMMUTABLE_HINT, required=True),
         *(
-            immutable(each, _ANEW)
+            immutable_rule(each, _IMMUTABLE_HINT)
             for each in (
                 "backupName",
                 "backupID",
@@ -340,7 +347,7 @@ class VolumeBackupSpec(ApiModel):
         rule(
             "self.encryptedVolumes == oldSelf.encryptedVolumes"
             " || oldSelf.encryptedVolumes == 'Refuse' && self.encryptedVolumes == 'Reencrypt'",
-            f"encryptedVolumes cannot be changed; {_ANEW}",
+            f"encryptedVolumes cannot be changed; {_IMMUTABLE_HINT}",
             field="encryptedVolumes",
         ),
         *COPIES_RULES,
@@ -348,7 +355,7 @@ class VolumeBackupSpec(ApiModel):
             "!has(self.source.snapshotID) || !(has(self.set) || has(self.hooks))",
             "source.snapshotID takes no snapshot; remove set and hooks",
         ),
-        one_way("cancel", "cancel cannot be set back to false; " + _ANEW),
+        one_way_rule("cancel", "cancel cannot be set back to false; " + _IMMUTABLE_HINT),
     )
 
     source: BackupSource
@@ -357,7 +364,7 @@ class VolumeBackupSpec(ApiModel):
     """Credentials for the OpenStack project of the volume."""
     bank_ref: ObjectRef
     """The BackupBank that stores the backup."""
-    server: Server | None = None
+    server: ServerDescription | None = None
     """Description of the Nova server that the volume is attached to, which is stored with the backup. It is set by a
     policy with selector.servers, and by `cinderbank backup --server`."""
     backup_name: Annotated[str, Field(min_length=1, max_length=255)] | None = None
@@ -374,7 +381,7 @@ class VolumeBackupSpec(ApiModel):
     hold: bool = False
     """While true, the backup in the bank is not deleted. If deletionPolicy is Delete, the deletion of this object
     waits. Can be changed at any time."""
-    timeouts: Timeouts = Timeouts()
+    timeouts: TimeoutsSpec = TimeoutsSpec()
     """Timeouts of the individual steps, for example 90s, 15m or 1h30m."""
     retry_limit: RetryLimit = 3
     incremental: Incremental = Incremental.AUTO
@@ -432,7 +439,7 @@ class VolumeBackupSpec(ApiModel):
             set=sets.SetRequest(set_name, size, hooks, bool(self.set and self.set.partial))
             if set_name or hooks
             else None,
-            earlier=None if self.backup_id is None else Earlier(BackupId(self.backup_id), is_asked_for=True),
+            earlier=None if self.backup_id is None else AdoptionRequest(BackupId(self.backup_id), is_asked_for=True),
         )
 
 
@@ -444,20 +451,20 @@ VOLUME_BACKUP = Resource(
     " once. Deleting the object keeps the backup, unless spec.deletionPolicy is Delete.",
     spec=VolumeBackupSpec,
     status=VolumeBackupStatus,
-    status_default=UNSEEN,
+    status_default=INITIAL_STATUS,
     columns=(
         Column("Phase", ".status.phase", "Phase of the backup"),
-        REASON,
+        REASON_COLUMN,
         Column("Progress", ".status.progress.summary", "Percent, speed and remaining time"),
         Column("Volume", ".status.source.name", "Name of the volume"),
         Column("Size-GiB", ".status.source.sizeGiB", "Provisioned size", type="integer"),
         Column("Bank", ".spec.bankRef.name", "The BackupBank"),
         Column("Snapshot-Time", ".status.snapshotTime", "Time of the snapshot", type="date"),
-        AGE,
+        AGE_COLUMN,
         Column("Transport", ".status.transport", "Device, Raw or Vdi", wide=True),
         Column("Volume-ID", ".status.source.volumeID", "The volume in Cinder", wide=True),
         Column("Backup-ID", ".status.backupID", "ID of the backup, for a restore at any site", wide=True),
-        LOCKED_UNTIL,
-        MESSAGE,
+        LOCKED_UNTIL_COLUMN,
+        MESSAGE_COLUMN,
     ),
 )

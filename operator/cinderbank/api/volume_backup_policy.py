@@ -15,44 +15,44 @@ from cinderbank.api.volume_backup import VolumeBackupSpec
 from cinderbank.api.volume_restore import EmptyIfNone, Mappings
 from cinderbank.errors import InvalidSpec
 from cinderbank.model import (
-    AGE,
-    MESSAGE,
-    REASON,
-    WAITING,
+    AGE_COLUMN,
+    INITIAL_CONDITIONS,
+    MESSAGE_COLUMN,
+    REASON_COLUMN,
     ApiModel,
     CloudID,
     Column,
     Conditions,
     Count,
     Duration,
-    Matching,
+    FieldRule,
     ObjectName,
     ObjectRef,
+    RegexRule,
     Resource,
-    Ruled,
     SiteName,
     Time,
     VolumeUUID,
     condition_path,
-    exactly_one,
+    exactly_one_rule,
     parse_duration,
     rule,
     uuid_checks,
 )
 from cinderbank.policy import retention as rules_of_retention
-from cinderbank.policy.age import AGE_ADVICE, AGE_FORM, parse_age
+from cinderbank.policy.age import AGE_ADVICE, AGE_PATTERN, parse_age
 from cinderbank.policy.drills import DrillHistory
-from cinderbank.policy.retention import Why
-from cinderbank.policy.schedule import Concurrency, RunMemory, RunRules, jitter_of, read_timetable
-from cinderbank.policy.volume_selection import is_foreign_label, trigger_digest
+from cinderbank.policy.retention import RetentionReason
+from cinderbank.policy.schedule import Concurrency, RunMemory, RunRules, jitter_of, parse_schedule
+from cinderbank.policy.volume_selection import is_reserved_label, trigger_digest
 
 MAX_LISTED = 20
-MOST_RELEASED = 10_000
-MOST_GONE = 2000
+MAX_RELEASED_VOLUMES = 10_000
+MAX_GONE_VOLUMES = 2000
 VolumeName = Annotated[str, Field(max_length=255)]
 
 
-class RunUnderWay(ApiModel):
+class ActiveRunStatus(ApiModel):
     """A run whose backups are still being created."""
 
     at: Time = Field(alias="time")
@@ -76,7 +76,7 @@ class PolicyVolume(ApiModel):
     """When the volume was created; only set if it has no good backup."""
 
 
-class Judgement(ApiModel):
+class RetentionPreviewEntry(ApiModel):
     """The decision of retention about one backup."""
 
     name: ObjectName
@@ -96,7 +96,7 @@ class RetentionStatus(ApiModel):
     """Number of VolumeBackups that are kept."""
     to_delete: Count = 0
     """Number of VolumeBackups that will be deleted or, with dryRun, that would be deleted."""
-    preview: Annotated[tuple[Judgement, ...], Field(max_length=MAX_LISTED)] = ()
+    preview: Annotated[tuple[RetentionPreviewEntry, ...], Field(max_length=MAX_LISTED)] = ()
     """A partial list of the retention decisions. It begins with the VolumeBackups to delete, oldest first, followed by
     the newest ones that are kept."""
     going: Count | None = None
@@ -129,7 +129,7 @@ class GoneVolume(ApiModel):
     """When Cinder first reported the volume as missing. spec.retention.expireGoneAfter counts from this time."""
 
 
-class Unprotected(ApiModel):
+class UnprotectedStatus(ApiModel):
     """Volumes of the project that no policy of this namespace backs up."""
 
     count: Count
@@ -164,7 +164,7 @@ class VolumeBackupPolicyStatus(ApiModel):
     """Scheduled time of the last missed run."""
     last_trigger: Annotated[str, Field(max_length=256)] | None = None
     """The last spec.trigger whose run is done."""
-    run: RunUnderWay | None = None
+    run: ActiveRunStatus | None = None
     """The current run."""
     judged_until: Time | None = Field(alias="scheduledUntil", default=None)
     """All scheduled times up to this one were run, missed or suspended."""
@@ -187,7 +187,7 @@ class VolumeBackupPolicyStatus(ApiModel):
     backup, the creation time of the volume or of the policy is used."""
     lost_volumes: Annotated[tuple[PolicyVolume, ...], Field(max_length=MAX_LISTED)] | None = None
     """A partial list of the volumes that have stopped matching the selector but still exist."""
-    released_volume_ids: Annotated[tuple[CloudID, ...], Field(max_length=MOST_RELEASED)] | None = None
+    released_volume_ids: Annotated[tuple[CloudID, ...], Field(max_length=MAX_RELEASED_VOLUMES)] | None = None
     """Volumes that were deliberately removed from the selection by exclude, a change of the selector, or a restore."""
     observed_selector: Annotated[str, Field(max_length=64)] | None = None
     """Digest of spec.selector without exclude, which the operator uses to detect changes."""
@@ -196,10 +196,10 @@ class VolumeBackupPolicyStatus(ApiModel):
     earlier_backups: EarlierBackups | None = None
     """Backups of this policy in the bank that have no VolumeBackup, for example because the cluster was rebuilt. Unset
     if there are none."""
-    gone_volumes: Annotated[tuple[GoneVolume, ...], Field(max_length=MOST_GONE)] | None = None
+    gone_volumes: Annotated[tuple[GoneVolume, ...], Field(max_length=MAX_GONE_VOLUMES)] | None = None
     """Volumes that are missing from Cinder and whose backups will expire. Set only with
     spec.retention.expireGoneAfter."""
-    unprotected: Unprotected | None = None
+    unprotected: UnprotectedStatus | None = None
     """Volumes of the project that no policy in this namespace backs up. If several policies use the same cloud
     credentials, only the first one by name reports them."""
     drills: DrillCounts | None = None
@@ -223,7 +223,7 @@ class VolumeBackupPolicyStatus(ApiModel):
 
     def remembering(self, memory: RunMemory) -> VolumeBackupPolicyStatus:
         """Return a copy with the fields of `memory`, the state that must survive a restart. `to` reads it back."""
-        run = None if memory.run is None else RunUnderWay.model_validate(memory.run)
+        run = None if memory.run is None else ActiveRunStatus.model_validate(memory.run)
         values = {each.name: getattr(memory, each.name) for each in fields(memory)}
         retention = self.retention and self.retention.model_copy(
             update={"going": self.retention.to_delete, "deleted_in_run": memory.deleted_in_run}
@@ -231,8 +231,8 @@ class VolumeBackupPolicyStatus(ApiModel):
         return self.model_copy(update={**values, "run": run, "retention": retention})
 
 
-Keep = Annotated[int, Field(ge=0, le=10_000)] | None
-Age = Annotated[str, Field(max_length=30), Matching(AGE_FORM, AGE_ADVICE)]
+KeepCount = Annotated[int, Field(ge=0, le=10_000)] | None
+Age = Annotated[str, Field(max_length=30), RegexRule(AGE_PATTERN, AGE_ADVICE)]
 CinderName = Annotated[str, Field(min_length=1, max_length=255)]
 _Metadata = Annotated[dict[str, Annotated[str, Field(max_length=255)]], Field(max_length=32)]
 Labels = Annotated[dict[str, Annotated[str, Field(max_length=63)]], Field(max_length=32)]
@@ -241,15 +241,16 @@ ServerUUID = Annotated[
     str, *uuid_checks("must be a server's UUID as shown by `openstack server list`; for a name use names")
 ]
 
-OF_EACH_BACKUP = ("source", "server", "set", "cancel", "hold", "backup_id")
+PER_BACKUP_FIELDS = ("source", "server", "set", "cancel", "hold", "backup_id")
 """Fields of a VolumeBackup that a template cannot set, as they concern a single backup."""
 
 
-class ClaimPattern(ApiModel):
+class PvcPattern(ApiModel):
     """Selects PersistentVolumeClaims of this namespace."""
 
     match_labels: Annotated[
-        Labels, Ruled("self.size() > 0", "set at least one label; an empty map would match no or all PVCs by mistake")
+        Labels,
+        FieldRule("self.size() > 0", "set at least one label; an empty map would match no or all PVCs by mistake"),
     ]
     """A PVC must have all of these labels."""
 
@@ -287,7 +288,7 @@ class VolumePattern(ApiModel):
     characters. Case-sensitive."""
     metadata: _Metadata = Field(default_factory=dict)
     """A volume must have all of these metadata entries in Cinder."""
-    persistent_volume_claims: ClaimPattern | None = None
+    persistent_volume_claims: PvcPattern | None = None
     """Volumes of bound PersistentVolumeClaims in this namespace (driver cinder.csi.openstack.org). Only the first 5000
     matching PVCs, by name, are used."""
     servers: ServerPattern | None = None
@@ -311,7 +312,7 @@ class TemplateMetadata(ApiModel):
 
     labels: Annotated[
         Labels,
-        Ruled(
+        FieldRule(
             # Uses startsWith, because the CEL cost of contains depends on the longest key and exceeds the budget.
             "self.all(key, key.size() <= 317 && !key.startsWith('argocd.argoproj.io/')"
             " && !key.startsWith('kustomize.toolkit.fluxcd.io/')"
@@ -334,12 +335,12 @@ else:
         **{
             name: (field.annotation, field)
             for name, field in VolumeBackupSpec.model_fields.items()
-            if name not in OF_EACH_BACKUP
+            if name not in PER_BACKUP_FIELDS
         },
     )
 
 
-class Template(ApiModel):
+class BackupTemplate(ApiModel):
     """Template for the VolumeBackups of a policy."""
 
     metadata: TemplateMetadata = TemplateMetadata()
@@ -350,25 +351,25 @@ class Template(ApiModel):
 
     def to_labels(self) -> dict[str, str]:
         """Return the template's labels without forbidden ones, in case the policy was stored without validation."""
-        return {key: v for key, v in self.metadata.labels.items() if not is_foreign_label(key)}
+        return {key: v for key, v in self.metadata.labels.items() if not is_reserved_label(key)}
 
 
-class Retention(ApiModel):
+class RetentionSpec(ApiModel):
     """Which good backups of each volume are kept. A backup is kept if any keep rule matches it. Without any keep rule
     all are kept."""
 
-    keep_last: Keep = None
+    keep_last: KeepCount = None
     """Keeps this many of the newest backups."""
-    keep_hourly: Keep = None
+    keep_hourly: KeepCount = None
     """Keeps the newest backup of each of the last N hours that have a backup. Hours, days, weeks, months and years
     follow spec.timeZone."""
-    keep_daily: Keep = None
+    keep_daily: KeepCount = None
     """Keeps the newest backup of each of the last N days that have a backup."""
-    keep_weekly: Keep = None
+    keep_weekly: KeepCount = None
     """Keeps the newest backup of each of the last N weeks that have a backup. Weeks begin on Monday."""
-    keep_monthly: Keep = None
+    keep_monthly: KeepCount = None
     """Keeps the newest backup of each of the last N months that have a backup."""
-    keep_yearly: Keep = None
+    keep_yearly: KeepCount = None
     """Keeps the newest backup of each of the last N years that have a backup."""
     keep_within: Age | None = None
     """Keeps all backups that are at most this much older than the newest good one of their volume, for example 36h, 90d
@@ -399,9 +400,12 @@ class Retention(ApiModel):
     Backups with spec.hold are kept. All backups are kept if the volume's PVC or name belongs to a new volume that was
     not restored from it. If unset, the last backups of a deleted volume do not expire."""
 
-    def to_domain(self) -> rules_of_retention.Retention:
+    def to_domain(self) -> rules_of_retention.RetentionRules:
         """Convert to the retention rules. Raise InvalidSpec (RetentionKeepsNothing) if all keep rules are 0."""
-        counts = {each: getattr(self, f"keep_{each.lower()}") for each in (Why.LAST, *rules_of_retention.PERIODS)}
+        counts = {
+            each: getattr(self, f"keep_{each.lower()}")
+            for each in (RetentionReason.LAST, *rules_of_retention.PERIOD_FORMATS)
+        }
         keep = {each: number for each, number in counts.items() if number is not None}
         within = None if self.keep_within is None else parse_age(self.keep_within, "spec.retention.keepWithin")
         if keep and not any(keep.values()) and within is None:
@@ -411,12 +415,16 @@ class Retention(ApiModel):
                 " to keep everything",
                 reason="RetentionKeepsNothing",
             )
-        return rules_of_retention.Retention(keep, self.min_good, self.failed_last, self.max_deletes_per_run, within)
+        return rules_of_retention.RetentionRules(
+            keep, self.min_good, self.failed_last, self.max_deletes_per_run, within
+        )
 
     @property
     def has_rules(self) -> bool:
         """False if every good backup is kept."""
-        counts = (getattr(self, f"keep_{each.lower()}") for each in (Why.LAST, *rules_of_retention.PERIODS))
+        counts = (
+            getattr(self, f"keep_{each.lower()}") for each in (RetentionReason.LAST, *rules_of_retention.PERIOD_FORMATS)
+        )
         return any(counts) or bool(self.keep_within or self.expire_gone_after)
 
     def to_expiry(self) -> timedelta | None:
@@ -483,7 +491,7 @@ class PolicyRestore(ApiModel):
 class VolumeBackupPolicySpec(ApiModel):
     """The schedule, volumes, backup settings and retention rules. Every field can be changed at any time."""
 
-    rules = (exactly_one("selector", "group"),)
+    rules = (exactly_one_rule("selector", "group"),)
 
     schedule: Annotated[str, Field(min_length=1, max_length=128)]
     """Cron schedule with five fields (minute, hour, day of month, month, day of week), or one of @hourly, @daily,
@@ -511,9 +519,9 @@ class VolumeBackupPolicySpec(ApiModel):
     """Maximum number of volumes to back up, as a protection against a selector that matches far too many. Volumes that
     already have backups of this policy come first, then the others by ID. Condition Ready says how many are left
     out."""
-    template: Template
+    template: BackupTemplate
     """Template for the VolumeBackups of this policy."""
-    retention: Retention = Retention()
+    retention: RetentionSpec = RetentionSpec()
     """Retention rules, which apply to each volume separately. A good backup is kept if any keep rule matches it, or if
     there are no keep rules. If unset, all good backups and the newest 3 failed backups of each volume are kept."""
     repeat: PolicyRepeat | None = None
@@ -551,17 +559,17 @@ class VolumeBackupPolicySpec(ApiModel):
         """Return the scheduling rules, with a jitter derived from the policy's `uid`. Raise InvalidSpec if invalid."""
         if (self.selector is None) == (self.group is None):
             raise InvalidSpec("spec.selector: set exactly one of selector and group")
-        jitter = _duration(self.jitter, "spec.jitter") or timedelta()
+        jitter = _parse_optional_duration(self.jitter, "spec.jitter") or timedelta()
         return RunRules(
-            read_timetable(self.schedule, self.time_zone),
+            parse_schedule(self.schedule, self.time_zone),
             jitter_of(uid, jitter),
-            _duration(self.starting_deadline, "spec.startingDeadline"),
+            _parse_optional_duration(self.starting_deadline, "spec.startingDeadline"),
             self.suspend,
             self.trigger,
         )
 
 
-def _duration(text: str | None, field: str) -> timedelta | None:
+def _parse_optional_duration(text: str | None, field: str) -> timedelta | None:
     return None if text is None else parse_duration(text, field)
 
 
@@ -573,20 +581,20 @@ VOLUME_BACKUP_POLICY = Resource(
     " deletes old ones. Deleting the policy does not delete its backups.",
     spec=VolumeBackupPolicySpec,
     status=VolumeBackupPolicyStatus,
-    status_default={"conditions": WAITING},
+    status_default={"conditions": INITIAL_CONDITIONS},
     columns=(
         Column("Ready", condition_path("Ready"), "True if the policy works as specified"),
-        REASON,
+        REASON_COLUMN,
         Column("RPO-Met", condition_path("RPOMet"), "True if every volume has a recent good backup"),
         Column("Schedule", ".spec.schedule", "Schedule"),
         Column("Suspend", ".spec.suspend", "True if the schedule is suspended", type="boolean"),
         Column("Volumes", ".status.volumesSelected", "Number of selected volumes", type="integer"),
         Column("Covered", ".status.volumesCovered", "Selected volumes with a good backup", type="integer"),
         Column("Last-Success", ".status.lastSuccessTime", "When the last good backup was completed", type="date"),
-        AGE,
+        AGE_COLUMN,
         Column("Drilled", condition_path("Drilled"), "True if the last drills restored identical data", wide=True),
         Column("Next-Run", ".status.nextRunTime", "Next scheduled run", wide=True),
         Column("Missed", ".status.missedRuns", "Number of missed runs", type="integer", wide=True),
-        MESSAGE,
+        MESSAGE_COLUMN,
     ),
 )

@@ -10,44 +10,51 @@ from pydantic import BeforeValidator, Field, PlainSerializer, WithJsonSchema, mo
 
 from cinderbank import facts
 from cinderbank.api.compat import ByteBounds, Difference, DrillStatus
-from cinderbank.api.run_status import UNSEEN, AccessModes, Metadata, RunStatus, StorageClassName
-from cinderbank.api.volume_backup import CancelSwitch, RetryLimit, ShortName, Timeouts
+from cinderbank.api.run_status import INITIAL_STATUS, AccessModes, Metadata, RunStatus, StorageClassName
+from cinderbank.api.volume_backup import CancelSwitch, RetryLimit, ShortName, TimeoutsSpec
 from cinderbank.errors import InvalidSpec
-from cinderbank.facts import MAX_LOST_RANGES, BackupId, BackupSelector, Named
+from cinderbank.facts import MAX_LOST_RANGES, BackupId, BackupSelector, NamedBackup
 from cinderbank.model import (
-    AGE,
-    MESSAGE,
-    REASON,
+    AGE_COLUMN,
+    MESSAGE_COLUMN,
+    REASON_COLUMN,
     ApiModel,
     BackupULID,
     CloudCredentialsRef,
     CloudID,
     Column,
     Count,
+    FieldRule,
     ObjectName,
     ObjectRef,
     Resource,
-    Ruled,
+    ShortText,
     SiteName,
     Tags,
     Text,
     Time,
     VolumeUUID,
-    Word,
-    adapter,
     condition_path,
-    exactly_one,
-    immutable,
-    one_way,
+    exactly_one_rule,
+    immutable_rule,
+    one_way_rule,
     rule,
+    type_adapter,
 )
-from cinderbank.restore.drill import read_back_as
-from cinderbank.restore.placement import Wanted
-from cinderbank.restore.pvc_state import MOST_CAUSE_CHARACTERS, MOST_MEMBERS, ClaimMode, Decision, SwapStage, Undone
+from cinderbank.restore.drill import read_back_format
+from cinderbank.restore.placement import PlacementRequest
+from cinderbank.restore.pvc_state import (
+    MAX_CAUSE_CHARACTERS,
+    MAX_SET_MEMBERS,
+    PvcMode,
+    RollbackDecision,
+    RollbackStage,
+    UndoSource,
+)
 from cinderbank.restore.standby_state import StandbyMode, StandbyStage
-from cinderbank.restore.steps import ClaimRequest, OnDelete, RestoreMemory, RestoreRequest
+from cinderbank.restore.steps import OnDelete, PvcRequest, RestoreMemory, RestoreRequest
 from cinderbank.runs import intents, state
-from cinderbank.runs.pvc.interface import MOST_FIELDS_CHARACTERS, FileSystem, ReclaimPolicy, VolumeMode, is_object_name
+from cinderbank.runs.pvc.interface import MAX_FIELDS_CHARACTERS, FileSystem, ReclaimPolicy, VolumeMode, is_object_name
 
 CinderText = Annotated[str, Field(max_length=255)]
 """Cinder's limit for names, descriptions and metadata values."""
@@ -55,19 +62,19 @@ Name = Annotated[str, Field(min_length=1, max_length=255)]
 SourceName = Annotated[str, Field(min_length=1, max_length=320)]
 
 
-class Warned(ApiModel):
+class WarningEntry(ApiModel):
     """A warning. It does not stop the restore."""
 
-    reason: Word
+    reason: ShortText
     """Stable, machine-readable reason, for example VolumeTypeSubstituted."""
     message: Text
     """What the warning is about, and what to do."""
 
 
-Warnings = Annotated[tuple[Warned, ...], Field(max_length=16)]
+Warnings = Annotated[tuple[WarningEntry, ...], Field(max_length=16)]
 
 
-class Selector(ApiModel):
+class RestoreSelector(ApiModel):
     """Criteria for the backup. All that are set must match. The newest matching backup is restored."""
 
     rules = (
@@ -111,7 +118,7 @@ class BankSource(ApiModel):
     """A backup in a bank, from any site."""
 
     rules = (
-        exactly_one("backupID", "selector"),
+        exactly_one_rule("backupID", "selector"),
         rule(
             "!has(self.site) || has(self.backupID)",
             "site can only be set with backupID; with a selector set selector.site",
@@ -125,7 +132,7 @@ class BankSource(ApiModel):
     """ID of the backup: 26 letters and digits, as in status.backupID of its VolumeBackup."""
     site: SiteName | None = None
     """Site that wrote the backup. Needed only if several sites have a backup with this ID."""
-    selector: Selector | None = None
+    selector: RestoreSelector | None = None
     """Selects the newest backup that matches all of these criteria, as an alternative to backupID. The selector is
     evaluated once, and status.resolved shows the result."""
     warnings: Warnings | None = None
@@ -135,14 +142,14 @@ class BankSource(ApiModel):
     """Creates an empty volume if the bank has no backup of the target PVC from any site or time. It requires an
     existing PVC and the mode Reserve. If unset, the restore fails when no backup matches."""
 
-    def to_domain(self) -> Named:
-        return Named(BackupId(self.backup_id or ""), self.bank_ref.name, self.site)
+    def to_domain(self) -> NamedBackup:
+        return NamedBackup(BackupId(self.backup_id or ""), self.bank_ref.name, self.site)
 
 
 class RestoreSource(ApiModel):
     """The backup to restore. Exactly one field must be set."""
 
-    rules = (exactly_one("backupRef", "bank", "recoveryPointRef", "undoRef"),)
+    rules = (exactly_one_rule("backupRef", "bank", "recoveryPointRef", "undoRef"),)
 
     backup_ref: ObjectRef | None = None
     """A VolumeBackup in this namespace. The backup is read from the bank in its bankRef."""
@@ -155,46 +162,46 @@ class RestoreSource(ApiModel):
     PVC. The PVC gets its retained volume back, and no backup is read. It requires the mode Replace."""
 
 
-Why = Literal["Requested", "Mapped", "SameName", "Default", "Claim"]
-_WHY = (
+PlacementReasonName = Literal["Requested", "Mapped", "SameName", "Default", "Claim"]
+_PLACEMENT_REASON_HELP = (
     " The value is Requested (set in spec.target), Mapped (by spec.mappings), SameName (as for the backed-up volume),"
     " Claim (required by the PVC) or Default (chosen by the cloud)."
 )
 
 
-class RunBackup(ApiModel):
+class RunBackupStatus(ApiModel):
     """A usable backup, and the state of its run in the bank."""
 
     site: SiteName
     """Site that wrote the backup."""
     backup_id: BackupULID
     """ID of the backup."""
-    volume_id: Word
+    volume_id: ShortText
     """ID of the backed-up volume."""
     snapshot_at: Time = Field(alias="snapshotTime")
     """Time of the snapshot."""
-    run: Word
+    run: ShortText
     """POLICY/TIME, set/NAME, set/NAME#LEADER or batch/ID, or the ID of a backup that was made alone."""
-    original_run: Word
+    original_run: ShortText
     """The run whose failed backups this one repeats, or else the same as run."""
-    policy: Word = ""
+    policy: ShortText = ""
     """NAMESPACE/NAME of the policy that made the backup."""
-    group: Word = ""
+    group: ShortText = ""
     """The consistency group of the backup, if it has one."""
     number: Count = 0
     """Sequence number of the run in its policy, or 0."""
     is_complete: bool = Field(alias="complete", default=False)
     """True if the run was checked, and the bank has a usable backup of each of its volumes. The check stops at the
     newest complete run."""
-    members: Annotated[tuple[Word, ...], Field(max_length=facts.MAX_LISTED_MEMBERS)] = ()
+    members: Annotated[tuple[ShortText, ...], Field(max_length=facts.MAX_LISTED_MEMBERS)] = ()
     """IDs of the volumes of the consistency group, if the run is complete."""
-    missing: Word = ""
+    missing: ShortText = ""
     """The volumes that the run lacks, if it was checked."""
     is_restored: bool = Field(alias="restored", default=False)
     """True if a restore created the backed-up volume."""
 
 
-class Resolved(ApiModel):
+class ResolvedStatus(ApiModel):
     """The backup that spec.source names. It is determined once."""
 
     backup_id: BackupULID
@@ -205,31 +212,35 @@ class Resolved(ApiModel):
     """Site that wrote the backup."""
     snapshot_at: Time = Field(alias="snapshotTime")
     """Time of the snapshot."""
-    reason: Word
+    reason: ShortText
     """How the backup was chosen: NewestThatFits if a selector was used, and otherwise Named."""
     message: Text = ""
     """Human-readable description of the search."""
     warnings: Warnings = ()
     """Warnings about newer backups that were skipped, and about other volumes that you may have meant."""
-    history: Annotated[tuple[RunBackup, ...], Field(max_length=facts.MAX_HISTORY)] | None = None
+    history: Annotated[tuple[RunBackupStatus, ...], Field(max_length=facts.MAX_HISTORY)] | None = None
     """The selected backup and those before it, from which a restore of several volumes chooses one run. Set only for a
     selector, in a dry run or with the mode Reserve."""
 
 
-class Placement(ApiModel):
+class PlacementStatus(ApiModel):
     """Volume type and availability zone of the new volume. The cloud chooses what is unset."""
 
-    volume_type: Word | None = None
+    volume_type: ShortText | None = None
     """Requested volume type."""
-    volume_type_why: Why = Field(description="Why this volume type was chosen." + _WHY)
-    availability_zone: Word | None = None
+    volume_type_why: PlacementReasonName = Field(
+        description="Why this volume type was chosen." + _PLACEMENT_REASON_HELP
+    )
+    availability_zone: ShortText | None = None
     """Requested availability zone."""
-    availability_zone_why: Why = Field(description="Why this availability zone was chosen." + _WHY)
+    availability_zone_why: PlacementReasonName = Field(
+        description="Why this availability zone was chosen." + _PLACEMENT_REASON_HELP
+    )
     warnings: Warnings = ()
     """Set if type or zone differ from those of the backed-up volume."""
 
 
-class Quota(ApiModel):
+class QuotaStatus(ApiModel):
     """Quota that the project has left. Unset values are unlimited or unknown."""
 
     volumes: Count | None = None
@@ -238,7 +249,7 @@ class Quota(ApiModel):
     """Remaining volume capacity in GiB."""
 
 
-class Chunks(ApiModel):
+class ChunkCheckStatus(ApiModel):
     """Whether the data of the backup exists in the bank. The data itself is not read."""
 
     total: Count
@@ -251,16 +262,16 @@ class Chunks(ApiModel):
     """Why the check stopped early."""
 
 
-class Plan(ApiModel):
+class PlanStatus(ApiModel):
     """What a restore would do. status.backupID, status.transport and status.placement have the rest."""
 
     size_gib: Count
     """Size of the new volume in GiB."""
     bytes_to_move: Count
     """Bytes to transfer from the bank. This is only the used data, or the whole volume with the transport Raw."""
-    quota_left: Quota | None = None
+    quota_left: QuotaStatus | None = None
     """Quota that the project has left. Unset if the cloud does not report it."""
-    chunks: Chunks
+    chunks: ChunkCheckStatus
     """Result of checking that the chunks of the backup exist. Their data is not read."""
     warnings: Warnings = ()
     """What would make the restore fail or change its result."""
@@ -270,13 +281,13 @@ class Plan(ApiModel):
     """Deprecated: use status.backupID."""
     transport: Literal["Raw", "Qcow2"] | None = None
     """Deprecated: use status.transport. Unset with the Device transport."""
-    volume_type: Word | None = None
+    volume_type: ShortText | None = None
     """Deprecated: use status.placement.volumeType."""
-    availability_zone: Word | None = None
+    availability_zone: ShortText | None = None
     """Deprecated: use status.placement.availabilityZone."""
 
 
-def _read_range(value: object) -> object:
+def _parse_byte_range(value: object) -> object:
     if isinstance(value, dict):
         return value.get("firstByte"), value.get("lastByte")
     return value.split("-") if isinstance(value, str) else value
@@ -285,7 +296,7 @@ def _read_range(value: object) -> object:
 _RANGE_SCHEMA = {"type": "string", "pattern": "^[0-9]{1,19}-[0-9]{1,19}$", "maxLength": 39}
 ByteRange = Annotated[
     tuple[Count, Count],
-    BeforeValidator(_read_range),
+    BeforeValidator(_parse_byte_range),
     PlainSerializer(lambda found: f"{found[0]}-{found[1]}", return_type=str, when_used="json"),
     WithJsonSchema(_RANGE_SCHEMA),
 ]
@@ -294,7 +305,7 @@ StoredByteRange = Annotated[ByteRange, WithJsonSchema({**_RANGE_SCHEMA, "x-kuber
 """Version 0.1.0 stored a range as an object, which the API server would return empty without this extension."""
 
 
-class Ranges(ApiModel):
+class RangesStatus(ApiModel):
     """Ranges of the volume."""
 
     count: Annotated[int, Field(ge=1)]
@@ -305,7 +316,7 @@ class Ranges(ApiModel):
     """The first and last byte of the first 100 ranges, for example 4194304-8388607."""
 
 
-class LostRanges(ApiModel):
+class LostRangesStatus(ApiModel):
     """Ranges of the volume."""
 
     count: Annotated[int, Field(ge=1)]
@@ -318,7 +329,7 @@ class LostRanges(ApiModel):
     """The first and last byte of the first 100 ranges, for example 4194304-8388607."""
 
     @model_validator(mode="after")
-    def _with_both_names(self) -> Self:
+    def _sync_deprecated_size(self) -> Self:
         size_bytes = self.lost_bytes if self.total_bytes is None else self.total_bytes
         if size_bytes is None:
             raise ValueError("bytes is missing")
@@ -326,10 +337,10 @@ class LostRanges(ApiModel):
         return self
 
 
-class SwapStatus(ApiModel):
+class RollbackStatus(ApiModel):
     """Progress of binding the PVC to the new volume."""
 
-    stage: SwapStage
+    stage: RollbackStage
     """Current stage. Reserved means that the new volume is fully restored and waits for the PVC. The other stages occur
     only with the mode Replace. Committed means that all volumes of the set are restored and the checks have passed.
     Closed means that no new Pod can use the old PVC. Stopped means that no Pod uses it."""
@@ -341,19 +352,19 @@ class SwapStatus(ApiModel):
     """Cinder ID of the previous volume."""
     claim_uid: Annotated[str, Field(max_length=64)] = Field(alias="claimUID", default="")
     """UID of the old PVC."""
-    claim_fields: Annotated[str, Field(max_length=MOST_FIELDS_CHARACTERS)] = ""
+    claim_fields: Annotated[str, Field(max_length=MAX_FIELDS_CHARACTERS)] = ""
     """Owners, size and data source of the old PVC, as JSON. The new PVC gets them."""
     stateful_set: Annotated[str, Field(max_length=253)] = ""
     """The StatefulSet whose Pod used the old PVC. It is cleared once the StatefulSet has been notified that the new PVC
     is bound."""
     restarts_pods: bool = False
     """True if a Pod used the old PVC, and its controller is expected to create it again."""
-    decision: Decision | None = None
+    decision: RollbackDecision | None = None
     """Whether the rollback is kept or reverted. Bound means that the PVC has the new volume and waits for the rest of
     its set. Confirmed means that the set keeps its new volumes and cannot be canceled. In Withdrawing and Withdrawn,
     the operator makes sure that no Pod has started on a new volume. Reverting means that no Pod has, and the PVC gets
     its old volume back."""
-    cause: Annotated[str, Field(max_length=MOST_CAUSE_CHARACTERS)] = ""
+    cause: Annotated[str, Field(max_length=MAX_CAUSE_CHARACTERS)] = ""
     """Why the operator began to revert the rollback."""
     changed_at: Time | None = Field(alias="lastProgressTime", default=None)
     """When the replacement of the volume last made progress."""
@@ -366,11 +377,11 @@ class StandbyResult(ApiModel):
     """True if every chunk of the volume was compared with the backup."""
     foreign_bytes: Count = 0
     """Size of the chunks that matched neither the old backup nor the new one, and were repaired."""
-    stamp: Word = ""
+    stamp: ShortText = ""
     """Digest of the versions of the volume's Ceph objects."""
 
 
-class StandbyUse(ApiModel):
+class StandbyUseStatus(ApiModel):
     """The use of a standby volume."""
 
     name: ObjectName
@@ -382,13 +393,13 @@ class StandbyUse(ApiModel):
     left the volume to the standby."""
     tags: Metadata | None = None
     """Tags of the backup. An update keeps them for a failover without the bank."""
-    backup_name: Word = ""
+    backup_name: ShortText = ""
     """Name of the backup, which an update keeps for the same purpose."""
     lease: Count = 0
     """For internal use. Number of the lease."""
-    updated_at: Word = ""
+    updated_at: ShortText = ""
     """For internal use. Cinder's updated_at of the volume when it was last read."""
-    attachment_id: Word = ""
+    attachment_id: ShortText = ""
     """For internal use. The attachment of the job."""
     has_started: bool = Field(alias="started", default=False)
     """True once a job may have written to the volume."""
@@ -409,25 +420,25 @@ class VolumeRestoreStatus(RunStatus):
     """ID of the new volume in Cinder. Use the volume only once the phase is Completed."""
     image_proven: CloudID | None = None
     """ID of the temporary image that was verified to contain the backup's data."""
-    required_encryption: Word | None = None
+    required_encryption: ShortText | None = None
     """How the new volume must be encrypted, if the backup has the plaintext of an encrypted volume."""
-    lost: LostRanges | None = None
+    lost: LostRangesStatus | None = None
     """Ranges that are missing from the bank and were replaced by zeros. Set only with spec.salvage."""
-    resolved: Resolved | None = None
+    resolved: ResolvedStatus | None = None
     """The backup that spec.source names. It is determined once, before anything is created."""
-    placement: Placement | None = None
+    placement: PlacementStatus | None = None
     """Volume type and availability zone of the new volume, and why they were chosen."""
-    plan: Plan | None = None
+    plan: PlanStatus | None = None
     """What the restore would do. Set only with spec.dryRun."""
-    different: Ranges | None = None
+    different: RangesStatus | None = None
     """Where the scratch volume of a drill differs from the backup, in whole chunks."""
-    swap: SwapStatus | None = None
+    swap: RollbackStatus | None = None
     """Progress of binding the PVC to the new volume. Set only with the modes Reserve and Replace."""
     target_gib: Count | None = Field(alias="sizeGiB", default=None)
     """Size of the new volume in GiB, if its PVC requires more than spec.target.sizeGiB or the size of the backup."""
     is_empty: bool | None = Field(alias="empty", default=None)
     """True if the PVC gets an empty volume, because emptyIfNone is set and the bank has no backup of it."""
-    standby: StandbyUse | None = None
+    standby: StandbyUseStatus | None = None
     """The VolumeStandby whose volume the restore uses, or would use without spec.dryRun."""
     drill: DrillStatus | None = None
     """Deprecated: use status.transport, status.different and condition Verified. Unset with the Device transport."""
@@ -435,10 +446,10 @@ class VolumeRestoreStatus(RunStatus):
     """Deprecated: use status.manifestDigest of the VolumeBackup. Never set."""
 
     @model_validator(mode="after")
-    def _with_difference_of_drill(self) -> Self:
+    def _migrate_drill_difference(self) -> Self:
         if self.different is None and self.drill is not None and (found := self.drill.different) is not None:
             ranges = tuple((each.first_byte, each.last_byte) for each in found.ranges)
-            vars(self)["different"] = Ranges(count=found.count, bytes=found.different_bytes, ranges=ranges)
+            vars(self)["different"] = RangesStatus(count=found.count, bytes=found.different_bytes, ranges=ranges)
         return self
 
     def with_deprecated(self, memory: state.Memory, previous: abc.Mapping[str, object]) -> Self:
@@ -453,11 +464,13 @@ class VolumeRestoreStatus(RunStatus):
             }
             plan = plan.model_copy(update=deprecated)
         is_read_back = intents.find(memory, intents.DRILL_IMAGE) or previous.get("drill")  # intents end with the run
-        return self.model_copy(update={"plan": plan, "drill": _drill_status(memory) if is_read_back else None})
+        return self.model_copy(
+            update={"plan": plan, "drill": _deprecated_drill_status(memory) if is_read_back else None}
+        )
 
 
-def _drill_status(memory: RestoreMemory) -> DrillStatus:
-    transport, found, different = read_back_as(memory), memory.different, None
+def _deprecated_drill_status(memory: RestoreMemory) -> DrillStatus:
+    transport, found, different = read_back_format(memory), memory.different, None
     if found is not None:
         ranges = tuple(ByteBounds(first_byte=first, last_byte=last) for first, last in found.ranges)
         different = Difference(count=found.count, different_bytes=found.lost_bytes, ranges=ranges)
@@ -474,22 +487,22 @@ class RestoreSet(ApiModel):
 
     name: ShortName
     """Name of the set. Use a new name each time."""
-    size: Annotated[int, Field(ge=1, le=MOST_MEMBERS)]
+    size: Annotated[int, Field(ge=1, le=MAX_SET_MEMBERS)]
     """Number of VolumeRestores in the set."""
 
 
-_REPLACES = "(has(self.mode) && self.mode == 'Replace')"
+_IS_REPLACE_MODE = "(has(self.mode) && self.mode == 'Replace')"
 
 
-class ClaimTarget(ApiModel):
+class PvcTarget(ApiModel):
     """The PersistentVolumeClaim that gets the new volume. Unset fields default to those of the backed-up PVC."""
 
     rules = (
         rule(
-            f"{_REPLACES} == has(self.oldVolume)",
+            f"{_IS_REPLACE_MODE} == has(self.oldVolume)",
             "the mode Replace needs oldVolume, and other modes forbid it; see the VOLUME column of `kubectl get pvc`",
         ),
-        rule(f"{_REPLACES} || !has(self.set)", "set needs the mode Replace"),
+        rule(f"{_IS_REPLACE_MODE} || !has(self.set)", "set needs the mode Replace"),
     )
 
     name: ObjectName
@@ -511,7 +524,7 @@ class ClaimTarget(ApiModel):
     reclaim_policy: ReclaimPolicy = ReclaimPolicy.RETAIN
     """What happens to the Cinder volume when the PVC is deleted: Retain keeps it, Delete deletes it. Inherit takes the
     policy of the replaced volume, else that of the StorageClass, else Retain."""
-    mode: ClaimMode | None = None
+    mode: PvcMode | None = None
     """How the PVC gets the volume. Create (the default) creates the PVC. Reserve reserves the volume for a PVC with
     this name, and waits until one is bound to it. Replace performs an in-place restore (rollback): it restores while
     the PVC is in use, deletes the PVC and its Pods, and recreates the PVC. The old volume is retained. See
@@ -523,16 +536,16 @@ class ClaimTarget(ApiModel):
     """Groups VolumeRestores with the mode Replace. Their PVCs switch to the new volumes in a single restart, after all
     volumes are restored. If one restore fails, all of them fail."""
 
-    def to_request(self, mappings: Mappings) -> ClaimRequest:
+    def to_request(self, mappings: Mappings) -> PvcRequest:
         """Convert to the PVC request that the rules use. Raise InvalidSpec for a wrong oldVolume or mapping."""
-        if (self.mode is ClaimMode.REPLACE) != (self.old_volume is not None):
+        if (self.mode is PvcMode.REPLACE) != (self.old_volume is not None):
             raise InvalidSpec(
                 "spec.target.persistentVolumeClaim: the mode Replace needs oldVolume, and other modes forbid it"
             )
         if invalid := [each for each in (mappings.storage_class or {}).values() if not is_object_name(each)]:
             raise InvalidSpec(f"spec.mappings.storageClass: {invalid[0]!r} is not the name of a StorageClass")
         values = {**self.model_dump(exclude_none=True), "storage_classes": mappings.storage_class or {}}
-        found: ClaimRequest = adapter(ClaimRequest).validate_python(values)
+        found: PvcRequest = type_adapter(PvcRequest).validate_python(values)
         return found
 
 
@@ -554,35 +567,37 @@ class RestoreTarget(ApiModel):
     metadata: Annotated[
         dict[str, CinderText],
         Field(max_length=64),
-        Ruled("self.all(key, key.size() >= 1 && key.size() <= 255)", "a metadata key must have 1 to 255 characters"),
+        FieldRule(
+            "self.all(key, key.size() >= 1 && key.size() <= 255)", "a metadata key must have 1 to 255 characters"
+        ),
     ] = Field(default_factory=dict)
     """Additional metadata for the new volume, for example app: db."""
     bootable: bool | None = None
     """True if a server can boot from the volume. Defaults to the value of the backed-up volume."""
-    persistent_volume_claim: ClaimTarget | None = None
+    persistent_volume_claim: PvcTarget | None = None
     """A PersistentVolumeClaim (PVC) in this namespace that gets the new volume, through a PersistentVolume of the
     Cinder CSI driver. See docs/restore-pvc.md."""
 
 
-Mapping = Annotated[
+NameMapping = Annotated[
     dict[str, Name],
     Field(max_length=64),
-    Ruled("self.all(key, key.size() >= 1 && key.size() <= 255)", "a name must have 1 to 255 characters"),
+    FieldRule("self.all(key, key.size() >= 1 && key.size() <= 255)", "a name must have 1 to 255 characters"),
 ]
 
 
 class Mappings(ApiModel):
     """Volume types and availability zones of the site that wrote the backup, with their names at this site."""
 
-    volume_type: Mapping = Field(default_factory=dict)
+    volume_type: NameMapping = Field(default_factory=dict)
     """Maps original volume types to those of this site, for example ssd: nvme."""
-    availability_zone: Mapping = Field(default_factory=dict)
+    availability_zone: NameMapping = Field(default_factory=dict)
     """Maps original availability zones to those of this site, for example az1: nova."""
-    storage_class: Mapping | None = None
+    storage_class: NameMapping | None = None
     """Maps original StorageClasses to those of this cluster, for example fast: premium."""
 
 
-_ANEW = "create a new VolumeRestore instead"
+_IMMUTABLE_HINT = "create a new VolumeRestore instead"
 _HAS_MODE = "has(self.target) && has(self.target.persistentVolumeClaim) && has(self.target.persistentVolumeClaim.mode)"
 
 DRILL_RULES = (
@@ -605,9 +620,9 @@ class VolumeRestoreSpec(ApiModel):
     """What to restore, and its new properties. Only onDelete and cancel can be changed later."""
 
     rules = (
-        immutable("source", _ANEW, required=True),
-        immutable("cloudCredentialsRef", _ANEW, required=True),
-        *(immutable(each, _ANEW) for each in ("target", "mappings", "dryRun", "drill")),
+        immutable_rule("source", _IMMUTABLE_HINT, required=True),
+        immutable_rule("cloudCredentialsRef", _IMMUTABLE_HINT, required=True),
+        *(immutable_rule(each, _IMMUTABLE_HINT) for each in ("target", "mappings", "dryRun", "drill")),
         *DRILL_RULES,
         rule(
             f"!has(self.source.undoRef) || ({_HAS_MODE} && self.target.persistentVolumeClaim.mode == 'Replace')",
@@ -618,13 +633,16 @@ class VolumeRestoreSpec(ApiModel):
             f" || ({_HAS_MODE} && self.target.persistentVolumeClaim.mode == 'Reserve')",
             "source.bank.emptyIfNone needs target.persistentVolumeClaim with the mode Reserve",
         ),
-        *(immutable(each, _ANEW) for each in ("timeouts", "retryLimit", "transport", "salvage", "standby")),
+        *(
+            immutable_rule(each, _IMMUTABLE_HINT)
+            for each in ("timeouts", "retryLimit", "transport", "salvage", "standby")
+        ),
         rule(
             "!has(self.standby) || self.standby in ['Auto', 'Never'] || !(has(self.drill) && self.drill"
             " || has(self.salvage) && self.salvage)",
             "drill and salvage never use a standby volume; remove standby",
         ),
-        one_way("cancel", "cancel cannot be set back to false; " + _ANEW),
+        one_way_rule("cancel", "cancel cannot be set back to false; " + _IMMUTABLE_HINT),
     )
 
     source: RestoreSource
@@ -664,7 +682,7 @@ class VolumeRestoreSpec(ApiModel):
     """With standby AsIs, also takes a volume whose record in Cinder has changed since its last update. Somebody may have
     written to such a volume, but some storage drivers also change all records when they start."""
     cancel: CancelSwitch = False
-    timeouts: Timeouts = Timeouts()
+    timeouts: TimeoutsSpec = TimeoutsSpec()
     """Timeouts of the individual steps, for example 90s, 15m or 1h30m."""
     retry_limit: RetryLimit = 3
 
@@ -673,13 +691,13 @@ class VolumeRestoreSpec(ApiModel):
         target, bank = self.target, self.source.bank
         pvc = self.target.persistent_volume_claim
         selector = None if bank is None or bank.selector is None else bank.selector.to(BackupSelector)
-        if selector and (self.dry_run or (pvc and pvc.mode is ClaimMode.RESERVE)):
+        if selector and (self.dry_run or (pvc and pvc.mode is PvcMode.RESERVE)):
             selector = replace(selector, with_history=True)
         return RestoreRequest(
             backup_id=backup_id,
             volume_name=target.name or "",
             description=target.description,
-            wanted=Wanted(
+            wanted=PlacementRequest(
                 target.volume_type, target.availability_zone, self.mappings.volume_type, self.mappings.availability_zone
             ),
             size_gib=target.size_gib,
@@ -688,13 +706,13 @@ class VolumeRestoreSpec(ApiModel):
             transport=state.Transport(self.transport),
             bank_name=bank_name,
             selector=selector,
-            warnings=tuple(each.to(facts.Warned) for each in (bank and bank.warnings) or ()),
+            warnings=tuple(each.to(facts.RunWarning) for each in (bank and bank.warnings) or ()),
             dry_run=self.dry_run,
             drill=self.drill,
             salvage=self.salvage,
             standby=self.standby or StandbyMode.AUTO,
             claim=None if pvc is None else pvc.to_request(self.mappings),
-            undoes=None if self.source.undo_ref is None else Undone(self.source.undo_ref.name),
+            undoes=None if self.source.undo_ref is None else UndoSource(self.source.undo_ref.name),
             empty_in_bank=None if bank is None or bank.empty_if_none is None else bank.empty_if_none.bank_id,
             cancel=self.cancel,
             on_delete=OnDelete.DETACH if self.source.undo_ref else self.on_delete,  # an undo creates no volume
@@ -711,10 +729,10 @@ VOLUME_RESTORE = Resource(
     " Deleting the object keeps the new volume, unless spec.onDelete is Delete.",
     spec=VolumeRestoreSpec,
     status=VolumeRestoreStatus,
-    status_default=UNSEEN,
+    status_default=INITIAL_STATUS,
     columns=(
         Column("Phase", ".status.phase", "Phase of the restore"),
-        REASON,
+        REASON_COLUMN,
         Column("Progress", ".status.progress.summary", "Percent, speed and remaining time"),
         Column("Restored-Volume", ".status.volumeID", "The new volume in Cinder"),
         Column("Target", ".spec.target.name", "Requested name of the new volume"),
@@ -722,10 +740,10 @@ VOLUME_RESTORE = Resource(
         Column("Claim", ".status.persistentVolumeClaim.name", "The PVC that gets the new volume", wide=True),
         Column("Standby-Of", ".status.standby.source", "The PVC or volume whose standby is updated or taken"),
         Column("Snapshot-Time", ".status.snapshotTime", "Time of the snapshot", type="date"),
-        AGE,
+        AGE_COLUMN,
         Column("Transport", ".status.transport", "Device, Raw or Qcow2", wide=True),
         Column("Backup-ID", ".status.backupID", "The backup in the bank", wide=True),
         Column("Site", ".status.site", "Site that wrote the backup", wide=True),
-        MESSAGE,
+        MESSAGE_COLUMN,
     ),
 )

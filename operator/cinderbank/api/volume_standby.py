@@ -9,10 +9,10 @@ from pydantic import Field
 
 from cinderbank.api.volume_restore import Mappings, Name, SourceName
 from cinderbank.model import (
-    AGE,
-    MESSAGE,
-    REASON,
-    WAITING,
+    AGE_COLUMN,
+    INITIAL_CONDITIONS,
+    MESSAGE_COLUMN,
+    REASON_COLUMN,
     ApiModel,
     BackupULID,
     CloudCredentialsRef,
@@ -24,20 +24,20 @@ from cinderbank.model import (
     ObjectName,
     ObjectRef,
     Resource,
+    ShortText,
     SiteName,
     Tags,
     Time,
-    Word,
     condition_path,
-    immutable,
+    immutable_rule,
 )
 from cinderbank.restore.standby_state import StandbyMode
 
 __all__ = ["VolumeStandbySpec", "VolumeStandbyStatus"]
 
-MOST_VOLUMES = 256
-_ANEW = "create another VolumeStandby instead"
-_Names = Annotated[tuple[SourceName, ...], Field(max_length=MOST_VOLUMES)]
+MAX_STANDBY_VOLUMES = 256
+_IMMUTABLE_HINT = "create another VolumeStandby instead"
+_Names = Annotated[tuple[SourceName, ...], Field(max_length=MAX_STANDBY_VOLUMES)]
 
 
 class StandbySelector(ApiModel):
@@ -58,7 +58,7 @@ class StandbySelector(ApiModel):
 class VolumeStandbySpec(ApiModel):
     """Which volumes to keep ready, and where."""
 
-    rules = tuple(immutable(each, _ANEW, required=True) for each in ("bankRef", "site"))
+    rules = tuple(immutable_rule(each, _IMMUTABLE_HINT, required=True) for each in ("bankRef", "site"))
 
     bank_ref: ObjectRef
     """The BackupBank to read from. It may be ReadOnly."""
@@ -96,33 +96,33 @@ class StandbyBackup(ApiModel):
     """ID of the backup."""
     snapshot_at: Time = Field(alias="snapshotTime")
     """Time of its snapshot."""
-    run: Word = ""
+    run: ShortText = ""
     """The run that made it. The volumes of one run advance together."""
 
 
-class Content(StandbyBackup):
+class StandbyContent(StandbyBackup):
     """A backup that was written to the volume."""
 
-    content_hash: Word
+    content_hash: ShortText
     """Identifies the data of the backup."""
     size_gib: Count
     """Size of the volume after the write."""
     transport: Literal["Ceph", "Device"]
     """The transport that wrote it."""
-    updated_at: Word = ""
+    updated_at: ShortText = ""
     """Cinder's updated_at after the write. Empty if a foreign attachment cannot be ruled out."""
-    stamp: Word = ""
+    stamp: ShortText = ""
     """Digest of the versions of the volume's Ceph objects after the write."""
-    restore: Word = ""
+    restore: ShortText = ""
     """The VolumeRestore of the update. Its status describes the backup if the bank is lost."""
 
 
-class Lease(ApiModel):
+class StandbyLease(ApiModel):
     """The exclusive right of one VolumeRestore to write the volume."""
 
-    restore: Word
+    restore: ShortText
     """Name of the VolumeRestore."""
-    uid: Word
+    uid: ShortText
     """UID of the VolumeRestore."""
     mode: StandbyMode
     """Its spec.standby."""
@@ -137,18 +137,18 @@ class Lease(ApiModel):
     the VolumeRestore has spec.allowUnverified."""
 
 
-class Hold(ApiModel):
+class StandbyHold(ApiModel):
     """Why the data of the volume must not be overwritten."""
 
-    reason: Word
+    reason: ShortText
     """StandbyAheadOfBank or StandbySourceReplaced."""
-    message: Word
+    message: ShortText
     """Human-readable explanation."""
-    new_volume_id: Word | None = None
+    new_volume_id: ShortText | None = None
     """The unrelated volume that the PVC has now. To follow it, add it to spec.acceptedVolumeIDs."""
 
 
-class Extension(ApiModel):
+class VolumeExtension(ApiModel):
     """An extension of a verified volume. It explains the next change of Cinder's updated_at."""
 
     size_gib: Count
@@ -157,21 +157,21 @@ class Extension(ApiModel):
     """When the volume was last seen unchanged or extending."""
 
 
-class Refusal(ApiModel):
+class LeaseRefusal(ApiModel):
     """Why a VolumeRestore does not get the volume."""
 
-    uid: Word
+    uid: ShortText
     """UID of the VolumeRestore."""
-    message: Word
+    message: ShortText
     """Human-readable explanation."""
 
 
-class Failure(ApiModel):
+class StandbyFailure(ApiModel):
     """Why the volume is not created or updated."""
 
-    reason: Word
+    reason: ShortText
     """Stable, machine-readable reason, for example QuotaTooSmall."""
-    message: Word
+    message: ShortText
     """What failed, and what to do about it."""
     retry_at: Time = Field(alias="nextTryTime")
     """When the operator tries again."""
@@ -180,7 +180,7 @@ class Failure(ApiModel):
 class Handover(ApiModel):
     """A volume that a restore has taken."""
 
-    restore: Word = ""
+    restore: ShortText = ""
     """Name of the VolumeRestore."""
     volume_id: CloudID
     """ID of the volume. Once it is deleted, a new standby volume is created."""
@@ -193,13 +193,13 @@ class Handover(ApiModel):
 class SourceProperties(ApiModel):
     """Properties of the backed-up volume."""
 
-    volume_type: Word = ""
+    volume_type: ShortText = ""
     """Volume type at the original site."""
-    availability_zone: Word = ""
+    availability_zone: ShortText = ""
     """Availability zone at the original site."""
     bootable: bool = False
     """True if a server can boot from the volume."""
-    tags: Annotated[dict[str, Word], Field(max_length=32)] = Field(default_factory=dict)
+    tags: Annotated[dict[str, ShortText], Field(max_length=32)] = Field(default_factory=dict)
     """The tags of its backups that describe its PVC and its encryption."""
 
 
@@ -219,57 +219,57 @@ class StandbyVolume(ApiModel):
 
     source: SourceName
     """NAMESPACE/NAME of the backed-up PVC, or the ID of a backed-up volume without a PVC."""
-    source_volume_id: Word = ""
+    source_volume_id: ShortText = ""
     """ID of the backed-up volume."""
-    origin_id: Word | None = None
+    origin_id: ShortText | None = None
     """ID of the first volume in its lineage. Rollbacks and restores keep it."""
-    name: Word = ""
+    name: ShortText = ""
     """Name of the backed-up volume."""
     properties: SourceProperties = Field(alias="sourceProperties", default_factory=SourceProperties)
     """What a failover without the bank uses if the VolumeRestore of the last update was deleted."""
     state: VolumeState = VolumeState.FILLING
     """Filling, Current, Updating, Modified (possibly written by somebody else), InUse, Failed, HandingOver or UsedUp."""
-    message: Word = ""
+    message: ShortText = ""
     """Human-readable explanation of the state."""
     volume_id: CloudID | None = None
     """ID of the standby volume in Cinder. Do not attach it."""
     size_gib: Count = 0
     """Size of the standby volume."""
-    volume_type: Word = ""
+    volume_type: ShortText = ""
     """Volume type of the standby volume."""
-    availability_zone: Word = ""
+    availability_zone: ShortText = ""
     """Availability zone of the standby volume."""
-    requested_type: Word | None = None
+    requested_type: ShortText | None = None
     """The volume type that was requested. Unset for the cloud's default."""
-    requested_zone: Word | None = None
+    requested_zone: ShortText | None = None
     """The availability zone that was requested. Unset for the cloud's default."""
-    recovery_point: Content | None = None
+    recovery_point: StandbyContent | None = None
     """The backup that a failover without the bank gives. It changes when all volumes of a run have the new backup."""
     target: StandbyBackup | None = None
     """The backup of the newest complete run."""
-    content: Content | None = None
+    content: StandbyContent | None = None
     """The backup that was last written to the volume. Unset if that write was interrupted."""
     snapshot_id: CloudID | None = None
     """The snapshot that preserves the recovery point during an update."""
     busy_since: Time | None = Field(alias="busySinceTime", default=None)
     """Since when Cinder has been creating or extending the volume, or creating or deleting a snapshot of it."""
-    update: Word | None = None
+    update: ShortText | None = None
     """Name of the VolumeRestore of the current update."""
-    lease: Lease | None = None
+    lease: StandbyLease | None = None
     """The VolumeRestore that may write the volume."""
     handover: Handover | None = None
     """Set once a restore has taken the volume."""
-    hold: Hold | None = None
+    hold: StandbyHold | None = None
     """Set while the volume may have the only copy of its data. Neither an update nor a restore overwrites it."""
-    extension: Extension | None = None
+    extension: VolumeExtension | None = None
     """For internal use. Set while the operator extends the volume."""
-    cloned_for: Word | None = None
+    cloned_for: ShortText | None = None
     """For internal use. UID of the VolumeRestore for which the volume was created from the snapshot."""
-    failure: Failure | None = None
+    failure: StandbyFailure | None = None
     """Why the volume is not created or updated."""
     failures: Count = 0
     """Number of consecutive failures."""
-    refusal: Refusal | None = None
+    refusal: LeaseRefusal | None = None
     """For internal use. The last VolumeRestore that was refused."""
     sequence: Count = 0
     """For internal use. Numbers the leases, updates and snapshots."""
@@ -292,7 +292,7 @@ class VolumeStandbyStatus(ApiModel):
     """Ready is True if every volume has a verified recovery point and follows the bank. Synced is True if every volume
     has the newest complete run. Reconciling is True while the operator works towards Ready. Stalled is True if manual
     action is needed. Accepted is False if the cloud credentials cannot be used."""
-    project: Word | None = None
+    project: ShortText | None = None
     """ID, region and Keystone of the OpenStack project of the volumes."""
     volume_count: Count | None = None
     """Number of selected volumes."""
@@ -300,7 +300,7 @@ class VolumeStandbyStatus(ApiModel):
     """Number of volumes with a verified recovery point."""
     oldest_snapshot_at: Time | None = Field(alias="oldestSnapshotTime", default=None)
     """Time of the oldest recovery point. Its age is the lag."""
-    volumes: Annotated[tuple[StandbyVolume, ...], Field(max_length=MOST_VOLUMES)] = ()
+    volumes: Annotated[tuple[StandbyVolume, ...], Field(max_length=MAX_STANDBY_VOLUMES)] = ()
     """The standby of each selected volume or PVC."""
 
 
@@ -312,16 +312,16 @@ VOLUME_STANDBY = Resource(
     " A VolumeRestore takes such a volume instead of transferring all data.",
     spec=VolumeStandbySpec,
     status=VolumeStandbyStatus,
-    status_default={"conditions": WAITING},
+    status_default={"conditions": INITIAL_CONDITIONS},
     watched=False,
     columns=(
         Column("Site", ".spec.site", "Site whose backups are followed"),
         Column("Volumes", ".status.volumeCount", "Number of selected volumes", type="integer"),
         Column("Lag", ".status.oldestSnapshotTime", "Age of the oldest recovery point", type="date"),
         Column("Ready", condition_path("Ready"), "True if every volume is ready for a failover"),
-        REASON,
-        AGE,
+        REASON_COLUMN,
+        AGE_COLUMN,
         Column("Bank", ".spec.bankRef.name", "The BackupBank", wide=True),
-        MESSAGE,
+        MESSAGE_COLUMN,
     ),
 )

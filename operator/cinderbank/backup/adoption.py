@@ -9,26 +9,26 @@ from cinderbank import lineage
 from cinderbank.backup.sets import CONSISTENT_TAG, SET_TAG, TOGETHER_TAG
 from cinderbank.backup.steps import BackupMemory, BackupObserved, DeletionPolicy
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone, Unsupported
-from cinderbank.facts import BankFacts, Condition, Loss
-from cinderbank.ports.bank import BackupDescription, source_of
-from cinderbank.runs.pvc.interface import ClaimedVolume, from_tags, is_object_name
-from cinderbank.runs.retry import concluded
-from cinderbank.runs.state import Outcome, Phase, known
-from cinderbank.runs.steps import Step, TickContext, Wait
+from cinderbank.facts import BackupLoss, BankFacts, Condition
+from cinderbank.ports.bank import BackupDescription, source_volume_facts
+from cinderbank.runs.pvc.interface import PvcVolume, is_object_name, pvc_from_tags
+from cinderbank.runs.retry import with_outcome
+from cinderbank.runs.state import Phase, RunOutcome, required
+from cinderbank.runs.steps import ReconcileContext, Step, Wait
 from cinderbank.runs.volume_properties import LEFT_OUT_TAG
 
 ADOPTED = "Adopted"
 SEARCHING = "SearchingBank"
-SEARCH_SECONDS = 2.0
-KEPT_TAGS = (
-    lineage.UNBOUND_TAG, lineage.CLAIM_NAMESPACE_TAG, lineage.CLAIM_NAME_TAG, lineage.SERVER_ID_TAG,
+SEARCH_POLL_SECONDS = 2.0
+ADOPTED_TAGS = (
+    lineage.UNBOUND_TAG, lineage.PVC_NAMESPACE_TAG, lineage.PVC_NAME_TAG, lineage.SERVER_ID_TAG,
     lineage.SERVER_NAME_TAG, lineage.SERVER_DEVICE_TAG, lineage.SERVER_BOOT_TAG, SET_TAG, TOGETHER_TAG, CONSISTENT_TAG,
     LEFT_OUT_TAG,
 )  # fmt: skip
 
 
-def with_earlier(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    backup_id = known(seen.request.earlier).backup_id
+def with_backup_to_adopt(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
+    backup_id = required(seen.request.earlier).backup_id
     if backup_id is None or (backup := context.bank.find(backup_id, context.site)) is None:
         return seen
     with suppress(DataCorrupt, Unsupported):  # a BankCheck shows a report that cannot be read
@@ -36,7 +36,7 @@ def with_earlier(seen: BackupObserved, context: TickContext) -> BackupObserved:
     return replace(seen, earlier=backup, bank=context.bank.observe(context.site, backup_id))
 
 
-def adopting(o: BackupObserved) -> Step | None:
+def adopt_existing(o: BackupObserved) -> Step | None:
     """Return the next step of an object that adopts a backup, else None. Raise if the adoption is impossible."""
     earlier = o.request.earlier
     if earlier is None or o.memory.backup_id or o.is_ending:
@@ -45,7 +45,7 @@ def adopting(o: BackupObserved) -> Step | None:
         raise earlier.refusal
     if earlier.backup_id is None:
         return Wait(
-            SEARCH_SECONDS, SEARCHING, "looking in the bank for a backup that an earlier object of this name made"
+            SEARCH_POLL_SECONDS, SEARCHING, "looking in the bank for a backup that an earlier object of this name made"
         )
     if o.earlier is None:
         raise SourceGone(
@@ -68,7 +68,7 @@ class Adopt(Step):
     about: BackupDescription
     ignores_delete: bool
 
-    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
         backup, facts = self.about, o.bank or BankFacts()
         message = (
             f"no snapshot was taken: this object represents backup {backup.backup_id} of {backup.snapshot_at:%FT%TZ}"
@@ -82,8 +82,8 @@ class Adopt(Step):
             site=backup.site,
             started_at=ended_at,
             completed_at=ended_at,
-            source=replace(source_of(backup), encryption=None),
-            claim=_claim(backup, o.identity.namespace),
+            source=replace(source_volume_facts(backup), encryption=None),
+            claim=_recorded_pvc(backup, o.identity.namespace),
             snapshot_taken_at=backup.snapshot_at,
             size_bytes=backup.size_bytes,
             content_hash=backup.content_hash,
@@ -91,19 +91,19 @@ class Adopt(Step):
             manifest_digest=facts.manifest_digest,
             base_id=facts.base_id,
             locked_until=facts.locked_until,
-            source_tags={name: backup.tags[name][:255] for name in KEPT_TAGS if name in backup.tags} or None,
+            source_tags={name: backup.tags[name][:255] for name in ADOPTED_TAGS if name in backup.tags} or None,
             server_description=None if o.request.server else backup.server,
             intents=(),
             adopted=True,
-            loss=Loss.of_damage(backup.backup_id) if o.is_earlier_damaged else None,
+            loss=BackupLoss.from_damage(backup.backup_id) if o.is_earlier_damaged else None,
             ignores_delete=self.ignores_delete or None,
         )
-        return concluded(memory, Outcome(Phase.COMPLETED, ADOPTED, message, o.now, final=True))
+        return with_outcome(memory, RunOutcome(Phase.COMPLETED, ADOPTED, message, o.now, final=True))
 
 
-def _claim(backup: BackupDescription, namespace: str) -> ClaimedVolume | None:
-    pvc = from_tags(backup.tags)
-    if pvc is None or backup.tags.get(lineage.CLAIM_NAMESPACE_TAG) != namespace:
+def _recorded_pvc(backup: BackupDescription, namespace: str) -> PvcVolume | None:
+    pvc = pvc_from_tags(backup.tags)
+    if pvc is None or backup.tags.get(lineage.PVC_NAMESPACE_TAG) != namespace:
         return None
     names = (backup.volume_metadata.get(lineage.CSI_PERSISTENT_VOLUME, ""), backup.volume_name)
     return replace(pvc, persistent_volume=next(filter(is_object_name, names), "unknown"))

@@ -5,20 +5,20 @@ from __future__ import annotations
 from cinderbank.backup.steps import BackupObserved
 from cinderbank.runs import intents
 from cinderbank.runs.compat import ReturnToDevice
-from cinderbank.runs.image_format import is_shortcut
+from cinderbank.runs.image_format import is_glance_shortcut
 from cinderbank.runs.retry import poll_seconds
-from cinderbank.runs.rules import age_seconds, delete_images, end_transfer, settling, undeletable_volume
+from cinderbank.runs.rules import age_seconds, delete_images, end_transfer, explain_undeletable, wait_for_create
 from cinderbank.runs.steps import Step, Wait
 
 
 def leaving_glance(o: BackupObserved) -> Step | None:
     """The temporary volume stays, so the device has the data of the same snapshot."""
-    if not is_shortcut(o.memory):
+    if not is_glance_shortcut(o.memory):
         return None
-    if step := end_transfer(o) or delete_images(o, o.images) or settling(o, intents.IMAGE):
+    if step := end_transfer(o) or delete_images(o, o.images) or wait_for_create(o, intents.IMAGE):
         return step
     for volume in o.volumes:
         if volume.status == "uploading":
             seconds = poll_seconds(age_seconds(o, intents.IMAGE))
-            return Wait(seconds, "Imaging", undeletable_volume(volume), lacks_timeout=True)
+            return Wait(seconds, "Imaging", explain_undeletable(volume), lacks_timeout=True)
     return ReturnToDevice((intents.IMAGE,))

@@ -15,21 +15,21 @@ from cinderbank.backup.steps import BackupObserved, EncryptedVolumes
 from cinderbank.errors import InvalidSpec, Unsupported
 from cinderbank.facts import ImageFacts, ImageId, VolumeFacts
 from cinderbank.runs import intents
-from cinderbank.runs.state import Memory, known
+from cinderbank.runs.state import Memory, required
 from cinderbank.runs.steps import DeleteImage, DeleteSecret, Step
-from cinderbank.runs.transport.device import why_no_device
+from cinderbank.runs.transport.device import no_device_cause
 from cinderbank.runs.transport.traits import traits_of
 
-PROVIDERS = frozenset({"luks", "luks2"})
+LUKS_PROVIDERS = frozenset({"luks", "luks2"})
 """A LUKS container records its own cipher, so it can be decrypted at another site."""
 
-MOST_HEADER_BYTES = 64 << 20
+MAX_LUKS_HEADER_BYTES = 64 << 20
 """Measured on RBD, a LUKS1 header has 2,068,480 bytes. A LUKS2 header has 16 MiB."""
 
-CLOCKS_APART_SECONDS = 60.0
+GLANCE_CLOCK_SKEW_SECONDS = 60.0
 
 
-def refuse_source(o: BackupObserved, source: VolumeFacts) -> None:
+def check_encrypted_source(o: BackupObserved, source: VolumeFacts) -> None:
     """Raise if this encrypted volume cannot be backed up. Call it before anything is created for the backup."""
     mode, transport = o.request.encrypted_volumes, o.request.transport
     prefix = f"volume {source.id} is encrypted"
@@ -60,10 +60,10 @@ def refuse_source(o: BackupObserved, source: VolumeFacts) -> None:
             "Raw or Auto in a new VolumeBackup",
             reason="EncryptedNeedsRaw",
         )
-    if source.encryption is None or source.encryption.provider not in PROVIDERS:
+    if source.encryption is None or source.encryption.provider not in LUKS_PROVIDERS:
         provider = "" if source.encryption is None else source.encryption.provider[:60]
         raise Unsupported(
-            f'{prefix} by the provider "{provider}"; only volumes encrypted by {" and ".join(sorted(PROVIDERS))} '
+            f'{prefix} by the provider "{provider}"; only volumes encrypted by {" and ".join(sorted(LUKS_PROVIDERS))} '
             "can be decrypted at another site. Back it up from inside a server",
             reason="EncryptionUnsupported",
         )
@@ -74,16 +74,16 @@ def require_device(o: BackupObserved, source: VolumeFacts) -> None:
     if not o.can_attach:
         raise Unsupported(
             f"volume {source.id} is encrypted, and only the Device transport can read its plaintext:"
-            f" {why_no_device(o).message}. Or set spec.encryptedVolumes: EscrowKey in a new VolumeBackup, to store its"
+            f" {no_device_cause(o).message}. Or set spec.encryptedVolumes: EscrowKey in a new VolumeBackup, to store its"
             " ciphertext and its key in the bank",
             reason="EncryptedVolume",
         )
 
 
-def refuse_upload(o: BackupObserved, volume: VolumeFacts) -> None:
+def check_clone_encryption(o: BackupObserved, volume: VolumeFacts) -> None:
     """Raise if the temporary volume is encrypted and the source was not. Its image would come with a copy of the key,
     which stays in the key manager when the image is deleted."""
-    if not volume.encrypted or known(o.memory.source).encryption is not None:
+    if not volume.encrypted or required(o.memory.source).encryption is not None:
         return
     raise Unsupported(
         f"the temporary volume {volume.id} is encrypted, but the source volume was not when this backup"
@@ -93,7 +93,7 @@ def refuse_upload(o: BackupObserved, volume: VolumeFacts) -> None:
     )
 
 
-def key_first(o: BackupObserved, step: Step) -> Step:
+def delete_key_first(o: BackupObserved, step: Step) -> Step:
     """Return `step`, unless it deletes an image that still owns a copy of the volume's key: then delete the copy first.
 
     Glance should delete the copy, but cannot with the token of an application credential: castellan requests another
@@ -110,7 +110,7 @@ def key_first(o: BackupObserved, step: Step) -> Step:
     if image is None or intent is None or intent.resource_id != image.id:
         return step
     key_id = _key_to_delete(image, o.memory)
-    return step if key_id is None or _is_deleted(key_id, o.memory) else DeleteSecret(key_id)
+    return step if key_id is None or _is_key_deleted(key_id, o.memory) else DeleteSecret(key_id)
 
 
 def own_image_ids(images: Sequence[ImageFacts], memory: Memory) -> list[ImageId]:
@@ -119,7 +119,7 @@ def own_image_ids(images: Sequence[ImageFacts], memory: Memory) -> list[ImageId]
     intent = intents.find(memory, intents.IMAGE)
     if intent is None or memory.source is None or memory.source.encryption is None:
         return [image.id for image in images]
-    since = intent.at - timedelta(seconds=CLOCKS_APART_SECONDS)
+    since = intent.at - timedelta(seconds=GLANCE_CLOCK_SKEW_SECONDS)
     return [
         image.id
         for image in images
@@ -134,6 +134,6 @@ def _key_to_delete(image: ImageFacts, memory: Memory) -> str | None:
     return image.encryption_key_id
 
 
-def _is_deleted(key_id: str, memory: Memory) -> bool:
+def _is_key_deleted(key_id: str, memory: Memory) -> bool:
     last = intents.find(memory, DeleteSecret.intent)
     return last is not None and last.seen and last.resource_id == key_id

@@ -15,45 +15,56 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from cinderbank.backup.sets import Answer, Hook, Hooks, OnError, Problem, SetMemory, Stage, Target
+from cinderbank.backup.sets import (
+    FreezeHook,
+    HookContainer,
+    Hooks,
+    HookState,
+    OnError,
+    SetMemory,
+    SetStage,
+    SnapshotProblem,
+)
 from cinderbank.backup.steps import BackupMemory, BackupObserved
 from cinderbank.errors import CinderbankError, Permanent
-from cinderbank.runs.state import Memory, known
+from cinderbank.runs.state import Memory, required
 from cinderbank.runs.steps import Effect, Step, Wait
 
-MISSING_POD = timedelta(minutes=2)
+MISSING_POD_TIMEOUT = timedelta(minutes=2)
 """How long to wait for a Pod that cannot run the hook, while nothing is frozen. It may just be restarting."""
-SILENT_POD = timedelta(seconds=15)
+SILENT_POD_TIMEOUT = timedelta(seconds=15)
 """How long an unresponsive container may keep the others frozen."""
-BUSY_POD = timedelta(seconds=30)
+BUSY_POD_TIMEOUT = timedelta(seconds=30)
 """How long a container that another set has frozen since the check may keep the others frozen."""
-SLOW_ANSWER = timedelta(seconds=30)
+RESPONSE_MARGIN = timedelta(seconds=30)
 """Added to the time limits of a hook, which the container itself enforces."""
-SHARE_OF_FREEZE = 0.8
+THAW_AT_FRACTION = 0.8
 """The leader thaws after this fraction of maxFreeze, so that one slow snapshot does not invalidate the others."""
-ASK_SECONDS = 0.25
-CHECK_SECONDS = 3.0
-BACK_OFF_SECONDS = 1.0
+HOOK_POLL_SECONDS = 0.25
+POD_POLL_SECONDS = 3.0
+MAX_FROZEN_BACKOFF_SECONDS = 1.0
 
-BUSY = Answer(False, Problem("HookTimeout", "the hooks of another backup are running in this Pod"))
-_ENDLESS = Problem("HookTimeout", "its command did not finish; check the application now")
-_LEFT_OUT = Problem("HookInterrupted", "the hook did not run there, and the Pod may have written during the snapshots")
+POD_BUSY = HookState(False, SnapshotProblem("HookTimeout", "the hooks of another backup are running in this Pod"))
+_COMMAND_TIMED_OUT = SnapshotProblem("HookTimeout", "its command did not finish; check the application now")
+_POD_NOT_FROZEN = SnapshotProblem(
+    "HookInterrupted", "the hook did not run there, and the Pod may have written during the snapshots"
+)
 
 
 @dataclass(frozen=True, slots=True)
-class _Reply:
-    hook: Hook
-    target: Target | None
+class _HookReply:
+    hook: FreezeHook
+    target: HookContainer | None
     """None if the Pods of the hook could not be found."""
-    answer: Answer
+    response: HookState
 
     @property
     def is_silent(self) -> bool:
         """True if the hook is pending because of an obstacle, such as no response, and not a running command."""
-        return not self.answer.is_over and self.answer.problem is not None
+        return not self.response.is_over and self.response.problem is not None
 
     @property
-    def place(self) -> str:
+    def location(self) -> str:
         where = "" if self.target is None else f" in Pod {self.target.pod}, container {self.target.container}"
         return f'hook "{self.hook.name}"{where}'
 
@@ -65,7 +76,7 @@ class FindPods(Effect):
     state: SetMemory
 
     def perform(self, o: BackupObserved, context: Any, memory: BackupMemory) -> BackupMemory:
-        return replace(memory, set=_check(o, context.hooks, _checking(o, self.state)))
+        return replace(memory, set=_check_pods(o, context.hooks, _begin_check(o, self.state)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,31 +86,31 @@ class Freeze(Wait):
     @classmethod
     def of(cls, state: SetMemory) -> Freeze:
         if _is_checking(state):
-            return cls(CHECK_SECONDS, "WaitingForHookPods", f"nothing is frozen yet{awaited_hook(state)}")
-        return cls(ASK_SECONDS, "Freezing", f"running `before` of the hooks{awaited_hook(state)}")
+            return cls(POD_POLL_SECONDS, "WaitingForHookPods", f"nothing is frozen yet{format_awaited_hook(state)}")
+        return cls(HOOK_POLL_SECONDS, "Freezing", f"running `before` of the hooks{format_awaited_hook(state)}")
 
     def perform(self, o: Any, context: Any, memory: Any) -> Any:
         state = memory.set
         if _is_checking(state):
-            return replace(memory, set=_check(o, context.hooks, state))
+            return replace(memory, set=_check_pods(o, context.hooks, state))
         hook = o.request.set.hooks[state.hooks_done]
-        targets = _targets(state, hook)
-        replies = _replies(hook, targets, context.hooks.freeze(state.leader, hook, targets))
-        if not state.hooks_done and not state.waiting_for and {each.answer for each in replies} == {BUSY}:
-            return replace(memory, set=_waiting(_checking(o, state), replies))  # another set was faster
+        targets = _targets_of(state, hook)
+        replies = _zip_replies(hook, targets, context.hooks.freeze(state.leader, hook, targets))
+        if not state.hooks_done and not state.waiting_for and {each.response for each in replies} == {POD_BUSY}:
+            return replace(memory, set=_with_pending(_begin_check(o, state), replies))  # another set was faster
         state = _with_silence(state, any(each.is_silent for each in replies), o.now)
-        silence = _silence(state, context.clock.now())  # a request that gets no response takes seconds
+        silence = _silence_duration(state, context.clock.now())  # a request that gets no response takes seconds
         pending = [
             each
-            for each in _pending(o, state, replies)
-            if not each.is_silent or silence <= (BUSY_POD if each.answer == BUSY else SILENT_POD)
+            for each in _pending_replies(o, state, replies)
+            if not each.is_silent or silence <= (BUSY_POD_TIMEOUT if each.response == POD_BUSY else SILENT_POD_TIMEOUT)
         ]
         state = _with_problems(state, [each for each in replies if each not in pending])
         if pending and not _has_failed(state):
-            return replace(memory, set=_waiting(state, pending))
+            return replace(memory, set=_with_pending(state, pending))
         if _has_failed(state):
-            return replace(memory, set=thawing(o, state))
-        return replace(memory, set=_freezing(o, replace(state, hooks_done=state.hooks_done + 1)))
+            return replace(memory, set=begin_thaw(o, state))
+        return replace(memory, set=_advance_freeze(o, replace(state, hooks_done=state.hooks_done + 1)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,13 +130,13 @@ class EndSnapshots(Step):
                 continue  # another non-fatal problem would not change the result
             try:
                 new = [each for each in context.hooks.targets(hook) if each not in state.targets]
-                replies += [_Reply(hook, each, Answer(True, _LEFT_OUT)) for each in new]
+                replies += [_HookReply(hook, each, HookState(True, _POD_NOT_FROZEN)) for each in new]
             except CinderbankError as error:
-                replies.append(_not_found(hook, error))
+                replies.append(_lookup_failure(hook, error))
                 break
         if any(each.is_silent for each in replies) and state.silent_since is None:
             return replace(memory, set=replace(memory.set, silent_since=o.now))  # one more try, at once
-        return replace(memory, set=thawing(o, _with_problems(state, replies)))
+        return replace(memory, set=begin_thaw(o, _with_problems(state, replies)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,21 +145,21 @@ class Thaw(Wait):
 
     @classmethod
     def of(cls, state: SetMemory) -> Thaw:
-        return cls(ASK_SECONDS, "Thawing", f"running `after` of the hooks{awaited_hook(state)}")
+        return cls(HOOK_POLL_SECONDS, "Thawing", f"running `after` of the hooks{format_awaited_hook(state)}")
 
     def perform(self, o: Any, context: Any, memory: Any) -> Any:
         state = memory.set
-        pending: list[_Reply] = []
+        pending: list[_HookReply] = []
         for hook in reversed(o.request.set.hooks):
-            targets = _targets(state, hook)
-            replies = _replies(hook, targets, context.hooks.thaw(state.leader, hook, targets))
-            pending += _pending(o, state, replies)
+            targets = _targets_of(state, hook)
+            replies = _zip_replies(hook, targets, context.hooks.thaw(state.leader, hook, targets))
+            pending += _pending_replies(o, state, replies)
             finished = {each.target: each for each in replies if each not in pending}
             state = _with_problems(state, [*finished.values()])
             state = replace(state, targets=tuple(each for each in state.targets if each not in finished))
             if not all(each.is_silent for each in pending):
                 break
-        return replace(memory, set=_waiting(state, pending) if state.targets else thawing(o, state))
+        return replace(memory, set=_with_pending(state, pending) if state.targets else begin_thaw(o, state))
 
 
 def holds_freeze(memory: Memory) -> bool:
@@ -157,121 +168,129 @@ def holds_freeze(memory: Memory) -> bool:
     return state is not None and state.leader == memory.backup_id and bool(state.targets)
 
 
-def longest_wait_seconds(memory: BackupMemory, now: datetime) -> float:
+def max_wait_seconds(memory: BackupMemory, now: datetime) -> float:
     """Return the limit for the delay of the next reconciliation. A frozen application must not wait for a back-off."""
-    is_urgent = memory.failures and holds_freeze(memory) and now <= known(memory.set).deadline + SLOW_ANSWER
-    return BACK_OFF_SECONDS if is_urgent else math.inf
+    is_urgent = memory.failures and holds_freeze(memory) and now <= required(memory.set).deadline + RESPONSE_MARGIN
+    return MAX_FROZEN_BACKOFF_SECONDS if is_urgent else math.inf
 
 
-def awaited_hook(state: SetMemory | None) -> str:
+def format_awaited_hook(state: SetMemory | None) -> str:
     """Return a message suffix that names the hook and the Pod that the leader waits for, or an empty string."""
     return f"; waiting for {state.waiting_for}" if state is not None and state.waiting_for else ""
 
 
-def thawing(o: BackupObserved, state: SetMemory) -> SetMemory:
+def begin_thaw(o: BackupObserved, state: SetMemory) -> SetMemory:
     """Return the state that thaws every hook that may have started, or WaitingForRun if nothing is left to thaw."""
-    begun = known(o.request.set).hooks[: state.hooks_done + 1]
-    state = replace(state, targets=tuple(each for hook in begun for each in _targets(state, hook)))
+    begun = required(o.request.set).hooks[: state.hooks_done + 1]
+    state = replace(state, targets=tuple(each for hook in begun for each in _targets_of(state, hook)))
     if not state.targets:
-        return _enter(state, Stage.WAITING_FOR_RUN, o.now + o.request.timeouts.snapshot)
+        return _with_stage(state, SetStage.WAITING_FOR_RUN, o.now + o.request.timeouts.snapshot)
     # `before` may have to end, and `after` is tried three times.
-    return _enter(state, Stage.THAWING, o.now + sum((4 * each.timeout for each in begun), SLOW_ANSWER))
+    return _with_stage(state, SetStage.THAWING, o.now + sum((4 * each.timeout for each in begun), RESPONSE_MARGIN))
 
 
-def _checking(o: BackupObserved, state: SetMemory) -> SetMemory:
+def _begin_check(o: BackupObserved, state: SetMemory) -> SetMemory:
     """Return the state in which the Pods are checked. Its deadline leaves time for the freeze of another set."""
-    limit = max([MISSING_POD, *(each.timeout + each.max_freeze for each in known(o.request.set).hooks)])
-    return _enter(replace(state, targets=(), problem=None), Stage.FREEZING, o.now + limit + SLOW_ANSWER)
+    limit = max([MISSING_POD_TIMEOUT, *(each.timeout + each.max_freeze for each in required(o.request.set).hooks)])
+    return _with_stage(replace(state, targets=(), problem=None), SetStage.FREEZING, o.now + limit + RESPONSE_MARGIN)
 
 
 def _is_checking(state: SetMemory) -> bool:
     return not state.targets and not state.hooks_done
 
 
-def _check(o: BackupObserved, pods: Hooks, state: SetMemory) -> SetMemory:
+def _check_pods(o: BackupObserved, pods: Hooks, state: SetMemory) -> SetMemory:
     """List and check the Pods of all hooks, and return the next state: wait, start to freeze, or end on a fatal
     problem. Wait a while for a Pending Pod, whose start would invalidate the freeze. If it stays Pending, ignore it."""
-    replies: list[_Reply] = []
-    starting: list[_Reply] = []
-    for hook in known(o.request.set).hooks:
+    replies: list[_HookReply] = []
+    starting: list[_HookReply] = []
+    for hook in required(o.request.set).hooks:
         try:
             if pod := pods.pending_pod(hook):
-                starting.append(_Reply(hook, None, Answer(False, Problem("HookUnreachable", f"Pod {pod} is Pending"))))
+                starting.append(
+                    _HookReply(
+                        hook, None, HookState(False, SnapshotProblem("HookUnreachable", f"Pod {pod} is Pending"))
+                    )
+                )
             targets = pods.targets(hook)
-            replies += _replies(hook, targets, pods.check(state.leader, hook, targets))
+            replies += _zip_replies(hook, targets, pods.check(state.leader, hook, targets))
         except CinderbankError as error:
-            replies.append(_not_found(hook, error))
-    state = _with_silence(state, any(each.is_silent and each.answer != BUSY for each in replies + starting), o.now)
-    may_wait = _silence(state, o.now) <= MISSING_POD
-    pending = [each for each in _pending(o, state, replies + starting) if may_wait or each.answer == BUSY]
+            replies.append(_lookup_failure(hook, error))
+    state = _with_silence(
+        state, any(each.is_silent and each.response != POD_BUSY for each in replies + starting), o.now
+    )
+    may_wait = _silence_duration(state, o.now) <= MISSING_POD_TIMEOUT
+    pending = [each for each in _pending_replies(o, state, replies + starting) if may_wait or each.response == POD_BUSY]
     decided = _with_problems(state, [each for each in replies if each not in pending])
     if _has_failed(decided):
-        return thawing(o, decided)
+        return begin_thaw(o, decided)
     if pending:
-        return _waiting(state, pending)
-    ready_targets = tuple(known(each.target) for each in replies if each.answer.problem is None)
-    return _freezing(o, replace(decided, targets=ready_targets))
+        return _with_pending(state, pending)
+    ready_targets = tuple(required(each.target) for each in replies if each.response.problem is None)
+    return _advance_freeze(o, replace(decided, targets=ready_targets))
 
 
-def _freezing(o: BackupObserved, state: SetMemory) -> SetMemory:
+def _advance_freeze(o: BackupObserved, state: SetMemory) -> SetMemory:
     """Return the state in which the next hook freezes its containers, or Snapshotting after the last hook."""
-    hooks = known(o.request.set).hooks
+    hooks = required(o.request.set).hooks
     if state.targets and state.hooks_done < len(hooks):
         hook = hooks[state.hooks_done]
-        return _enter(state, Stage.FREEZING, o.now + hook.timeout + BUSY_POD + SLOW_ANSWER)
-    limit = min([o.request.timeouts.snapshot, *(each.max_freeze * SHARE_OF_FREEZE for each in hooks)])
-    return _enter(state, Stage.SNAPSHOTTING, o.now + limit)
+        return _with_stage(state, SetStage.FREEZING, o.now + hook.timeout + BUSY_POD_TIMEOUT + RESPONSE_MARGIN)
+    limit = min([o.request.timeouts.snapshot, *(each.max_freeze * THAW_AT_FRACTION for each in hooks)])
+    return _with_stage(state, SetStage.SNAPSHOTTING, o.now + limit)
 
 
-def _enter(state: SetMemory, stage: Stage, deadline: datetime) -> SetMemory:
+def _with_stage(state: SetMemory, stage: SetStage, deadline: datetime) -> SetMemory:
     return replace(state, stage=stage, deadline=deadline, waiting_for="", silent_since=None)
 
 
-def _targets(state: SetMemory, hook: Hook) -> list[Target]:
+def _targets_of(state: SetMemory, hook: FreezeHook) -> list[HookContainer]:
     return [each for each in state.targets if each.hook == hook.name]
 
 
-def _replies(hook: Hook, targets: Sequence[Target], responses: Sequence[Answer]) -> list[_Reply]:
-    return [_Reply(hook, target, response) for target, response in zip(targets, responses, strict=True)]
+def _zip_replies(
+    hook: FreezeHook, targets: Sequence[HookContainer], responses: Sequence[HookState]
+) -> list[_HookReply]:
+    return [_HookReply(hook, target, response) for target, response in zip(targets, responses, strict=True)]
 
 
-def _not_found(hook: Hook, error: CinderbankError) -> _Reply:
-    return _Reply(hook, None, Answer(isinstance(error, Permanent), Problem(error.reason, error.message)))
+def _lookup_failure(hook: FreezeHook, error: CinderbankError) -> _HookReply:
+    return _HookReply(hook, None, HookState(isinstance(error, Permanent), SnapshotProblem(error.reason, error.message)))
 
 
-def _pending(o: BackupObserved, state: SetMemory, replies: Sequence[_Reply]) -> list[_Reply]:
-    return [each for each in replies if not each.answer.is_over and o.now <= state.deadline]
+def _pending_replies(o: BackupObserved, state: SetMemory, replies: Sequence[_HookReply]) -> list[_HookReply]:
+    return [each for each in replies if not each.response.is_over and o.now <= state.deadline]
 
 
 def _with_silence(state: SetMemory, is_silent: bool, now: datetime) -> SetMemory:
     return replace(state, silent_since=(state.silent_since or now) if is_silent else None)
 
 
-def _silence(state: SetMemory, now: datetime) -> timedelta:
+def _silence_duration(state: SetMemory, now: datetime) -> timedelta:
     return now - (state.silent_since or now)
 
 
-def _waiting(state: SetMemory, pending: Sequence[_Reply]) -> SetMemory:
+def _with_pending(state: SetMemory, pending: Sequence[_HookReply]) -> SetMemory:
     first = max(pending, key=lambda each: each.is_silent)
     more = f" (and {len(pending) - 1} more)" if len(pending) > 1 else ""
-    cause = "" if first.answer.problem is None else f": {first.answer.problem.message}"
-    return replace(state, waiting_for=f"{first.place}{more}{cause}")
+    cause = "" if first.response.problem is None else f": {first.response.problem.message}"
+    return replace(state, waiting_for=f"{first.location}{more}{cause}")
 
 
 def _has_failed(state: SetMemory) -> bool:
     return state.problem is not None and state.problem.fatal
 
 
-def _with_problems(state: SetMemory, replies: Sequence[_Reply]) -> SetMemory:
+def _with_problems(state: SetMemory, replies: Sequence[_HookReply]) -> SetMemory:
     """Return the state with the problems of `replies`, which have finished or timed out. The first problem sets the
     reason. Later messages are appended, because they may report that something is still frozen."""
     for each in replies:
-        if each.answer == Answer(True):
+        if each.response == HookState(True):
             continue
-        problem = each.answer.problem or _ENDLESS
-        new = Problem(problem.reason, f"{each.place}: {problem.message}", each.hook.on_error is OnError.FAIL)
+        problem = each.response.problem or _COMMAND_TIMED_OUT
+        new = SnapshotProblem(problem.reason, f"{each.location}: {problem.message}", each.hook.on_error is OnError.FAIL)
         if (old := state.problem) is not None:
             message = old.message if new.message in old.message else f"{old.message}. Also {new.message}"
-            new = Problem(old.reason, message, old.fatal or new.fatal)
+            new = SnapshotProblem(old.reason, message, old.fatal or new.fatal)
         state = replace(state, problem=new)
     return state

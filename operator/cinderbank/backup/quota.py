@@ -16,109 +16,113 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from cinderbank.backup.sets import Stage
+from cinderbank.backup.sets import SetStage
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
 from cinderbank.errors import OverQuota
 from cinderbank.runs import intents
-from cinderbank.runs.quota import Need, Part, Standing
+from cinderbank.runs.quota import Allocation, QuotaNeed, QuotaState
 from cinderbank.runs.quota_steps import (
     QUOTA_TOO_SMALL,
     TOO_SMALL_SINCE,
-    by_project,
-    part_of,
-    standing_of,
-    too_small,
-    with_quota,
-    with_quota_of_nodes,
-    without_quota,
+    allocation_of,
+    quota_state_of,
+    quota_too_small_error,
+    reserve_nodes_quota,
+    reserve_quota,
+    states_by_project,
+    wait_for_quota,
 )
-from cinderbank.runs.reconcile import REFUSED_TRIES
+from cinderbank.runs.reconcile import MAX_REFUSALS
 from cinderbank.runs.rules import age_seconds
-from cinderbank.runs.state import known
-from cinderbank.runs.steps import DeleteSnapshot, Step, TickContext
+from cinderbank.runs.state import required
+from cinderbank.runs.steps import DeleteSnapshot, ReconcileContext, Step
 from cinderbank.runs.transport.traits import traits_of
 
-PATIENCE = timedelta(hours=1)
-PATIENCE_WITH_SNAPSHOT = timedelta(minutes=15)
+QUOTA_TIMEOUT = timedelta(hours=1)
+QUOTA_TIMEOUT_WITH_SNAPSHOT = timedelta(minutes=15)
 """Shorter, so that the snapshot's quota is freed before the backups that wait for it time out."""
-GIVE_BACK = "give-back"
+RELEASE_SNAPSHOT = "give-back"
 """An intent whose `tries` counts the snapshots deleted to free quota. It is `seen` once the last one is gone."""
 
 
-def backup_standing(request: BackupRequest, memory: BackupMemory, now: datetime) -> Standing:
-    source, set_state = known(memory.source), memory.set
-    snapshot = Part.NONE if request.snapshot_id else part_of(memory, intents.SNAPSHOT, Part.WANTED)
-    volume = part_of(memory, intents.VOLUME, Part.NONE if traits_of(memory.transport).opens_storage else Part.LATER)
-    need = Need(source.size_gib, source.volume_type, snapshot, volume)
-    if _is_giving_back(memory):
-        need = replace(need, snapshot=Part.LEAVING, volume=Part.NONE)
-    state = replace(standing_of(need, memory, now), backup_id=memory.backup_id or "")
-    if set_state is None or not set_state.leader or set_state.stage is Stage.DONE:
+def backup_quota_state(request: BackupRequest, memory: BackupMemory, now: datetime) -> QuotaState:
+    source, set_state = required(memory.source), memory.set
+    snapshot = Allocation.NONE if request.snapshot_id else allocation_of(memory, intents.SNAPSHOT, Allocation.WANTED)
+    volume = allocation_of(
+        memory, intents.VOLUME, Allocation.NONE if traits_of(memory.transport).opens_storage else Allocation.LATER
+    )
+    need = QuotaNeed(source.size_gib, source.volume_type, snapshot, volume)
+    if _is_releasing_snapshot(memory):
+        need = replace(need, snapshot=Allocation.LEAVING, volume=Allocation.NONE)
+    state = replace(quota_state_of(need, memory, now), backup_id=memory.backup_id or "")
+    if set_state is None or not set_state.leader or set_state.stage is SetStage.DONE:
         return state
     return replace(state, leads=set_state.members)
 
 
-def backup_standings(request: BackupRequest, memory: BackupMemory, now: datetime, project: str) -> dict[str, Standing]:
+def backup_quota_states(
+    request: BackupRequest, memory: BackupMemory, now: datetime, project: str
+) -> dict[str, QuotaState]:
     """Return the backup's quota state by project. It is empty before the volume is found, and after the end."""
     if memory.source is None or memory.is_final:
         return {}
-    return by_project(backup_standing(request, memory, now), memory, project)
+    return states_by_project(backup_quota_state(request, memory, now), memory, project)
 
 
-def with_quota_to_begin(seen: BackupObserved, context: TickContext) -> BackupObserved:
+def reserve_initial_quota(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
     request, memory = seen.request, seen.memory
     if memory.source is None or intents.has_created(memory):
         return seen
-    state = backup_standing(request, memory, seen.now)
+    state = backup_quota_state(request, memory, seen.now)
     if request.snapshot_id is not None and memory.snapshot_taken_at is None:
         seen = replace(seen, given=context.cinder.find_snapshot(request.snapshot_id))
     if seen.given is not None:  # the volume may have grown since
         state = replace(state, need=replace(state.need, size_gib=seen.given.size_gib))
-    return with_quota(seen, context, state, may_try=intents.find(memory, GIVE_BACK) is None)
+    return reserve_quota(seen, context, state, may_try=intents.find(memory, RELEASE_SNAPSHOT) is None)
 
 
-def with_quota_for(step: Step, seen: BackupObserved, context: TickContext) -> BackupObserved:
+def reserve_step_quota(step: Step, seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Reserve the quota that `step` would use. Return the observation, with a `shortage` if that is not possible."""
     if seen.memory.source is None:
         return seen
-    state = backup_standing(seen.request, seen.memory, seen.now)
+    state = backup_quota_state(seen.request, seen.memory, seen.now)
     if not isinstance(step, CreateVolume):
-        return with_quota_of_nodes(seen, context, state, step)
-    snapshot = Part.NONE if seen.request.snapshot_id else Part.HELD
-    need = replace(state.need, size_gib=step.snapshot.size_gib, snapshot=snapshot, volume=Part.LATER)
-    return with_quota(seen, context, replace(state, need=need))
+        return reserve_nodes_quota(seen, context, state, step)
+    snapshot = Allocation.NONE if seen.request.snapshot_id else Allocation.HELD
+    need = replace(state.need, size_gib=step.snapshot.size_gib, snapshot=snapshot, volume=Allocation.LATER)
+    return reserve_quota(seen, context, replace(state, need=need))
 
 
 def quota_step(o: BackupObserved, delete_snapshots: Callable[[BackupObserved], Step | None]) -> Step | None:
     """Return the step that handles a quota shortage, or None if there is none. Raise if it has lasted too long."""
-    if _is_giving_back(o.memory):
+    if _is_releasing_snapshot(o.memory):
         return delete_snapshots(o) or BeginAgain()
     if o.shortage is None:
-        _end_if_refused(o.memory)
+        _fail_after_refusals(o.memory)
         return None
     if o.shortage.passes:
-        return without_quota(o)
-    if o.snapshots and _can_begin_again(o):
+        return wait_for_quota(o)
+    if o.snapshots and _can_retake_snapshot(o):
         return GiveBack(o.shortage.message)
-    limit_seconds = (PATIENCE_WITH_SNAPSHOT if o.snapshots else PATIENCE).total_seconds()
+    limit_seconds = (QUOTA_TIMEOUT_WITH_SNAPSHOT if o.snapshots else QUOTA_TIMEOUT).total_seconds()
     if age_seconds(o, TOO_SMALL_SINCE) >= limit_seconds:
-        raise too_small(o.shortage, "then create a new VolumeBackup")
-    return without_quota(o, f"the backup fails after about {limit_seconds / 60:.0f} minutes without it")
+        raise quota_too_small_error(o.shortage, "then create a new VolumeBackup")
+    return wait_for_quota(o, f"the backup fails after about {limit_seconds / 60:.0f} minutes without it")
 
 
-def _end_if_refused(memory: BackupMemory) -> None:
+def _fail_after_refusals(memory: BackupMemory) -> None:
     """Raise if Cinder keeps refusing the first resource, so that a hidden quota cannot block a backup for ever."""
     error = memory.last_error
-    is_refused = error is not None and error.reason == OverQuota.default_reason and memory.failures >= REFUSED_TRIES
+    is_refused = error is not None and error.reason == OverQuota.default_reason and memory.failures >= MAX_REFUSALS
     if is_refused and not intents.has_created(memory):
-        raise OverQuota(f"{known(error).message}. It was refused {memory.failures} times")
+        raise OverQuota(f"{required(error).message}. It was refused {memory.failures} times")
 
 
-def _is_giving_back(memory: BackupMemory) -> bool:
-    return intents.find(memory, GIVE_BACK) is not None and not intents.is_done(memory, GIVE_BACK)
+def _is_releasing_snapshot(memory: BackupMemory) -> bool:
+    return intents.find(memory, RELEASE_SNAPSHOT) is not None and not intents.is_done(memory, RELEASE_SNAPSHOT)
 
 
-def _can_begin_again(o: BackupObserved) -> bool:
+def _can_retake_snapshot(o: BackupObserved) -> bool:
     """Return True if retries remain and nothing was, or may be, made from the snapshot: a new one has other data."""
     memory = o.memory
     return not (
@@ -127,7 +131,7 @@ def _can_begin_again(o: BackupObserved) -> bool:
         or intents.made_something(memory, intents.VOLUME)
         or intents.find(memory, intents.IMAGE)
         or (memory.transfer_attempt and not memory.no_ceph)  # a job checks at its end that its RBD snapshot exists
-        or intents.tries(memory, GIVE_BACK) > o.request.retry_limit
+        or intents.count_tries(memory, RELEASE_SNAPSHOT) > o.request.retry_limit
     )
 
 
@@ -135,10 +139,10 @@ def _can_begin_again(o: BackupObserved) -> bool:
 class GiveBack(Step):
     """Mark the snapshot for deletion, to free its quota. `why` describes the shortage."""
 
-    intent = GIVE_BACK
+    intent = RELEASE_SNAPSHOT
     why: str
 
-    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
         message = (
             f"not enough quota for the temporary volume: {self.why}. The snapshot is deleted, and taken again later"
         )
@@ -150,7 +154,7 @@ class GiveBack(Step):
 class BeginAgain(Step):
     """Forget the snapshot that was deleted to free quota, so that a new one is taken."""
 
-    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
         for step in (intents.SNAPSHOT, intents.VOLUME, DeleteSnapshot.intent, TOO_SMALL_SINCE):
             memory = intents.drop(memory, step)
-        return replace(intents.done(memory, GIVE_BACK), snapshot_taken_at=None, size_bytes=None)
+        return replace(intents.mark_done(memory, RELEASE_SNAPSHOT), snapshot_taken_at=None, size_bytes=None)

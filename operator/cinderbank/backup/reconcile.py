@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from cinderbank.backup.adoption import recorded_conditions, with_earlier
-from cinderbank.backup.freeze_hooks import holds_freeze, longest_wait_seconds
-from cinderbank.backup.quota import with_quota_for, with_quota_to_begin
+from cinderbank.backup.adoption import recorded_conditions, with_backup_to_adopt
+from cinderbank.backup.freeze_hooks import holds_freeze, max_wait_seconds
+from cinderbank.backup.quota import reserve_initial_quota, reserve_step_quota
 from cinderbank.backup.rules import next_step, with_updated_memory
 from cinderbank.backup.set_rules import is_snapshotting, observe_set, set_conditions
-from cinderbank.backup.source import of_claim, of_volume
+from cinderbank.backup.source import describe_pvc, describe_source
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, EncryptedVolumes
 from cinderbank.backup.transport import ceph
 from cinderbank.backup.transport.registry import TRANSPORTS
@@ -28,20 +28,26 @@ from cinderbank.facts import (
     VolumeId,
 )
 from cinderbank.runs import intents
-from cinderbank.runs.cleanup import IN_ORDER_SECONDS, cleaning_seconds, if_readable
-from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus, stalled
-from cinderbank.runs.pvc.interface import source_problem
-from cinderbank.runs.quota_steps import with_turn
-from cinderbank.runs.reconcile import Kind
-from cinderbank.runs.retry import messages_about
-from cinderbank.runs.rules import USELESS_SNAPSHOT, first_usable, still_there
-from cinderbank.runs.state import Memory, Phase, Temporary, known
-from cinderbank.runs.steps import TickContext
-from cinderbank.runs.transport.device import device_temporaries, with_check, with_device
+from cinderbank.runs.cleanup import ORDERED_CLEANUP_SECONDS, cleaning_seconds, try_observe
+from cinderbank.runs.conditions import (
+    ConditionInputs,
+    accepted_condition,
+    cleaned_up_condition,
+    kstatus_conditions,
+    stalled_conditions,
+)
+from cinderbank.runs.pvc.interface import source_pvc_error
+from cinderbank.runs.quota_steps import request_admission
+from cinderbank.runs.reconcile import RunKind
+from cinderbank.runs.retry import fetch_messages
+from cinderbank.runs.rules import UNUSABLE_SNAPSHOT, existing_images, first_usable
+from cinderbank.runs.state import Memory, Phase, TempResource, required
+from cinderbank.runs.steps import ReconcileContext
+from cinderbank.runs.transport.device import device_temporaries, with_attach_check, with_device
 from cinderbank.runs.transport.glance import failed_uploads, may_have_image
 
 
-def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
+def observe(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Return the observation with all that the rules need now. Read volumes before images (see `RunObserved`). Errors
     propagate, except that a clean-up tolerates an unreadable bank, so that the cloud can still be cleaned."""
     identity, request, memory = seen.identity, seen.request, seen.memory
@@ -51,7 +57,7 @@ def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
     cleaning = seen.is_ending
     seen = replace(seen, is_bank_read_only=context.is_bank_read_only)
     if memory.backup_id is None:
-        return seen if cleaning else (with_earlier if request.earlier else _with_source)(seen, context)
+        return seen if cleaning else (with_backup_to_adopt if request.earlier else _with_source)(seen, context)
     backup_id = memory.backup_id
     memory = replace(memory, site=memory.site or context.site)
     seen = replace(seen, memory=memory)
@@ -60,16 +66,16 @@ def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
     if cleaning and holds_freeze(memory):
         return seen  # the thaw comes before the clean-up
     if seen.set is not None and not cleaning:
-        return _with_own_snapshot(seen, context, backup_id)
+        return _with_member_snapshot(seen, context, backup_id)
     return _with_resources(seen, context, backup_id, cleaning=cleaning)
 
 
-def has_turn(memory: BackupMemory) -> bool:
+def has_left_queue(memory: BackupMemory) -> bool:
     """Return True if the backup has left the run queue for good. A set member queues after it has its snapshot."""
     return intents.has_created(memory) and (memory.set is None or intents.find(memory, intents.SESSION) is not None)
 
 
-def _with_own_snapshot(o: BackupObserved, context: TickContext, backup_id: BackupId) -> BackupObserved:
+def _with_member_snapshot(o: BackupObserved, context: ReconcileContext, backup_id: BackupId) -> BackupObserved:
     """Add what a member needs for its snapshot. Read nothing in other stages, so that no outage delays a thaw."""
     if o.memory.snapshot_taken_at is not None or not is_snapshotting(o):
         return o
@@ -78,45 +84,47 @@ def _with_own_snapshot(o: BackupObserved, context: TickContext, backup_id: Backu
     if not o.snapshots:
         o = _with_source(o, context)
     o = _with_source_for_deletion(o, context)
-    return replace(o, messages=messages_about(_suspects(o), o.memory, context.cinder))
+    return replace(o, messages=fetch_messages(_suspect_resources(o), o.memory, context.cinder))
 
 
-def _with_resources(o: BackupObserved, context: TickContext, backup_id: BackupId, *, cleaning: bool) -> BackupObserved:
+def _with_resources(
+    o: BackupObserved, context: ReconcileContext, backup_id: BackupId, *, cleaning: bool
+) -> BackupObserved:
     """Add the queue position, job, cloud resources and bank state, and reserve the quota for the next step."""
     memory = o.memory
-    if not cleaning and not has_turn(memory):
-        o = with_turn(o, context, with_quota_to_begin)
+    if not cleaning and not has_left_queue(memory):
+        o = request_admission(o, context, reserve_initial_quota)
     if (o.no_room or o.shortage) and memory.source is not None and not intents.find(memory, intents.SESSION):
         return o  # thousands of backups may wait, so waiting must cost no request
-    o = if_readable(o, lambda it: replace(it, transfer=context.transfers.observe()))
+    o = try_observe(o, lambda it: replace(it, transfer=context.transfers.observe()))
     tag = (intents.BACKUP_TAG, backup_id)
     # A resource cannot exist before its intent. Skipping these listings saves a sixth of all cloud requests.
     if cleaning or intents.find(memory, intents.VOLUME):
-        o = if_readable(o, lambda it: replace(it, volumes=context.cinder.volumes_tagged(*tag)), "volume")
-        o = if_readable(o, lambda it: with_device(it, context, *tag), "volume")
+        o = try_observe(o, lambda it: replace(it, volumes=context.cinder.volumes_tagged(*tag)), "volume")
+        o = try_observe(o, lambda it: with_device(it, context, *tag), "volume")
     needs_snapshot = intents.find(memory, intents.SNAPSHOT) and not ceph.job_has_snapshot(o)
-    if (cleaning or needs_snapshot) and not _snapshot_rests(o):
-        o = if_readable(o, lambda it: replace(it, snapshots=context.cinder.snapshots_tagged(*tag)), "snapshot")
+    if (cleaning or needs_snapshot) and not _is_snapshot_idle(o):
+        o = try_observe(o, lambda it: replace(it, snapshots=context.cinder.snapshots_tagged(*tag)), "snapshot")
         o = _with_source_for_deletion(o, context)
     if intents.find(memory, intents.IMAGE) or (cleaning and may_have_image(memory)):
         name = intents.image_name(backup_id)
-        o = if_readable(o, lambda it: replace(it, images=context.glance.images_named(name)), "image")
+        o = try_observe(o, lambda it: replace(it, images=context.glance.images_named(name)), "image")
     if is_committed(memory) and o.device is not None:
         return o  # the backup only waits for the detachment, and the bank does not change meanwhile
-    o = _with_bank(o, context, backup_id, tolerant=cleaning)
+    o = _with_bank(o, context, backup_id, cleaning=cleaning)
     if cleaning:
         return o
     o = _with_transports(o, context)
-    no_snapshot = first_usable(o.snapshots, USELESS_SNAPSHOT) is None
+    no_snapshot = first_usable(o.snapshots, UNUSABLE_SNAPSHOT) is None
     if memory.source is None or (memory.snapshot_taken_at is None and no_snapshot):
         o = _with_source(o, context)
     if o.given is None and not o.volumes:
-        o = _with_given(o, context)
-    o = with_updated_memory(replace(o, messages=messages_about(_suspects(o), memory, context.cinder)))
-    return with_quota_for(next_step(o), o, context)
+        o = _with_user_snapshot(o, context)
+    o = with_updated_memory(replace(o, messages=fetch_messages(_suspect_resources(o), memory, context.cinder)))
+    return reserve_step_quota(next_step(o), o, context)
 
 
-def _with_source_for_deletion(o: BackupObserved, context: TickContext) -> BackupObserved:
+def _with_source_for_deletion(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Add the source volume if a snapshot is about to be deleted; see `wait_before_deletion`."""
     for snapshot in o.snapshots:
         if snapshot.status == "error" or (o.is_ending and snapshot.status == "available"):
@@ -125,7 +133,7 @@ def _with_source_for_deletion(o: BackupObserved, context: TickContext) -> Backup
     return o
 
 
-def _with_transports(o: BackupObserved, context: TickContext) -> BackupObserved:
+def _with_transports(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     memory = o.memory
     if memory.transport is None and memory.source is not None and o.bank is not None and o.bank.intent:
         for transport in TRANSPORTS:
@@ -135,24 +143,24 @@ def _with_transports(o: BackupObserved, context: TickContext) -> BackupObserved:
     return o
 
 
-def _snapshot_rests(o: BackupObserved) -> bool:
+def _is_snapshot_idle(o: BackupObserved) -> bool:
     """Return True while no rule needs to see the snapshot, because its clone exists and must be deleted first."""
-    return bool(o.volumes) and o.memory.snapshot_taken_at is not None and cleaning_seconds(o) < IN_ORDER_SECONDS
+    return bool(o.volumes) and o.memory.snapshot_taken_at is not None and cleaning_seconds(o) < ORDERED_CLEANUP_SECONDS
 
 
 def is_committed(memory: Memory) -> bool:
     return memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
 
 
-def _with_given(o: BackupObserved, context: TickContext) -> BackupObserved:
+def _with_user_snapshot(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     if o.request.snapshot_id is None:
         return o
     return replace(o, given=context.cinder.find_snapshot(o.request.snapshot_id))
 
 
-def _with_source(o: BackupObserved, context: TickContext) -> BackupObserved:
+def _with_source(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Add the source volume. Until it is pinned, also add its PVC or server, Ceph access and encryption."""
-    o = _with_subject(_found_source(o, context), context)
+    o = _with_source_details(_with_source_volume(o, context), context)
     source = o.source
     if source is None or o.memory.source is not None:
         return o
@@ -162,60 +170,60 @@ def _with_source(o: BackupObserved, context: TickContext) -> BackupObserved:
     o = replace(o, keeps_secrets=context.bank.keeps_secrets())
     encryption = context.cinder.volume_encryption(source.id)
     if o.request.encrypted_volumes is EncryptedVolumes.REENCRYPT:
-        o = with_check(o, context, source.availability_zone, is_needed=True, is_encrypted=True)
+        o = with_attach_check(o, context, source.availability_zone, is_needed=True, is_encrypted=True)
     elif encryption is not None and o.keeps_secrets:
         # Check that the key can be read before anything is created.
         context.key_manager.read_secret(encryption.key_id)
     return replace(o, source=replace(source, encryption=encryption))
 
 
-def _with_subject(o: BackupObserved, context: TickContext) -> BackupObserved:
+def _with_source_details(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Add the PVC or server of the source volume, but only in the reconciliation that pins the source."""
     if o.source is None or o.memory.source is not None or not o.identity.has_finalizer:
         return o
     if o.claim is not None and o.claim_volume is not None:
-        return replace(o, subject=of_claim(o.claim, o.claim_volume))
-    return replace(o, subject=of_volume(o.source, o.identity, context, with_server=not o.request.server))
+        return replace(o, subject=describe_pvc(o.claim, o.claim_volume))
+    return replace(o, subject=describe_source(o.source, o.identity, context, with_server=not o.request.server))
 
 
-def _found_source(o: BackupObserved, context: TickContext) -> BackupObserved:
+def _with_source_volume(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     volume_id = o.memory.source.id if o.memory.source is not None else o.request.volume_id
     if volume_id is None and o.request.snapshot_id is not None:
-        o = _with_given(o, context)
+        o = _with_user_snapshot(o, context)
         volume_id = None if o.given is None else o.given.volume_id
         return o if volume_id is None else replace(o, source=context.cinder.find_volume(volume_id))
     if volume_id is not None:
         return replace(o, source=context.cinder.find_volume(volume_id))
     if o.request.claim_name is not None:
-        return _with_claim(o, context, o.request.claim_name)
+        return _with_pvc(o, context, o.request.claim_name)
     volumes = context.cinder.volumes_named(o.request.volume_name or "")
     return replace(
         o, source=volumes[0] if len(volumes) == 1 else None, source_ids=tuple(volume.id for volume in volumes)
     )
 
 
-def _with_claim(o: BackupObserved, context: TickContext, name: str) -> BackupObserved:
+def _with_pvc(o: BackupObserved, context: ReconcileContext, name: str) -> BackupObserved:
     """Add the PVC and its PersistentVolume, and the Cinder volume if those two are bound to each other."""
     pvc = context.claims.find_claim(name)
     volume = None
     if pvc is not None and pvc.volume_name:
         volume = context.claims.find_persistent_volume(pvc.volume_name)
     o = replace(o, claim=pvc, claim_volume=volume)
-    if volume is None or source_problem(name, pvc, volume) is not None:
+    if volume is None or source_pvc_error(name, pvc, volume) is not None:
         return o
     return replace(o, source=context.cinder.find_volume(VolumeId(volume.volume_handle)))
 
 
-def _with_bank(o: BackupObserved, context: TickContext, backup_id: BackupId, *, cleaning: bool) -> BackupObserved:
+def _with_bank(o: BackupObserved, context: ReconcileContext, backup_id: BackupId, *, cleaning: bool) -> BackupObserved:
     """Add the backup's state in the bank, and send the heartbeat. A clean-up sends none, and tolerates errors."""
     if isinstance(o.transfer, JobRunning) and not cleaning:
         # While our own job writes, the bank's state is known. This saves four requests per reconciliation.
-        context.bank.heartbeat(backup_id, known(o.memory.site))
+        context.bank.heartbeat(backup_id, required(o.memory.site))
         return replace(o, bank=BankFacts(intent=True))
     try:
-        facts = context.bank.observe(known(o.memory.site), backup_id)
+        facts = context.bank.observe(required(o.memory.site), backup_id)
         if facts.intent and not facts.sealed and not cleaning:
-            context.bank.heartbeat(backup_id, known(o.memory.site))
+            context.bank.heartbeat(backup_id, required(o.memory.site))
         return replace(o, bank=facts)
     except CinderbankError as error:
         if not cleaning:
@@ -223,31 +231,31 @@ def _with_bank(o: BackupObserved, context: TickContext, backup_id: BackupId, *, 
         return replace(o, bank=None, bank_error=error)
 
 
-def _suspects(o: BackupObserved) -> Sequence[tuple[SnapshotFacts | VolumeFacts, str]]:
+def _suspect_resources(o: BackupObserved) -> Sequence[tuple[SnapshotFacts | VolumeFacts, str]]:
     """Return the resources that may have failed, each with the step that created it."""
     snapshots = [(s, intents.SNAPSHOT) for s in o.snapshots if "error" in s.status]
     volumes = [(v, intents.VOLUME) for v in o.volumes if "error" in v.status]
     return [*snapshots, *volumes, *failed_uploads(o, intents.IMAGE, o.images)]
 
 
-def temporaries(o: BackupObserved) -> tuple[Temporary, ...]:
+def list_temporaries(o: BackupObserved) -> tuple[TempResource, ...]:
     intent = intents.find(o.memory, intents.SNAPSHOT)
     is_unread = (
         holds_freeze(o.memory) or ceph.job_has_snapshot(o) or (o.memory.outcome is None and (o.set or o.no_room))
     )
-    snapshots = [Temporary("snapshot", each.id, each.name) for each in o.snapshots]
-    if intent and intent.resource_id and (is_unread or _snapshot_rests(o)) and not snapshots:
+    snapshots = [TempResource("snapshot", each.id, each.name) for each in o.snapshots]
+    if intent and intent.resource_id and (is_unread or _is_snapshot_idle(o)) and not snapshots:
         # Snapshots were not listed (a waiting set member sends no request at all), so use the recorded ID.
-        snapshots = [Temporary("snapshot", intent.resource_id, intents.snapshot_name(known(o.memory.backup_id)))]
+        snapshots = [TempResource("snapshot", intent.resource_id, intents.snapshot_name(required(o.memory.backup_id)))]
     return (
         *snapshots,
-        *(Temporary("volume", each.id, each.name) for each in o.volumes),
-        *(Temporary("image", each.id, each.name) for each in still_there(o.images)),
+        *(TempResource("volume", each.id, each.name) for each in o.volumes),
+        *(TempResource("image", each.id, each.name) for each in existing_images(o.images)),
         *device_temporaries(o),
     )
 
 
-def progress(o: BackupObserved, memory: BackupMemory) -> TransferProgress | None:
+def backup_progress(o: BackupObserved, memory: BackupMemory) -> TransferProgress | None:
     if isinstance(o.transfer, JobRunning | TransferSucceeded):
         return o.transfer.progress
     bank = o.bank
@@ -264,25 +272,25 @@ def progress(o: BackupObserved, memory: BackupMemory) -> TransferProgress | None
     )
 
 
-def backup_conditions(s: Situation, request: BackupRequest) -> tuple[Condition, ...]:
+def backup_conditions(s: ConditionInputs, request: BackupRequest) -> tuple[Condition, ...]:
     for_set = () if request.set is None else set_conditions(request, s.memory)
     if s.memory.adopted:
         for_set = recorded_conditions(s.memory)
-    *health, banked = readiness(s)
-    return (*health, accepted(s), banked, cleaned_up(s), *for_set)
+    *health, banked = readiness_conditions(s)
+    return (*health, accepted_condition(s), banked, cleaned_up_condition(s), *for_set)
 
 
-def readiness(s: Situation) -> tuple[Condition, ...]:
+def readiness_conditions(s: ConditionInputs) -> tuple[Condition, ...]:
     """Return Ready, Reconciling, Stalled and Banked. A blocked deletion takes precedence over a lost backup."""
-    loss, health = s.memory.outcome and s.memory.loss, kstatus(s)
+    loss, health = s.memory.outcome and s.memory.loss, kstatus_conditions(s)
     if loss is None:
-        return (*health, _banked(s))
+        return (*health, _banked_condition(s))
     if not s.deleting or health[0].status == "True":
-        health = stalled(loss.reason, loss.message)
+        health = stalled_conditions(loss.reason, loss.message)
     return (*health, Condition("Banked", "False", loss.reason, loss.message))
 
 
-def _banked(s: Situation) -> Condition:
+def _banked_condition(s: ConditionInputs) -> Condition:
     outcome = s.memory.outcome
     if outcome is None:
         return Condition("Banked", "False", "NotCommitted", "the backup is not committed to the bank yet")
@@ -290,13 +298,13 @@ def _banked(s: Situation) -> Condition:
     return Condition("Banked", status, outcome.reason, outcome.message)
 
 
-BACKUP = Kind(
+BACKUP = RunKind(
     observation=BackupObserved,
     observe=observe,
     with_updated_memory=with_updated_memory,
     next_step=next_step,
     phases=(
-        (intents.SEAL, Phase.COMMITTING),
+        (intents.COMMIT, Phase.COMMITTING),
         (intents.TRANSFER, Phase.TRANSFERRING),
         (intents.IMAGE, Phase.IMAGING),
         (intents.VOLUME, Phase.CLONING),
@@ -304,7 +312,7 @@ BACKUP = Kind(
         (intents.SNAPSHOT, Phase.SNAPSHOTTING),
     ),
     conditions=backup_conditions,
-    temporaries=temporaries,
-    progress=progress,
-    longest_wait_seconds=longest_wait_seconds,
+    temporaries=list_temporaries,
+    progress=backup_progress,
+    longest_wait_seconds=max_wait_seconds,
 )

@@ -35,17 +35,17 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from cinderbank.backup.adoption import adopting
+from cinderbank.backup.adoption import adopt_existing
 from cinderbank.backup.compat import leaving_glance
-from cinderbank.backup.encryption import key_first, own_image_ids, refuse_source
+from cinderbank.backup.encryption import check_encrypted_source, delete_key_first, own_image_ids
 from cinderbank.backup.quota import quota_step
-from cinderbank.backup.set_rules import set_step
+from cinderbank.backup.set_rules import next_member_step
 from cinderbank.backup.size import with_disk_size
 from cinderbank.backup.snapshot import (
     READY_VOLUME,
     clone_snapshot,
     is_busy,
-    source_not_found,
+    source_not_found_error,
     wait_before_deletion,
     wait_while_busy,
 )
@@ -65,40 +65,40 @@ from cinderbank.backup.transport.registry import TRANSPORTS, choose_transport
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, Retryable, SourceGone, format_names
 from cinderbank.facts import BANK_GONE, GIB, JobRunning, TransferSucceeded, VolumeFacts
 from cinderbank.runs import intents
-from cinderbank.runs.cleanup import SNAPSHOT_LAST_SECONDS, cleaning_seconds, each_of, is_hopeless
-from cinderbank.runs.pvc.interface import source_problem
+from cinderbank.runs.cleanup import SNAPSHOT_LAST_SECONDS, cleaning_seconds, pick_cleanup_step, should_give_up
+from cinderbank.runs.pvc.interface import source_pvc_error
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.runs.rules import (
     HELD,
-    HELD_BEAT_SECONDS,
+    HELD_POLL_SECONDS,
+    apply_backoff,
+    apply_rules,
+    clean_up_late,
     delete_volumes,
     deleting_seconds,
     end_transfer,
-    first_answer,
+    ensure_finalizer,
+    finalizer_step,
     first_usable,
-    guarded,
-    held_back,
-    late,
-    paced,
-    queued,
-    released,
+    ignore_unstarted,
+    throttle_delete,
     transfer_step,
-    untouched,
+    wait_in_queue,
     wait_until_settled,
 )
-from cinderbank.runs.state import Outcome, Phase
+from cinderbank.runs.state import Phase, RunOutcome
 from cinderbank.runs.steps import AddFinalizer, BackOff, ChooseTransport, Conclude, DeleteSnapshot, Finish, Step, Wait
-from cinderbank.runs.transport.device import device_kept
-from cinderbank.runs.transport.interface import chosen, clean_up_abandoned
-from cinderbank.runs.volume_properties import not_backed_up
+from cinderbank.runs.transport.device import wait_for_pv_deletion
+from cinderbank.runs.transport.interface import chosen_transport, clean_up_abandoned
+from cinderbank.runs.volume_properties import describe_omissions
 
 DELETABLE_SNAPSHOT = frozenset({"available", "error", "error_deleting"})
-NAMED_AT_MOST = 5
+MAX_IDS_IN_MESSAGE = 5
 
 
 def next_step(o: BackupObserved) -> Step:
     """Return the step of the first rule that applies. During a back-off, a wait replaces a step with an effect."""
-    return held_back(o, key_first(o, first_answer(RULES, o)))
+    return apply_backoff(o, delete_key_first(o, apply_rules(RULES, o)))
 
 
 def with_updated_memory(o: BackupObserved) -> BackupObserved:
@@ -106,14 +106,14 @@ def with_updated_memory(o: BackupObserved) -> BackupObserved:
     memory = o.memory
     if memory.ignores_delete and o.request.deletion_policy is DeletionPolicy.RETAIN:
         memory = replace(memory, ignores_delete=None)
-    memory = intents.listed(memory, intents.SNAPSHOT, [s.id for s in o.snapshots])
-    memory = intents.listed(memory, intents.VOLUME, [v.id for v in o.volumes])
-    memory = intents.listed(memory, intents.IMAGE, own_image_ids(o.images, memory))
+    memory = intents.record_listing(memory, intents.SNAPSHOT, [s.id for s in o.snapshots])
+    memory = intents.record_listing(memory, intents.VOLUME, [v.id for v in o.volumes])
+    memory = intents.record_listing(memory, intents.IMAGE, own_image_ids(o.images, memory))
     if o.bank is not None and o.bank.intent:
-        memory = intents.done(memory, intents.SESSION)
+        memory = intents.mark_done(memory, intents.SESSION)
     if o.bank is not None and o.bank.sealed:
         memory = replace(
-            intents.done(memory, intents.SEAL), manifest_digest=memory.manifest_digest or o.bank.manifest_digest
+            intents.mark_done(memory, intents.COMMIT), manifest_digest=memory.manifest_digest or o.bank.manifest_digest
         )
     if o.bank is not None and o.bank.locked_until is not None:
         memory = replace(memory, locked_until=o.bank.locked_until)
@@ -123,12 +123,12 @@ def with_updated_memory(o: BackupObserved) -> BackupObserved:
         memory = replace(memory, content_format=o.bank.content_format)
     if isinstance(o.transfer, TransferSucceeded):
         memory = replace(memory, content_hash=o.transfer.content_hash)
-    memory = with_disk_size(o, _with_recovery_point(o, memory))
+    memory = with_disk_size(o, _with_snapshot_facts(o, memory))
     is_not_ready = o.source is not None and o.source.status not in READY_VOLUME
     return replace(o, memory=intents.track_since(memory, intents.BUSY, o.now, holds=is_not_ready))
 
 
-def _with_recovery_point(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
+def _with_snapshot_facts(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
     """Return the state with the time and size of the backup, once its snapshot is `available`. The size comes from the
     snapshot, because the volume may be extended at any time."""
     if memory.snapshot_taken_at is not None or memory.source is None:
@@ -145,15 +145,15 @@ def _with_recovery_point(o: BackupObserved, memory: BackupMemory) -> BackupMemor
     )
 
 
-def ended(o: BackupObserved) -> Step | None:
+def handle_finished(o: BackupObserved) -> Step | None:
     """Once the outcome is final, delete resources that appeared late, and apply the deletion policy."""
     outcome = o.memory.outcome
     if outcome is None or not outcome.final:
         return None
-    if step := late(o, lambda: _clean_cloud(o)):
+    if step := clean_up_late(o, lambda: _clean_cloud(o)):
         return step
     deletes = o.request.deletion_policy is DeletionPolicy.DELETE and not o.memory.ignores_delete
-    return released(
+    return finalizer_step(
         o,
         keeps_end_product=outcome.phase is Phase.COMPLETED and deletes,
         delete_end_product=lambda: _delete_from_bank(o),
@@ -163,36 +163,36 @@ def ended(o: BackupObserved) -> Step | None:
 def _delete_from_bank(o: BackupObserved) -> Step | None:
     if o.request.hold:
         return Wait(
-            HELD_BEAT_SECONDS,
+            HELD_POLL_SECONDS,
             HELD,
             f"spec.hold of {o.identity.name} is true, so neither the backup in the bank nor the object is deleted."
             " Set spec.hold to false to delete both, or spec.deletionPolicy to Retain to delete only the object",
         )
-    if o.memory.backup_id is None or intents.is_done(o.memory, intents.FREE):
+    if o.memory.backup_id is None or intents.is_done(o.memory, intents.DELETE_BACKUP):
         return None
     if o.memory.loss is not None and o.memory.loss.reason == BANK_GONE:
         return None  # there is nothing to delete from, and the BackupBank would refuse for ever
     return DeleteFromBank()
 
 
-def read_only(o: BackupObserved) -> Step | None:
+def refuse_read_only(o: BackupObserved) -> Step | None:
     memory = o.memory
     if not o.is_bank_read_only or o.is_ending or (o.bank and o.bank.sealed):
         return None
     error = Forbidden("the bank is read-only; back up to a bank with accessMode ReadWrite", reason="BankReadOnly")
     if intents.has_created(memory) or (memory.set is not None and memory.set.leader):
         raise error
-    return guarded(o) or BackOff(error)
+    return ensure_finalizer(o) or BackOff(error)
 
 
-def in_set(o: BackupObserved) -> Step | None:
-    return None if o.set is None else set_step(o, clone_snapshot)
+def coordinate_set(o: BackupObserved) -> Step | None:
+    return None if o.set is None else next_member_step(o, clone_snapshot)
 
 
-def committed(o: BackupObserved) -> Step | None:
+def finish_committed(o: BackupObserved) -> Step | None:
     outcome = o.memory.outcome
     if outcome is not None and outcome.phase is Phase.COMPLETED:
-        return _clean_cloud(o) or device_kept(o) or Finish(replace(outcome, final=True))
+        return _clean_cloud(o) or wait_for_pv_deletion(o) or Finish(replace(outcome, final=True))
     if o.bank is None or not o.bank.sealed:
         return None
     if o.bank.not_ours:
@@ -201,33 +201,33 @@ def committed(o: BackupObserved) -> Step | None:
         raise DataCorrupt(o.bank.not_ours, reason=o.bank.not_ours_reason)
     # A commit record means that the backup exists, even if the run was about to fail or to be canceled.
     message = f"backup {o.memory.backup_id} is committed to the bank"
-    if omissions := not_backed_up(o.memory.source_tags or {}):
+    if omissions := describe_omissions(o.memory.source_tags or {}):
         message += f", but {omissions}"
-    return Conclude(Outcome(Phase.COMPLETED, "Committed", message, o.now))
+    return Conclude(RunOutcome(Phase.COMPLETED, "Committed", message, o.now))
 
 
-def ending(o: BackupObserved) -> Step | None:
+def finish_aborted(o: BackupObserved) -> Step | None:
     if o.memory.outcome is None:
         return None
-    return _clean_cloud(o) or _clean_bank(o) or device_kept(o) or Finish(replace(o.memory.outcome, final=True))
+    return _clean_cloud(o) or _clean_bank(o) or wait_for_pv_deletion(o) or Finish(replace(o.memory.outcome, final=True))
 
 
-def canceled(o: BackupObserved) -> Step | None:
+def handle_cancel(o: BackupObserved) -> Step | None:
     if not o.is_canceled:
         return None
-    if o.bank is None and intents.find(o.memory, intents.SEAL) is not None:
-        return _bank_unknown(o)  # it may be committed already
+    if o.bank is None and intents.find(o.memory, intents.COMMIT) is not None:
+        return _back_off_for_bank(o)  # it may be committed already
     cause = "by spec.cancel" if o.request.cancel else "because the object was deleted"
     message = f"canceled {cause} before the backup was committed; nothing is kept"
-    return Conclude(Outcome(Phase.CANCELED, "Canceled", message, o.now))
+    return Conclude(RunOutcome(Phase.CANCELED, "Canceled", message, o.now))
 
 
-def source(o: BackupObserved) -> Step | None:
+def pin_source(o: BackupObserved) -> Step | None:
     """Return the next step towards recording the source volume in the status, or None once it is recorded."""
     if o.memory.source is not None and o.memory.backup_id is not None:
         return None
     try:
-        found = _checked_source(o)
+        found = _require_source(o)
     except Retryable as error:
         return BackOff(error)
     if not o.identity.has_finalizer:
@@ -237,13 +237,13 @@ def source(o: BackupObserved) -> Step | None:
     return PinSource(found, o.subject.claim, ceph.choose(o))
 
 
-def quota(o: BackupObserved) -> Step | None:
+def handle_quota(o: BackupObserved) -> Step | None:
     return quota_step(o, _delete_snapshots)
 
 
-def session(o: BackupObserved) -> Step | None:
+def ensure_session(o: BackupObserved) -> Step | None:
     if o.bank is None:
-        return _bank_unknown(o)
+        return _back_off_for_bank(o)
     if o.bank.intent:
         return None
     if intents.is_done(o.memory, intents.SESSION):
@@ -255,11 +255,11 @@ def session(o: BackupObserved) -> Step | None:
     return OpenSession(incremental=o.request.incremental is Incremental.AUTO)
 
 
-def transport(o: BackupObserved) -> Step | None:
+def ensure_transport(o: BackupObserved) -> Step | None:
     return None if o.memory.transport else ChooseTransport(choose_transport(o))
 
 
-def sealing(o: BackupObserved) -> Step | None:
+def commit_if_ready(o: BackupObserved) -> Step | None:
     if o.bank is None or not o.bank.manifest or isinstance(o.transfer, JobRunning):
         return None
     if o.bank.not_ours:
@@ -271,18 +271,18 @@ def sealing(o: BackupObserved) -> Step | None:
     return Seal()
 
 
-def transfer(o: BackupObserved) -> Step | None:
-    return clean_up_abandoned(TRANSPORTS, o) or chosen(TRANSPORTS, o.memory).check_job(o) or transfer_step(o)
+def monitor_transfer(o: BackupObserved) -> Step | None:
+    return clean_up_abandoned(TRANSPORTS, o) or chosen_transport(TRANSPORTS, o.memory).check_job(o) or transfer_step(o)
 
 
-def prepare(o: BackupObserved) -> Step:
-    return chosen(TRANSPORTS, o.memory).prepare(o)
+def prepare_transfer(o: BackupObserved) -> Step:
+    return chosen_transport(TRANSPORTS, o.memory).prepare(o)
 
 
 def _clean_cloud(o: BackupObserved) -> Step | None:
     """Return the next clean-up step, or None once no cloud resource of this backup exists or can still appear."""
     snapshots_wait = (o.volumes or o.unread) and cleaning_seconds(o) < SNAPSHOT_LAST_SECONDS
-    return each_of(
+    return pick_cleanup_step(
         o,
         end_transfer(o),
         *(each.clean_up(o) for each in TRANSPORTS),
@@ -295,7 +295,7 @@ def _clean_cloud(o: BackupObserved) -> Step | None:
 def _delete_snapshots(o: BackupObserved) -> Step | None:
     for snapshot in o.snapshots:
         if snapshot.status in DELETABLE_SNAPSHOT:
-            return wait_before_deletion(o, "CleaningUp") or paced(o, DeleteSnapshot(snapshot.id))
+            return wait_before_deletion(o, "CleaningUp") or throttle_delete(o, DeleteSnapshot(snapshot.id))
     for snapshot in o.snapshots:
         message = f"waiting until snapshot {snapshot.id}, which is {snapshot.status}, is deleted"
         return Wait(poll_seconds(deleting_seconds(o, DeleteSnapshot.intent)), "CleaningUp", message)
@@ -316,22 +316,22 @@ def _clean_bank(o: BackupObserved) -> Step | None:
     if o.is_offline and is_optional:
         return None
     if o.bank is None:
-        leave_to_gc = not memory.transfer_attempt and o.bank_error is not None and is_hopeless(o.bank_error, memory)
-        return None if leave_to_gc else _bank_unknown(o)
+        leave_to_gc = not memory.transfer_attempt and o.bank_error is not None and should_give_up(o.bank_error, memory)
+        return None if leave_to_gc else _back_off_for_bank(o)
     if o.bank.sealed:
         return None  # keep it: the manifest is not ours (see `finish_committed`), but readers see a backup
     # An unanswered commit request could still take effect, and would commit what is deleted here.
-    return wait_until_settled(o, intents.SEAL) or DiscardSession(is_optional)
+    return wait_until_settled(o, intents.COMMIT) or DiscardSession(is_optional)
 
 
-def _bank_unknown(o: BackupObserved) -> BackOff:
+def _back_off_for_bank(o: BackupObserved) -> BackOff:
     return BackOff(o.bank_error or CinderbankError("the bank could not be read"))
 
 
-def _checked_source(o: BackupObserved) -> VolumeFacts:
+def _require_source(o: BackupObserved) -> VolumeFacts:
     """Return the volume to back up, or raise why there is none. The error is Retryable if there may be one later."""
     request = o.request
-    if request.claim_name is not None and (problem := source_problem(request.claim_name, o.claim, o.claim_volume)):
+    if request.claim_name is not None and (problem := source_pvc_error(request.claim_name, o.claim, o.claim_volume)):
         raise problem
     if request.snapshot_id is not None and o.given is None:
         raise SourceGone(
@@ -342,34 +342,34 @@ def _checked_source(o: BackupObserved) -> VolumeFacts:
     if len(o.source_ids) > 1:
         raise InvalidSpec(
             f'spec.source.volumeName "{o.request.volume_name}" names {len(o.source_ids)} volumes of '
-            f"this project: {format_names(o.source_ids, most=NAMED_AT_MOST)}; set spec.source.volumeID instead",
+            f"this project: {format_names(o.source_ids, most=MAX_IDS_IN_MESSAGE)}; set spec.source.volumeID instead",
             reason="VolumeNameAmbiguous",
         )
     if o.source is None:
-        raise source_not_found(o)
+        raise source_not_found_error(o)
     if o.source.encrypted:
-        refuse_source(o, o.source)
+        check_encrypted_source(o, o.source)
     return o.source
 
 
 RULES = (
-    ended,
-    untouched,
-    adopting,
-    read_only,
-    in_set,
-    committed,
-    ending,
-    canceled,
-    source,
-    guarded,
-    queued,
-    quota,
-    session,
-    transport,
-    sealing,
+    handle_finished,
+    ignore_unstarted,
+    adopt_existing,
+    refuse_read_only,
+    coordinate_set,
+    finish_committed,
+    finish_aborted,
+    handle_cancel,
+    pin_source,
+    ensure_finalizer,
+    wait_in_queue,
+    handle_quota,
+    ensure_session,
+    ensure_transport,
+    commit_if_ready,
     leaving_glance,
-    transfer,
-    prepare,
+    monitor_transfer,
+    prepare_transfer,
 )
 """The last rule always returns a step."""

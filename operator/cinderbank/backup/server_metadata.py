@@ -12,20 +12,20 @@ from typing import Annotated, Self
 from pydantic import AfterValidator, Field, ValidationError
 
 from cinderbank.facts import Attachment
-from cinderbank.model import ApiModel, CloudID, Cut
+from cinderbank.model import ApiModel, CloudID, TruncateTo
 
-MOST_VOLUMES = 128
-MOST_PORTS = 32
-MOST_NAMES = 16
+MAX_SERVER_VOLUMES = 128
+MAX_SERVER_PORTS = 32
+MAX_LIST_ITEMS = 16
 
 
-def _printable(text: str) -> str:
+def _make_printable(text: str) -> str:
     return "".join(each if each.isprintable() else "\N{REPLACEMENT CHARACTER}" for each in text)
 
 
-Name = Annotated[str, Cut(255), AfterValidator(_printable)]
-Address = Annotated[str, Cut(45), AfterValidator(_printable)]
-Figure = Annotated[int, Field(ge=0, le=1 << 40)]
+Name = Annotated[str, TruncateTo(255), AfterValidator(_make_printable)]
+Address = Annotated[str, TruncateTo(45), AfterValidator(_make_printable)]
+BoundedInt = Annotated[int, Field(ge=0, le=1 << 40)]
 
 
 class Flavor(ApiModel):
@@ -33,9 +33,9 @@ class Flavor(ApiModel):
 
     name: Name
     """Name of the flavor."""
-    vcpus: Figure = 0
+    vcpus: BoundedInt = 0
     """Number of virtual CPUs."""
-    ram_mib: Figure = 0
+    ram_mib: BoundedInt = 0
     """Memory in MiB."""
 
 
@@ -48,7 +48,7 @@ class Port(ApiModel):
     """Name of the network."""
     mac_address: Address = ""
     """MAC address."""
-    addresses: Annotated[tuple[Address, ...], Field(max_length=MOST_NAMES)] = ()
+    addresses: Annotated[tuple[Address, ...], Field(max_length=MAX_LIST_ITEMS)] = ()
     """Fixed and floating IP addresses."""
 
 
@@ -65,7 +65,7 @@ class AttachedVolume(ApiModel):
     """True if the volume is left out on purpose. The set is complete without it."""
 
 
-class Server(ApiModel):
+class ServerDescription(ApiModel):
     """A Nova server as it was when its volumes were backed up."""
 
     id: CloudID
@@ -74,7 +74,7 @@ class Server(ApiModel):
     """Name of the server."""
     set_id: CloudID
     """The same in all backups that were made together. A restore of the server never mixes sets."""
-    volumes: Annotated[tuple[AttachedVolume, ...], Field(max_length=MOST_VOLUMES)]
+    volumes: Annotated[tuple[AttachedVolume, ...], Field(max_length=MAX_SERVER_VOLUMES)]
     """The attached volumes: the boot volume first, then by device."""
     flavor: Flavor | None = None
     """The flavor. Unset if Nova did not describe the server."""
@@ -85,9 +85,9 @@ class Server(ApiModel):
     """Availability zone in Nova."""
     key_name: Name | None = None
     """Name of the key pair."""
-    security_groups: Annotated[tuple[Name, ...], Field(max_length=MOST_NAMES)] = ()
+    security_groups: Annotated[tuple[Name, ...], Field(max_length=MAX_LIST_ITEMS)] = ()
     """Names of the security groups."""
-    ports: Annotated[tuple[Port, ...], Field(max_length=MOST_PORTS)] = ()
+    ports: Annotated[tuple[Port, ...], Field(max_length=MAX_SERVER_PORTS)] = ()
     """The network interfaces."""
 
     def excluding(self, volume_ids: Collection[str]) -> Self:

@@ -23,57 +23,57 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from cinderbank.backup.freeze_hooks import EndSnapshots, FindPods, Freeze, Thaw, awaited_hook, thawing
-from cinderbank.backup.quota import backup_standing
-from cinderbank.backup.sets import Hooks, Member, OnError, Problem, SetFacts, SetMemory, Sets, Stage
+from cinderbank.backup.freeze_hooks import EndSnapshots, FindPods, Freeze, Thaw, begin_thaw, format_awaited_hook
+from cinderbank.backup.quota import backup_quota_state
+from cinderbank.backup.sets import Hooks, OnError, SetFacts, SetMember, SetMemory, Sets, SetStage, SnapshotProblem
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
 from cinderbank.errors import CinderbankError, ResourceFailed, Retryable, StoreFull, needs_human
 from cinderbank.facts import Condition
 from cinderbank.runs import intents
-from cinderbank.runs.quota import SHARED_READING, Need, Part
-from cinderbank.runs.quota_steps import TOO_SMALL_SINCE, WAITING_FOR_QUOTA, with_quota, without_quota
+from cinderbank.runs.quota import QUOTA_CACHE_TTL, Allocation, QuotaNeed
+from cinderbank.runs.quota_steps import TOO_SMALL_SINCE, WAITING_FOR_QUOTA, reserve_quota, wait_for_quota
 from cinderbank.runs.retry import poll_seconds
-from cinderbank.runs.rules import age_seconds, guarded
-from cinderbank.runs.state import M, known
-from cinderbank.runs.steps import Step, TickContext, Wait
+from cinderbank.runs.rules import age_seconds, ensure_finalizer
+from cinderbank.runs.state import M, required
+from cinderbank.runs.steps import ReconcileContext, Step, Wait
 
-MISSING_MEMBER = timedelta(minutes=2)
+MEMBER_TIMEOUT = timedelta(minutes=2)
 """How long a set waits for a member that does not exist, or that cannot begin."""
-SILENT_LEADER = timedelta(minutes=10)
+LEADER_TIMEOUT = timedelta(minutes=10)
 """How long after the leader's deadline the other members stop waiting for it."""
 TOO_LATE = "SnapshotTooLate"
-WOKEN_SECONDS = 30.0
+SET_POLL_SECONDS = 30.0
 """Only a fallback: a member is woken when another one advances."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SetContext(TickContext):
+class SetContext(ReconcileContext):
     """The reconciliation context of a set member."""
 
     sets: Sets
     hooks: Hooks
 
 
-def observe_set(o: BackupObserved, context: TickContext) -> BackupObserved:
+def observe_set(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Add the facts of the set, unless this member is done with it. A future leader also checks quota and bank."""
     assert isinstance(context, SetContext)
     state = o.memory.set
-    if state is not None and state.stage is Stage.DONE and not o.is_ending:
-        problem = problem_of(o.request, o.memory)
+    if state is not None and state.stage is SetStage.DONE and not o.is_ending:
+        problem = snapshot_problem(o.request, o.memory)
         if problem is None or not problem.fatal:
             return o
     facts = SetFacts(context.sets.members())
     o = replace(o, set=facts)
-    if state is not None and state.stage is Stage.WAITING_FOR_RUN:
+    if state is not None and state.stage is SetStage.WAITING_FOR_RUN:
         facts = replace(facts, run_is_snapshotting=context.sets.run_is_snapshotting())
-    if (state is None or not state.leader) and not o.is_ending and _gather(o) is None:
-        o = _with_quota(o, context)
+    if (state is None or not state.leader) and not o.is_ending and _gather_members(o) is None:
+        o = _reserve_set_quota(o, context)
         if not o.is_bank_read_only and (o.shortage is None or not o.shortage.passes):
-            _try_bank(context)
+            _check_bank(context)
     return replace(o, set=facts)
 
 
-def _try_bank(context: TickContext) -> None:
+def _check_bank(context: ReconcileContext) -> None:
     """Raise if the bank would refuse the backups of the set, whose sessions open only after hooks and snapshots. Ignore
     an outage, because the snapshots can be kept until it ends."""
     try:
@@ -83,31 +83,32 @@ def _try_bank(context: TickContext) -> None:
             raise
 
 
-def _with_quota(o: BackupObserved, context: TickContext) -> BackupObserved:
+def _reserve_set_quota(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Reserve quota for the snapshots of all members, and for one temporary volume if any of them needs it."""
-    members = [each for each in _without_leader(o) if each.backup_id]
+    members = [each for each in _leaderless_members(o) if each.backup_id]
     needs = [
-        Need(each.size_gib, each.volume_type, volume=Part.LATER if each.needs_volume else Part.NONE) for each in members
+        QuotaNeed(each.size_gib, each.volume_type, volume=Allocation.LATER if each.needs_volume else Allocation.NONE)
+        for each in members
     ]
-    state = replace(backup_standing(o.request, o.memory, o.now), leads=tuple(each.backup_id for each in members))
-    return with_quota(o, context, state, needs, may_try=_must_hold(o.request))
+    state = replace(backup_quota_state(o.request, o.memory, o.now), leads=tuple(each.backup_id for each in members))
+    return reserve_quota(o, context, state, needs, may_try=_needs_consistency(o.request))
 
 
 def is_snapshotting(o: BackupObserved) -> bool:
     """Return True while this member's leader waits for snapshots. A stuck leader gets False, because another failed
     attempt at its own snapshot would delay the thaw again."""
-    leader = _leader(o)
+    leader = _find_leader(o)
     if leader is None or (leader.is_stuck and leader.backup_id == o.memory.backup_id):
         return False
-    return leader.stage is Stage.SNAPSHOTTING and o.now <= known(leader.set).deadline
+    return leader.stage is SetStage.SNAPSHOTTING and o.now <= required(leader.set).deadline
 
 
-def _leader(o: BackupObserved) -> Member | None:
+def _find_leader(o: BackupObserved) -> SetMember | None:
     leader = None if o.memory.set is None else o.memory.set.leader
-    return next((each for each in known(o.set).members if each.leads and each.backup_id == leader), None)
+    return next((each for each in required(o.set).members if each.leads and each.backup_id == leader), None)
 
 
-def set_step(o: BackupObserved, snapshot_step: Callable[[BackupObserved], Step]) -> Step | None:
+def next_member_step(o: BackupObserved, snapshot_step: Callable[[BackupObserved], Step]) -> Step | None:
     """Return the next step of a set member, or None if it is ending and may clean up. Raise if it must fail."""
     state = o.memory.set
 
@@ -117,38 +118,42 @@ def set_step(o: BackupObserved, snapshot_step: Callable[[BackupObserved], Step])
         step = snapshot_step(o)
         return None if isinstance(step, CreateVolume) else step
 
-    if state is not None and state.leader == o.memory.backup_id and (step := guarded(o) or _lead(o, state, snapshot)):
+    if (
+        state is not None
+        and state.leader == o.memory.backup_id
+        and (step := ensure_finalizer(o) or _leader_step(o, state, snapshot))
+    ):
         return step
     if o.is_ending:
         return None
     if state is None or not state.leader:
-        return _gather(o) or _begin(o)
-    if state.stage is Stage.DONE:
-        problem = known(problem_of(o.request, o.memory))
+        return _gather_members(o) or _begin_set(o)
+    if state.stage is SetStage.DONE:
+        problem = required(snapshot_problem(o.request, o.memory))
         error = o.memory.last_error if problem.reason == TOO_LATE else None
         cause = "" if error is None else f". The last error was {error.reason}: {error.message}"
         raise ResourceFailed(problem.message + cause, reason=problem.reason)
-    return guarded(o) or _follow(o, state, snapshot)
+    return ensure_finalizer(o) or _follower_step(o, state, snapshot)
 
 
-def _gather(o: BackupObserved) -> Step | None:
+def _gather_members(o: BackupObserved) -> Step | None:
     """Return the step that follows a leader or waits for other members. Return None if this member is to lead now."""
-    members, size = known(o.set).members, known(o.request.set).size
+    members, size = required(o.set).members, required(o.request.set).size
     for each in members:
         if each.set is not None and o.memory.backup_id in each.set.members:
-            return MoveOn(SetMemory(Stage.FOLLOWING, each.set.deadline, each.backup_id))
-    candidates = _without_leader(o)
-    waited, limit = o.now - known(o.memory.started_at), o.request.timeouts.snapshot
+            return MoveOn(SetMemory(SetStage.FOLLOWING, each.set.deadline, each.backup_id))
+    candidates = _leaderless_members(o)
+    waited, limit = o.now - required(o.memory.started_at), o.request.timeouts.snapshot
     is_slow = any(not each.backup_id and each.is_active for each in candidates)
     is_missing = len(members) < size or any(not each.backup_id for each in candidates)
-    if (is_slow and waited < limit) or (is_missing and waited < MISSING_MEMBER):
-        return _wait(f"waiting until all {size} VolumeBackups of the set exist and have found their volumes")
+    if (is_slow and waited < limit) or (is_missing and waited < MEMBER_TIMEOUT):
+        return _set_wait(f"waiting until all {size} VolumeBackups of the set exist and have found their volumes")
     first = min((each for each in candidates if each.backup_id), key=lambda each: (each.is_stuck, each.name))
-    return None if first.name == o.identity.name else _wait_for(first)
+    return None if first.name == o.identity.name else _wait_for_leader(first)
 
 
-def _without_leader(o: BackupObserved) -> list[Member]:
-    members = known(o.set).members
+def _leaderless_members(o: BackupObserved) -> list[SetMember]:
+    members = required(o.set).members
     led_ids = {backup_id for each in members if each.set is not None for backup_id in each.set.members}
     return [
         each
@@ -157,93 +162,101 @@ def _without_leader(o: BackupObserved) -> list[Member]:
     ]
 
 
-def _begin(o: BackupObserved) -> Step:
+def _begin_set(o: BackupObserved) -> Step:
     """Return the leader's first step: find the Pods, wait for quota, or give up a set that exceeds the quota."""
     shortage, limit = o.shortage, o.request.timeouts.snapshot
-    members = [each for each in _without_leader(o) if each.backup_id]
-    state = SetMemory(Stage.FREEZING, o.now, known(o.memory.backup_id), tuple(each.backup_id for each in members))
+    members = [each for each in _leaderless_members(o) if each.backup_id]
+    state = SetMemory(SetStage.FREEZING, o.now, required(o.memory.backup_id), tuple(each.backup_id for each in members))
     if shortage is None:
         return FindPods(state)
-    is_strict = _must_hold(o.request)
+    is_strict = _needs_consistency(o.request)
     # Giving up cannot be undone, so read the quota at least twice.
-    wait_seconds = (limit if is_strict else SHARED_READING).total_seconds() - age_seconds(o, TOO_SMALL_SINCE)
+    wait_seconds = (limit if is_strict else QUOTA_CACHE_TTL).total_seconds() - age_seconds(o, TOO_SMALL_SINCE)
     if not shortage.passes and wait_seconds <= 0:
         consequence = "" if is_strict else ", so they are taken one by one"
         message = (
             f"the quota is too small for all snapshots of the set{consequence}: {shortage.message}. Free or raise it in the"
             " project"
         )
-        return GiveUpSet(replace(state, stage=Stage.DONE, problem=Problem("SetExceedsQuota", message, is_strict)))
+        return GiveUpSet(
+            replace(state, stage=SetStage.DONE, problem=SnapshotProblem("SetExceedsQuota", message, is_strict))
+        )
     if o.memory.set is None:
-        return MoveOn(SetMemory(Stage.WAITING_FOR_QUOTA, o.now + limit))
+        return MoveOn(SetMemory(SetStage.WAITING_FOR_QUOTA, o.now + limit))
     if not shortage.passes and not is_strict:
         return Wait(wait_seconds + 1, WAITING_FOR_QUOTA, shortage.message)
-    return known(without_quota(o, f"without it all backups of the set fail after spec.timeouts.snapshot ({limit})"))
+    return required(wait_for_quota(o, f"without it all backups of the set fail after spec.timeouts.snapshot ({limit})"))
 
 
-def _lead(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | None]) -> Step | None:
-    members = [each for each in known(o.set).members if each.backup_id in state.members]
+def _leader_step(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | None]) -> Step | None:
+    members = [each for each in required(o.set).members if each.backup_id in state.members]
     members = [each for each in members if each.leader in ("", state.leader)]
     has_own = o.memory.snapshot_taken_at is not None  # may be newer than the status that `members` shows
     members = [replace(each, has_snapshot=has_own) if each.backup_id == state.leader else each for each in members]
     is_late, is_unwanted = o.now > state.deadline, o.is_bank_read_only or all(each.is_ending for each in members)
     match state.stage:
-        case Stage.FREEZING:
-            return MoveOn(thawing(o, state)) if is_unwanted else Freeze.of(state)
-        case Stage.SNAPSHOTTING:
+        case SetStage.FREEZING:
+            return MoveOn(begin_thaw(o, state)) if is_unwanted else Freeze.of(state)
+        case SetStage.SNAPSHOTTING:
             awaited = [each.name for each in members if each.is_active and not each.has_snapshot]
             if awaited and not is_late:
-                step = snapshot() or _wait(f"waiting for the snapshot of VolumeBackup {awaited[0]}")
+                step = snapshot() or _set_wait(f"waiting for the snapshot of VolumeBackup {awaited[0]}")
                 seconds = (state.deadline - o.now).total_seconds()
                 return replace(step, seconds=min(step.seconds, seconds)) if isinstance(step, Wait) else step
             taken = tuple(each.backup_id for each in members if each.has_snapshot)
-            together = len(taken) >= max(known(o.request.set).size, len(state.members))
+            together = len(taken) >= max(required(o.request.set).size, len(state.members))
             return EndSnapshots.of(replace(state, taken=taken, together=together))
-        case Stage.THAWING:
+        case SetStage.THAWING:
             return Thaw.of(state)
-        case Stage.WAITING_FOR_RUN:
-            if known(o.set).run_is_snapshotting and not is_late and not o.is_ending:
-                seconds = poll_seconds((o.now - known(o.memory.started_at)).total_seconds())
-                return _wait("waiting for the other snapshots of the policy's run", max(1.0, seconds))
-            return MoveOn(replace(state, stage=Stage.DONE, deadline=o.now))
-    is_needed = any(each.is_active and each.stage is not Stage.DONE for each in members)
-    if o.identity.deleting and is_needed and o.now < state.deadline + MISSING_MEMBER:
-        return _wait("waiting until the other members of the set have read its result")
+        case SetStage.WAITING_FOR_RUN:
+            if required(o.set).run_is_snapshotting and not is_late and not o.is_ending:
+                seconds = poll_seconds((o.now - required(o.memory.started_at)).total_seconds())
+                return _set_wait("waiting for the other snapshots of the policy's run", max(1.0, seconds))
+            return MoveOn(replace(state, stage=SetStage.DONE, deadline=o.now))
+    is_needed = any(each.is_active and each.stage is not SetStage.DONE for each in members)
+    if o.identity.deleting and is_needed and o.now < state.deadline + MEMBER_TIMEOUT:
+        return _set_wait("waiting until the other members of the set have read its result")
     return None
 
 
-def _follow(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | None]) -> Step:
-    leader = _leader(o)
+def _follower_step(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | None]) -> Step:
+    leader = _find_leader(o)
     shared = None if leader is None else leader.set
-    if shared is not None and shared.stage is Stage.DONE:
+    if shared is not None and shared.stage is SetStage.DONE:
         taken = tuple(each for each in shared.taken if each == o.memory.backup_id)
-        return MoveOn(replace(state, stage=Stage.DONE, taken=taken, together=shared.together, problem=shared.problem))
-    if leader is None or shared is None or leader.is_finished or o.now > shared.deadline + SILENT_LEADER:
-        problem = Problem(
-            "SetInterrupted", "the VolumeBackup that led the set is gone or cannot continue", _must_hold(o.request)
+        return MoveOn(
+            replace(state, stage=SetStage.DONE, taken=taken, together=shared.together, problem=shared.problem)
         )
-        return MoveOn(replace(state, stage=Stage.DONE, problem=problem))
-    return snapshot() or _wait_for(leader)
+    if leader is None or shared is None or leader.is_finished or o.now > shared.deadline + LEADER_TIMEOUT:
+        problem = SnapshotProblem(
+            "SetInterrupted",
+            "the VolumeBackup that led the set is gone or cannot continue",
+            _needs_consistency(o.request),
+        )
+        return MoveOn(replace(state, stage=SetStage.DONE, problem=problem))
+    return snapshot() or _wait_for_leader(leader)
 
 
-def _wait_for(leader: Member) -> Wait:
-    if leader.stage is Stage.WAITING_FOR_QUOTA:  # poll rarely, because thousands may wait
-        return Wait(10 * WOKEN_SECONDS, WAITING_FOR_QUOTA, f"the set waits for quota; see VolumeBackup {leader.name}")
-    return _wait(f"waiting for VolumeBackup {leader.name}, which leads the set{awaited_hook(leader.set)}")
+def _wait_for_leader(leader: SetMember) -> Wait:
+    if leader.stage is SetStage.WAITING_FOR_QUOTA:  # poll rarely, because thousands may wait
+        return Wait(
+            10 * SET_POLL_SECONDS, WAITING_FOR_QUOTA, f"the set waits for quota; see VolumeBackup {leader.name}"
+        )
+    return _set_wait(f"waiting for VolumeBackup {leader.name}, which leads the set{format_awaited_hook(leader.set)}")
 
 
-def _wait(message: str, seconds: float = WOKEN_SECONDS) -> Wait:
+def _set_wait(message: str, seconds: float = SET_POLL_SECONDS) -> Wait:
     return Wait(seconds, "WaitingForSet", message)
 
 
 def busy_reason(request: BackupRequest) -> str:
     """Return the failure reason for a backup whose volume stays busy."""
-    return TOO_LATE if request.set is not None and _must_hold(request) else "VolumeBusy"
+    return TOO_LATE if request.set is not None and _needs_consistency(request) else "VolumeBusy"
 
 
-def _must_hold(request: BackupRequest) -> bool:
+def _needs_consistency(request: BackupRequest) -> bool:
     """Return True if a backup that is not consistent must fail."""
-    return any(each.on_error is OnError.FAIL for each in known(request.set).hooks)
+    return any(each.on_error is OnError.FAIL for each in required(request.set).hooks)
 
 
 @dataclass(frozen=True, slots=True)
@@ -254,7 +267,7 @@ class MoveOn(Step):
 
     def perform(self, o: BackupObserved, context: SetContext, memory: BackupMemory) -> BackupMemory:
         memory = replace(memory, set=self.state)
-        if self.state.stage is Stage.DONE and (problem := problem_of(o.request, memory)):
+        if self.state.stage is SetStage.DONE and (problem := snapshot_problem(o.request, memory)):
             context.records.event(problem.reason, problem.message, warning=True)
         return memory
 
@@ -269,11 +282,11 @@ class GiveUpSet(MoveOn):
 
 def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condition, ...]:
     """Return the condition Together for a backup with spec.set, and Consistent for one with hooks."""
-    set_request, state = known(request.set), memory.set
-    if state is None or state.stage is not Stage.DONE:
+    set_request, state = required(request.set), memory.set
+    if state is None or state.stage is not SetStage.DONE:
         together = consistent = Condition("", "Unknown", "Pending", "the snapshots of the set are not complete")
     else:
-        problem = problem_of(request, memory)
+        problem = snapshot_problem(request, memory)
         consistent = Condition("", "True", "HooksHeld", "the snapshot was taken between `before` and `after`")
         together = Condition("", "False", "SetIncomplete", "another member of the set was missing, failed or too late")
         if problem is not None:
@@ -290,12 +303,12 @@ def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condit
     return tuple(replace(condition, type=name) for name, condition, applies in wanted if applies)
 
 
-def problem_of(request: BackupRequest, memory: BackupMemory) -> Problem | None:
+def snapshot_problem(request: BackupRequest, memory: BackupMemory) -> SnapshotProblem | None:
     """Return why this member's snapshot was not taken as requested, or None. Call it only at stage Done."""
-    state = known(memory.set)
+    state = required(memory.set)
     if memory.backup_id in state.taken or (
-        state.problem is not None and (state.problem.fatal or not _must_hold(request))
+        state.problem is not None and (state.problem.fatal or not _needs_consistency(request))
     ):
         return state.problem
     message = "the snapshot was not available within spec.timeouts.snapshot, or within 80 % of a hook's maxFreeze"
-    return Problem(TOO_LATE, message, _must_hold(request))
+    return SnapshotProblem(TOO_LATE, message, _needs_consistency(request))

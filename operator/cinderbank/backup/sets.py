@@ -13,12 +13,12 @@ from enum import StrEnum
 from typing import Protocol
 
 from cinderbank import lineage
-from cinderbank.facts import QuotaLeft
+from cinderbank.facts import FreeQuota
 
-MOST_MEMBERS = 64
+MAX_SET_MEMBERS = 64
 """Each member needs three requests or more to Cinder while the application is frozen."""
-MOST_HOOKS = 8
-MOST_PODS = 16
+MAX_HOOKS = 8
+MAX_PODS_PER_HOOK = 16
 
 SET_TAG = lineage.SET_TAG
 TOGETHER_TAG = lineage.TOGETHER_TAG
@@ -31,7 +31,7 @@ class OnError(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Hook:
+class FreezeHook:
     name: str
     labels: Mapping[str, str]
     container: str
@@ -49,12 +49,12 @@ class SetRequest:
     name: str
     """Empty without spec.set."""
     size: int
-    hooks: tuple[Hook, ...]
+    hooks: tuple[FreezeHook, ...]
     partial: bool = False
     """True if volumes that belong with the members are not in the set."""
 
 
-class Stage(StrEnum):
+class SetStage(StrEnum):
     WAITING_FOR_QUOTA = "WaitingForQuota"
     FREEZING = "Freezing"
     SNAPSHOTTING = "Snapshotting"
@@ -65,7 +65,7 @@ class Stage(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class HookContainer:
     """A container in which a hook runs."""
 
     hook: str
@@ -74,7 +74,7 @@ class Target:
 
 
 @dataclass(frozen=True, slots=True)
-class Problem:
+class SnapshotProblem:
     reason: str
     message: str
     fatal: bool = False
@@ -84,20 +84,20 @@ class Problem:
 class SetMemory:
     """status.set. `SetStatus` in api/volume_backup.py describes the fields."""
 
-    stage: Stage
+    stage: SetStage
     deadline: datetime
     leader: str = ""
     members: tuple[str, ...] = ()
     taken: tuple[str, ...] = ()
-    targets: tuple[Target, ...] = ()
+    targets: tuple[HookContainer, ...] = ()
     hooks_done: int = 0
     together: bool = False
-    problem: Problem | None = None
+    problem: SnapshotProblem | None = None
     waiting_for: str = ""
     silent_since: datetime | None = None
 
 
-def tags_of(request: SetRequest, state: SetMemory, backup_id: str) -> dict[str, str]:
+def member_tags(request: SetRequest, state: SetMemory, backup_id: str) -> dict[str, str]:
     """Return the tags that record a member's set, and whether its snapshot was taken together and is consistent."""
     is_complete = not request.partial
     tags = {SET_TAG: request.name, TOGETHER_TAG: str(is_complete and state.together).lower()} if request.name else {}
@@ -107,7 +107,7 @@ def tags_of(request: SetRequest, state: SetMemory, backup_id: str) -> dict[str, 
 
 
 @dataclass(frozen=True, slots=True)
-class Member:
+class SetMember:
     """A backup of a set, as its status shows it. It may be out of date."""
 
     name: str
@@ -131,7 +131,7 @@ class Member:
         return not self.is_ending and not self.is_stuck
 
     @property
-    def stage(self) -> Stage | None:
+    def stage(self) -> SetStage | None:
         return None if self.set is None else self.set.stage
 
     @property
@@ -147,10 +147,10 @@ class Member:
 class SetFacts:
     """What a member observes of its set. Only the leader observes more than `members`, and only when it needs it."""
 
-    members: Sequence[Member]
+    members: Sequence[SetMember]
     """Sorted by name."""
-    ahead: Sequence[Member] = ()
-    quota: QuotaLeft | None = None
+    ahead: Sequence[SetMember] = ()
+    quota: FreeQuota | None = None
     at_once: int = 1
     """`ahead`, `quota` and `at_once` remain only for compatibility. The rules use `RunObserved.shortage`."""
     run_is_snapshotting: bool = False
@@ -159,7 +159,7 @@ class SetFacts:
 class Sets(Protocol):
     """The set of one backup, and the other sets of its namespace and credentials. No method sends a request."""
 
-    def members(self) -> Sequence[Member]:
+    def members(self) -> Sequence[SetMember]:
         """Return the members of this set, including this backup, sorted by name."""
 
     def run_is_snapshotting(self) -> bool:
@@ -169,34 +169,34 @@ class Sets(Protocol):
     def at_once(self) -> int:
         """Deprecated: how many backups have a temporary volume at the same time. `Reservations` decides that."""
 
-    def ahead(self) -> Sequence[Member]:
+    def ahead(self) -> Sequence[SetMember]:
         """Deprecated: the unfinished backups that are older, or whose set has begun. `Reservations` orders them."""
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class HookState:
     """The state of a hook in one container."""
 
     is_over: bool
     """False if the request must be repeated. `problem` is then the obstacle, if any, such as a missing response."""
-    problem: Problem | None = None
+    problem: SnapshotProblem | None = None
 
 
 class Hooks(Protocol):
     """Runs hooks in the Pods of one namespace. `token` identifies one freeze. A command runs once for each token,
     however often it is requested."""
 
-    def targets(self, hook: Hook) -> Sequence[Target]:
+    def targets(self, hook: FreezeHook) -> Sequence[HookContainer]:
         """Return a container for each Pod that may write. Raise Retryable, or Permanent if the hook cannot run."""
 
-    def pending_pod(self, hook: Hook) -> str:
+    def pending_pod(self, hook: FreezeHook) -> str:
         """Return the name of a matching Pod in which nothing runs yet, or an empty string. Raise like `targets`."""
 
-    def check(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
+    def check(self, token: str, hook: FreezeHook, targets: Sequence[HookContainer]) -> Sequence[HookState]:
         """Check whether `freeze` could begin, but run no hook. A temporary obstacle leaves `is_over` false."""
 
-    def freeze(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
+    def freeze(self, token: str, hook: FreezeHook, targets: Sequence[HookContainer]) -> Sequence[HookState]:
         """Start `before`. From then on the container must run `after` by itself, at the latest after `max_freeze`."""
 
-    def thaw(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
+    def thaw(self, token: str, hook: FreezeHook, targets: Sequence[HookContainer]) -> Sequence[HookState]:
         """Start `after`. A finished state must have a problem unless the freeze lasted until this request."""

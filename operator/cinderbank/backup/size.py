@@ -13,30 +13,32 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from cinderbank.backup.steps import BackupMemory, BackupObserved
-from cinderbank.facts import CONVERTED, GIB, ImageFacts
+from cinderbank.facts import CONVERTED_FORMATS, GIB, ImageFacts
 from cinderbank.runs import intents
-from cinderbank.runs.rules import USELESS_VOLUME, first_usable
-from cinderbank.runs.transport.disk_size import disk_in, in_cinder_bytes, is_disk_of
+from cinderbank.runs.rules import UNUSABLE_VOLUME, first_usable
+from cinderbank.runs.transport.disk_size import cinder_size_bytes, image_disk_bytes, is_plausible_size
 
 
 def with_disk_size(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
     """Return the state with the disk's real size: from the manifest, else a raw image, else the temporary volume."""
     if memory.size_bytes is None:
         return memory
-    volume = first_usable(o.volumes, USELESS_VOLUME)
+    volume = first_usable(o.volumes, UNUSABLE_VOLUME)
     if volume is not None and intents.find(memory, intents.TRANSFER) is None:
         memory = replace(memory, size_bytes=max(memory.size_bytes, volume.size_gib * GIB))
-    return _with_first(with_image_size(memory, o.images), [None if o.bank is None else o.bank.size_bytes])
+    return _with_plausible_size(with_image_size(memory, o.images), [None if o.bank is None else o.bank.size_bytes])
 
 
 def with_image_size(memory: BackupMemory, images: Sequence[ImageFacts]) -> BackupMemory:
     """Return the state with the size of the first raw image that matches the volume. Ignore converted images: a larger
     disk there may be one that Cinder has unpacked, so that upload is repeated as raw."""
-    return _with_first(memory, (disk_in(each) for each in images if each.disk_format not in CONVERTED))
+    return _with_plausible_size(
+        memory, (image_disk_bytes(each) for each in images if each.disk_format not in CONVERTED_FORMATS)
+    )
 
 
-def _with_first(memory: BackupMemory, sizes_bytes: Iterable[int | None]) -> BackupMemory:
+def _with_plausible_size(memory: BackupMemory, sizes_bytes: Iterable[int | None]) -> BackupMemory:
     for size_bytes in sizes_bytes:
-        if size_bytes and memory.size_bytes and is_disk_of(in_cinder_bytes(memory.size_bytes), size_bytes):
+        if size_bytes and memory.size_bytes and is_plausible_size(cinder_size_bytes(memory.size_bytes), size_bytes):
             return replace(memory, size_bytes=size_bytes)
     return memory

@@ -10,7 +10,7 @@ belong to cinderbank, so it is never created again and never deleted. If it fail
 
 from __future__ import annotations
 
-from cinderbank.backup.encryption import refuse_upload
+from cinderbank.backup.encryption import check_clone_encryption
 from cinderbank.backup.set_rules import busy_reason
 from cinderbank.backup.steps import BackupObserved, CreateSnapshot, CreateVolume
 from cinderbank.errors import ResourceFailed, SourceGone
@@ -18,26 +18,26 @@ from cinderbank.facts import SnapshotFacts, VolumeFacts
 from cinderbank.runs import intents
 from cinderbank.runs.retry import SCHEDULE, SNAPSHOT_CREATE, cinder_failure, poll_seconds
 from cinderbank.runs.rules import (
-    USELESS_SNAPSHOT,
-    USELESS_VOLUME,
+    UNUSABLE_SNAPSHOT,
+    UNUSABLE_VOLUME,
     age_seconds,
-    before_fresh_try,
     first_usable,
     remove_failed,
-    settling,
-    timed_out,
+    timeout_error,
+    wait_before_retry,
+    wait_for_create,
 )
 from cinderbank.runs.steps import DeleteSnapshot, DeleteVolume, Step, Wait
 
 READY_VOLUME = frozenset({"available", "in-use"})
 """Cinder takes snapshots of volumes with these statuses."""
-_BUSY_SOURCE_SECONDS = 300.0
+_MAX_BUSY_WAIT_SECONDS = 300.0
 """A volume can stay busy for ever, such as that of a shelved server, and most drivers delete its snapshots anyway."""
 
 
-def temporary_volume(o: BackupObserved) -> VolumeFacts | Step:
+def ensure_clone(o: BackupObserved) -> VolumeFacts | Step:
     """Return the temporary volume once it exists, or else the next step towards cloning it from the snapshot."""
-    volume = first_usable(o.volumes, USELESS_VOLUME)
+    volume = first_usable(o.volumes, UNUSABLE_VOLUME)
     if volume is None:
         return clone_snapshot(o)
     age, limit = age_seconds(o, intents.VOLUME), o.request.timeouts.clone
@@ -47,40 +47,40 @@ def temporary_volume(o: BackupObserved) -> VolumeFacts | Step:
         )
         return remove_failed(o, intents.VOLUME, DeleteVolume(volume.id, because=error), error)
     if volume.status not in ("creating", "deleting"):
-        refuse_upload(o, volume)
+        check_clone_encryption(o, volume)
         return volume
     if volume.status == "creating" and age > limit.total_seconds():
-        raise timed_out("VolumeTimeout", f"volume {volume.id} is still creating", limit)
+        raise timeout_error("VolumeTimeout", f"volume {volume.id} is still creating", limit)
     detail = f"volume {volume.id} is {volume.status}"
     return Wait(poll_seconds(age), "Cloning", detail, lacks_timeout=volume.status == "deleting")
 
 
 def clone_snapshot(o: BackupObserved) -> Step:
-    if wait := settling(o, intents.VOLUME):
+    if wait := wait_for_create(o, intents.VOLUME):
         return wait
-    snapshot = available_snapshot(o)
+    snapshot = ensure_snapshot(o)
     if isinstance(snapshot, Step):
         return snapshot
     error = ResourceFailed("the temporary volume failed or disappeared", reason="VolumeFailed")
-    return before_fresh_try(o, intents.VOLUME, error) or CreateVolume(snapshot)
+    return wait_before_retry(o, intents.VOLUME, error) or CreateVolume(snapshot)
 
 
-def available_snapshot(o: BackupObserved) -> SnapshotFacts | Step:
+def ensure_snapshot(o: BackupObserved) -> SnapshotFacts | Step:
     """Return the snapshot once it is `available`, or else the next step towards taking it."""
     is_from_spec = o.request.snapshot_id is not None
-    snapshot = o.given if is_from_spec else first_usable(o.snapshots, USELESS_SNAPSHOT)
+    snapshot = o.given if is_from_spec else first_usable(o.snapshots, UNUSABLE_SNAPSHOT)
     if snapshot is None:
-        return _source_to_snapshot(o)
+        return _snapshot_source(o)
     if snapshot.status == "available":
         return snapshot
     detail, limit = f"snapshot {snapshot.id} is {snapshot.status}", o.request.timeouts.snapshot
     age = age_seconds(o, intents.SESSION if is_from_spec else intents.SNAPSHOT)  # the session begins after the queue
-    if snapshot.status in USELESS_SNAPSHOT and is_from_spec:
+    if snapshot.status in UNUSABLE_SNAPSHOT and is_from_spec:
         message = f"{detail}, so its data is not reliable; use a snapshot that is available"
         raise ResourceFailed(message, reason="SnapshotInError")
     if snapshot.status in ("error", "error_deleting"):
         if o.memory.snapshot_taken_at is not None:
-            raise _snapshot_lost(o)
+            raise _snapshot_lost_error(o)
         error = cinder_failure(o, detail, "SnapshotFailed", snapshot.id, SNAPSHOT_CREATE)
         if snapshot.status == "error_deleting":
             reset = f"openstack volume snapshot set --state error {snapshot.id}"
@@ -88,22 +88,22 @@ def available_snapshot(o: BackupObserved) -> SnapshotFacts | Step:
         delete = remove_failed(o, intents.SNAPSHOT, DeleteSnapshot(snapshot.id, because=error), error)
         return wait_before_deletion(o, "VolumeBusy") or delete
     if snapshot.status != "deleting" and age > limit.total_seconds():
-        raise timed_out("SnapshotTimeout", detail, limit)
+        raise timeout_error("SnapshotTimeout", detail, limit)
     return Wait(poll_seconds(age), "Snapshotting", detail, lacks_timeout=snapshot.status == "deleting")
 
 
-def _source_to_snapshot(o: BackupObserved) -> Step:
+def _snapshot_source(o: BackupObserved) -> Step:
     """Return the step that takes the missing snapshot, or a wait before it. Raise if none can or may be taken."""
     if o.memory.snapshot_taken_at is not None or o.request.snapshot_id is not None:
-        raise _snapshot_lost(o)
+        raise _snapshot_lost_error(o)
     # An application may be frozen while a member waits, so after a refusal it waits only for its back-off.
-    if (o.set is None or intents.has_lost(o.memory)) and (wait := settling(o, intents.SNAPSHOT)):
+    if (o.set is None or intents.has_lost(o.memory)) and (wait := wait_for_create(o, intents.SNAPSHOT)):
         return wait
     error = ResourceFailed("the snapshot failed or disappeared before it was available", reason="SnapshotFailed")
-    if retry_wait := before_fresh_try(o, intents.SNAPSHOT, error):
+    if retry_wait := wait_before_retry(o, intents.SNAPSHOT, error):
         return retry_wait
     if o.source is None or o.source.status == "deleting":
-        raise source_not_found(o)
+        raise source_not_found_error(o)
     if o.source.status in READY_VOLUME:
         return CreateSnapshot(o.source.id)
     if "error" in o.source.status:
@@ -124,7 +124,7 @@ def wait_before_deletion(o: BackupObserved, reason: str) -> Wait | None:
     """Return a wait that delays the deletion of a snapshot while its volume is busy, for example detaching, or None.
     The NFS driver would leave the snapshot in error_deleting, which only an administrator can reset."""
     age = age_seconds(o, intents.BUSY)
-    if o.source is None or not is_busy(o.source) or age > _BUSY_SOURCE_SECONDS:
+    if o.source is None or not is_busy(o.source) or age > _MAX_BUSY_WAIT_SECONDS:
         return None
     return Wait(
         poll_seconds(age), reason, f"volume {o.source.id} is {o.source.status}, so its snapshot is deleted later"
@@ -142,7 +142,7 @@ def wait_while_busy(o: BackupObserved, volume: VolumeFacts) -> Step:
     return Wait(poll_seconds(age), "VolumeBusy", message)
 
 
-def source_not_found(o: BackupObserved) -> SourceGone:
+def source_not_found_error(o: BackupObserved) -> SourceGone:
     if (source := o.memory.source) is not None:
         return SourceGone(
             f'volume {source.id} ("{source.name}") existed when this backup began, and was deleted or moved to another '
@@ -168,7 +168,7 @@ def source_not_found(o: BackupObserved) -> SourceGone:
     )
 
 
-def _snapshot_lost(o: BackupObserved) -> SourceGone:
+def _snapshot_lost_error(o: BackupObserved) -> SourceGone:
     taken_at, snapshot_id = o.memory.snapshot_taken_at, o.request.snapshot_id
     subject = (
         f"snapshot {snapshot_id} of spec.source.snapshotID"

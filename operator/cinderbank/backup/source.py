@@ -21,26 +21,26 @@ from cinderbank.facts import VolumeFacts
 from cinderbank.runs.pvc.interface import (
     CSI_DRIVER,
     UNKNOWN_FILE_SYSTEM,
-    ClaimedVolume,
-    ClaimFacts,
-    Claims,
     PersistentVolumeFacts,
-    claimed,
+    PvcFacts,
+    Pvcs,
+    PvcVolume,
+    allowed_file_system,
     has_volume,
     is_object_name,
-    known_file_system,
-    to_tags,
+    pvc_to_tags,
+    to_pvc_volume,
 )
-from cinderbank.runs.pvc.metadata import ClaimMetadata, metadata_tags
-from cinderbank.runs.state import Identity
-from cinderbank.runs.steps import TickContext
+from cinderbank.runs.pvc.metadata import PvcMetadata, metadata_tags
+from cinderbank.runs.state import RunIdentity
+from cinderbank.runs.steps import ReconcileContext
 
 NOT_DESCRIBED = "SourceNotDescribed"
 
 
 @dataclass(frozen=True, slots=True)
-class Subject:
-    claim: ClaimedVolume | None = None
+class SourceDetails:
+    claim: PvcVolume | None = None
     """The PVC, if it is in the backup's own namespace."""
     tags: Mapping[str, str] = field(default_factory=dict)
     server: str | None = None
@@ -49,30 +49,32 @@ class Subject:
     """What the backup does not record, and why."""
 
 
-_UNBOUND = Subject(tags={lineage.UNBOUND_TAG: "true"})
+_UNBOUND = SourceDetails(tags={lineage.UNBOUND_TAG: "true"})
 
 
-def of_claim(claim: ClaimFacts, volume: PersistentVolumeFacts) -> Subject:
-    found = claimed(claim, volume)
+def describe_pvc(claim: PvcFacts, volume: PersistentVolumeFacts) -> SourceDetails:
+    found = to_pvc_volume(claim, volume)
     if found.metadata is None or not found.metadata.left_out:
-        return _of_read(found, claim)
+        return _pvc_details(found, claim)
     keys = ", ".join(found.metadata.left_out)
-    return _of_read(
+    return _pvc_details(
         found, claim, gap=f'labels or annotations of PVC "{claim.name}" are too large to be backed up: {keys}'
     )
 
 
-def _of_read(pvc: ClaimedVolume, facts: ClaimFacts, gap: str = "") -> Subject:
+def _pvc_details(pvc: PvcVolume, facts: PvcFacts, gap: str = "") -> SourceDetails:
     """Return the details of a PVC that was read. Record even empty labels, to distinguish them from unread ones."""
-    no_labels = metadata_tags(ClaimMetadata()) if pvc.metadata is None else {}
-    return Subject(pvc, {**no_labels, **facts.creator_tags}, gap=gap)
+    no_labels = metadata_tags(PvcMetadata()) if pvc.metadata is None else {}
+    return SourceDetails(pvc, {**no_labels, **facts.creator_tags}, gap=gap)
 
 
-def of_volume(volume: VolumeFacts, identity: Identity, context: TickContext, *, with_server: bool) -> Subject:
+def describe_source(
+    volume: VolumeFacts, identity: RunIdentity, context: ReconcileContext, *, with_server: bool
+) -> SourceDetails:
     """Return the volume's PVC or, `with_server`, its server. Kubernetes errors other than Forbidden propagate."""
-    found = _in_cluster(volume, identity.namespace, context.claims)
+    found = _find_pvc_details(volume, identity.namespace, context.claims)
     # The server of a PVC is whichever node runs its Pod today.
-    has_pvc = found.claim is not None or lineage.claim_of(found.tags, volume.metadata) is not None
+    has_pvc = found.claim is not None or lineage.source_pvc(found.tags, volume.metadata) is not None
     if has_pvc or not with_server or not volume.server_ids or context.nova is None:
         return found
     server_id = volume.server_ids[0]
@@ -80,54 +82,56 @@ def of_volume(volume: VolumeFacts, identity: Identity, context: TickContext, *, 
     try:
         attachment = context.nova().attachment(server_id, volume.id, identity.uid)
     except CinderbankError as error:
-        return Subject(tags=tags, gap=f"the backup has only the id of server {server_id}: {error.message}")
+        return SourceDetails(tags=tags, gap=f"the backup has only the id of server {server_id}: {error.message}")
     if attachment is None:
-        return Subject(tags=tags)
+        return SourceDetails(tags=tags)
     tags[lineage.SERVER_NAME_TAG] = attachment.server_name
     if attachment.device:
         tags |= {lineage.SERVER_DEVICE_TAG: attachment.device, lineage.SERVER_BOOT_TAG: str(attachment.is_boot).lower()}
-    return Subject(tags=tags, server=attachment.whole_server)
+    return SourceDetails(tags=tags, server=attachment.whole_server)
 
 
-def _in_cluster(volume: VolumeFacts, namespace: str, pvcs: Claims | None) -> Subject:
+def _find_pvc_details(volume: VolumeFacts, namespace: str, pvcs: Pvcs | None) -> SourceDetails:
     if pvcs is None:
-        return Subject()
-    pvc_key = lineage.claim_of({}, volume.metadata)
+        return SourceDetails()
+    pvc_key = lineage.source_pvc({}, volume.metadata)
     try:
         if pvc_key is not None and pvc_key[0] == namespace and is_object_name(pvc_key[1]):
-            return _named_here(volume, pvc_key[1], pvcs)
+            return _describe_local_pvc(volume, pvc_key[1], pvcs)
         if pair := pvcs.find_claim_of(volume.id):
-            return of_claim(*pair)
-        return Subject() if pvc_key is None else _named_elsewhere(volume, pvc_key, pvcs)
+            return describe_pvc(*pair)
+        return SourceDetails() if pvc_key is None else _describe_foreign_pvc(volume, pvc_key, pvcs)
     except Forbidden as error:
-        return Subject(gap="" if pvc_key is None else f"the backup has only the name of its PVC: {error.message}")
+        return SourceDetails(gap="" if pvc_key is None else f"the backup has only the name of its PVC: {error.message}")
 
 
-def _named_here(volume: VolumeFacts, name: str, pvcs: Claims) -> Subject:
+def _describe_local_pvc(volume: VolumeFacts, name: str, pvcs: Pvcs) -> SourceDetails:
     """Describe the volume's PVC in this namespace. `name` is a hint from its metadata, and may be stale or copied."""
     pvc = pvcs.find_claim(name)
     try:
         pv = pvcs.find_persistent_volume(pvc.volume_name) if pvc and pvc.volume_name else None
         if pvc is not None and pv is not None and has_volume(pvc, pv, volume.id):
-            return of_claim(pvc, pv)
+            return describe_pvc(pvc, pv)
         pair = pvcs.find_claim_of(volume.id)
     except Forbidden as error:
         created_for = volume.metadata.get(lineage.CSI_PERSISTENT_VOLUME, volume.name)
         if pvc is None or pvc.phase != "Bound" or pvc.volume_name != created_for:
             return _UNBOUND
-        found = replace(claimed(pvc, PersistentVolumeFacts(created_for, "")), fs_type=UNKNOWN_FILE_SYSTEM)
-        return _of_read(found, pvc, gap=f'the backup does not record the file system of PVC "{name}": {error.message}')
-    return _UNBOUND if pair is None else of_claim(*pair)
+        found = replace(to_pvc_volume(pvc, PersistentVolumeFacts(created_for, "")), fs_type=UNKNOWN_FILE_SYSTEM)
+        return _pvc_details(
+            found, pvc, gap=f'the backup does not record the file system of PVC "{name}": {error.message}'
+        )
+    return _UNBOUND if pair is None else describe_pvc(*pair)
 
 
-def _named_elsewhere(volume: VolumeFacts, pvc_key: tuple[str, str], pvcs: Claims) -> Subject:
+def _describe_foreign_pvc(volume: VolumeFacts, pvc_key: tuple[str, str], pvcs: Pvcs) -> SourceDetails:
     """Describe a PVC of another namespace from its PersistentVolume. Record only names that the volume shows anyway."""
     name = volume.metadata.get(lineage.CSI_PERSISTENT_VOLUME, "")
     found = pvcs.find_persistent_volume(name) if is_object_name(name) else None
     if found is None or found.driver != CSI_DRIVER:
-        return Subject()  # the volume may belong to another cluster
+        return SourceDetails()  # the volume may belong to another cluster
     if (found.volume_handle, found.phase, found.claim_namespace, found.claim_name) != (volume.id, "Bound", *pvc_key):
         return _UNBOUND
-    file_system = known_file_system(found.fs_type)
-    pvc = ClaimedVolume(pvc_key[1], name, found.storage_class, found.access_modes, found.volume_mode, file_system)
-    return Subject(tags=to_tags(pvc, pvc_key[0]))
+    file_system = allowed_file_system(found.fs_type)
+    pvc = PvcVolume(pvc_key[1], name, found.storage_class, found.access_modes, found.volume_mode, file_system)
+    return SourceDetails(tags=pvc_to_tags(pvc, pvc_key[0]))

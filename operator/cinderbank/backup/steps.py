@@ -9,32 +9,32 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Any
 
-from cinderbank.backup.sets import SetFacts, SetMemory, SetRequest, tags_of
-from cinderbank.backup.source import NOT_DESCRIBED, Subject
+from cinderbank.backup.sets import SetFacts, SetMemory, SetRequest, member_tags
+from cinderbank.backup.source import NOT_DESCRIBED, SourceDetails
 from cinderbank.errors import CinderbankError, OverQuota
 from cinderbank.facts import (
     BackupId,
+    BackupLoss,
     BankFacts,
     Device,
     ImageFacts,
-    Loss,
     SnapshotFacts,
     SnapshotId,
     VolumeFacts,
     VolumeId,
 )
-from cinderbank.lineage import MAKER_TAGS, RUN_TAG, SET_LEADER_TAG, SET_SIZE_TAG
+from cinderbank.lineage import CREATOR_TAGS, RUN_TAG, SET_LEADER_TAG, SET_SIZE_TAG
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.cloud import Cinder
 from cinderbank.ports.jobs import BackupTransfer
 from cinderbank.runs import intents
-from cinderbank.runs.cleanup import is_hopeless
-from cinderbank.runs.pvc.interface import ClaimedVolume, ClaimFacts, PersistentVolumeFacts, to_tags
-from cinderbank.runs.state import Memory, Observed, Request, TransportChoice, known
-from cinderbank.runs.steps import ChooseTransport, Effect, Step, TickContext
+from cinderbank.runs.cleanup import should_give_up
+from cinderbank.runs.pvc.interface import PersistentVolumeFacts, PvcFacts, PvcVolume, pvc_to_tags
+from cinderbank.runs.state import Memory, Request, RunObserved, TransportChoice, required
+from cinderbank.runs.steps import ChooseTransport, Effect, ReconcileContext, Step
 from cinderbank.runs.transport.traits import traits_of
-from cinderbank.runs.volume_properties import NOT_BACKED_UP, not_backed_up, storable
+from cinderbank.runs.volume_properties import NOT_BACKED_UP, describe_omissions, trim_properties
 
 
 class DeletionPolicy(StrEnum):
@@ -60,7 +60,7 @@ class EncryptedVolumes(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Earlier:
+class AdoptionRequest:
     """Makes a new object adopt a backup. With neither an ID nor a refusal, the bank is still being searched."""
 
     backup_id: BackupId | None = None
@@ -87,7 +87,7 @@ class BackupRequest(Request):
     snapshot_id: SnapshotId | None = None
     """Id of an existing snapshot that does not belong to cinderbank."""
     set: SetRequest | None = None
-    earlier: Earlier | None = None
+    earlier: AdoptionRequest | None = None
     maker_tags: Mapping[str, str] = field(default_factory=dict)
     """The tags that identify the object that created the backup; see `lineage.OBJECT_TAG`."""
 
@@ -99,7 +99,7 @@ class BackupMemory(Memory):
     locked_until: datetime | None = field(default=None, kw_only=True)
     """The end of the Object Lock retention, according to the commit record."""
     set: SetMemory | None = None
-    loss: Loss | None = None
+    loss: BackupLoss | None = None
     """Set by the adoption of a damaged backup, and kept current by `controllers.bank.lost_backups`."""
     source_tags: Mapping[str, str] | None = None
     """The tags that `backup.source` has found. It also supplies `server_description` and `claim` (the PVC)."""
@@ -110,14 +110,14 @@ class BackupMemory(Memory):
 
 
 @dataclass(frozen=True, slots=True)
-class BackupObserved(Observed):
+class BackupObserved(RunObserved):
     request: BackupRequest
     memory: BackupMemory
     source: VolumeFacts | None = None
     """The source volume. Observed only until the snapshot exists."""
     source_ids: tuple[VolumeId, ...] = ()
     """Ids of all volumes with the name `volume_name`."""
-    claim: ClaimFacts | None = None
+    claim: PvcFacts | None = None
     """The PersistentVolumeClaim `claim_name`. Observed only until a volume is pinned."""
     claim_volume: PersistentVolumeFacts | None = None
     keeps_secrets: bool = False
@@ -134,7 +134,7 @@ class BackupObserved(Observed):
     """The last backup of this volume. Observed only until a transport is chosen."""
     set: SetFacts | None = None
     """Observed only while the backup takes part in the snapshots of its set."""
-    subject: Subject = field(default_factory=Subject)
+    subject: SourceDetails = field(default_factory=SourceDetails)
     """The PVC or server of the source. Observed only just before the volume is pinned."""
     earlier: BackupDescription | None = None
     """The backup that `request.earlier` names. Observed only until it is adopted."""
@@ -147,19 +147,19 @@ class PinSource(Step):
     """Record the ID, site and start time of the new backup, its source volume as it is now, and its PVC or server."""
 
     source: VolumeFacts
-    claim: ClaimedVolume | None = None
+    claim: PvcVolume | None = None
     choice: TransportChoice | None = None
     """Ceph is chosen this early, so that no quota is reserved for a temporary volume."""
 
-    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
         if self.choice is not None:
             memory = ChooseTransport(self.choice).perform(o, context, memory)
         backup_id = memory.backup_id or context.identities.mint_backup_id()
         if o.subject.gap:
             context.records.event(NOT_DESCRIBED, o.subject.gap, warning=True)
-        source, omitted = storable(self.source)
+        source, omitted = trim_properties(self.source)
         if omitted:
-            context.records.event(NOT_BACKED_UP, not_backed_up(omitted), warning=True)
+            context.records.event(NOT_BACKED_UP, describe_omissions(omitted), warning=True)
         return replace(
             memory,
             backup_id=backup_id,
@@ -180,11 +180,11 @@ class OpenSession(Effect):
     ends_when_gone = True
     incremental: bool
 
-    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
-        site, backup_id = known(memory.site), known(memory.backup_id)
-        volume_id = known(memory.source).id
+    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+        site, backup_id = required(memory.site), required(memory.backup_id)
+        volume_id = required(memory.source).id
         context.bank.open_session(site, backup_id, volume_id, incremental=self.incremental)
-        return intents.done(memory, self.intent)
+        return intents.mark_done(memory, self.intent)
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,14 +198,14 @@ class CreateSnapshot(Effect):
     def send(self, cinder: Cinder, **labels: Any) -> SnapshotFacts:
         return cinder.create_snapshot(self.volume_id, **self.labels, **labels)
 
-    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
-        backup_id = known(memory.backup_id)
-        fields = _marks(o, backup_id)
-        if traits_of(memory.transport).opens_storage and not known(o.source).encrypted:  # it may have been retyped
+    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+        backup_id = required(memory.backup_id)
+        fields = _ownership_fields(o, backup_id)
+        if traits_of(memory.transport).opens_storage and not required(o.source).encrypted:  # it may have been retyped
             fields["metadata"][intents.CREATOR_TAG] = o.identity.uid
-        with _way_out_of_quota(memory):
+        with _add_quota_advice(memory):
             created = self.send(context.cinder, name=intents.snapshot_name(backup_id), **fields)
-        return intents.answered(memory, self.intent, created.id)
+        return intents.record_id(memory, self.intent, created.id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,11 +219,11 @@ class CreateVolume(Effect):
     def send(self, cinder: Cinder, **labels: Any) -> VolumeFacts:
         return cinder.create_volume_from_snapshot(self.snapshot, **self.labels, **labels)
 
-    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
-        backup_id = known(memory.backup_id)
-        with _way_out_of_quota(memory):
-            created = self.send(context.cinder, name=intents.volume_name(backup_id), **_marks(o, backup_id))
-        return intents.answered(memory, self.intent, created.id)
+    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+        backup_id = required(memory.backup_id)
+        with _add_quota_advice(memory):
+            created = self.send(context.cinder, name=intents.volume_name(backup_id), **_ownership_fields(o, backup_id))
+        return intents.record_id(memory, self.intent, created.id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,24 +232,28 @@ class StartTransfer(Effect):
     durable = True
     image: ImageFacts | Device | RbdVolume
 
-    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
-        pvc_tags = {} if memory.claim is None else to_tags(memory.claim, o.identity.namespace)
-        set_tags = {} if o.request.set is None else tags_of(o.request.set, known(memory.set), known(memory.backup_id))
+    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+        pvc_tags = {} if memory.claim is None else pvc_to_tags(memory.claim, o.identity.namespace)
+        set_tags = (
+            {}
+            if o.request.set is None
+            else member_tags(o.request.set, required(memory.set), required(memory.backup_id))
+        )
         is_manual_set = SET_SIZE_TAG in o.request.maker_tags and RUN_TAG not in o.request.maker_tags
         if is_manual_set and memory.set and memory.set.together:
             set_tags[SET_LEADER_TAG] = memory.set.leader
-        user_tags = {name: value for name, value in o.request.tags.items() if name not in MAKER_TAGS}
+        user_tags = {name: value for name, value in o.request.tags.items() if name not in CREATOR_TAGS}
         context.transfers.start(
             BackupTransfer(
-                site=known(memory.site),
-                backup_id=known(memory.backup_id),
+                site=required(memory.site),
+                backup_id=required(memory.backup_id),
                 attempt=memory.transfer_attempt,
                 image=self.image,
-                size_bytes=known(memory.size_bytes),
-                source=known(memory.source),
+                size_bytes=required(memory.size_bytes),
+                source=required(memory.source),
                 backup_name=o.request.backup_name,
                 description=o.request.description,
-                snapshot_at=known(memory.snapshot_taken_at),
+                snapshot_at=required(memory.snapshot_taken_at),
                 tags={**user_tags, **(memory.source_tags or {}), **pvc_tags, **set_tags, **o.request.maker_tags},
                 server=o.request.server or memory.server_description,
             )
@@ -261,14 +265,14 @@ class StartTransfer(Effect):
 class Seal(Effect):
     """Write the commit record. From then on the backup exists."""
 
-    intent = intents.SEAL
+    intent = intents.COMMIT
     durable = True
     ends_when_gone = True
 
-    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
-        site, backup_id = known(memory.site), known(memory.backup_id)
-        digest = context.bank.seal(site, backup_id, known(memory.source).id)
-        return intents.done(replace(memory, manifest_digest=digest), self.intent)
+    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+        site, backup_id = required(memory.site), required(memory.backup_id)
+        digest = context.bank.seal(site, backup_id, required(memory.source).id)
+        return intents.mark_done(replace(memory, manifest_digest=digest), self.intent)
 
 
 @dataclass(frozen=True, slots=True)
@@ -279,11 +283,11 @@ class DiscardSession(Effect):
     is_optional: bool = False
     """True if the session may be left to garbage collection when the bank refuses or keeps failing."""
 
-    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
         try:
-            finished = context.bank.discard(known(memory.site), known(memory.backup_id))
+            finished = context.bank.discard(required(memory.site), required(memory.backup_id))
         except CinderbankError as error:
-            if not (self.is_optional and is_hopeless(error, memory)):
+            if not (self.is_optional and should_give_up(error, memory)):
                 raise
             if intents.is_done(memory, intents.SESSION):
                 message = (
@@ -291,21 +295,21 @@ class DiscardSession(Effect):
                 )
                 context.records.event(error.reason, message, warning=True)
             finished = True
-        return intents.done(memory, self.intent) if finished else memory
+        return intents.mark_done(memory, self.intent) if finished else memory
 
 
 @dataclass(frozen=True, slots=True)
 class DeleteFromBank(Effect):
     """Delete the backup in the bank, because deletionPolicy is Delete."""
 
-    intent = intents.FREE
+    intent = intents.DELETE_BACKUP
 
-    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
-        finished = context.bank.delete(known(memory.site), known(memory.backup_id))
-        return intents.done(memory, self.intent) if finished else memory
+    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+        finished = context.bank.delete(required(memory.site), required(memory.backup_id))
+        return intents.mark_done(memory, self.intent) if finished else memory
 
 
-def _marks(o: BackupObserved, backup_id: BackupId) -> dict[str, Any]:
+def _ownership_fields(o: BackupObserved, backup_id: BackupId) -> dict[str, Any]:
     """Return the description (for people) and the metadata (for the operator) of a temporary resource."""
     owner = f"{o.identity.namespace}/{o.identity.name}"
     return {
@@ -315,7 +319,7 @@ def _marks(o: BackupObserved, backup_id: BackupId) -> dict[str, Any]:
 
 
 @contextmanager
-def _way_out_of_quota(memory: BackupMemory) -> Iterator[None]:
+def _add_quota_advice(memory: BackupMemory) -> Iterator[None]:
     try:
         yield
     except OverQuota as error:
@@ -323,6 +327,6 @@ def _way_out_of_quota(memory: BackupMemory) -> Iterator[None]:
         needed = "1 more volume, 1 more snapshot and 2 times" if needs_volume else "1 more snapshot and"
         error.message += (
             f". While it runs, a backup needs quota for {needed}"
-            f" {known(memory.source).size_gib} GiB in the project. Free some or ask for more"
+            f" {required(memory.source).size_gib} GiB in the project. Free some or ask for more"
         )
         raise

@@ -18,8 +18,8 @@ from itertools import islice
 from uuid import uuid4
 
 from cinderbank.bank import layout
-from cinderbank.bank.catalog.absence import Absence
-from cinderbank.bank.catalog.search import Search, read_point
+from cinderbank.bank.catalog.absence import AbsenceProof
+from cinderbank.bank.catalog.search import BackupSearch, read_point
 from cinderbank.bank.catalog.search_cache import SearchCache
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.data import commit
@@ -28,35 +28,35 @@ from cinderbank.bank.data.incremental import choose_base, previous_backup
 from cinderbank.bank.data.reader import BackupReader, find_chunks
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.chunk import is_envelope
-from cinderbank.bank.format.crypto import KeyEncryptionKey, WrappedKey, key_missing, list_keys
+from cinderbank.bank.format.crypto import KeyEncryptionKey, WrappedKey, key_missing_error, list_keys
 from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES
-from cinderbank.bank.format.records import BankHeader, BaseRef, Intent
+from cinderbank.bank.format.records import BankHeader, BaseRef, SessionIntent
 from cinderbank.bank.history.point_in_time import PointInTimeStore
 from cinderbank.bank.maintenance import deletion
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
 from cinderbank.bank.metadata.state import observe, site_of
-from cinderbank.bank.object_lock.locks import Lock, LockingKeys, require_locking
+from cinderbank.bank.object_lock.locks import KeyLockingStore, LockSetting, require_locking
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import (
     MAX_CONTROL_BYTES,
     ObjectStore,
     TimedStore,
-    deleted_at_the_end,
+    delete_on_exit,
     first_versions,
     is_empty,
 )
-from cinderbank.bank.store.versions import SEE_THE_PAST, VersionedStore, versioned
+from cinderbank.bank.store.versions import HISTORY_ADVICE, VersionedStore, as_versioned
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
-from cinderbank.facts import BackupId, BackupSelector, BankFacts, Chosen, ChunksFound, Selection, VolumeId
+from cinderbank.facts import BackupId, BackupSelector, BankFacts, ChunkPresence, SelectedBackup, Selection, VolumeId
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.ports.cloud import Secret
+from cinderbank.ports.cloud import KeyManagerSecret
 
 log = logging.getLogger(__name__)
 
 MAX_READ_MANIFESTS = 1000
 """Limits the search for the bank's id. More manifests add nothing, and reading all of a large bank takes hours."""
-BANK_PREFIXES = (layout.SITES, layout.KEYS, layout.second(layout.KEYS))
+BANK_PREFIXES = (layout.SITES, layout.KEYS, layout.second_copy(layout.KEYS))
 """The prefixes of the objects of a bank; a single object is enough to prove that there is, or was, a bank."""
 
 
@@ -82,10 +82,10 @@ def _read_header(store: ObjectStore, *, mends: bool) -> BankHeader | None:
         try:
             intact.append(BankHeader.parse(body, layout.BANK))
         except Unsupported as error:
-            raise _not_ours(store, error) from error
+            raise _unknown_format_error(store, error) from error
 
     try:
-        (redundancy.mend if mends else redundancy.read)(store, layout.BANK, MAX_CONTROL_BYTES, parse)
+        (redundancy.repair if mends else redundancy.read)(store, layout.BANK, MAX_CONTROL_BYTES, parse)
     except CinderbankError as error:
         if intact:
             # This happens on a full store, and with S3 credentials that are limited to our own site.
@@ -93,20 +93,20 @@ def _read_header(store: ObjectStore, *, mends: bool) -> BankHeader | None:
         elif not isinstance(error, DataCorrupt):
             raise
         elif not is_empty(store, *BANK_PREFIXES):
-            raise _header_lost(store, f"damaged ({error.message})") from error
+            raise _header_lost_error(store, f"damaged ({error.message})") from error
         else:
-            raise _not_ours(store, error) from error
+            raise _unknown_format_error(store, error) from error
     if not intact and not is_empty(store, *BANK_PREFIXES):
-        raise _header_lost(store, "lost")
+        raise _header_lost_error(store, "lost")
     return intact[0] if intact else None
 
 
-CORRECT_THE_PLACE = "correct its location (endpoint, bucket and prefix, or directory)"
+LOCATION_ADVICE = "correct its location (endpoint, bucket and prefix, or directory)"
 
 
-def no_bank(store: ObjectStore) -> InvalidSpec:
-    advice = f"{CORRECT_THE_PLACE}. {SEE_THE_PAST}"
-    if isinstance(store, PointInTimeStore) and redundancy.is_there(store.originals, layout.BANK):
+def no_bank_error(store: ObjectStore) -> InvalidSpec:
+    advice = f"{LOCATION_ADVICE}. {HISTORY_ADVICE}"
+    if isinstance(store, PointInTimeStore) and redundancy.exists(store.originals, layout.BANK):
         advice = (
             "the bank was created after that time, or emptied before it. `cinderbank bank history` suggests a time"
             " for `at`"
@@ -114,19 +114,19 @@ def no_bank(store: ObjectStore) -> InvalidSpec:
     return InvalidSpec(f"{store.where()} holds no bank; {advice}", reason="BankNotFound")
 
 
-def _not_ours(store: ObjectStore, error: CinderbankError) -> InvalidSpec:
+def _unknown_format_error(store: ObjectStore, error: CinderbankError) -> InvalidSpec:
     return InvalidSpec(
         f"{store.where()} is not a bank that this cinderbank can use: {error.message}; "
-        f"use an empty prefix or directory, or a newer cinderbank. {SEE_THE_PAST}",
+        f"use an empty prefix or directory, or a newer cinderbank. {HISTORY_ADVICE}",
         reason="BankFormatUnknown",
     )
 
 
-def _header_lost(store: ObjectStore, condition: str) -> InvalidSpec:
+def _header_lost_error(store: ObjectStore, condition: str) -> InvalidSpec:
     return InvalidSpec(
         f"there is a bank at {store.where()}, but both copies of its bank.json are {condition}. No backup is lost:"
         " `cinderbank bank repair --run` rebuilds the file from the other objects. If the bank is being copied to"
-        f" this location, wait until the copy is complete. {SEE_THE_PAST}",
+        f" this location, wait until the copy is complete. {HISTORY_ADVICE}",
         reason="BankHeaderLost",
     )
 
@@ -153,11 +153,11 @@ def rebuild_header(store: ObjectStore, now: datetime, bank_id: str | None = None
         found = find_header(store, mends=True)
         if found is not None:
             return found
-        raise no_bank(store)
+        raise no_bank_error(store)
     except InvalidSpec as error:
         if error.reason != "BankHeaderLost":
             raise
-    ids = _bank_ids(store)
+    ids = _count_bank_ids(store)
     listed_ids = ", ".join(f"{each} ({count})" for each, count in ids.most_common(5))
     if bank_id is None and len(ids) == 1:
         (bank_id,) = ids
@@ -170,7 +170,7 @@ def rebuild_header(store: ObjectStore, now: datetime, bank_id: str | None = None
         )
     elif ids and bank_id not in ids:
         raise InvalidSpec(
-            f"{where} holds objects of bank {listed_ids}, and none of {bank_id}; {CORRECT_THE_PLACE}, or the given bankID",
+            f"{where} holds objects of bank {listed_ids}, and none of {bank_id}; {LOCATION_ADVICE}, or the given bankID",
             reason="BankIdMismatch",
         )
     header = BankHeader(bank_id, now.astimezone(UTC).isoformat(timespec="seconds"))
@@ -178,28 +178,28 @@ def rebuild_header(store: ObjectStore, now: datetime, bank_id: str | None = None
     return header
 
 
-def _bank_ids(store: ObjectStore) -> Counter[str]:
+def _count_bank_ids(store: ObjectStore) -> Counter[str]:
     """Count the bank ids in the wrapped keys or, without any, in the first unencrypted manifests. Manifests are listed
     by volume id, which is random, so this sample has backups of all ages."""
     counts: Counter[str] = Counter()
-    for name in redundancy.names(store, layout.KEYS):
+    for name in redundancy.list_names(store, layout.KEYS):
         if layout.parse_wrapped_key(name) is not None:
             with suppress(DataCorrupt, Unsupported):
                 key = redundancy.read(store, name, MAX_CONTROL_BYTES, partial(WrappedKey.parse, where=name))
                 counts.update([] if key is None else [key.bank_id])
     if counts:
         return counts
-    prefixes = [layout.backups_prefix(site) for site in state.sites(store)]
+    prefixes = [layout.backups_prefix(site) for site in state.list_sites(store)]
     rows = (row.key for row in redundancy.list_both(store, *prefixes))
     for copy_key in islice((key for key in rows if key.endswith("/manifest")), MAX_READ_MANIFESTS):
         with suppress(DataCorrupt, Unsupported):
             body = store.get(copy_key, MAX_MANIFEST_BYTES)
             if body is not None and not is_envelope(body):
-                counts[manifests.parse(body, layout.first(copy_key)).bank_id] += 1
+                counts[manifests.parse(body, layout.first_copy(copy_key)).bank_id] += 1
     return counts
 
 
-LOOK_SECONDS = 60.0
+MAX_SCAN_SECONDS = 60.0
 """The time limit of one scan of a bank, because a scan occupies a worker thread that other objects wait for."""
 
 
@@ -222,19 +222,19 @@ class StoredBank:
     newest_data_key: str | None = None
     patches: bool | None = None
     """Whether new backups store patches. None selects the setting in bank.json."""
-    lock: Lock | None = None
+    lock: LockSetting | None = None
     at: datetime | None = None
     """If set, `store` is replaced by a read-only view of the bank at this time."""
 
     def __post_init__(self) -> None:
         if self.at is not None:
-            self.store, self.read_only = PointInTimeStore(versioned(self.store), self.at, self.now()), True
+            self.store, self.read_only = PointInTimeStore(as_versioned(self.store), self.at, self.now()), True
             self.newest_data_key = None  # it may have been created after `at`
         self._can_lock = False
         self._heartbeats = HeartbeatWriter(self.store)
         self._header: BankHeader | None = None
         self._keys: Keyring | None = None
-        self._recall = SearchCache(self.now)
+        self._search_cache = SearchCache(self.now)
 
     def open(self) -> BankHeader:
         """Read bank.json, or create it at an empty location. The result is cached.
@@ -249,7 +249,7 @@ class StoredBank:
         where, expected = self.store.where(), self.expected_bank_id
         if found is None and expected is None and self.read_only:
             raise InvalidSpec(
-                f"{where} holds no bank, and none is created with ReadOnly; {CORRECT_THE_PLACE}. {SEE_THE_PAST}",
+                f"{where} holds no bank, and none is created with ReadOnly; {LOCATION_ADVICE}. {HISTORY_ADVICE}",
                 reason="BankFormatUnknown",
             )
         if found is None and expected is None:
@@ -258,8 +258,8 @@ class StoredBank:
             actual = "no bank" if found is None else f"bank {found.bank_id}"
             advice = "restore the bank there" if found is None else "create a new BackupBank for this bank"
             raise InvalidSpec(
-                f"{where} holds {actual}, but {expected} was there before; {CORRECT_THE_PLACE},"
-                f" or {advice}. {SEE_THE_PAST}",
+                f"{where} holds {actual}, but {expected} was there before; {LOCATION_ADVICE},"
+                f" or {advice}. {HISTORY_ADVICE}",
                 reason="BankIdMismatch",
             )
         self._header = found
@@ -276,7 +276,7 @@ class StoredBank:
     def keyring_of(self, keks: Sequence[KeyEncryptionKey], bank_id: str) -> Keyring:
         may_lock = not self.read_only and (self.lock is not None or isinstance(self.store, VersionedStore))
         return Keyring(
-            LockingKeys(versioned(self.store), self.lock, self.now) if may_lock else self.store,
+            KeyLockingStore(as_versioned(self.store), self.lock, self.now) if may_lock else self.store,
             bank_id,
             keks,
             accepts_plain=self.accepts_plain,
@@ -299,7 +299,7 @@ class StoredBank:
         if keys is not None:
             return keys.writing()
         if self.newest_data_key is not None or list_keys(self.store).wrapped:
-            raise key_missing(self.store, "this bank")
+            raise key_missing_error(self.store, "this bank")
         return None
 
     def require_own(self, site: str) -> None:
@@ -312,7 +312,7 @@ class StoredBank:
                 reason="BankReadOnly",
             )
 
-    def _writable(self, site: str) -> None:
+    def _require_writable_site(self, site: str) -> None:
         self.require_own(site)
         self.require_writable()
 
@@ -325,7 +325,7 @@ class StoredBank:
                 advice = "a point-in-time view (`at`) cannot be changed"
             raise Forbidden(f"the bank at {self.store.where()} is ReadOnly here; {advice}", reason="BankReadOnly")
 
-    def _require_backups(self) -> None:
+    def _prepare_for_backups(self) -> None:
         """Check write access, Object Lock and keys, so that a backup fails before its transfer. May add a data key."""
         self.require_writable()
         if self.lock is not None and not self._can_lock:
@@ -335,9 +335,9 @@ class StoredBank:
 
     def try_writing(self) -> None:
         """Raise the error that would keep a new session from opening. Writes and deletes one small object."""
-        self._require_backups()
+        self._prepare_for_backups()
         key = layout.probe(self.site, str(uuid4()))
-        with deleted_at_the_end(self.store, key):
+        with delete_on_exit(self.store, key):
             self.store.put(key, b"probe")
 
     # The methods of ports.Bank, in its order; their docstrings are there.
@@ -353,13 +353,13 @@ class StoredBank:
     def keeps_secrets(self) -> bool:
         return self.keys is not None
 
-    def escrowed_key(self, site: str, backup_id: BackupId) -> Secret:
+    def escrowed_key(self, site: str, backup_id: BackupId) -> KeyManagerSecret:
         self.open()
         return BackupReader.open(self.store, site, backup_id, self.keys).escrowed_key()
 
     def open_session(self, site: str, backup_id: BackupId, volume_id: VolumeId, *, incremental: bool = True) -> None:
         self.require_own(site)
-        self._require_backups()
+        self._prepare_for_backups()
 
         def choose() -> tuple[BaseRef, ...]:
             return choose_base(self.store, site, volume_id) if incremental else ()
@@ -367,52 +367,54 @@ class StoredBank:
         commit.open_session(self.store, site, backup_id, volume_id, choose)
 
     def seal(self, site: str, backup_id: BackupId, volume_id: VolumeId) -> str:
-        self._writable(site)
-        return commit.seal(self.store, layout.SealKey(site, backup_id, volume_id), self.keys, self.lock, self.now)
+        self._require_writable_site(site)
+        return commit.commit_backup(
+            self.store, layout.CommitKey(site, backup_id, volume_id), self.keys, self.lock, self.now
+        )
 
     def discard(self, site: str, backup_id: BackupId) -> bool:
-        self._writable(site)
+        self._require_writable_site(site)
         return deletion.discard(self.store, site, backup_id, self.keys)
 
     def delete(self, site: str, backup_id: BackupId) -> bool:
-        self._writable(site)
+        self._require_writable_site(site)
         return deletion.delete(self.store, site, backup_id, self.keys)
 
     def find(
         self, backup_id: BackupId, site: str | None = None, volume_id: VolumeId | None = None
     ) -> BackupDescription | None:
         self.open()
-        site = site or site_of(self.within(LOOK_SECONDS), backup_id)
-        found = None if site is None else self._find_at(site, backup_id)
+        site = site or site_of(self.within(MAX_SCAN_SECONDS), backup_id)
+        found = None if site is None else self._find_at_site(site, backup_id)
         return found if found is None or volume_id in (None, found.volume_id) else None
 
     def within(self, seconds: float) -> TimedStore:
         """Return the store with a time limit that starts now."""
         return TimedStore(self.store, self.now, seconds)
 
-    def _find_at(self, site: str, backup_id: BackupId) -> BackupDescription | None:
-        committed = state.committed(self.store, site, backup_id)
+    def _find_at_site(self, site: str, backup_id: BackupId) -> BackupDescription | None:
+        committed = state.read_live_commit(self.store, site, backup_id)
         if committed is None:
             return None
         try:
-            return state.sealed_manifest(self.store, committed, self.keys).description
+            return state.read_committed_manifest(self.store, committed, self.keys).description
         except DataCorrupt:
             # The backup may have been deleted since it was found. A deletion writes the tombstone first.
-            if state.has_tomb(self.store, site, backup_id):
+            if state.has_tombstone(self.store, site, backup_id):
                 return None
             raise
 
     def select(self, selector: BackupSelector) -> Selection:
         self.open()
-        store = self.within(LOOK_SECONDS)
+        store = self.within(MAX_SCAN_SECONDS)
 
-        def check_chunks(key: layout.SealKey) -> ChunksFound:
+        def check_chunks(key: layout.CommitKey) -> ChunkPresence:
             return find_chunks(store, *key.session, self.keys)
 
-        search = Search(store, self.site, selector, self.keys, check_chunks, self.now(), self._recall)
+        search = BackupSearch(store, self.site, selector, self.keys, check_chunks, self.now(), self._search_cache)
         found = search.select()
-        if selector.with_history and isinstance(found, Chosen):
-            return replace(found, history=search.read_history(found, self.within(LOOK_SECONDS)))
+        if selector.with_history and isinstance(found, SelectedBackup):
+            return replace(found, history=search.read_history(found, self.within(MAX_SCAN_SECONDS)))
         return found
 
     def doubt_about(self, claim: tuple[str, str], bank_id: str) -> str:
@@ -420,13 +422,13 @@ class StoredBank:
             return f"{self.store.where()} does not show newer backups"
         if (found := self.open().bank_id) != bank_id:
             return f"{self.store.where()} holds bank {found}, not {bank_id}"
-        store, keys = self.within(LOOK_SECONDS), self.keys
+        store, keys = self.within(MAX_SCAN_SECONDS), self.keys
 
-        def read(key: layout.SealKey) -> Point:
-            return self._recall.point(key) or read_point(store, keys, key)[0]
+        def read(key: layout.CommitKey) -> Point:
+            return self._search_cache.point(key) or read_point(store, keys, key)[0]
 
-        self._recall.drop_old()
-        doubt = Absence(store, claim, read, self.now()).doubt()
+        self._search_cache.drop_old()
+        doubt = AbsenceProof(store, claim, read, self.now()).doubt()
         # A bucket that was emptied since the bank was opened lists nothing, too.
         if not doubt and ((header := find_header(self.store)) is None or header.bank_id != bank_id):
             return f"{self.store.where()} does not hold bank {bank_id} any more"
@@ -437,20 +439,20 @@ class StoredBank:
         Raises the error of an unreadable report, because the result would be incomplete."""
         self.open()
         damaged: set[tuple[str, BackupId]] = set()
-        for _, report in damage_reports.read_reports(self.within(LOOK_SECONDS), self.site):
+        for _, report in damage_reports.read_reports(self.within(MAX_SCAN_SECONDS), self.site):
             if isinstance(report, CinderbankError):
                 raise report
             damaged.update(report.damage.backups)
         return frozenset(damaged)
 
-    def find_chunks(self, site: str, backup_id: BackupId) -> ChunksFound:
+    def find_chunks(self, site: str, backup_id: BackupId) -> ChunkPresence:
         self.open()
-        return find_chunks(self.within(LOOK_SECONDS), site, backup_id, self.keys)
+        return find_chunks(self.within(MAX_SCAN_SECONDS), site, backup_id, self.keys)
 
     def report_difference(self, site: str, backup_id: BackupId, volume_id: VolumeId, drill: str) -> bool:
         self.open()
         if not self.read_only:
-            backup = layout.SealKey(site, backup_id, volume_id)
+            backup = layout.CommitKey(site, backup_id, volume_id)
             damage_reports.report_drill(self.store, self.site, drill, backup, self.now())
         return not self.read_only
 
@@ -460,11 +462,11 @@ class StoredBank:
         self.open()
         if self.read_only:
             return
-        committed = state.read_seal(self.store, site, backup_id)
+        committed = state.read_commit(self.store, site, backup_id)
         with suppress(StoreFull):
             self.pin_remains(BaseRef(site, backup_id, None if committed is None else committed.key.volume_id), reader)
         # A deletion sees only pins that were written before its tombstone (rule W2 in docs/bank-format.md).
-        if self._find_at(site, backup_id) is None:
+        if self._find_at_site(site, backup_id) is None:
             self.unpin(reader)
             raise SourceGone(f"backup {backup_id} of site {site} was deleted", reason="BackupNotFound")
 
@@ -472,7 +474,7 @@ class StoredBank:
         """Pin what remains of a backup, without checking that it exists. While a pinned backup cannot be read, garbage
         collection keeps all chunks of its volume."""
         if not self.read_only:
-            self.store.put(layout.intent(self.site, reader), Intent(None, (base,)).dump())
+            self.store.put(layout.intent(self.site, reader), SessionIntent(None, (base,)).dump())
 
     @contextmanager
     def pinned(self, pin: Callable[[str], None]) -> Iterator[str]:

@@ -18,11 +18,11 @@ from itertools import compress
 from uuid import NAMESPACE_URL, uuid5
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import SEAL_OK, Seal, has_sum
-from cinderbank.bank.layout import SealKey, SessionRef
+from cinderbank.bank.format.records import COMMIT_OK, CommitRecord, has_sum
+from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.metadata import damage_reports, state
-from cinderbank.bank.metadata.inventory import Inventory
-from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, for_each, is_empty
+from cinderbank.bank.metadata.inventory import BankInventory
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, is_empty, map_parallel
 from cinderbank.errors import DataCorrupt, Forbidden, StoreFull, Unsupported
 
 log = logging.getLogger(__name__)
@@ -36,13 +36,13 @@ class SingleCopies:
 
     def __init__(self, store: ObjectStore) -> None:
         self._store = store
-        self._backups: dict[SealKey, bool] = {}
+        self._backups: dict[CommitKey, bool] = {}
 
-    def of_backup(self, key: SealKey) -> bool:
+    def of_backup(self, key: CommitKey) -> bool:
         """Return True when version 0.1.0 committed this backup, and none of its objects has a second copy."""
         if key not in self._backups:
-            prefixes = layout.seal_prefix(*key.session), layout.backup_prefix(*key)
-            self._backups[key] = self._has_old_seal(key) and is_empty(self._store, *map(layout.second, prefixes))
+            prefixes = layout.commit_record_prefix(*key.session), layout.backup_prefix(*key)
+            self._backups[key] = self._has_old_seal(key) and is_empty(self._store, *map(layout.second_copy, prefixes))
         return self._backups[key]
 
     def of_object(self, first_copy: bytes) -> bool:
@@ -50,54 +50,54 @@ class SingleCopies:
         show whether maintenance has been here since version 0.1.0 wrote."""
         return not has_sum(first_copy) and not self._is_bank_upgraded
 
-    def _has_old_seal(self, key: SealKey) -> bool:
-        name = layout.seal(*key)
+    def _has_old_seal(self, key: CommitKey) -> bool:
+        name = layout.commit_record(*key)
         with suppress(DataCorrupt, Unsupported):
             body = self._store.get(name, MAX_CONTROL_BYTES)
-            return body is not None and not has_sum(body) and Seal.parse(body, name).state == SEAL_OK
+            return body is not None and not has_sum(body) and CommitRecord.parse(body, name).state == COMMIT_OK
         return False
 
     @cached_property
     def _is_bank_upgraded(self) -> bool:
         """True when backups have second copies, and none waits for them."""
         has_copies = False
-        for site in state.sites(self._store):
+        for site in state.list_sites(self._store):
             prefix = layout.folder(site, "seals")
-            copied = {layout.first(row.key) for row in self._store.list_keys(layout.second(prefix))}
+            copied = {layout.first_copy(row.key) for row in self._store.list_keys(layout.second_copy(prefix))}
             has_copies = has_copies or bool(copied)
             for row in self._store.list_keys(prefix):
-                key = None if row.key in copied else layout.parse_seal(row.key)
-                if key is not None and self.of_backup(key) and not state.has_tomb(self._store, *key.session):
+                key = None if row.key in copied else layout.parse_commit_key(row.key)
+                if key is not None and self.of_backup(key) and not state.has_tombstone(self._store, *key.session):
                     return False
         return has_copies
 
 
-def has_its_tomb(store: ObjectStore, known: Inventory, session: SessionRef) -> bool:
+def has_legacy_tombstone(store: ObjectStore, known: BankInventory, session: SessionRef) -> bool:
     """Return True when version 0.1.0 wrote the tombstone of this session. Sends a GET only if one was listed."""
     with suppress(DataCorrupt):
-        tomb = state.read_tomb(store, *session) if session in known.tombs else None
+        tomb = state.read_tombstone(store, *session) if session in known.tombs else None
         return tomb is not None and tomb.cause is None
     return False
 
 
-def second_copies(store: ObjectStore, known: Inventory) -> Iterator[str]:
+def second_copies(store: ObjectStore, known: BankInventory) -> Iterator[str]:
     """Yield the second copies of the backups that version 0.1.0 has deleted; they need not wait for a deletion record.
 
     It does not know them. So it deletes the tombstone after 30 days, and they would be a backup again.
     """
     keys = sorted(key for key in (known.seals.keys() | known.parts.keys()) - known.voided if key.session in known.tombs)
-    for key in compress(keys, for_each(lambda key: has_its_tomb(store, known, key.session), keys)):
-        yield from (row.key for row in store.list_keys(layout.second(layout.seal(*key))))
+    for key in compress(keys, map_parallel(lambda key: has_legacy_tombstone(store, known, key.session), keys)):
+        yield from (row.key for row in store.list_keys(layout.second_copy(layout.commit_record(*key))))
         if key.backup_id not in known.pinned((key.site, key.volume_id)):
-            prefix = layout.second(layout.backup_prefix(*key))
+            prefix = layout.second_copy(layout.backup_prefix(*key))
             yield from (row.key for row in store.list_keys(prefix) if layout.is_session_object(prefix, row.key))
 
 
-def take_over_proofs(store: ObjectStore, known: Inventory, now: datetime) -> Iterator[str]:
+def take_over_proofs(store: ObjectStore, known: BankInventory, now: datetime) -> Iterator[str]:
     """Write a damage report for each proof that a drill got other bytes than its backup has. Yields the proofs that may
     then be deleted: these, and those of deleted backups. Sends one LIST for each site. Idempotent."""
     seals = {key.session: key for key in known.seals}
-    for site in state.sites(store):
+    for site in state.list_sites(store):
         for row in store.list_keys(layout.folder(site, "proofs")):
             if (proof := layout.parse_proof(row.key)) is None:
                 continue

@@ -13,14 +13,14 @@ from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import BackupId, PointKey, VolumeId
-from cinderbank.ports.bank import Choice, Described, Newest, Unreadable
+from cinderbank.ports.bank import CatalogFilter, NewestBackups, ReadableBackup, UnreadableBackup
 
 LIST_SECONDS = 30.0
 """The time limit for listing the bank and reading its damage reports."""
-OF_A_VOLUME = 3
+MAX_TRIES_PER_VOLUME = 3
 """How far a catalog goes back in the backups of a volume to find one that can be read."""
 
-_Ranked = tuple[bool, BackupId, PointKey]
+_RankedKey = tuple[bool, BackupId, PointKey]
 """Greater is newer. It begins with False for an id in the future, so that a forged id displaces no other backup."""
 
 
@@ -32,18 +32,18 @@ class StoredCatalog:
         self._bank = bank
 
     @cached_property
-    def _timed(self) -> ObjectStore:
+    def _timed_store(self) -> ObjectStore:
         return self._bank.within(LIST_SECONDS)
 
-    def newest(self, choice: Choice, passed: Set[PointKey], now: datetime) -> Newest:
+    def newest(self, choice: CatalogFilter, passed: Set[PointKey], now: datetime) -> NewestBackups:
         """List the newest backups that `choice` selects, overall and for each volume. Skip the keys in `passed`."""
         self._bank.open()
-        heap: list[_Ranked] = []
+        heap: list[_RankedKey] = []
         still_there: set[PointKey] = set()
-        by_volume: dict[tuple[str, VolumeId], list[_Ranked]] = {}
-        count, future = 0, listing.first_id(now + listing.FUTURE)
-        for site in sorted(choice.sites) or state.sites(self._timed):
-            for key in volume_listing.keys(self._timed, site, now, choice.since):
+        by_volume: dict[tuple[str, VolumeId], list[_RankedKey]] = {}
+        count, future = 0, listing.first_id(now + listing.MAX_ID_CLOCK_SKEW)
+        for site in sorted(choice.sites) or state.list_sites(self._timed_store):
+            for key in volume_listing.list_site_keys(self._timed_store, site, now, choice.since):
                 if choice.volume_ids and key.volume_id not in choice.volume_ids:
                     continue
                 if key in passed:
@@ -51,29 +51,33 @@ class StoredCatalog:
                     continue
                 count += 1
                 ranked, volume = (key.backup_id < future, key.backup_id, key), (site, key.volume_id)
-                if volume in by_volume or len(by_volume) < volume_listing.MOST_VOLUMES:
-                    by_volume[volume] = sorted([ranked, *by_volume.get(volume, ())], reverse=True)[:OF_A_VOLUME]
+                if volume in by_volume or len(by_volume) < volume_listing.MAX_SITE_VOLUMES:
+                    by_volume[volume] = sorted([ranked, *by_volume.get(volume, ())], reverse=True)[
+                        :MAX_TRIES_PER_VOLUME
+                    ]
                 heapq.heappush(heap, ranked)
                 if len(heap) > choice.limit:
                     heapq.heappop(heap)
         volumes = tuple(tuple(key for *_, key in own) for own in sorted(by_volume.values(), reverse=True))
-        return Newest(tuple(key for *_, key in sorted(heap, reverse=True)), count, frozenset(still_there), volumes)
+        return NewestBackups(
+            tuple(key for *_, key in sorted(heap, reverse=True)), count, frozenset(still_there), volumes
+        )
 
-    def look(self, key: PointKey, store: ObjectStore | None = None) -> Described | Unreadable | None:
+    def look(self, key: PointKey, store: ObjectStore | None = None) -> ReadableBackup | UnreadableBackup | None:
         """Describe a backup, or return None if it is void or was deleted. Pass a `store` to limit the time."""
         self._bank.open()
         store = self._bank.store if store is None else store
         try:
             keys = self._bank.keys
-            if (committed := state.read_ok_seal(store, *key)) is None:
+            if (committed := state.read_ok_commit(store, *key)) is None:
                 return None
-            manifest = state.sealed_manifest(store, committed, keys, state.MAX_CATALOG_MANIFEST_BYTES)
+            manifest = state.read_committed_manifest(store, committed, keys, state.MAX_CATALOG_MANIFEST_BYTES)
         except CinderbankError as error:
-            if state.is_of_store(error):
+            if state.is_store_failure(error):
                 raise
-            return Unreadable(error.reason, error.message)
+            return UnreadableBackup(error.reason, error.message)
         is_encrypted = manifest.hash_key is not None
-        return Described(manifest.description, is_encrypted, committed.seal.locked_until, manifest.fingerprint)
+        return ReadableBackup(manifest.description, is_encrypted, committed.seal.locked_until, manifest.fingerprint)
 
     def damaged(self, among: Set[PointKey]) -> frozenset[PointKey]:
-        return frozenset(key for key in damage_reports.damaged_keys(self._timed, self._bank.site) if key in among)
+        return frozenset(key for key in damage_reports.damaged_keys(self._timed_store, self._bank.site) if key in among)

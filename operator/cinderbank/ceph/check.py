@@ -9,7 +9,7 @@ from contextlib import suppress
 from ctypes import c_void_p
 from dataclasses import dataclass
 
-from cinderbank.ceph.cluster import connect, open_pool, translated
+from cinderbank.ceph.cluster import connect, open_pool, translate_ceph_errors
 from cinderbank.ceph.library import call
 from cinderbank.errors import Unsupported
 from cinderbank.ports.ceph import CephAccess
@@ -28,17 +28,17 @@ def require_libraries() -> None:
     call("rados_version", None, None, None)
 
 
-def permissions(access: CephAccess, pools: Sequence[str]) -> dict[str, Permissions | None]:
+def probe_permissions(access: CephAccess, pools: Sequence[str]) -> dict[str, Permissions | None]:
     """Return the key's permissions by pool; None for a missing pool. Raises as `translate_ceph_errors`."""
     with connect(access) as cluster:
-        return {name: _probe(cluster, name) for name in pools}
+        return {name: _probe_pool(cluster, name) for name in pools}
 
 
-def _probe(cluster: c_void_p, name: str) -> Permissions | None:
+def _probe_pool(cluster: c_void_p, name: str) -> Permissions | None:
     # An OSD checks the capabilities before it looks for the object, and no object has this name.
     absent_object = f"cinderbank-probe.{uuid.uuid4()}".encode()
     try:
-        with open_pool(cluster, name) as pool, translated(f"probe Ceph pool {name}"):
+        with open_pool(cluster, name) as pool, translate_ceph_errors(f"probe Ceph pool {name}"):
             return Permissions(
                 reads=_is_permitted("rados_exec", pool, absent_object, b"rbd", b"get_id", None, 0, None, 0),
                 writes=_is_permitted("rados_remove", pool, absent_object),
@@ -58,7 +58,7 @@ def _is_permitted(function: str, *arguments: object) -> bool:
     return True
 
 
-def key_command(pools: Sequence[str], glance_pools: Sequence[str], *, writes: bool) -> str:
+def create_key_command(pools: Sequence[str], glance_pools: Sequence[str], *, writes: bool) -> str:
     """Return the shell command that creates a keyring with the least capabilities."""
     if writes:
         role, mon, osd = "write", "profile rbd", [f"profile rbd pool={name}" for name in pools]

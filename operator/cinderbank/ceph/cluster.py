@@ -29,19 +29,19 @@ _OVERRIDES = {
 }
 _AES256K_PREFIX = "Ag"
 """The first byte of a key is its type, and this is 2 in base64."""
-_REFUSALS = frozenset(
+_PERMANENT_ERRNOS = frozenset(
     {errno.EPERM, errno.EACCES, errno.ENOENT, errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP, errno.EROFS}
 )
 
 
 @contextmanager
-def translated(action: str) -> Iterator[None]:
+def translate_ceph_errors(action: str) -> Iterator[None]:
     """Replace OSError by Unsupported (CephUnusable) if a retry cannot help, and otherwise by Unavailable."""
     try:
         yield
     except OSError as error:
         message = f"cannot {action}: {error.strerror}"
-        if error.errno in _REFUSALS:
+        if error.errno in _PERMANENT_ERRNOS:
             message += "; check ceph.conf, the key and its capabilities (docs/ceph.md)"
             raise Unsupported(message, reason=CEPH_UNUSABLE) from error
         if error.errno == errno.ETIMEDOUT:
@@ -53,10 +53,10 @@ def translated(action: str) -> Iterator[None]:
 def connect(access: CephAccess) -> Iterator[c_void_p]:
     """Yield the handle of the cluster. Raises as `translate_ceph_errors`."""
     cluster = c_void_p()
-    with translated(f"create the Ceph client {access.client}"):
+    with translate_ceph_errors(f"create the Ceph client {access.client}"):
         call("rados_create2", byref(cluster), b"ceph", access.client.encode(), 0)
     try:
-        with translated(f"connect to Ceph cluster {access.name} as {access.client}"):
+        with translate_ceph_errors(f"connect to Ceph cluster {access.name} as {access.client}"):
             _configure(cluster, access)
             try:
                 call("rados_connect", cluster)
@@ -102,7 +102,7 @@ def _load_conf(cluster: c_void_p, text: str) -> bool:
 def open_pool(cluster: c_void_p, pool: str | int) -> Iterator[c_void_p]:
     """Yield the I/O context of the pool with this name or id. Raises as `translate_ceph_errors`."""
     context = c_void_p()
-    with translated(f"open Ceph pool {pool}"):
+    with translate_ceph_errors(f"open Ceph pool {pool}"):
         if isinstance(pool, str):
             call("rados_ioctx_create", cluster, pool.encode(), byref(context))
         else:

@@ -10,9 +10,9 @@ from pathlib import Path
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.ports.ceph import CEPH_UNUSABLE, CephAccess
-from cinderbank.text_files import text_of
+from cinderbank.text_files import decode_text
 
-MOST_FILE_BYTES = 64 << 10
+MAX_FILE_BYTES = 64 << 10
 _CLIENT = re.compile(r"^[ \t]*\[[ \t]*(client\.[!-Z^-~]+)[ \t]*\]", re.MULTILINE)
 _KEY = re.compile(r"^[ \t]*key[ \t]*=[ \t]*\"?([A-Za-z0-9+/]{38,200}={0,2})\"?[ \t]*(?:[#;].*)?$", re.MULTILINE)
 
@@ -50,13 +50,13 @@ def read_text(path: Path) -> str:
     """Return the text with a Unix line end after every line, which Ceph's parser requires. Raises InvalidSpec."""
     try:
         with path.open("rb") as file:
-            content = file.read(MOST_FILE_BYTES + 1)
+            content = file.read(MAX_FILE_BYTES + 1)
     except OSError as error:
         raise InvalidSpec(f"cannot read {path}: {error.strerror}", reason=CEPH_UNUSABLE) from error
-    if len(content) > MOST_FILE_BYTES:
-        raise InvalidSpec(f"{path} is longer than {MOST_FILE_BYTES} bytes; is it the right file?", reason=CEPH_UNUSABLE)
+    if len(content) > MAX_FILE_BYTES:
+        raise InvalidSpec(f"{path} is longer than {MAX_FILE_BYTES} bytes; is it the right file?", reason=CEPH_UNUSABLE)
     try:
-        text = text_of(content, str(path))
+        text = decode_text(content, str(path))
     except InvalidSpec as error:
         raise InvalidSpec(error.message, reason=CEPH_UNUSABLE) from error
     # Text that is copied from a web page has no-break spaces.

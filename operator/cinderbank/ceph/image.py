@@ -11,7 +11,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from cinderbank.bank.store.interface import Buffer
-from cinderbank.ceph.cluster import connect, open_pool, translated
+from cinderbank.ceph.cluster import connect, open_pool, translate_ceph_errors
 from cinderbank.ceph.library import (
     TEXT_BYTES,
     ExtentCallback,
@@ -31,11 +31,11 @@ _LAYERING, _EXCLUSIVE_LOCK, _OBJECT_MAP, _FAST_DIFF, _DEEP_FLATTEN, _OPERATIONS 
 _TESTED_FEATURES = _LAYERING | _EXCLUSIVE_LOCK | _OBJECT_MAP | _FAST_DIFF | _DEEP_FLATTEN | _OPERATIONS
 _NO_CACHE = 0x40
 """LIBRADOS_OP_FLAG_FADVISE_NOCACHE: the data must not displace that of applications in the caches of the OSDs."""
-_MOST_WATCHERS = 256
+_MAX_WATCHERS = 256
 
 
 @dataclass(frozen=True, slots=True)
-class Layout:
+class RbdLayout:
     """Which RADOS objects hold the bytes of an image."""
 
     fsid: str
@@ -57,20 +57,20 @@ class Image:
     def __init__(self, cluster: c_void_p, pool: c_void_p, handle: c_void_p, volume: RbdVolume) -> None:
         self.cluster, self._pool, self._handle, self._volume = cluster, pool, handle, volume
         self.name = image_name(volume)
-        with translated(f"inspect {self.name}"):
+        with translate_ceph_errors(f"inspect {self.name}"):
             info = ImageInfo()
             call("rbd_stat", handle, byref(info), sizeof(info))
             self.size_bytes: int = info.size
-            self._features = self._number("rbd_get_features")
+            self._features = self._call_for_number("rbd_get_features")
             snapshot = snapshot_name(volume)
-            self.snapshot_number = self._number("rbd_snap_get_id", snapshot) if snapshot else None
-            self.layout = Layout(
+            self.snapshot_number = self._call_for_number("rbd_snap_get_id", snapshot) if snapshot else None
+            self.layout = RbdLayout(
                 fsid=call_for_text("rados_cluster_fsid", cluster),
                 pool_id=call("rbd_get_data_pool_id", handle),
                 object_prefix=call_for_text("rbd_get_block_name_prefix", handle),
                 object_bytes=info.obj_size,
                 ancestors=_ancestors(cluster, handle),
-                overlap_bytes=self._number("rbd_get_overlap"),
+                overlap_bytes=self._call_for_number("rbd_get_overlap"),
                 # Images of format 1 have no features, and name their objects differently.
                 is_standard=bool(self._features & _LAYERING) and not self._features & ~_TESTED_FEATURES,
             )
@@ -78,26 +78,26 @@ class Image:
             message = f"{self.name} has {self.size_bytes} bytes, but Cinder reports {volume.size_bytes}"
             raise Unsupported(message, reason=CEPH_UNUSABLE)
 
-    def _number(self, function: str, *arguments: object) -> int:
+    def _call_for_number(self, function: str, *arguments: object) -> int:
         number = c_uint64()
         call(function, self._handle, *arguments, byref(number))
         return number.value
 
     def read(self, offset: int, length: int) -> memoryview:
         buffer = np.empty(length, np.uint8)
-        self._move("read", offset, buffer)
+        self._read_or_write("read", offset, buffer)
         return buffer.data
 
     def write(self, offset: int, data: Buffer) -> None:
-        self._move("write", offset, np.frombuffer(data, np.uint8))
+        self._read_or_write("write", offset, np.frombuffer(data, np.uint8))
 
-    def _move(self, verb: str, offset: int, buffer: np.typing.NDArray[np.uint8]) -> None:
-        with translated(f"{verb} byte {offset} of {self.name}"):
+    def _read_or_write(self, verb: str, offset: int, buffer: np.typing.NDArray[np.uint8]) -> None:
+        with translate_ceph_errors(f"{verb} byte {offset} of {self.name}"):
             if call(f"rbd_{verb}2", self._handle, offset, len(buffer), buffer.ctypes.data, _NO_CACHE) != len(buffer):
                 raise OSError(errno.EIO, "the image ends early")
 
     def flush(self) -> None:
-        with translated(f"flush {self.name}"):
+        with translate_ceph_errors(f"flush {self.name}"):
             call("rbd_flush", self._handle)
 
     def require_unchanged(self) -> None:
@@ -108,7 +108,7 @@ class Image:
 
     def reopen(self, stack: ExitStack) -> Image:
         """Open the snapshot a second time, until `stack` is closed. Raises as `require_unchanged`."""
-        reopened = _open(stack, self.cluster, self._pool, self._volume, writes=False)
+        reopened = _open_primary(stack, self.cluster, self._pool, self._volume, writes=False)
         if reopened is None or (reopened.snapshot_number, reopened.layout) != (self.snapshot_number, self.layout):
             message = (
                 f"{self.name} or an image that it is a clone of was deleted, demoted or flattened while it was read"
@@ -119,7 +119,7 @@ class Image:
     def has_data(self) -> bool:
         """Return True if any object of the image or of its parent exists."""
         stop_at_data = ExtentCallback(lambda offset, length, exists, _: -errno.EEXIST if exists else 0)
-        with translated(f"list the data of {self.name}"):
+        with translate_ceph_errors(f"list the data of {self.name}"):
             try:
                 call("rbd_diff_iterate2", self._handle, None, 0, self.size_bytes, 1, 1, stop_at_data, None)
             except FileExistsError:
@@ -129,8 +129,8 @@ class Image:
     def has_other_clients(self) -> bool:
         """Return True if another client, except rbd-mirror, has the image open for writing. A dead client counts for
         30 seconds more."""
-        watchers, count = (Watcher * _MOST_WATCHERS)(), c_size_t(_MOST_WATCHERS)
-        with translated(f"list the watchers of {self.name}"):
+        watchers, count = (Watcher * _MAX_WATCHERS)(), c_size_t(_MAX_WATCHERS)
+        with translate_ceph_errors(f"list the watchers of {self.name}"):
             call("rbd_watchers_list", self._handle, watchers, byref(count))
             others = {each.id for each in watchers[: count.value]} - {call("rados_get_instance_id", self.cluster)}
             call("rbd_watchers_list_cleanup", watchers, count)
@@ -139,19 +139,19 @@ class Image:
     def lock(self) -> None:
         """Keep the exclusive lock until the image is closed, if it has that feature. Ceph fences an owner that has died."""
         if self._features & _EXCLUSIVE_LOCK:
-            with translated(f"lock {self.name}"):
+            with translate_ceph_errors(f"lock {self.name}"):
                 call("rbd_lock_acquire", self._handle, 0)
 
     def metadata(self, key: str) -> str | None:
         value = create_string_buffer(TEXT_BYTES)
-        with translated(f"read the metadata of {self.name}"), suppress(FileNotFoundError):
+        with translate_ceph_errors(f"read the metadata of {self.name}"), suppress(FileNotFoundError):
             call("rbd_metadata_get", self._handle, key.encode(), value, byref(c_size_t(TEXT_BYTES)))
             return value.value.decode(errors="replace")
         return None
 
     def set_metadata(self, key: str, value: str | None) -> None:
         """Set a metadata key of the image, or remove the key if `value` is None."""
-        with translated(f"write the metadata of {self.name}"):
+        with translate_ceph_errors(f"write the metadata of {self.name}"):
             if value is None:
                 call("rbd_metadata_remove", self._handle, key.encode())
             else:
@@ -173,7 +173,7 @@ def open_image(
         message = f"{name} is in {location}, whose Secret has no usable write.keyring; add one (docs/ceph.md)"
         raise Unsupported(message, reason=CEPH_UNUSABLE)
     with connect(location.access) as cluster, open_pool(cluster, location.pool) as pool, ExitStack() as stack:
-        image = _open(stack, cluster, pool, volume, writes=writes)
+        image = _open_primary(stack, cluster, pool, volume, writes=writes)
         if image is None:
             raise Unavailable(f"{name} in {location} has just been deleted or demoted", reason=CEPH_UNAVAILABLE)
         if (error := search.incomplete_error()) and may_be_copy(image):
@@ -182,8 +182,10 @@ def open_image(
         yield image.reopen(stack) if volume.snapshot_id and image.layout.ancestors else image
 
 
-def _open(stack: ExitStack, cluster: c_void_p, pool: c_void_p, volume: RbdVolume, *, writes: bool) -> Image | None:
-    with translated(f"open {image_name(volume)}"):
+def _open_primary(
+    stack: ExitStack, cluster: c_void_p, pool: c_void_p, volume: RbdVolume, *, writes: bool
+) -> Image | None:
+    with translate_ceph_errors(f"open {image_name(volume)}"):
         handle = open_by_name(stack, pool, volume, writes=writes)
         return None if handle is None or is_non_primary(handle) else Image(cluster, pool, handle, volume)
 

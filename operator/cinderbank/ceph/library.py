@@ -116,7 +116,7 @@ _SIGNATURES: dict[str, tuple[Any, ...]] = {
 
 
 @cache
-def _functions() -> dict[str, Callable[..., int | None]]:
+def _load_functions() -> dict[str, Callable[..., int | None]]:
     try:
         libraries = {"rados": ctypes.CDLL("librados.so.2"), "rbd": ctypes.CDLL("librbd.so.1")}
         return {
@@ -130,7 +130,7 @@ def _functions() -> dict[str, Callable[..., int | None]]:
 
 def call(name: str, *arguments: object) -> int:
     """Call a function without the GIL. Raises OSError for a negative result, and Unsupported without the libraries."""
-    result = _functions()[name](*arguments) or 0
+    result = _load_functions()[name](*arguments) or 0
     if result < 0:
         raise OSError(-result, os.strerror(-result))
     return result

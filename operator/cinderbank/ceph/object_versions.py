@@ -12,15 +12,15 @@ from contextlib import ExitStack
 from ctypes import byref, c_int64, c_uint64, c_void_p
 from dataclasses import astuple
 
-from cinderbank.bank.data.stamps import HOLE, stamp_of
+from cinderbank.bank.data.stamps import HOLE_STAMP, stamp_of
 from cinderbank.bank.format.index import Geometry
-from cinderbank.ceph.cluster import open_pool, translated
+from cinderbank.ceph.cluster import open_pool, translate_ceph_errors
 from cinderbank.ceph.image import Image
 from cinderbank.ceph.library import call
 from cinderbank.errors import Unsupported
 from cinderbank.ports.ceph import CEPH_UNUSABLE
 
-_OBJECTS_AT_ONCE = 128
+_OBJECTS_PER_BATCH = 128
 
 Version = tuple[int, int, int] | None
 """Version, size and modification time of an object; None if it does not exist."""
@@ -35,11 +35,11 @@ def chunk_stamps(image: Image, geometry: Geometry) -> Iterator[bytes]:
         offset, length = index * geometry.chunk_bytes, geometry.chunk_length(index)
         first, end = offset // layout.object_bytes, -(-(offset + length) // layout.object_bytes)
         if end > fetched.stop:
-            fetched = range(first, min(max(end, first + _OBJECTS_AT_ONCE), object_count))
-            versions = _versions(image, fetched)
+            fetched = range(first, min(max(end, first + _OBJECTS_PER_BATCH), object_count))
+            versions = _fetch_versions(image, fetched)
         chunk_versions = versions[first - fetched.start : end - fetched.start]
         is_hole = not any(chunk_versions) and offset >= layout.overlap_bytes
-        yield HOLE if is_hole else stamp_of(f"{identity} {offset} {length} {chunk_versions}")
+        yield HOLE_STAMP if is_hole else stamp_of(f"{identity} {offset} {length} {chunk_versions}")
 
 
 def image_stamp(image: Image) -> str:
@@ -48,16 +48,16 @@ def image_stamp(image: Image) -> str:
         return ""
     digest = hashlib.sha256()
     for stamp in chunk_stamps(image, Geometry(image.size_bytes)):
-        if stamp != HOLE:
+        if stamp != HOLE_STAMP:
             digest.update(stamp)
     return digest.hexdigest()[:32]
 
 
-def _versions(image: Image, numbers: range) -> list[Version]:
+def _fetch_versions(image: Image, numbers: range) -> list[Version]:
     requests = [(c_void_p(), c_uint64(), c_int64()) for _ in numbers]
     with (
         open_pool(image.cluster, image.layout.pool_id) as pool,
-        translated(f"read the object versions of {image.name}"),
+        translate_ceph_errors(f"read the object versions of {image.name}"),
         ExitStack() as completions,
     ):
         if image.snapshot_number is not None:
@@ -70,10 +70,10 @@ def _versions(image: Image, numbers: range) -> list[Version]:
                 completions.callback(call, "rados_aio_release", completion)
                 call("rados_aio_stat", pool, name, completion, byref(size), byref(mtime))
                 in_flight.callback(call, "rados_aio_wait_for_complete", completion)
-        return [_version(*each) for each in requests]
+        return [_version_from_stat(*each) for each in requests]
 
 
-def _version(completion: c_void_p, size: c_uint64, mtime: c_int64) -> Version:
+def _version_from_stat(completion: c_void_p, size: c_uint64, mtime: c_int64) -> Version:
     try:
         call("rados_aio_get_return_value", completion)
     except FileNotFoundError:

@@ -11,7 +11,7 @@ from contextlib import ExitStack, suppress
 from ctypes import byref, c_void_p
 from dataclasses import dataclass
 
-from cinderbank.ceph.cluster import connect, open_pool, translated
+from cinderbank.ceph.cluster import connect, open_pool, translate_ceph_errors
 from cinderbank.ceph.library import call, call_for_text
 from cinderbank.ceph.mirroring import is_non_primary
 from cinderbank.errors import CinderbankError, Unavailable, Unsupported
@@ -49,7 +49,7 @@ class ImageSearch:
 
     def _search_cluster(self, access: CephAccess) -> None:
         """Search the cluster's pools that are not searched yet. A timeout ends the search of this cluster."""
-        with connect(access) as cluster, translated(f"identify Ceph cluster {access.name}"):
+        with connect(access) as cluster, translate_ceph_errors(f"identify Ceph cluster {access.name}"):
             fsid = call_for_text("rados_cluster_fsid", cluster)
             for pool in access.pools:
                 if (fsid, pool) not in self._pools or self._pools[fsid, pool]:
@@ -58,7 +58,7 @@ class ImageSearch:
     def _search_pool(self, cluster: c_void_p, location: Location) -> Unsupported | None:
         """Record the image if the pool has it. Return the error if the pool may have it, but cannot be searched."""
         try:
-            with ExitStack() as stack, translated(f"look for {self._name} in {location}"):
+            with ExitStack() as stack, translate_ceph_errors(f"look for {self._name} in {location}"):
                 pool = stack.enter_context(open_pool(cluster, location.pool))
                 handle = open_by_name(stack, pool, self._volume, writes=False)
                 if handle and is_non_primary(handle):
@@ -86,7 +86,7 @@ class ImageSearch:
         if self._primaries:
             return self._primaries[0]
         if self._errors or self._remarks:
-            raise self._failure(self._remarks)
+            raise self._combined_error(self._remarks)
         pools = ", ".join(f"{pool} of {access.name}" for access in self._volume.clusters for pool in access.pools)
         message = f"{self._name} is not in the Ceph pools ({pools}): the volume is on another back end, or was migrated"
         raise Unsupported(message, reason=CEPH_UNUSABLE)
@@ -97,9 +97,9 @@ class ImageSearch:
             f"{self._name} in {self.only_location()} may be a leftover copy, because not every pool could be searched;"
             f" restore the access, or remove the lost cluster or pool from ceph.clusters ({_MANUAL})"
         )
-        return self._failure([message]) if self._errors else None
+        return self._combined_error([message]) if self._errors else None
 
-    def _failure(self, messages: Sequence[str]) -> CinderbankError:
+    def _combined_error(self, messages: Sequence[str]) -> CinderbankError:
         message = "; ".join([*messages, *(error.message for error in self._errors)])
         if any(isinstance(error, Unavailable) for error in self._errors):
             return Unavailable(message, reason=CEPH_UNAVAILABLE)

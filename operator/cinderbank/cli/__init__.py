@@ -14,17 +14,17 @@ USAGE_ERROR = USAGE
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code, which is never 0 if a part of stdout was lost."""
-    with streams.protected():
+    with streams.tolerate_write_errors():
         try:
-            return run(sys.argv[1:] if argv is None else argv) or _code_of_output()
+            return run(sys.argv[1:] if argv is None else argv) or _check_stdout()
         except SystemExit as end:  # after --help
-            if not end.code and (code := _code_of_output()):
+            if not end.code and (code := _check_stdout()):
                 return code
             raise
 
 
-def _code_of_output() -> int:
-    if (error := streams.loss_of(sys.stdout)) is None:
+def _check_stdout() -> int:
+    if (error := streams.flush_error(sys.stdout)) is None:
         return OK
     if not isinstance(error, BrokenPipeError):  # after `| head` a message would be noise
         print(f"cinderbank: the command has succeeded, but its output is lost: {error.strerror}", file=sys.stderr)

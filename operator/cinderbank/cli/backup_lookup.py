@@ -14,25 +14,27 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.metadata.copy_ids import newest_copy
 from cinderbank.cli.bank_config.file import open_backup, open_bank
 from cinderbank.cli.bank_config.location import ClusterBank
-from cinderbank.cli.command import BANK, CLUSTER, SITE_NAME, Option, typed_by
+from cinderbank.cli.command import BANK, CLUSTER, SITE_NAME, Option, argument_type
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.output.streams import cleanup_on_termination
-from cinderbank.cli.time_options import AS_OF_HELP, AT, read_as_of
+from cinderbank.cli.time_options import AS_OF_HELP, BUCKET_TIME, read_as_of
 from cinderbank.client.catalog.from_bank import history_in_bank
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.facts import BackupId, BackupSelector, Chosen, VolumeId
-from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
+from cinderbank.facts import BackupId, BackupSelector, SelectedBackup, VolumeId
+from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
 
-WHICH = "name or ID of the volume, pvc/[NAMESPACE/]NAME, or a specific backup as its ID, backup/NAME or point/NAME"
-CHOICE = (
-    Option("--as-of", type=typed_by(read_as_of), metavar="TIME", help=AS_OF_HELP),
+BACKUP_HELP = (
+    "name or ID of the volume, pvc/[NAMESPACE/]NAME, or a specific backup as its ID, backup/NAME or point/NAME"
+)
+LOOKUP_OPTIONS = (
+    Option("--as-of", type=argument_type(read_as_of), metavar="TIME", help=AS_OF_HELP),
     Option("--site", type=SITE_NAME, help="use only backups that this site wrote"),
-    AT,
+    BUCKET_TIME,
     BANK,
     *CLUSTER,
 )
-CLAIM, OBJECTS = ("claim/", "pvc/"), ("backup/", "point/")
-_WORDS = (
+PVC_PREFIXES, OBJECT_PREFIXES = ("claim/", "pvc/"), ("backup/", "point/")
+_MESSAGE_REWRITES = (
     (r"^spec\.source\.bank\.selector", "the search"),
     (r" spec\.source\.bank\.selector", ""),
     (r"(?: and the selector)?,? and make a new VolumeRestore| in a new VolumeRestore", ""),
@@ -47,20 +49,20 @@ _WORDS = (
 
 
 @contextmanager
-def one_backup(given: str, arguments: argparse.Namespace) -> Iterator[tuple[StoredBank, BackupReader]]:
+def open_named_backup(given: str, arguments: argparse.Namespace) -> Iterator[tuple[StoredBank, BackupReader]]:
     """Yield the bank and a reader of the backup that `given` selects, and name it on stderr. SIGTERM and SIGHUP raise
     SystemExit in the block, so that the pin is deleted. Raises InvalidSpec, SourceGone, and the bank's errors."""
     location, site, namespace, may_be_copy = arguments.bank, arguments.site, "", False
-    if arguments.as_of and (given.startswith(OBJECTS) or layout.is_backup_id(given)):
+    if arguments.as_of and (given.startswith(OBJECT_PREFIXES) or layout.is_backup_id(given)):
         raise InvalidSpec(f"{given} is a specific backup; with --as-of, name the volume instead")
     if isinstance(location, ClusterBank):
         from cinderbank.cli.bank_config import from_cluster  # the Kubernetes client takes a second to load
 
-        namespace = from_cluster.namespace_of(location)
-        if given.startswith(OBJECTS):
+        namespace = from_cluster.resolve_namespace(location)
+        if given.startswith(OBJECT_PREFIXES):
             may_be_copy = bool(location.name)
-            location, site, given = from_cluster.backup_of(location, given)
-    elif given.startswith(OBJECTS):
+            location, site, given = from_cluster.resolve_backup(location, given)
+    elif given.startswith(OBJECT_PREFIXES):
         raise InvalidSpec(f"{given} needs a cluster; without one, specify the volume or the backup ID")
     with cleanup_on_termination(), open_bank(location, writes=True, at=arguments.at) as bank:
         if may_be_copy:
@@ -78,16 +80,18 @@ def newest_backup(
     bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None = None
 ) -> tuple[str, BackupId]:
     """Return the site and ID of the newest backup of a volume or PVC, and print any warnings. Raises SourceGone."""
-    chosen = _newest(bank, given, namespace, site, as_of)
+    chosen = _select_newest(bank, given, namespace, site, as_of)
     for each in chosen.warnings:
         say(f"Warning: {each.message}")
     return chosen.site, chosen.backup_id
 
 
-def _newest(bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None) -> Chosen:
+def _select_newest(
+    bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None
+) -> SelectedBackup:
     """Select the newest backup of a volume or PVC. A name that matches no volume is tried as a PVC name."""
-    if given.startswith(CLAIM):
-        tags = _claim_tags(bank, given.partition("/")[2], namespace, site, as_of)
+    if given.startswith(PVC_PREFIXES):
+        tags = _pvc_tags(bank, given.partition("/")[2], namespace, site, as_of)
         if tags is None:
             raise SourceGone(
                 f"there is no backup of {given}; `cinderbank bank list` shows the PVCs", reason="BackupNotFound"
@@ -97,21 +101,21 @@ def _newest(bank: StoredBank, given: str, namespace: str, site: str | None, as_o
         found = bank.select(BackupSelector(VolumeId(given.lower()), site=site, as_of=as_of))
     else:
         found = bank.select(BackupSelector(volume_name=given, site=site, as_of=as_of))
-        if not isinstance(found, Chosen) and found.reason == "NoBackupFits":
-            tags = _claim_tags(bank, given, namespace, site, as_of)
+        if not isinstance(found, SelectedBackup) and found.reason == "NoBackupFits":
+            tags = _pvc_tags(bank, given, namespace, site, as_of)
             by_pvc = bank.select(BackupSelector(tags=tags, site=site, as_of=as_of)) if tags else found
-            if isinstance(by_pvc, Chosen):
+            if isinstance(by_pvc, SelectedBackup):
                 say(f"No backup of a volume {given} matches, so the PVC {given} is used.")
                 found = by_pvc
-    if not isinstance(found, Chosen):
+    if not isinstance(found, SelectedBackup):
         message = found.message
-        for pattern, replacement in _WORDS:
+        for pattern, replacement in _MESSAGE_REWRITES:
             message = re.sub(pattern, replacement, message)
         raise SourceGone(f"{given}: {message}. `cinderbank bank list` lists the backups", reason=found.reason)
     return found
 
 
-def _claim_tags(
+def _pvc_tags(
     bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None
 ) -> dict[str, str] | None:
     """Return the tags that select a PVC's backups. Without a namespace, find it in the bank, or else return None."""
@@ -124,4 +128,4 @@ def _claim_tags(
         raise InvalidSpec(
             f"several namespaces have that PVC; specify {' or '.join(f'{it}/{name}' for it in sorted(namespaces))}"
         )
-    return {CLAIM_NAMESPACE_TAG: namespaces.pop(), CLAIM_NAME_TAG: name} if namespaces else None
+    return {PVC_NAMESPACE_TAG: namespaces.pop(), PVC_NAME_TAG: name} if namespaces else None

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import argparse
 
-from cinderbank.cli.backends.select import LOCAL, backend_of
+from cinderbank.cli.backends.select import LOCAL, open_backend
 from cinderbank.cli.cluster import OBJECTS
-from cinderbank.cli.command import AGREEMENT, CLUSTER, options
+from cinderbank.cli.command import CLUSTER, CONFIRMATION, options
 
 
-@options(OBJECTS, AGREEMENT, *LOCAL, *CLUSTER)
+@options(OBJECTS, CONFIRMATION, *LOCAL, *CLUSTER)
 def cancel(arguments: argparse.Namespace) -> int:
     """Cancel backups and restores.
 
@@ -18,5 +18,5 @@ def cancel(arguments: argparse.Namespace) -> int:
     Examples:
       cinderbank cancel backup/db-x7k2p
     """
-    with backend_of(arguments) as backend:
+    with open_backend(arguments) as backend:
         return backend.cancel(arguments.objects)

@@ -6,10 +6,10 @@ import argparse
 from pathlib import Path
 
 from cinderbank.ceph.credentials import CephFiles
-from cinderbank.cli.command import Option, names
+from cinderbank.cli.command import Option, list_option
 from cinderbank.errors import InvalidSpec
 
-_CONF, _POOL = Path("/etc/ceph/ceph.conf"), "volumes"
+_CONF, _DEFAULT_POOL = Path("/etc/ceph/ceph.conf"), "volumes"
 CEPH = (
     Option(
         "--ceph-keyring",
@@ -18,7 +18,7 @@ CEPH = (
         help="without Kubernetes: the key with which volumes are accessed directly in Ceph (docs/ceph.md)",
     ),
     Option("--ceph-conf", type=Path, metavar="FILE", help=f"with --ceph-keyring: path of ceph.conf (default: {_CONF})"),
-    names("--ceph-pool", f"with --ceph-keyring: a pool with Cinder's volumes (default: {_POOL})"),
+    list_option("--ceph-pool", f"with --ceph-keyring: a pool with Cinder's volumes (default: {_DEFAULT_POOL})"),
 )
 
 
@@ -27,7 +27,7 @@ def first_ceph_option(arguments: argparse.Namespace) -> str | None:
 
 
 def ceph_pools(arguments: argparse.Namespace) -> list[str]:
-    return list(dict.fromkeys(arguments.ceph_pool or [_POOL]))
+    return list(dict.fromkeys(arguments.ceph_pool or [_DEFAULT_POOL]))
 
 
 def ceph_files(arguments: argparse.Namespace) -> CephFiles | None:

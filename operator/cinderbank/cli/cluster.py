@@ -10,11 +10,11 @@ from collections.abc import Iterable
 from typing import TextIO
 
 from cinderbank.cli import kube_context
-from cinderbank.cli.command import Option, pairs
+from cinderbank.cli.command import Option, pair_option
 from cinderbank.cli.output.formats import clean
-from cinderbank.cli.suggestions import COMMAND, aimed, shell_line
-from cinderbank.client.advice import Problem
-from cinderbank.client.cluster import WITHOUT_CLUSTER, Cluster, credentials_named
+from cinderbank.cli.suggestions import COMMAND, complete_commands, shell_line
+from cinderbank.client.advice import ObjectProblem
+from cinderbank.client.cluster import WITHOUT_CLUSTER, Cluster, parse_credentials
 from cinderbank.errors import InvalidSpec
 
 LABEL_WIDTH = 14
@@ -23,12 +23,12 @@ LABEL_WIDTH = 14
 BANK_NAME = Option("--bank", metavar="NAME", help="name of the BackupBank (default: the only one, or main)")
 CREDENTIALS = Option(
     "--credentials",
-    type=credentials_named,
+    type=parse_credentials,
     metavar="SECRET[/CLOUD[/NODES]]",
     help="the Secret with clouds.yaml, the cloud in it, and the cloud of the nodes if they are in another project"
     " (default: the credentials that init stored). URL-encode a slash within a name",
 )
-SET = pairs("--set", "FIELD=VALUE", "set any field of the spec, or remove it with an empty value")
+SET = pair_option("--set", "FIELD=VALUE", "set any field of the spec, or remove it with an empty value")
 OBJECTS = Option("objects", nargs="+", metavar="OBJECT", help="NAME or KIND/NAME, such as backup/db-x7k2p")
 
 
@@ -43,9 +43,9 @@ def cluster_of(arguments: argparse.Namespace) -> Cluster:
     return Cluster(api, arguments.namespace or namespace)
 
 
-def command(arguments: argparse.Namespace, *words: str) -> str:
+def suggest(arguments: argparse.Namespace, *words: str) -> str:
     """Return a `cinderbank` command in backticks, for the same bank, cluster and namespace as the current one."""
-    return aimed(f"`{shell_line(['cinderbank', *words])}`", arguments)
+    return complete_commands(f"`{shell_line(['cinderbank', *words])}`", arguments)
 
 
 def print_labeled(lines: Iterable[tuple[str, object]], file: TextIO | None = None, width: int = LABEL_WIDTH) -> None:
@@ -62,7 +62,7 @@ def print_labeled(lines: Iterable[tuple[str, object]], file: TextIO | None = Non
             print(*(line.replace("\0", " ") for line in wrapper.wrap(text)), sep="\n", file=file, flush=True)
 
 
-def problem_lines(problem: Problem) -> list[tuple[str, object]]:
+def problem_lines(problem: ObjectProblem) -> list[tuple[str, object]]:
     return [
         ("Waiting:" if problem.passes else "Problem:", f"{problem.reason}: {problem.message}"),
         ("Meaning:", problem.meaning),

@@ -16,14 +16,14 @@ from pathlib import Path
 from typing import Any, NoReturn, TypeVar
 
 from cinderbank.cli import abbreviations
-from cinderbank.cli.bank_config.location import FILE_VARIABLE, place_of
+from cinderbank.cli.bank_config.location import FILE_VARIABLE, resolve_bank_place
 from cinderbank.cli.exit_codes import INTERRUPTED, LOCAL_FILE, USAGE, exit_code
-from cinderbank.cli.output.sanitize import printable
-from cinderbank.durations import EXAMPLES, read_duration
+from cinderbank.cli.output.sanitize import to_printable
+from cinderbank.durations import DURATION_EXAMPLES, read_duration
 from cinderbank.errors import CinderbankError
 
-Function = Callable[[argparse.Namespace], int]
-F = TypeVar("F", bound=Function)
+CommandFunction = Callable[[argparse.Namespace], int]
+F = TypeVar("F", bound=CommandFunction)
 T = TypeVar("T")
 
 
@@ -82,11 +82,11 @@ def options(*declared: Option | Sequence[Option]) -> Callable[[F], F]:
     return decorate
 
 
-def options_of(function: Function) -> list[Option]:
-    return flattened(vars(function)["options"])
+def options_of(function: CommandFunction) -> list[Option]:
+    return flatten_options(vars(function)["options"])
 
 
-def flattened(declared: Iterable[Option | Sequence[Option]]) -> list[Option]:
+def flatten_options(declared: Iterable[Option | Sequence[Option]]) -> list[Option]:
     return [one for each in declared for one in ([each] if isinstance(each, Option) else each)]
 
 
@@ -94,10 +94,10 @@ class Parser(argparse.ArgumentParser):
     """An ArgumentParser that exits with EX_USAGE, because argparse's exit code 2 has another meaning here."""
 
     def error(self, message: str) -> NoReturn:
-        self.exit(USAGE, f"{self.prog}: {printable(message)}\n`{self.prog} --help` shows the options.\n")
+        self.exit(USAGE, f"{self.prog}: {to_printable(message)}\n`{self.prog} --help` shows the options.\n")
 
 
-def parser_of(program: str, description: str | None, declared: Sequence[Option | Sequence[Option]]) -> Parser:
+def build_parser(program: str, description: str | None, declared: Sequence[Option | Sequence[Option]]) -> Parser:
     parser = Parser(prog=program, description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     for each in declared:
         if isinstance(each, Option):
@@ -112,13 +112,13 @@ def parser_of(program: str, description: str | None, declared: Sequence[Option |
 def expand_abbreviations(
     command: str, declared: Sequence[Option | Sequence[Option]], words: Sequence[str]
 ) -> list[str]:
-    original = [name for each in flattened(declared) for name in ((each.was,) if each.was else each.names)]
+    original = [name for each in flatten_options(declared) for name in ((each.was,) if each.was else each.names)]
     return abbreviations.expand(command, original, words)
 
 
-def parse(command: str, function: Function, words: Sequence[str]) -> argparse.Namespace:
+def parse(command: str, function: CommandFunction, words: Sequence[str]) -> argparse.Namespace:
     """Parse the arguments of a command. Raises SystemExit after --help, and with `USAGE` if they are invalid."""
-    parser = parser_of(f"cinderbank {command}", getdoc(function), vars(function)["options"])
+    parser = build_parser(f"cinderbank {command}", getdoc(function), vars(function)["options"])
     words = expand_abbreviations(command, options_of(function), words)
     parsed, unparsed = parser.parse_known_args(words)
     if unparsed:  # intermixed parsing accepts names between options, but can lose a `--` before a name with a dash
@@ -142,12 +142,12 @@ def warn_deprecated(command: str, what: str, successor: str) -> None:
     print(f"cinderbank {command}: warning: {what} is deprecated; {successor}", file=sys.stderr)
 
 
-def guarded(command: str, work: Callable[[], int]) -> int:
+def run_reporting_errors(command: str, work: Callable[[], int]) -> int:
     """Call `work` and return its exit code. An error becomes one line on stderr and an exit code."""
     try:
         return work()
     except CinderbankError as error:
-        print(f"cinderbank {command}: {error.reason}: {printable(error.message)}", file=sys.stderr)
+        print(f"cinderbank {command}: {error.reason}: {to_printable(error.message)}", file=sys.stderr)
         return exit_code(error)
     except KeyboardInterrupt:
         print(f"cinderbank {command}: interrupted", file=sys.stderr)
@@ -156,14 +156,14 @@ def guarded(command: str, work: Callable[[], int]) -> int:
         return LOCAL_FILE
     except OSError as error:
         where = error.filename or "output"
-        print(f"cinderbank {command}: {printable(str(where))}: {error.strerror}", file=sys.stderr)
+        print(f"cinderbank {command}: {to_printable(str(where))}: {error.strerror}", file=sys.stderr)
         return LOCAL_FILE
 
 
 # Types of options. argparse shows the text of an ArgumentTypeError.
 
 
-def text(is_right: Callable[[str], bool], what: str) -> Callable[[str], str]:
+def text_arg(is_right: Callable[[str], bool], what: str) -> Callable[[str], str]:
     def read(given: str) -> str:
         if not is_right(given):
             raise argparse.ArgumentTypeError(f"{given!r} is not a valid {what}")
@@ -172,7 +172,7 @@ def text(is_right: Callable[[str], bool], what: str) -> Callable[[str], str]:
     return read
 
 
-def number(least: int, most: int) -> Callable[[str], int]:
+def int_arg(least: int, most: int) -> Callable[[str], int]:
     def read(given: str) -> int:
         if not given.isdecimal() or not least <= int(given) <= most:
             raise argparse.ArgumentTypeError(f"{given!r} is not a number from {least} to {most}")
@@ -181,13 +181,13 @@ def number(least: int, most: int) -> Callable[[str], int]:
     return read
 
 
-def duration(given: str) -> timedelta:
+def duration_arg(given: str) -> timedelta:
     if not (found := read_duration(given)):
-        raise argparse.ArgumentTypeError(f"{given!r} is not a duration; write it like {EXAMPLES}")
+        raise argparse.ArgumentTypeError(f"{given!r} is not a duration; write it like {DURATION_EXAMPLES}")
     return found
 
 
-def typed_by(read: Callable[[str], T]) -> Callable[[str], T]:
+def argument_type(read: Callable[[str], T]) -> Callable[[str], T]:
     """Wrap a parser that raises CinderbankError, so that argparse can use it as a `type`."""
 
     def convert(given: str) -> T:
@@ -199,18 +199,18 @@ def typed_by(read: Callable[[str], T]) -> Callable[[str], T]:
     return convert
 
 
-def pair(given: str) -> tuple[str, str]:
+def parse_pair(given: str) -> tuple[str, str]:
     name, equals, value = given.partition("=")
     if not name or not equals:
         raise argparse.ArgumentTypeError(f"{given!r} is not NAME=VALUE")
     return name, value
 
 
-def pairs(name: str, metavar: str, text: str) -> Option:
-    return Option(name, type=pair, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
+def pair_option(name: str, metavar: str, text: str) -> Option:
+    return Option(name, type=parse_pair, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
 
 
-def names(name: str, text: str, metavar: str = "NAME", *, was: str = "") -> Option:
+def list_option(name: str, text: str, metavar: str = "NAME", *, was: str = "") -> Option:
     return Option(name, was=was, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated")
 
 
@@ -223,7 +223,7 @@ def _is_site(name: str) -> bool:
     return is_site(name)
 
 
-SITE_NAME = text(_is_site, "site name")
+SITE_NAME = text_arg(_is_site, "site name")
 OUTPUT = Option("-o", "--output", choices=("table", "json"), default="table", help="output format")
 
 CLUSTER = (
@@ -234,7 +234,7 @@ CLUSTER = (
 
 BANK = Option(
     "--bank",
-    resolve=place_of,
+    resolve=resolve_bank_place,
     metavar="BANK",
     help=f"a bank configuration file (docs/bank-cli.md), a directory such as ./backups, s3://BUCKET/PREFIX,"
     f" or the name of a BackupBank (default: {FILE_VARIABLE}, or the BackupBank of the namespace)",
@@ -251,5 +251,5 @@ CLOUDS_FILE = Option(
 )
 
 DRY_RUN = Option("--dry-run", action="store_true", help="show what would be done, without doing it")
-AGREEMENT = [DRY_RUN, Option("-y", "--yes", action="store_true", help="proceed without asking for confirmation")]
+CONFIRMATION = [DRY_RUN, Option("-y", "--yes", action="store_true", help="proceed without asking for confirmation")]
 """Every command that changes something has these options, even if it never asks for confirmation."""

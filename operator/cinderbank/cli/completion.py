@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 
 from cinderbank.cli import registry
-from cinderbank.cli.command import CLUSTER, Option, flattened, options, parser_of
+from cinderbank.cli.command import CLUSTER, Option, build_parser, flatten_options, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.help_cache import cached_help
 from cinderbank.cli.output.sanitize import Verbatim
@@ -22,8 +22,8 @@ _cinderbank() { compadd -- ${(f)"$(cinderbank __complete "${(@)words[2,CURRENT]}
 compdef _cinderbank cinderbank""",
     "fish": "complete -c cinderbank -a '(cinderbank __complete (commandline -opc)[2..] (commandline -ct) 2>/dev/null)'",
 }
-_OF_CLUSTER = ("objects", "volumes", "--bank", "--site")
-_SAFE = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._/-")
+_CLUSTER_OPTIONS = ("objects", "volumes", "--bank", "--site")
+_SAFE_CHARACTERS = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._/-")
 """Names with other characters are not offered: they may come from a bank, and Bash inserts them without quotes."""
 
 
@@ -42,49 +42,49 @@ def complete(words: Sequence[str]) -> int:
     """Print the completions of the last word, one per line."""
     *before, last = words or [""]
     with suppress(CinderbankError):
-        for each in sorted(set(_candidates(before, last))):
-            if each and each.startswith(last) and _SAFE.issuperset(each):
+        for each in sorted(set(_list_candidates(before, last))):
+            if each and each.startswith(last) and _SAFE_CHARACTERS.issuperset(each):
                 print(each)
     return OK
 
 
-def _candidates(before: list[str], last: str) -> Iterable[str]:
+def _list_candidates(before: list[str], last: str) -> Iterable[str]:
     line = registry.split(before)
     if line.name in registry.GROUPS:
         if registry.split([*before, "-"]).rest != ["-"]:  # after an unknown word, or in the place of an option's value
             return ()
         names = (name.rpartition(" ") for name in registry.COMMANDS if name not in registry.DEPRECATED)
         commands = [word for group, _, word in names if group == line.name]
-        return _preferred(commands, {alias.split()[-1] for alias in registry.ALIASES}, last)
-    declared = [each for each in flattened(cached_help(line.name).options) if each.is_offered]
+        return _without_aliases(commands, {alias.split()[-1] for alias in registry.ALIASES}, last)
+    declared = [each for each in flatten_options(cached_help(line.name).options) if each.is_offered]
     by_name = {word: option for option in declared for word in option.names}
     if last.startswith("-"):
-        return _preferred(by_name, {each.was for each in declared}, last)
+        return _without_aliases(by_name, {each.was for each in declared}, last)
     option = by_name.get(before[-1]) if before[-1].startswith("-") else None
     if option is None or option.how.get("action") == "store_true":
         option = next((each for word, each in by_name.items() if not word.startswith("-")), Option(""))
     if words := option.how.get("choices") or option.words:
         return list(words)
-    if option.names[-1] not in _OF_CLUSTER or "--context" not in by_name or line.name.startswith("bank "):
+    if option.names[-1] not in _CLUSTER_OPTIONS or "--context" not in by_name or line.name.startswith("bank "):
         return ()
-    return _names(option.names[-1], line.arguments)
+    return _names_in_cluster(option.names[-1], line.arguments)
 
 
-def _preferred(words: Collection[str], aliases: Collection[str], typed: str) -> Collection[str]:
+def _without_aliases(words: Collection[str], aliases: Collection[str], typed: str) -> Collection[str]:
     """Return the matching words without aliases, unless one is typed in full. If none remains, return all words."""
     return [each for each in words if each.startswith(typed) and (each not in aliases or each == typed)] or words
 
 
-def _names(option: str, words: list[str]) -> Iterable[str]:
+def _names_in_cluster(option: str, words: list[str]) -> Iterable[str]:
     """Return the possible values of an option, read from the cluster that the command line `words` selects."""
     # These are slow to import, and most completions do not need them.
     from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
     from cinderbank.cli.cluster import cluster_of
-    from cinderbank.client.cluster import KINDS, WORDS, title
+    from cinderbank.client.cluster import KIND_WORDS, KINDS, title
 
-    cluster = cluster_of(parser_of("cinderbank", "", CLUSTER).parse_known_args(words)[0])
+    cluster = cluster_of(build_parser("cinderbank", "", CLUSTER).parse_known_args(words)[0])
     if option == "objects":
-        return [title(raw) for kind in WORDS if kind != KINDS["point"] for raw in cluster.all_if_served(kind)]
+        return [title(raw) for kind in KIND_WORDS if kind != KINDS["point"] for raw in cluster.all_if_served(kind)]
     if option == "--bank":
         return [BackupBank(raw).metadata.name for raw in cluster.all(KINDS["bank"])]
     points = map(RecoveryPoint, cluster.all(KINDS["point"]))

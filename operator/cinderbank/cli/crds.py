@@ -6,25 +6,25 @@ import argparse
 import sys
 from pathlib import Path
 
-from cinderbank.api.crds import HEADER, render_all, render_reference
+from cinderbank.api.crds import HEADER, render_crds, render_reference
 from cinderbank.cli.command import Option, options
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.help_cache import FILE
 from cinderbank.cli.help_cache import render as render_words
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.cli.reference import commands_reference
-from cinderbank.config import settings_reference
-from cinderbank.metrics import metrics_reference
+from cinderbank.config import render_settings_reference
+from cinderbank.metrics import render_metrics_reference
 
 
-def _tree(name: str, text: str) -> Option:
+def _tree_option(name: str, text: str) -> Option:
     return Option(name, metavar="TREE", nargs="?", const=Path(), type=Path, help=f"{text} (default: .)")
 
 
 @options(
     [
-        _tree("--write", "write crds/, their copy in deploy/, docs/reference/ and the help of that tree"),
-        _tree("--check", "exit with 1 when one of these files would change"),
+        _tree_option("--write", "write crds/, their copy in deploy/, docs/reference/ and the help of that tree"),
+        _tree_option("--check", "exit with 1 when one of these files would change"),
     ]
 )
 def crds(arguments: argparse.Namespace) -> int:
@@ -33,7 +33,7 @@ def crds(arguments: argparse.Namespace) -> int:
     Examples:
       cinderbank crds | kubectl apply -f -
     """
-    rendered, tree = render_all(), arguments.write or arguments.check
+    rendered, tree = render_crds(), arguments.write or arguments.check
     if tree is None:
         sys.stdout.write(Verbatim("".join(rendered.values())))
         return OK
@@ -46,8 +46,8 @@ def crds(arguments: argparse.Namespace) -> int:
     pages = {
         "commands": commands_reference,
         "custom-resources": render_reference,
-        "settings": settings_reference,
-        "metrics": metrics_reference,
+        "settings": render_settings_reference,
+        "metrics": render_metrics_reference,
     }
     files |= {tree / f"docs/reference/{name}.md": render() for name, render in pages.items()}
     if (help_file := tree / "operator/cinderbank/cli" / FILE).parent.is_dir():

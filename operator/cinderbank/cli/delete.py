@@ -11,22 +11,22 @@ from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
 from cinderbank.bank.layout import is_backup_id
 from cinderbank.cli import kube_context
 from cinderbank.cli.backends.select import TIMEOUT
-from cinderbank.cli.bank_config.location import is_without_cluster
-from cinderbank.cli.cluster import cluster_of, command, print_labeled, problem_lines
-from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, Option, options
+from cinderbank.cli.bank_config.location import is_path_or_url
+from cinderbank.cli.cluster import cluster_of, print_labeled, problem_lines, suggest
+from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.object_lookup import names_of, needs_attention
 from cinderbank.cli.output.formats import print_json, say
-from cinderbank.cli.restore.confirm import asked
-from cinderbank.client.advice import problems
+from cinderbank.cli.restore.confirm import confirm
+from cinderbank.client.advice import find_problems
 from cinderbank.client.catalog.from_cluster import point_of
-from cinderbank.client.catalog.sync import synced
-from cinderbank.client.cluster import KINDS, Cluster, kind_and_name, title
-from cinderbank.client.deletion import Deletion, PendingDeletion, deletion_of, namespace_of
+from cinderbank.client.catalog.sync import sync_and_wait
+from cinderbank.client.cluster import KINDS, Cluster, split_kind_name, title
+from cinderbank.client.deletion import DeletionPlan, PendingDeletion, namespace_of, plan_deletion
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 
-PATIENCE_SECONDS = 300.0
+DEFAULT_TIMEOUT_SECONDS = 300.0
 
 
 @options(
@@ -44,7 +44,7 @@ PATIENCE_SECONDS = 300.0
     ),
     Option("--keep-data", action="store_true", help="delete only the objects; keep their backups in the bank"),
     Option("--bank", metavar="NAME", help="with --all-backups or a backup ID: delete only from this BackupBank"),
-    AGREEMENT,
+    CONFIRMATION,
     Option(*TIMEOUT.names, **{**TIMEOUT.how, "help": "stop waiting after this time (default: 5m)"}),
     *CLUSTER,
     OUTPUT,
@@ -61,30 +61,30 @@ def delete(arguments: argparse.Namespace) -> int:
       cinderbank delete db --all-backups --dry-run
       cinderbank delete policy/db
     """
-    if is_without_cluster(arguments.bank or ""):
+    if is_path_or_url(arguments.bank or ""):
         raise InvalidSpec(
             "with a bank configuration file, use `cinderbank bank delete BACKUP_ID` or `cinderbank bank prune`"
         )
     cluster = cluster_of(arguments)
     kube_context.announce()
     # Check all objects first, so that nothing is deleted if one is invalid.
-    planned = (deletion_of(cluster, raw, keeps_data=arguments.keep_data) for raw in _named(cluster, arguments))
+    planned = (plan_deletion(cluster, raw, keeps_data=arguments.keep_data) for raw in _find_objects(cluster, arguments))
     deletions = list({title(each.raw): each for each in planned}.values())
     is_result = arguments.dry_run and arguments.output != "json"
     lines = [(title(each.raw), each.effect) for each in deletions]
     print_labeled(lines, sys.stdout if is_result else sys.stderr, max(len(name) for name, _ in lines) + 2)
     if arguments.dry_run:
         return _report(deletions, [*deletions], OK, arguments)
-    if not asked(f"Delete {'this' if len(deletions) == 1 else f'these {len(deletions)}'}?", arguments):
+    if not confirm(f"Delete {'this' if len(deletions) == 1 else f'these {len(deletions)}'}?", arguments):
         say("Nothing was deleted.")
         return FAILED
     return _delete_and_wait(cluster, deletions, arguments)
 
 
-def _delete_and_wait(cluster: Cluster, deletions: Sequence[Deletion], arguments: argparse.Namespace) -> int:
+def _delete_and_wait(cluster: Cluster, deletions: Sequence[DeletionPlan], arguments: argparse.Namespace) -> int:
     pending, refused = [], []
 
-    def on_refused(deletion: Deletion, reason: str) -> None:
+    def on_refused(deletion: DeletionPlan, reason: str) -> None:
         say(f"{title(deletion.raw)}: {reason}. `cinderbank bank delete` deletes a backup of any owner.")
         refused.append(deletion)
 
@@ -94,18 +94,18 @@ def _delete_and_wait(cluster: Cluster, deletions: Sequence[Deletion], arguments:
         except CinderbankError as error:
             say(f"{title(each.raw)} was not deleted: {error.reason}: {error.message}")
             refused.append(each)
-    deadline = time.monotonic() + (arguments.timeout or PATIENCE_SECONDS)
+    deadline = time.monotonic() + (arguments.timeout or DEFAULT_TIMEOUT_SECONDS)
     while (pending := [it for it in pending if not it.is_over(on_refused)]) and time.monotonic() <= deadline:
         cluster.pause()
     for raw in (it.raw for it in pending):
-        say(f"{title(raw)} is still being deleted; {command(arguments, 'describe', title(raw))} shows its state.")
-        for problem in problems(raw):
+        say(f"{title(raw)} is still being deleted; {suggest(arguments, 'describe', title(raw))} shows its state.")
+        for problem in find_problems(raw):
             print_labeled(problem_lines(problem), sys.stderr)
     code = FAILED if refused or any(needs_attention(it.raw) for it in pending) else TRY_AGAIN if pending else OK
     return _report(deletions, [*refused, *(it.deletion for it in pending)], code, arguments)
 
 
-def _named(cluster: Cluster, arguments: argparse.Namespace) -> list[Raw]:
+def _find_objects(cluster: Cluster, arguments: argparse.Namespace) -> list[Raw]:
     names = arguments.objects
     if len(names) > 1 and names[0].lower() in KINDS and not arguments.all:
         names = [name if is_backup_id(name) else f"{names[0]}/{name}" for name in names[1:]]
@@ -113,18 +113,18 @@ def _named(cluster: Cluster, arguments: argparse.Namespace) -> list[Raw]:
     if arguments.all or (ids and ids - {it.key.backup_id for it in map(point_of, _all_backups(cluster)) if it}):
         for bank in list(cluster.all(BACKUP_BANK)):
             if arguments.bank in (None, bank["metadata"]["name"]):
-                for each in synced(cluster, bank).warnings:
+                for each in sync_and_wait(cluster, bank).warnings:
                     say(f"Warning: {each.message}")
     found = []
     for given in names:
         if arguments.all or is_backup_id(given):
-            found += _backups(cluster, given, arguments)
+            found += _find_backups(cluster, given, arguments)
             continue
-        kind, name = kind_and_name(given)
+        kind, name = split_kind_name(given)
         if kind is None and any(name in _volume_names(raw) for raw in _all_backups(cluster)):
             raise InvalidSpec(
                 f"{name!r} is a volume. Write KIND/NAME, such as policy/NAME or backup/NAME"
-                f" ({command(arguments, 'get', 'backups', name)} lists them), or add --all-backups for all its backups"
+                f" ({suggest(arguments, 'get', 'backups', name)} lists them), or add --all-backups for all its backups"
             )
         found.append(cluster.find(given))
     return found
@@ -139,7 +139,7 @@ def _volume_names(raw: Raw) -> set[str]:
     return names_of(raw) - ({raw["metadata"]["name"]} - {point.name if point else ""})
 
 
-def _backups(cluster: Cluster, given: str, arguments: argparse.Namespace) -> list[Raw]:
+def _find_backups(cluster: Cluster, given: str, arguments: argparse.Namespace) -> list[Raw]:
     """Return one object for each matching backup, preferably its VolumeBackup. Raises SourceGone, InvalidSpec."""
     specs = {bank.metadata.name: bank.spec for bank in map(BackupBank, cluster.all(BACKUP_BANK))}
     sites = {name: spec.site for name, spec in specs.items()}
@@ -169,7 +169,9 @@ def _backups(cluster: Cluster, given: str, arguments: argparse.Namespace) -> lis
     return list(found.values())
 
 
-def _report(deletions: Sequence[Deletion], kept: Sequence[Deletion], code: int, arguments: argparse.Namespace) -> int:
+def _report(
+    deletions: Sequence[DeletionPlan], kept: Sequence[DeletionPlan], code: int, arguments: argparse.Namespace
+) -> int:
     rows = [{"name": title(each.raw), "effect": each.effect, "deleted": each not in kept} for each in deletions]
     if arguments.output == "json":
         print_json({"deletions": rows})

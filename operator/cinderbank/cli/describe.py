@@ -8,32 +8,32 @@ from contextlib import suppress
 from dataclasses import asdict
 from datetime import UTC, datetime
 
-from cinderbank.api.run_status import shown_bytes
+from cinderbank.api.run_status import format_binary_size
 from cinderbank.api.view import (
     BackupBank,
-    Run,
+    RunView,
     VolumeBackup,
     VolumeBackupPolicy,
     VolumeRestore,
     VolumeStandby,
-    time_of,
-    typed,
+    parse_time_or_none,
+    view_by_kind,
 )
 from cinderbank.cli.cluster import OBJECTS, cluster_of, print_labeled, problem_lines
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.object_lookup import NEWEST, age_of, catalogue_state, cells_of, named_objects, next_step
+from cinderbank.cli.object_lookup import MAX_RECENT, cells_of, describe_catalog, find_objects, format_age, next_step_for
 from cinderbank.cli.output.formats import print_json
-from cinderbank.client.advice import activity, explained, problems, remarks
-from cinderbank.client.cluster import at, is_over, title
-from cinderbank.client.diagnostics.operator_status import absence, has_worked_lately
-from cinderbank.client.object_lock import shown_lock
+from cinderbank.client.advice import describe_activity, explain_reason, find_problems, policy_remarks
+from cinderbank.client.cluster import has_ended, title, value_at
+from cinderbank.client.diagnostics.operator_status import has_worked_lately, operator_problem
+from cinderbank.client.object_lock import format_lock
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
 from cinderbank.client.policy.updates import manager_of
 from cinderbank.errors import Forbidden
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import events_path
-from cinderbank.model import MESSAGE, REASON
+from cinderbank.model import MESSAGE_COLUMN, REASON_COLUMN
 
 
 @options(OBJECTS, *CLUSTER, OUTPUT)
@@ -47,22 +47,24 @@ def describe(arguments: argparse.Namespace) -> int:
       cinderbank describe bank/main
     """
     cluster = cluster_of(arguments)
-    objects, events = named_objects(cluster, arguments.objects, by_volume=True), []
+    objects, events = find_objects(cluster, arguments.objects, by_volume=True), []
     with suppress(Forbidden):
         events = sorted(cluster.api.list_all(events_path(cluster.namespace)), key=lambda it: it.get("eventTime") or "")
     items, operator_absence = [], None
     with suppress(Forbidden):
-        operator_absence = None if has_worked_lately(cluster) else absence(cluster)
+        operator_absence = None if has_worked_lately(cluster) else operator_problem(cluster)
     for number, raw in enumerate(objects):
-        recent = [each for each in events if at(each, "regarding.uid") == typed(raw).metadata.uid][-NEWEST:]
-        found, step = problems(raw), next_step(raw, arguments)
-        if operator_absence and not is_over(raw):  # its status may look healthy, but is stale
-            found = [explained("NotSeen", operator_absence), *(each for each in found if each.reason != "NotSeen")]
+        recent = [each for each in events if value_at(each, "regarding.uid") == view_by_kind(raw).metadata.uid][
+            -MAX_RECENT:
+        ]
+        found, step = find_problems(raw), next_step_for(raw, arguments)
+        if operator_absence and not has_ended(raw):  # its status may look healthy, but is stale
+            found = [explain_reason("NotSeen", operator_absence), *(each for each in found if each.reason != "NotSeen")]
         items.append({"object": raw, "problems": list(map(asdict, found)), "next": step, "events": recent})
         if arguments.output != "json":
             print(end="\n" if number else "")
             other_events = [each for each in recent if all(each.get("note") != problem.message for problem in found)]
-            print_labeled([*_facts(raw), *map(_event, other_events)], width=17)
+            print_labeled([*_describe_object(raw), *map(_describe_event, other_events)], width=17)
             for problem in found:
                 print()
                 print_labeled(problem_lines(problem), width=17)
@@ -72,45 +74,47 @@ def describe(arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _facts(raw: Raw) -> Iterator[tuple[str, object]]:
-    resource = typed(raw)
+def _describe_object(raw: Raw) -> Iterator[tuple[str, object]]:
+    resource = view_by_kind(raw)
     yield "Name:", f"{title(raw)} in namespace {resource.metadata.namespace}"
     for name, cell in cells_of(raw, wide=True).items():
-        if name not in (REASON.name, MESSAGE.name):
+        if name not in (REASON_COLUMN.name, MESSAGE_COLUMN.name):
             yield f"{name.replace('-', ' ')}:", cell
     if isinstance(resource, VolumeBackup):
         for copy in resource.status.copies or ():
-            until = shown_lock(copy.locked_until, datetime.now(UTC))
+            until = format_lock(copy.locked_until, datetime.now(UTC))
             yield "Copy locked:", until and f"{until} in bank/{copy.bank}"
-    if isinstance(resource, Run):
-        yield from _facts_of_run(resource)
+    if isinstance(resource, RunView):
+        yield from _describe_run(resource)
     if isinstance(resource, VolumeBackupPolicy):
-        yield from _facts_of_policy(resource)
+        yield from _describe_policy(resource)
     for each in resource.status.volumes if isinstance(resource, VolumeStandby) else ():
         point = f", snapshot of {each.recovery_point.snapshot_at:%F %T}Z" if each.recovery_point else ""
         yield "Volume:", f"{each.source} ({each.name}): {each.state}{point}; {each.message or each.volume_id}"
     if isinstance(resource, BackupBank):
-        yield "Points:", catalogue_state(raw)
-    if all(each.reason != resource.condition("Ready").reason for each in problems(raw)):
-        yield "State:", activity(raw)
+        yield "Points:", describe_catalog(raw)
+    if all(each.reason != resource.condition("Ready").reason for each in find_problems(raw)):
+        yield "State:", describe_activity(raw)
 
 
-def _facts_of_policy(policy: VolumeBackupPolicy) -> Iterator[tuple[str, object]]:
+def _describe_policy(policy: VolumeBackupPolicy) -> Iterator[tuple[str, object]]:
     spec = policy.spec
     yield "Runs:", f"{schedule_in_words(spec.schedule)} ({spec.time_zone})"
     yield "Selects:", selection_in_words(spec)
     yield "Keeps:", retention_in_words(spec.retention)
     yield "Managed by:", manager_of(dict(policy.raw))
-    for each in remarks(policy):
+    for each in policy_remarks(policy):
         yield "Note:", f"{each.reason}: {each.message}"
 
 
-def _facts_of_run(run: Run) -> Iterator[tuple[str, object]]:
+def _describe_run(run: RunView) -> Iterator[tuple[str, object]]:
     cloud, status = run.spec.cloud_credentials_ref, run.status
     yield "Cloud:", f"{cloud.cloud_name} in Secret {cloud.secret_name}{f': {status.cloud}' if status.cloud else ''}"
     if isinstance(run, VolumeBackup) and (progress := status.progress):
-        written, reused, zero = map(shown_bytes, (progress.bytes_stored, progress.bytes_reused, progress.bytes_zero))
-        read = "" if progress.bytes_read is None else f"{shown_bytes(progress.bytes_read)} read, "
+        written, reused, zero = map(
+            format_binary_size, (progress.bytes_stored, progress.bytes_reused, progress.bytes_zero)
+        )
+        read = "" if progress.bytes_read is None else f"{format_binary_size(progress.bytes_read)} read, "
         yield "Data:", f"{read}{written} stored, {reused} unchanged, {zero} of zeros"
     if isinstance(run, VolumeBackup):
         yield "Missed change:", run.status.missed_change
@@ -119,24 +123,24 @@ def _facts_of_run(run: Run) -> Iterator[tuple[str, object]]:
     for temporary in status.temporaries:
         yield "Temporary:", f"{temporary.kind} {temporary.id}"
     if isinstance(run, VolumeRestore):
-        yield from _facts_of_claim(run)
+        yield from _describe_pvc_restore(run)
         plan, parts = run.status.plan, (run.status.resolved, run.status.placement)
         for warning in (plan and plan.warnings) or [each for part in parts if part for each in part.warnings]:
             yield "Warning:", warning.message
 
 
-def _facts_of_claim(run: VolumeRestore) -> Iterator[tuple[str, object]]:
+def _describe_pvc_restore(run: VolumeRestore) -> Iterator[tuple[str, object]]:
     pvc, rollback, undone = run.spec.target.persistent_volume_claim, run.status.swap, run.spec.source.undo_ref
     yield "Mode:", pvc and pvc.mode
     yield "Set:", pvc and pvc.set and f"{pvc.set.name}, of {pvc.set.size}"
     yield "Undoes:", undone and f"restore/{undone.name}"
     yield "Data:", run.status.is_empty and "none: the bank had no backup of the PVC, so the volume is empty"
     if rollback:
-        yield "Stage:", not run.status.outcome and f"{rollback.stage}, for {age_of(rollback.at)}"
+        yield "Stage:", not run.status.outcome and f"{rollback.stage}, for {format_age(rollback.at)}"
         is_retained = run.holds("Ready") and rollback.old_volume
         yield "Retained:", is_retained and f"PersistentVolume {rollback.old_volume}, volume {rollback.old_volume_id}"
 
 
-def _event(event: Raw) -> tuple[str, object]:
-    moment = time_of(event.get("eventTime"))
-    return "Event:", f"{age_of(moment) if moment else '?'} ago, {event.get('reason')}: {event.get('note')}"
+def _describe_event(event: Raw) -> tuple[str, object]:
+    moment = parse_time_or_none(event.get("eventTime"))
+    return "Event:", f"{format_age(moment) if moment else '?'} ago, {event.get('reason')}: {event.get('note')}"

@@ -8,12 +8,12 @@ from collections.abc import Iterator, Sequence
 from itertools import takewhile
 
 from cinderbank.cli import kube_context, registry
-from cinderbank.cli.command import expand_abbreviations, guarded, parse, parser_of, warn_deprecated
+from cinderbank.cli.command import build_parser, expand_abbreviations, parse, run_reporting_errors, warn_deprecated
 from cinderbank.cli.exit_codes import OK, USAGE
 from cinderbank.cli.help_cache import cached_help
 from cinderbank.cli.output import streams
-from cinderbank.cli.output.sanitize import filtered
-from cinderbank.cli.suggestions import aimed
+from cinderbank.cli.output.sanitize import filter_output
+from cinderbank.cli.suggestions import complete_commands
 
 
 def run(words: Sequence[str]) -> int:
@@ -30,17 +30,17 @@ def run(words: Sequence[str]) -> int:
             return _list_commands(name, rest[0] if rest else "")
         case name, rest if {"-h", "--help"} & set(takewhile("--".__ne__, rest)):
             description, declared = cached_help(name)
-            parser = parser_of(f"cinderbank {name}", description, declared)
+            parser = build_parser(f"cinderbank {name}", description, declared)
             parser.parse_known_args(expand_abbreviations(name, declared, line.arguments))
     if line.name in registry.SERVICES:
-        with streams.stdout_required():
-            return _run_line(line)
-    with streams.stdout_required() if line.name in registry.NEED_A_READER else streams.hangup_ignored():
-        return guarded(line.name, lambda: _run_line(line))
+        with streams.require_stdout():
+            return _parse_and_run(line)
+    with streams.require_stdout() if line.name in registry.NEED_STDOUT else streams.ignore_hangup():
+        return run_reporting_errors(line.name, lambda: _parse_and_run(line))
 
 
-def _run_line(line: registry.Line) -> int:
-    with registry.importing():
+def _parse_and_run(line: registry.CommandLine) -> int:
+    with registry.fast_imports():
         function = registry.load(line.name)
     arguments = parse(line.name, function, line.arguments)
     if successor := registry.DEPRECATED.get(line.name):
@@ -50,8 +50,8 @@ def _run_line(line: registry.Line) -> int:
             warn_deprecated(line.name, "an option before the subcommand", successor)
     if line.name in registry.SERVICES:  # their output is a log or a protocol, with its own escapes
         return main(line.name, arguments)
-    with filtered(lambda text: aimed(text, arguments)):
-        return guarded(line.name, lambda: main(line.name, arguments))
+    with filter_output(lambda text: complete_commands(text, arguments)):
+        return run_reporting_errors(line.name, lambda: main(line.name, arguments))
 
 
 def main(command: str, arguments: argparse.Namespace) -> int:
@@ -63,7 +63,7 @@ def main(command: str, arguments: argparse.Namespace) -> int:
 def _list_commands(name: str, word: str) -> int:
     """Print the help of a group and return the exit code. `word` is what the user typed instead of a command."""
     group, program = registry.GROUPS[name], f"cinderbank {name}".rstrip()
-    parser = parser_of(program, "\n\n".join([group.description, *_sections(name)]), group.early)
+    parser = build_parser(program, "\n\n".join([group.description, *_help_sections(name)]), group.early)
     parser.usage = f"{program} {group.usage}"
     parser.epilog = f"`{program} {group.usage.split()[0]} --help` shows the options and examples of a command."
     if word in ("-h", "--help", "help"):
@@ -75,15 +75,15 @@ def _list_commands(name: str, word: str) -> int:
     return USAGE
 
 
-def _sections(group: str) -> Iterator[str]:
+def _help_sections(group: str) -> Iterator[str]:
     """Yield the commands of a group under their headings, followed by the group's examples."""
     prefix = f"{group} ".lstrip()
     for heading, commands in registry.SECTIONS.items():
         if texts := {name.removeprefix(prefix): it.summary for name, it in commands.items() if name.startswith(prefix)}:
-            yield f"{heading}:\n{listing(texts)}"
+            yield f"{heading}:\n{format_listing(texts)}"
     yield "\n  ".join(["Examples:", *registry.GROUPS[group].examples])
 
 
-def listing(texts: dict[str, str]) -> str:
+def format_listing(texts: dict[str, str]) -> str:
     width = max(map(len, texts))
     return "\n".join(f"  {name:<{width}}  {text}" for name, text in texts.items())

@@ -10,18 +10,18 @@ from itertools import chain
 
 from cinderbank.api.view import BackupBank
 from cinderbank.cli.bank_config.file import open_store
-from cinderbank.cli.bank_config.location import OF_CLUSTER, ClusterBank, is_without_cluster
+from cinderbank.cli.bank_config.location import CLUSTER_OPTIONS, ClusterBank, is_path_or_url
 from cinderbank.cli.ceph_options import CEPH, ceph_files, ceph_pools, first_ceph_option
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, cluster_of, print_labeled
-from cinderbank.cli.command import CLUSTER, OUTPUT, Option, names, options
+from cinderbank.cli.command import CLUSTER, OUTPUT, Option, list_option, options
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import print_json
 from cinderbank.client.advice import is_ready
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.diagnostics import ceph, s3_permissions
 from cinderbank.client.diagnostics.doctor import examine
-from cinderbank.client.diagnostics.findings import Finding, tried
-from cinderbank.config import SettingsError, load_settings, variable_name
+from cinderbank.client.diagnostics.findings import Finding, run_check
+from cinderbank.config import SettingsError, env_variable_name, load_settings
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK
 from cinderbank.stores.s3.store import S3Store
@@ -34,7 +34,9 @@ _GLANCE_POOL = "images"
     CREDENTIALS,
     Option("--ceph", action="store_true", help="in the operator's Pod: check the operator's Ceph keys"),
     *CEPH,
-    names("--glance-pool", f"with --ceph or --ceph-keyring: a pool with Glance's images (default: {_GLANCE_POOL})"),
+    list_option(
+        "--glance-pool", f"with --ceph or --ceph-keyring: a pool with Glance's images (default: {_GLANCE_POOL})"
+    ),
     *CLUSTER,
     OUTPUT,
 )
@@ -52,26 +54,26 @@ def doctor(arguments: argparse.Namespace) -> int:
       cinderbank doctor --ceph-keyring read.keyring --ceph-pool volumes
     """
     if vars(arguments).get("ceph") or first_ceph_option(arguments):
-        return print_findings(_of_ceph(arguments), arguments.output)
+        return print_findings(_check_ceph(arguments), arguments.output)
     if vars(arguments).get("glance_pool"):
         raise InvalidSpec("--glance-pool needs --ceph or --ceph-keyring")
-    if is_without_cluster(arguments.bank or ""):
+    if is_path_or_url(arguments.bank or ""):
         raise InvalidSpec("doctor checks a cluster. Without one, `cinderbank bank verify-store` tests the bank's store")
     cluster = cluster_of(arguments)
-    found = chain(examine(cluster, arguments.bank, arguments.credentials), _of_banks(cluster, arguments))
+    found = chain(examine(cluster, arguments.bank, arguments.credentials), _check_banks(cluster, arguments))
     return print_findings(found, arguments.output)
 
 
-def _of_ceph(arguments: argparse.Namespace) -> Iterator[Finding]:
-    for option in ("bank", "credentials", *OF_CLUSTER):
+def _check_ceph(arguments: argparse.Namespace) -> Iterator[Finding]:
+    for option in ("bank", "credentials", *CLUSTER_OPTIONS):
         if vars(arguments)[option]:
             raise InvalidSpec(
                 f"--{option} does not apply to the check of Ceph, which uses only files on this machine. To check the"
                 " operator's keys, run the command in its Pod (docs/ceph.md)"
             )
-    glance_pools, clusters = arguments.glance_pool or [_GLANCE_POOL], os.environ.get(variable_name("ceph_clusters"))
+    glance_pools, clusters = arguments.glance_pool or [_GLANCE_POOL], os.environ.get(env_variable_name("ceph_clusters"))
     if not (arguments.ceph_keyring or clusters):
-        return ceph.without_key(ceph_pools(arguments), glance_pools)
+        return ceph.report_missing_key(ceph_pools(arguments), glance_pools)
     if files := ceph_files(arguments):
         return ceph.examine_files(files, glance_pools)
     try:
@@ -79,25 +81,27 @@ def _of_ceph(arguments: argparse.Namespace) -> Iterator[Finding]:
     except SettingsError as error:
         raise InvalidSpec(str(error)) from error
     return (
-        ceph.examine_clusters(found, glance_pools) if found else ceph.without_key(ceph_pools(arguments), glance_pools)
+        ceph.examine_clusters(found, glance_pools)
+        if found
+        else ceph.report_missing_key(ceph_pools(arguments), glance_pools)
     )
 
 
-def _of_banks(cluster: Cluster, arguments: argparse.Namespace) -> Iterator[Finding]:
+def _check_banks(cluster: Cluster, arguments: argparse.Namespace) -> Iterator[Finding]:
     """Check the S3 permissions of each ready BackupBank. `examine` already reports the banks that are not ready."""
     for raw in filter(is_ready, cluster.all(BACKUP_BANK)):
         if arguments.bank in (None, name := BackupBank(raw).metadata.name):
             place = ClusterBank(name, cluster.namespace, *(vars(arguments).get(it) for it in ("context", "kubeconfig")))
             # The operator can use the bank, so an error here stops no backup.
-            found = tried(s3_permissions.TOPIC, _of_keys(place))
+            found = run_check(s3_permissions.TOPIC, _check_s3_permissions(place))
             yield from (replace(each, level="warning") if each.level == "problem" else each for each in found)
 
 
-def _of_keys(place: ClusterBank) -> Iterator[Finding]:
+def _check_s3_permissions(place: ClusterBank) -> Iterator[Finding]:
     with open_store(place) as (file, store):
         assert isinstance(store, S3Store)  # a BackupBank names no directory
-        found = s3_permissions.exposure_of(file.bank(store, writes=True), store)
-    yield from s3_permissions.findings(found, str(place))
+        found = s3_permissions.probe_exposure(file.bank(store, writes=True), store)
+    yield from s3_permissions.exposure_findings(found, str(place))
 
 
 def print_findings(findings: Iterable[Finding], output: str) -> int:

@@ -21,7 +21,7 @@ LOCAL_FILE = 74
 TRY_AGAIN = 75
 INTERRUPTED = 130
 
-REFUSALS_OF_A_BANK = frozenset({
+BANK_REFUSAL_REASONS = frozenset({
     "BankFormatUnknown", "BankHeaderLost", "BankIdMismatch", "BankIdUnknown", "BankNotFound", "BankNotReady",
     "BankNotWritable", "BankPlainBackup", "BankReadOnly", "BankServedElsewhere",
     "BankKeyFile", "BankKeyInUse", "BankKeyInvalid", "BankKeyMissing", "BankKeyOfAnotherBank", "BankKeyRetired",
@@ -36,7 +36,7 @@ _RULES: tuple[tuple[type[CinderbankError], frozenset[str] | None, int], ...] = (
     (CinderbankError, frozenset({"BankInUse"}), TRY_AGAIN),
     (AuthRefused, None, REFUSED),
     (Forbidden, None, REFUSED),
-    (InvalidSpec, REFUSALS_OF_A_BANK, REFUSED),
+    (InvalidSpec, BANK_REFUSAL_REASONS, REFUSED),
     (InvalidSpec, None, USAGE),
     (Retryable, None, TRY_AGAIN),
     (CinderbankError, None, DATA),

@@ -5,21 +5,21 @@ from __future__ import annotations
 import argparse
 from contextlib import suppress
 
-from cinderbank.api.view import typed
+from cinderbank.api.view import view_by_kind
 from cinderbank.cli.backends.select import CLOUD
-from cinderbank.cli.cluster import CREDENTIALS, cluster_of, command
+from cinderbank.cli.cluster import CREDENTIALS, cluster_of, suggest
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.get_volumes import get_volumes
-from cinderbank.cli.object_lookup import NEWEST, catalogue_state, cells_of, moment_of, names_of, needs_attention
+from cinderbank.cli.object_lookup import MAX_RECENT, cells_of, describe_catalog, names_of, needs_attention, sort_time
 from cinderbank.cli.output.formats import print_json, print_table, say
-from cinderbank.client.catalog.from_cluster import claim_in, point_of
-from cinderbank.client.catalog.restored_volumes import restored_text
-from cinderbank.client.cluster import WORDS, kind_named, title
+from cinderbank.client.catalog.from_cluster import point_of, source_pvc_of
+from cinderbank.client.catalog.restored_volumes import describe_restore_origin
+from cinderbank.client.cluster import KIND_WORDS, parse_kind, title
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 
-_KINDS = (*WORDS.values(), "volume")
+_KINDS = (*KIND_WORDS.values(), "volume")
 
 
 @options(
@@ -60,43 +60,43 @@ def get(arguments: argparse.Namespace) -> int:
         raise InvalidSpec(
             "--bank, --os-cloud and --credentials are for `get volumes`; `cinderbank bank list` lists a bank"
         )
-    kinds = [kind_named(word)] if word else [kind for kind in WORDS if kind != RECOVERY_POINT]
+    kinds = [parse_kind(word)] if word else [kind for kind in KIND_WORDS if kind != RECOVERY_POINT]
     cluster, names = cluster_of(arguments), {name, *arguments.names} - {""}
     fetch = cluster.all if word else cluster.all_if_served
     found = [
         raw
         for kind in kinds
-        for raw in sorted(fetch(kind, arguments.selector, everywhere=arguments.all_namespaces), key=moment_of)
+        for raw in sorted(fetch(kind, arguments.selector, everywhere=arguments.all_namespaces), key=sort_time)
         if (not names or names & names_of(raw)) and (not arguments.problems or needs_attention(raw))
     ]
     if kinds == [RECOVERY_POINT]:
         with suppress(Forbidden):
             for bank in cluster.all(BACKUP_BANK, everywhere=arguments.all_namespaces):
-                say(f"{typed(bank).metadata.namespace}: " * arguments.all_namespaces + catalogue_state(bank))
+                say(f"{view_by_kind(bank).metadata.namespace}: " * arguments.all_namespaces + describe_catalog(bank))
     if missing := names.difference(*map(names_of, found)):
-        raise SourceGone(f"no {WORDS[kinds[0]]} matches {', '.join(sorted(missing))}")
+        raise SourceGone(f"no {KIND_WORDS[kinds[0]]} matches {', '.join(sorted(missing))}")
     if arguments.output == "json":
-        print_json({"items": list(map(_with_lock, found))})
+        print_json({"items": list(map(_with_locked_until, found))})
         return OK
     for number, kind in enumerate(dict.fromkeys(raw["kind"] for raw in found)):
         shown = objects = [raw for raw in found if raw["kind"] == kind]
         if not word:
-            shown = [*filter(needs_attention, objects[:-NEWEST]), *objects[-NEWEST:]]
-        rows = [_row(raw, arguments) for raw in shown]
+            shown = [*filter(needs_attention, objects[:-MAX_RECENT]), *objects[-MAX_RECENT:]]
+        rows = [_table_row(raw, arguments) for raw in shown]
         print(end="\n" if number else "")
         print_table(" ".join(name for name in rows[0] if any(row[name] != "" for row in rows)), rows)
         if len(shown) < len(objects):
-            print(f"and {len(objects) - len(shown)} older ones: {command(arguments, 'get', WORDS[kind])}")
+            print(f"and {len(objects) - len(shown)} older ones: {suggest(arguments, 'get', KIND_WORDS[kind])}")
     if not found:
         say(
             f"Nothing was found in {'any namespace' if arguments.all_namespaces else f'namespace {cluster.namespace}'}."
         )
     elif count := sum(map(needs_attention, found)):
-        say(f"{count} with a problem: {command(arguments, 'describe', 'NAME')} shows what to do.")
+        say(f"{count} with a problem: {suggest(arguments, 'describe', 'NAME')} shows what to do.")
     return OK
 
 
-def _with_lock(raw: Raw) -> Raw:
+def _with_locked_until(raw: Raw) -> Raw:
     """Return the object with `status.lockedUntil: null` if it is a backup without a lock, as in `bank list`."""
     if raw["kind"] not in (VOLUME_BACKUP, RECOVERY_POINT):
         return raw
@@ -104,12 +104,12 @@ def _with_lock(raw: Raw) -> Raw:
     return raw | {"status": status | {"lockedUntil": status.get("lockedUntil")}}
 
 
-def _row(raw: Raw, arguments: argparse.Namespace) -> dict[str, object]:
-    row: dict[str, object] = {"namespace": typed(raw).metadata.namespace if arguments.all_namespaces else ""}
+def _table_row(raw: Raw, arguments: argparse.Namespace) -> dict[str, object]:
+    row: dict[str, object] = {"namespace": view_by_kind(raw).metadata.namespace if arguments.all_namespaces else ""}
     cells = cells_of(raw, wide=arguments.output == "wide")
     row |= {"name": title(raw)} | {name.lower(): cell for name, cell in cells.items()}
     if raw["kind"] == VOLUME_BACKUP:
-        row["claim"] = claim_in(raw).partition("/")[2]
+        row["claim"] = source_pvc_of(raw).partition("/")[2]
     if raw["kind"] in (VOLUME_BACKUP, RECOVERY_POINT):
-        row["origin"] = restored_text(point.metadata) if (point := point_of(raw)) else ""
+        row["origin"] = describe_restore_origin(point.metadata) if (point := point_of(raw)) else ""
     return row

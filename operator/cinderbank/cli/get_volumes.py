@@ -5,17 +5,17 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from cinderbank.bank.catalog.selector import Point, by_volume
-from cinderbank.cli.backends.in_cluster import InCluster
+from cinderbank.bank.catalog.selector import Point, group_by_volume
+from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.interface import Backend
-from cinderbank.cli.backends.select import backend_of
+from cinderbank.cli.backends.select import open_backend
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output.formats import Row, print_json, print_table, say
 from cinderbank.cli.volume_lookup import project_if_reachable
-from cinderbank.client.catalog.restored_volumes import restored_text
+from cinderbank.client.catalog.restored_volumes import describe_restore_origin
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import GIB, VolumeFacts
-from cinderbank.lineage import claim_of
+from cinderbank.lineage import source_pvc
 from cinderbank.runs.intents import is_temporary
 
 COLUMNS = "name claim volumeID sizeBytes status policies site newestAt origin"
@@ -25,16 +25,16 @@ def get_volumes(names: set[str], arguments: argparse.Namespace) -> int:
     """Print the project's volumes, then those only in the bank. --problems selects those without a usable backup."""
     if arguments.all_namespaces or arguments.selector:
         raise InvalidSpec("volumes belong to a project, and have no labels; omit --all-namespaces and --selector")
-    with backend_of(arguments) as backend:
+    with open_backend(arguments) as backend:
         project = project_if_reachable(backend)
         present = [each for each in project.volumes if not is_temporary(each)] if project else []
-        rows = _rows(backend, present, is_complete=project is not None)
-        if isinstance(backend, InCluster):
+        rows = _build_rows(backend, present, is_complete=project is not None)
+        if isinstance(backend, OperatorBackend):
             say(backend.catalog_state())
         for each in backend.gaps():
             say(f"Warning: {each.message}")
-    rows = [row for row in rows if not names or names & _names(row)]
-    if missing := names.difference(*map(_names, rows)):
+    rows = [row for row in rows if not names or names & _names_in_row(row)]
+    if missing := names.difference(*map(_names_in_row, rows)):
         raise SourceGone(f"no volume matches {', '.join(sorted(missing))}")
     if arguments.problems:
         rows = [row for row in rows if row["newestAt"] is None]
@@ -49,33 +49,33 @@ def get_volumes(names: set[str], arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _names(row: Row) -> set[str]:
+def _names_in_row(row: Row) -> set[str]:
     return {row["name"], row["volumeID"], row["claim"], row["claim"].partition("/")[2]}
 
 
-def _rows(backend: Backend, present: Sequence[VolumeFacts], *, is_complete: bool) -> list[Row]:
-    policies, history = backend.policies_of(present), by_volume(_history(backend))
+def _build_rows(backend: Backend, present: Sequence[VolumeFacts], *, is_complete: bool) -> list[Row]:
+    policies, history = backend.policies_of(present), group_by_volume(_load_history(backend))
     by_id = {volume_id: own for (_, volume_id), own in sorted(history.items(), key=lambda it: it[1][0].rank)}
     rows = [
-        _row(by_id.pop(each.id, []), each.name, claim_of({}, each.metadata))
+        _build_row(by_id.pop(each.id, []), each.name, source_pvc({}, each.metadata))
         | {
             "volumeID": each.id,
             "sizeBytes": each.size_gib * GIB,
             "status": each.status,
             "policies": policies.get(each.id, []),
-            "origin": restored_text(each.metadata),
+            "origin": describe_restore_origin(each.metadata),
         }
         for each in sorted(present, key=lambda it: (it.name, it.id))
     ]
     status = "only in the bank" if is_complete else ""
     others = [
-        _row(own, own[0].name, None) | {"volumeID": key, "sizeBytes": None, "status": status, "policies": []}
+        _build_row(own, own[0].name, None) | {"volumeID": key, "sizeBytes": None, "status": status, "policies": []}
         for key, own in by_id.items()
     ]
     return [*rows, *sorted(others, key=lambda row: (row["name"], row["volumeID"]))]
 
 
-def _history(backend: Backend) -> list[Point]:
+def _load_history(backend: Backend) -> list[Point]:
     try:
         return backend.history()
     except InvalidSpec as error:
@@ -85,7 +85,7 @@ def _history(backend: Backend) -> list[Point]:
         return []
 
 
-def _row(backups: Sequence[Point], name: str, cinder_pvc: tuple[str, str] | None) -> dict[str, object]:
+def _build_row(backups: Sequence[Point], name: str, cinder_pvc: tuple[str, str] | None) -> dict[str, object]:
     """Build a volume's row from its backups, newest first. Their PVC is more reliable than Cinder's metadata."""
     newest = next((each for each in backups if not each.problem), None)
     return {
@@ -94,5 +94,5 @@ def _row(backups: Sequence[Point], name: str, cinder_pvc: tuple[str, str] | None
         "site": backups[0].key.site if backups else "",
         "newestAt": newest and newest.at,
         "backupID": newest and newest.key.backup_id,
-        "origin": next(filter(None, (restored_text(each.metadata) for each in backups)), ""),
+        "origin": next(filter(None, (describe_restore_origin(each.metadata) for each in backups)), ""),
     }

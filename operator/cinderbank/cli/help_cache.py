@@ -16,7 +16,7 @@ from cinderbank.cli import registry
 from cinderbank.cli.command import Option
 
 FILE = "help_cache.json"
-_SHOWN = ("action", "choices", "dest", "help", "metavar", "nargs", "required")
+_CACHED_KEYS = ("action", "choices", "dest", "help", "metavar", "nargs", "required")
 
 
 class CommandHelp(NamedTuple):
@@ -27,20 +27,20 @@ class CommandHelp(NamedTuple):
 
 
 def cached_help(command: str) -> CommandHelp:
-    found = _stored()[registry.ALIASES.get(command, command)]
+    found = _load_cache()[registry.ALIASES.get(command, command)]
     declared = found["options"]
     return CommandHelp(
-        found["help"], [list(map(_option, it)) if isinstance(it, list) else _option(it) for it in declared]
+        found["help"], [list(map(_load_option, it)) if isinstance(it, list) else _load_option(it) for it in declared]
     )
 
 
 @cache
-def _stored() -> Any:
+def _load_cache() -> Any:
     return json.loads(Path(__file__).with_name(FILE).read_bytes())
 
 
-def _option(stored: dict[str, Any]) -> Option:
-    kwargs = {name: value for name, value in stored.items() if name in _SHOWN}
+def _load_option(stored: dict[str, Any]) -> Option:
+    kwargs = {name: value for name, value in stored.items() if name in _CACHED_KEYS}
     if kwargs.get("help") == argparse.SUPPRESS:
         kwargs["help"] = argparse.SUPPRESS  # argparse compares it by identity
     option = Option(*stored["names"], words=stored.get("words", ()), **kwargs)
@@ -52,15 +52,15 @@ def _option(stored: dict[str, Any]) -> Option:
 def render() -> str:
     """Return the content of help_cache.json. Imports every command."""
     commands = []
-    for name in registry.documented():
+    for name in registry.documented_commands():
         function = registry.load(name)
-        declared = [_plain(it) if isinstance(it, Option) else list(map(_plain, it)) for it in vars(function)["options"]]
+        declared = [_dump(it) if isinstance(it, Option) else list(map(_dump, it)) for it in vars(function)["options"]]
         lines = ",".join(f"\n  {json.dumps(each)}" for each in declared)
         commands.append(f'{json.dumps(name)}: {{"help": {json.dumps(getdoc(function))}, "options": [{lines}]}}')
     return "{\n" + ",\n".join(commands) + "\n}\n"
 
 
-def _plain(option: Option) -> dict[str, Any]:
-    how = {name: option.how[name] for name in _SHOWN if name in option.how and not callable(option.how[name])}
+def _dump(option: Option) -> dict[str, Any]:
+    how = {name: option.how[name] for name in _CACHED_KEYS if name in option.how and not callable(option.how[name])}
     extra = {"words": list(option.words), "successor": option.successor, "was": option.was}
     return {"names": option.names, **how, **{name: value for name, value in extra.items() if value}}

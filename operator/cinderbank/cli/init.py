@@ -23,50 +23,50 @@ from cinderbank.api.backup_bank import (
     PlainBackups,
     is_read_only,
 )
-from cinderbank.api.view import BackupBank, view
-from cinderbank.bank.bank import find_header, no_bank
-from cinderbank.bank.format.crypto import encoded_kek
-from cinderbank.bank.history.point_in_time import PointInTimeStore, shown
+from cinderbank.api.view import BackupBank, view_as
+from cinderbank.bank.bank import find_header, no_bank_error
+from cinderbank.bank.format.crypto import encode_kek
+from cinderbank.bank.history.point_in_time import PointInTimeStore, format_exact_time
 from cinderbank.bank.metadata.keyring import read_key_file
-from cinderbank.bank.object_lock.locks import MOST_DAYS, Lock, require_enabled
+from cinderbank.bank.object_lock.locks import MAX_LOCK_DAYS, LockSetting, require_enabled
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.bank.store.versions import LockMode
 from cinderbank.cli import init_failover, kube_context
-from cinderbank.cli.bank_config.location import is_without_cluster
-from cinderbank.cli.bank_config.warnings import of_first_key, of_lock, of_new_bank
-from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled, problem_lines
-from cinderbank.cli.command import AGREEMENT, CLOUDS_FILE, CLUSTER, OUTPUT, SITE_NAME, Option, number, options
+from cinderbank.cli.bank_config.location import is_path_or_url
+from cinderbank.cli.bank_config.warnings import first_key_warning, lock_warning, new_bank_warning
+from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, print_labeled, problem_lines, suggest
+from cinderbank.cli.command import CLOUDS_FILE, CLUSTER, CONFIRMATION, OUTPUT, SITE_NAME, Option, int_arg, options
 from cinderbank.cli.doctor import print_findings
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say
-from cinderbank.cli.restore.confirm import asked
-from cinderbank.cli.time_options import AT
-from cinderbank.client.advice import is_ready, problems
-from cinderbank.client.clouds import MOST_CA_BYTES, connected, read_cloud
-from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster, credentials_text, title
+from cinderbank.cli.restore.confirm import confirm
+from cinderbank.cli.time_options import BUCKET_TIME
+from cinderbank.client.advice import find_problems, is_ready
+from cinderbank.client.clouds import MAX_CA_BYTES, open_connection, read_cloud
+from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster, format_credentials, title
 from cinderbank.client.diagnostics.doctor import examine_cloud, examine_objects
-from cinderbank.client.diagnostics.findings import is_out_of_reach
-from cinderbank.client.spec_overrides import merged, with_fields
-from cinderbank.controllers.context.banks import location_of
+from cinderbank.client.diagnostics.findings import is_unreachable
+from cinderbank.client.spec_overrides import deep_merge, with_fields
+from cinderbank.controllers.context.banks import s3_location_of
 from cinderbank.controllers.context.clouds import CACERT, CLOUDS_YAML
 from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK, Raw
 from cinderbank.kube.paths import namespace_path, secret_path
 from cinderbank.model import API_VERSION
-from cinderbank.openstack.session import load_clouds, parse_cloud, whereabouts
+from cinderbank.openstack.session import describe_connection, load_clouds, parse_cloud
 from cinderbank.process import secret_files
-from cinderbank.stores.s3.aws_profile import MOST_FILE_BYTES
+from cinderbank.stores.s3.aws_profile import MAX_FILE_BYTES
 from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.store import S3Store
 from cinderbank.stores.s3.user_credentials import (
-    PLACES,
+    CREDENTIALS_HINT,
     SCHEME,
     aws_endpoint,
+    find_keys,
+    find_store_settings,
     key_in_file,
     split_url,
-    unusable_keys,
-    usual_keys,
-    usual_store,
+    unusable_keys_hint,
 )
 from cinderbank.text_files import read_text
 
@@ -74,11 +74,11 @@ _S3_ONLY = "The operator needs S3; a bank in a directory needs no init (docs/dir
 VALIDATION_SECONDS = 180.0
 S3_KEYS = {ACCESS_KEY_ID: "AWS_ACCESS_KEY_ID", SECRET_ACCESS_KEY: "AWS_SECRET_ACCESS_KEY"}
 
-Secrets = dict[str, dict[str, bytes]]
+SecretData = dict[str, dict[str, bytes]]
 """The entries to write, by the name of their Secret. An entry with an empty value is removed."""
 
 
-def _file(name: str, text: str) -> Option:
+def _file_option(name: str, text: str) -> Option:
     return Option(name, type=Path, metavar="FILE", help=text)
 
 
@@ -93,15 +93,17 @@ def _file(name: str, text: str) -> Option:
     Option("--prefix", help="the key prefix of the bank in the bucket"),
     Option("--region", help="the region of the bucket; detected by default"),
     *(
-        _file(
+        _file_option(
             f"--{key}-file",
             f"read this part of the S3 credentials from a file (default: {name}, or ~/.aws/credentials)",
         )
         for key, name in S3_KEYS.items()
     ),
-    _file("--session-token-file", "the file with the session token of temporary S3 credentials"),
-    _file("--ca-file", "the CA certificates of the object store, if it has a private CA"),
-    _file("--key-file", "encrypt the backups with this key, from `cinderbank bank key generate`; cannot be undone"),
+    _file_option("--session-token-file", "the file with the session token of temporary S3 credentials"),
+    _file_option("--ca-file", "the CA certificates of the object store, if it has a private CA"),
+    _file_option(
+        "--key-file", "encrypt the backups with this key, from `cinderbank bank key generate`; cannot be undone"
+    ),
     Option("--read-only", action="store_true", help="use this bank only for restores"),
     Option(
         "--failover-from",
@@ -122,9 +124,12 @@ def _file(name: str, text: str) -> Option:
         help="make backups immutable in this mode; needs a bucket with S3 Object Lock, and --lock-days (docs/locks.md)",
     ),
     Option(
-        "--lock-days", type=number(1, MOST_DAYS), metavar="DAYS", help="lock each backup for at least this many days"
+        "--lock-days",
+        type=int_arg(1, MAX_LOCK_DAYS),
+        metavar="DAYS",
+        help="lock each backup for at least this many days",
     ),
-    AT,
+    BUCKET_TIME,
     CLOUDS_FILE,
     Option(
         "--os-cloud",
@@ -138,7 +143,7 @@ def _file(name: str, text: str) -> Option:
         help="for attached devices: the cloud in that file whose project has the nodes, if it differs; '' for none",
     ),
     SET,
-    AGREEMENT,
+    CONFIRMATION,
     BANK_NAME,
     CREDENTIALS,
     *CLUSTER,
@@ -155,7 +160,7 @@ def init(arguments: argparse.Namespace) -> int:
       cinderbank init --clouds-file clouds.yaml
       cinderbank init --failover-from lost --site lyon-1 --all-namespaces
     """
-    if is_without_cluster(arguments.bank or ""):
+    if is_path_or_url(arguments.bank or ""):
         raise InvalidSpec(
             f"--bank is the name of the BackupBank; set the location with --bucket s3://BUCKET/PREFIX. {_S3_ONLY}"
         )
@@ -178,7 +183,7 @@ def init(arguments: argparse.Namespace) -> int:
     if not is_ready(bank):
         return FAILED
     words = ("get", "points") if is_read_only(BackupBank(bank).spec) else ("backup", "VOLUME", "--wait")
-    say(f"Next: {command(arguments, *words)}")
+    say(f"Next: {suggest(arguments, *words)}")
     return OK
 
 
@@ -203,7 +208,7 @@ def _fail_over(arguments: argparse.Namespace) -> int:
         cluster = Cluster(home.api, BackupBank(template).metadata.namespace)
         own = argparse.Namespace(**vars(arguments) | {"namespace": cluster.namespace, "bank": name, "timeout": None})
         try:
-            backups, is_complete = _take_over(cluster, template, own)
+            backups, is_complete = _fail_over_namespace(cluster, template, own)
         except CinderbankError as error:
             if not arguments.all_namespaces:
                 raise
@@ -211,10 +216,10 @@ def _fail_over(arguments: argparse.Namespace) -> int:
             backups, is_complete = [], False
         started += [(cluster, backups, own)] if backups else []
         failed += [] if is_complete else [cluster.namespace]
-    return init_failover.conclude(started, failed, arguments)
+    return init_failover.wait_for_backups(started, failed, arguments)
 
 
-def _take_over(cluster: Cluster, template: Raw, arguments: argparse.Namespace) -> tuple[list[Raw], bool]:
+def _fail_over_namespace(cluster: Cluster, template: Raw, arguments: argparse.Namespace) -> tuple[list[Raw], bool]:
     """Write a writable BackupBank like `template`, start backups into it, and return what `run_policies` returns."""
     if BackupBank(template).spec.at:
         raise InvalidSpec(
@@ -225,9 +230,9 @@ def _take_over(cluster: Cluster, template: Raw, arguments: argparse.Namespace) -
         return [], arguments.dry_run
     bank, credentials = written
     if not is_ready(bank):
-        print_labeled((line for each in problems(bank) for line in problem_lines(each)), sys.stderr)
+        print_labeled((line for each in find_problems(bank) for line in problem_lines(each)), sys.stderr)
         return [], False
-    return init_failover.protect(cluster, arguments.bank, credentials, restores, arguments)
+    return init_failover.run_policies(cluster, arguments.bank, credentials, restores, arguments)
 
 
 def _write_bank(
@@ -237,34 +242,34 @@ def _write_bank(
     changed. With a `template`, the bank becomes writable, and a new bank gets the template's settings and Secrets."""
     base = old = cluster.get(BACKUP_BANK, name)
     if template:
-        base = merged(old or {**template, "status": {}}, {"spec": {"accessMode": "ReadWrite"}})
-    _complete_place(arguments, is_new=base is None)
-    spec = _spec(arguments, name, base)
+        base = deep_merge(old or {**template, "status": {}}, {"spec": {"accessMode": "ReadWrite"}})
+    _complete_location(arguments, is_new=base is None)
+    spec = _build_spec(arguments, name, base)
     credentials = arguments.credentials or cluster.credentials(base or {})
     if arguments.nodes_cloud is not None:
         nodes = credentials.get("nodesCloudName", f"{credentials['cloudName']}-nodes")
-        credentials = merged(credentials, {"nodesCloudName": nodes if arguments.nodes_cloud else None})
-    secrets = merged(
+        credentials = deep_merge(credentials, {"nodesCloudName": nodes if arguments.nodes_cloud else None})
+    secrets = deep_merge(
         _bank_secrets(cluster, arguments, BackupBankSpec.read(spec, "spec"), old),
         _cloud_secret(cluster, arguments, credentials, is_new=old is None),
     )
-    needs_consent = _say_cost_of_lock(BackupBankSpec.read(spec, "spec"), BackupBank(old).spec)
+    needs_consent = _warn_about_lock(BackupBankSpec.read(spec, "spec"), BackupBank(old).spec)
     if vars(arguments).get("dry_run"):
         say(
             f"This would write bank/{name} and the Secrets {', '.join(secrets)} in namespace {cluster.namespace}. Nothing was changed."
         )
         return None
-    if needs_consent and not asked("Enable S3 Object Lock with these settings?", arguments):
+    if needs_consent and not confirm("Enable S3 Object Lock with these settings?", arguments):
         say("Nothing was changed.")
         return None
-    _store(cluster, secrets)
+    _store_secrets(cluster, secrets)
     notes = BackupBank(old).metadata.annotations
     if not (arguments.credentials and CLOUD_ANNOTATION in notes):  # fixing another Secret keeps the default
-        notes[CLOUD_ANNOTATION] = credentials_text(credentials)
-    return _validated(cluster, _put_bank(cluster, old, {"name": name, "annotations": notes}, spec)), credentials
+        notes[CLOUD_ANNOTATION] = format_credentials(credentials)
+    return _await_bank(cluster, _put_bank(cluster, old, {"name": name, "annotations": notes}, spec)), credentials
 
 
-def _complete_place(arguments: argparse.Namespace, *, is_new: bool) -> None:
+def _complete_location(arguments: argparse.Namespace, *, is_new: bool) -> None:
     """Split an s3:// URL in `arguments`. For a new bank without --endpoint, use the defaults of the S3 clients."""
     if is_url := (arguments.bucket or "").lower().startswith(SCHEME):
         arguments.bucket, prefix, query = split_url(arguments.bucket)
@@ -272,13 +277,13 @@ def _complete_place(arguments: argparse.Namespace, *, is_new: bool) -> None:
             raise InvalidSpec("--bucket: give only bucket and prefix in the s3:// URL, and the prefix only once")
         arguments.prefix = prefix or arguments.prefix
     if is_new and arguments.bucket and not arguments.endpoint:
-        store = usual_store()
+        store = find_store_settings()
         arguments.endpoint = store.endpoint or (aws_endpoint(arguments.region or store.region) if is_url else None)
         arguments.region = arguments.region or store.region or None
         arguments.ca_file = arguments.ca_file or (Path(os.path.expanduser(store.ca_file)) if store.ca_file else None)
 
 
-def _spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
+def _build_spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
     if old is None and (
         missing := [f"--{each}" for each in ("site", "endpoint", "bucket") if not vars(arguments)[each]]
     ):
@@ -293,14 +298,14 @@ def _spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
     given = {f"s3.{each}": vars(arguments)[each] for each in ("endpoint", "bucket", "prefix", "region")}
     given |= {"site": arguments.site, "accessMode": "ReadOnly" if arguments.read_only else None}
     mode, days, at = (vars(arguments).get(each) for each in ("lock", "lock_days", "at"))
-    given |= {"lock.mode": mode, "lock.days": days and str(days), "at": at and shown(at)}
+    given |= {"lock.mode": mode, "lock.days": days and str(days), "at": at and format_exact_time(at)}
     if at:
         given["accessMode"] = "ReadOnly"
     if (mode is None) != (days is None) and BackupBank(old).spec.lock is None:
         raise InvalidSpec("give --lock and --lock-days together, such as --lock Compliance --lock-days 30")
     fields = [(path, value) for path, value in given.items() if value is not None]
     spec = with_fields(
-        BACKUP_BANK, merged(merged({}, references), old["spec"] if old else {}), [*fields, *arguments.set]
+        BACKUP_BANK, deep_merge(deep_merge({}, references), old["spec"] if old else {}), [*fields, *arguments.set]
     )
     if spec["s3"].get("webIdentity"):
         if any(vars(arguments).get(f"{key}-file".replace("-", "_")) for key in (*S3_KEYS, SESSION_TOKEN)):
@@ -308,12 +313,12 @@ def _spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
                 "a bank with s3.webIdentity stores no S3 credentials; to store them, add `--set s3.webIdentity=`"
             )
         spec["s3"].pop("credentialsSecretRef", None)
-    bank, wanted = BackupBank(old), _place(view(BackupBankSpec, spec))
+    bank, wanted = BackupBank(old), _immutable_fields(view_as(BackupBankSpec, spec))
     if bank.status.bank_id and (bank.spec.at is None) != ("at" not in spec):
         raise InvalidSpec(
             f"spec.at cannot be added to or removed from bank/{name}; create another bank with --bank NAME"
         )
-    for path, before in _place(bank.spec).items():
+    for path, before in _immutable_fields(bank.spec).items():
         if bank.status.bank_id and before != wanted[path]:
             raise InvalidSpec(
                 f"{path} of bank/{name} is {before or ''!r} and cannot be changed; create another bank with --bank NAME"
@@ -321,12 +326,12 @@ def _spec(arguments: argparse.Namespace, name: str, old: Raw | None) -> Raw:
     return spec
 
 
-def _place(spec: BackupBankSpec) -> dict[str, str | None]:
+def _immutable_fields(spec: BackupBankSpec) -> dict[str, str | None]:
     """Return the fields that cannot be changed once the operator has opened the bank."""
     return {"site": spec.site, "s3.bucket": spec.s3.bucket, "s3.prefix": spec.s3.prefix}
 
 
-def _s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Raw | None) -> S3Credentials:
+def _choose_s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Raw | None) -> S3Credentials:
     """Return the S3 credentials to store in Secret `name`: from the options, the Secret or the user's defaults."""
     stored, keys = cluster.secret(name) or {}, {}
     bank = BackupBank(old)
@@ -336,18 +341,22 @@ def _s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Ra
     is_exported = bool(os.environ.get(S3_KEYS[ACCESS_KEY_ID]))
     # An existing Secret takes precedence over the personal keys in a file.
     are_stored = stored.keys() >= paths.keys() and (have_worked or not (is_exported or are_refused))
-    default = None if any(paths.values()) or are_stored else usual_keys()
+    default = None if any(paths.values()) or are_stored else find_keys()
     if default:
         say(f"S3 credentials: {default.source}.")
     user_keys = {ACCESS_KEY_ID: default.access_key, SECRET_ACCESS_KEY: default.secret_key} if default else {}
     for key, variable in S3_KEYS.items():
         if path := paths[key]:
-            keys[key] = key_in_file(read_text(path, MOST_FILE_BYTES).encode(), f"--{key}-file {path}").encode()
+            keys[key] = key_in_file(read_text(path, MAX_FILE_BYTES).encode(), f"--{key}-file {path}").encode()
         else:  # the user's keys may be meant for another store, so they never replace keys that work
             sources = [user_keys.get(key, os.environ.get(variable, "")).encode(errors="replace"), stored.get(key, b"")]
             keys[key] = next(filter(None, reversed(sources) if have_worked else sources), b"").strip()
         if not keys[key]:
-            hint = f"--{key}-file {path} is empty" if path else f"give --{key}-file, or {PLACES}{unusable_keys()}"
+            hint = (
+                f"--{key}-file {path} is empty"
+                if path
+                else f"give --{key}-file, or {CREDENTIALS_HINT}{unusable_keys_hint()}"
+            )
             raise InvalidSpec(f"the S3 credentials are incomplete; {hint}", reason="CredentialsMissing")
     access_key, secret_key = (each.decode(errors="replace") for each in keys.values())
     source = "--access-key-id-file and --secret-access-key-file"
@@ -362,7 +371,7 @@ def _s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Ra
     if default and default.access_key == access_key:
         source, token = default.source, default.session_token or token
     if path := vars(arguments).get("session_token_file"):
-        token = key_in_file(read_text(path, MOST_FILE_BYTES).encode(), f"--session-token-file {path}")
+        token = key_in_file(read_text(path, MAX_FILE_BYTES).encode(), f"--session-token-file {path}")
     if token:
         say(
             f"Warning: these S3 credentials have a session token, so they expire. The operator does not renew them:"
@@ -372,66 +381,66 @@ def _s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, old: Ra
     return S3Credentials(access_key, secret_key, token or None, source)
 
 
-def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupBankSpec, old: Raw | None) -> Secrets:
+def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupBankSpec, old: Raw | None) -> SecretData:
     """Return the entries of the bank's Secrets, after testing the S3 credentials against the object store."""
-    found: Secrets = {}
+    found: SecretData = {}
     ca, access = spec.s3.ca_secret_ref, None
     if secret := spec.s3.credentials_secret_ref:
-        access = _s3_keys(cluster, arguments, secret.name, old)
+        access = _choose_s3_keys(cluster, arguments, secret.name, old)
         keys = {ACCESS_KEY_ID: access.access_key, SECRET_ACCESS_KEY: access.secret_key}
         found[secret.name] = {key: value.encode() for key, value in keys.items()}
         found[secret.name][SESSION_TOKEN] = (access.session_token or "").encode()
     authorities = ca and (cluster.secret(ca.name) or {}).get(ca.key)
     if ca and arguments.ca_file:
-        authorities = found.setdefault(ca.name, {})[ca.key] = read_text(arguments.ca_file, MOST_CA_BYTES).encode()
+        authorities = found.setdefault(ca.name, {})[ca.key] = read_text(arguments.ca_file, MAX_CA_BYTES).encode()
     if spec.encryption and arguments.key_file:
         kek = read_key_file(arguments.key_file)  # stored under its id, so that it never replaces another key
-        found.setdefault(spec.encryption.key_secret_ref.name, {})[kek.id] = encoded_kek(kek)
+        found.setdefault(spec.encryption.key_secret_ref.name, {})[kek.id] = encode_kek(kek)
     if access is None:
         say("The object store is not tested from here, because only the operator can assume the role.")
         return found
-    with secret_files({"ca": authorities or b""}) as folder, _unless_out_of_reach():
-        location = location_of(spec, str(folder / "ca") if authorities else None)
+    with secret_files({"ca": authorities or b""}) as folder, _tolerate_unreachable():
+        location = s3_location_of(spec, str(folder / "ca") if authorities else None)
         with closing(S3Store(location, access)) as store:
             now = datetime.now(UTC)
-            _say_what_follows(PointInTimeStore(store, spec.at, now) if spec.at else store, spec)
+            _print_consequences(PointInTimeStore(store, spec.at, now) if spec.at else store, spec)
             if spec.lock and not is_read_only(spec):
                 with suppress(Forbidden):  # the operator tests locking later
                     require_enabled(store)
     return found
 
 
-def _say_cost_of_lock(spec: BackupBankSpec, before: BackupBankSpec) -> bool:
+def _warn_about_lock(spec: BackupBankSpec, before: BackupBankSpec) -> bool:
     """Print the cost of a changed Object Lock setting. Return True if it is irreversible and needs confirmation."""
     lock, old = spec.lock, before.lock
     if lock is None or is_read_only(spec) or (old and (old.mode, old.days) == (lock.mode, lock.days)):
         return False
-    say(of_lock(Lock(lock.mode, lock.days), spec.chunk_size_mib))
+    say(lock_warning(LockSetting(lock.mode, lock.days), spec.chunk_size_mib))
     return lock.mode is LockMode.COMPLIANCE and not (old and old.mode == lock.mode and old.days > lock.days)
 
 
-def _say_what_follows(store: ObjectStore, spec: BackupBankSpec) -> None:
+def _print_consequences(store: ObjectStore, spec: BackupBankSpec) -> None:
     encryption = spec.encryption
     if find_header(store) is None:
         if spec.at:
-            raise no_bank(store)
+            raise no_bank_error(store)
         if not is_read_only(spec):
-            say(of_new_bank(store.where(), spec.site, is_encrypted=encryption is not None))
+            say(new_bank_warning(store.where(), spec.site, is_encrypted=encryption is not None))
         return
     is_refusing = not spec.at and encryption and encryption.plain_backups is PlainBackups.REFUSED
-    if is_refusing and (warning := of_first_key(store, "add `--set encryption.plainBackups=Readable`")):
+    if is_refusing and (warning := first_key_warning(store, "add `--set encryption.plainBackups=Readable`")):
         say(warning)
 
 
 def _cloud_secret(
     cluster: Cluster, arguments: argparse.Namespace, credentials: Mapping[str, str], *, is_new: bool
-) -> Secrets:
+) -> SecretData:
     """Return the entries of the Secret with clouds.yaml, after testing each new cloud. Its other clouds are kept."""
     name, cloud_name = credentials["secretName"], credentials["cloudName"]
     stored = cluster.secret(name) or {}
     clouds: Raw = {}
     with suppress(InvalidSpec):  # an invalid file is replaced
-        clouds = merged(load_clouds(stored.get(CLOUDS_YAML, b"")), {"clouds": {}})["clouds"]
+        clouds = deep_merge(load_clouds(stored.get(CLOUDS_YAML, b"")), {"clouds": {}})["clouds"]
     wanted = {}
     if cloud_name in clouds and not (arguments.clouds or arguments.cloud):
         say(f"Secret {name} already has the cloud {cloud_name}; --clouds-file or --os-cloud replaces it.")
@@ -445,13 +454,13 @@ def _cloud_secret(
     authorities = stored.get(CACERT, b"") if clouds.keys() - wanted.keys() else b""
     for key, cloud in wanted.items():
         entry = load_clouds(cloud.clouds_yaml)["clouds"][cloud.name]
-        if is_new and not arguments.credentials and key in clouds and not _is_same(clouds[key], entry):
+        if is_new and not arguments.credentials and key in clouds and not _is_same_cloud(clouds[key], entry):
             raise InvalidSpec(
                 f"Secret {name} has other credentials, which may be in use. Add `--credentials {name}/{cloud_name}` to"
                 " replace them, or name another Secret there"
             )
-        with _unless_out_of_reach(), connected(cloud) as connection:
-            say(f"Cloud: {whereabouts(connection)}, from {cloud.secret}.")
+        with _tolerate_unreachable(), open_connection(cloud) as connection:
+            say(f"Cloud: {describe_connection(connection)}, from {cloud.secret}.")
         clouds[key] = entry
         data[CLOUDS_YAML] = yaml.safe_dump({"clouds": clouds}).encode()
         if cloud.authorities and cloud.authorities not in authorities:
@@ -459,7 +468,7 @@ def _cloud_secret(
     return {name: data}
 
 
-def _is_same(*entries: Raw) -> bool:
+def _is_same_cloud(*entries: Raw) -> bool:
     """Return True if two entries of clouds.yaml are equal in all the settings that the operator reads."""
     with suppress(InvalidSpec):
         first, second = (parse_cloud(yaml.safe_dump({"clouds": {"it": each}}).encode(), "it") for each in entries)
@@ -468,17 +477,17 @@ def _is_same(*entries: Raw) -> bool:
 
 
 @contextmanager
-def _unless_out_of_reach() -> Iterator[None]:
+def _tolerate_unreachable() -> Iterator[None]:
     try:
         yield
     except CinderbankError as error:
-        if not is_out_of_reach(error):
+        if not is_unreachable(error):
             error.message = f"{error.message.rstrip('.')}. Nothing was changed"
             raise
         say(f"The endpoint does not respond from here, but the cluster may reach it: {error.message}")
 
 
-def _store(cluster: Cluster, secrets: Secrets) -> None:
+def _store_secrets(cluster: Cluster, secrets: SecretData) -> None:
     with suppress(Conflict, Forbidden):  # it exists, or only an administrator may create it
         cluster.api.create("/api/v1/namespaces", {"metadata": {"name": cluster.namespace}})
         say(f"Created namespace {cluster.namespace}.")
@@ -510,7 +519,7 @@ def _put_bank(cluster: Cluster, old: Raw | None, metadata: Raw, spec: Raw) -> Ra
     return cluster.create({"apiVersion": API_VERSION, "kind": BACKUP_BANK, "metadata": metadata, "spec": spec})
 
 
-def _validated(cluster: Cluster, bank: Raw) -> Raw:
+def _await_bank(cluster: Cluster, bank: Raw) -> Raw:
     """Return the BackupBank once it is ready with a synced catalog, a new validation has failed, or time is up."""
     say(f"Waiting for the operator to validate {title(bank)}.")
     deadline = time.monotonic() + VALIDATION_SECONDS
@@ -519,7 +528,7 @@ def _validated(cluster: Cluster, bank: Raw) -> Raw:
         current = BackupBank(raw)
         generation, catalog = current.metadata.generation, current.status.catalog
         if current.status.observed_generation != generation:
-            return any(each.reason == "NotSeen" for each in problems(raw))
+            return any(each.reason == "NotSeen" for each in find_problems(raw))
         if not is_ready(raw):
             return bool(raw["status"] != bank.get("status"))
         is_read = catalog is not None and catalog.observed_generation == generation and not catalog.pending

@@ -9,23 +9,23 @@ from datetime import UTC, datetime
 
 from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy, VolumeRestore
 from cinderbank.cli.backends.in_cluster import watch
-from cinderbank.cli.cluster import command
+from cinderbank.cli.cluster import suggest
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say
-from cinderbank.cli.progress import report
+from cinderbank.cli.progress import report_results
 from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL
-from cinderbank.client.advice import has_delivered, is_stalled, problems
+from cinderbank.client.advice import find_problems, has_succeeded, is_stalled
 from cinderbank.client.cluster import Cluster, title
-from cinderbank.client.policy.specs import NIGHTLY, policy_body, policy_spec, usual_rpo
-from cinderbank.client.pvc.swaps import ClaimRestore, History
+from cinderbank.client.policy.specs import DAILY_SCHEDULE, default_rpo, policy_body, policy_spec
+from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
 from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
-from cinderbank.lineage import CSI_CLAIM_NAMESPACE
+from cinderbank.lineage import CSI_PVC_NAMESPACE
 from cinderbank.policy.volume_selection import POLICY_LABEL, TRIGGER_LABEL, VOLUME_LABEL, trigger_digest
 from cinderbank.restore.standby_state import StandbyMode
 
-MOST_IDS = 256
-START_SECONDS = 180.0
+MAX_POLICY_IDS = 256
+START_TIMEOUT_SECONDS = 180.0
 """How long a policy may take to create the backups of a run."""
 
 
@@ -37,7 +37,7 @@ def restores_from(cluster: Cluster, bank: str, site: str, own_bank: str = "") ->
     for raw in restores:
         spec, resolved = VolumeRestore(raw).spec, VolumeRestore(raw).status.resolved
         keeps_no_volume = spec.dry_run or spec.drill or spec.standby is StandbyMode.UPDATE
-        if not resolved or keeps_no_volume or ClaimRestore(raw).is_given_up:
+        if not resolved or keeps_no_volume or PvcRestore(raw).is_given_up:
             continue
         if resolved.bank_name != bank and (resolved.bank_name != own_bank or resolved.site == site):
             continue
@@ -46,13 +46,13 @@ def restores_from(cluster: Cluster, bank: str, site: str, own_bank: str = "") ->
             raise InvalidSpec(
                 f"--site {site} is the site that {title(raw)} was restored from; give this one a new name"
             )
-        if not has_delivered(raw):
+        if not has_succeeded(raw):
             raise InvalidSpec(f"{title(raw)} has not finished; wait for it or cancel it, then run this command again")
         found.append(raw)
     return found
 
 
-def protect(
+def run_policies(
     cluster: Cluster, bank: str, credentials: Raw, restores: Sequence[Raw], arguments: argparse.Namespace
 ) -> tuple[list[Raw], bool]:
     """Start a run of each policy of the bank, or of a new policy if it has none. Return their VolumeBackups, and
@@ -65,30 +65,30 @@ def protect(
     ]
     for body in () if policies else _new_policies(restores, cluster.namespace, bank, credentials):
         policies.append(cluster.create(body))
-        keep = command(arguments, "schedule", "--name", body["metadata"]["name"], "--keep-daily", "7")
+        keep = suggest(arguments, "schedule", "--name", body["metadata"]["name"], "--keep-daily", "7")
         say(f"Created {title(body)}, which runs daily at 02:00 UTC and keeps all backups. {keep} limits them.")
     started = []
     for raw in policies:
         if (policy := VolumeBackupPolicy(raw)).spec.suspend:
-            resume = command(arguments, "schedule", "--name", policy.metadata.name, "--set", "suspend=false")
+            resume = suggest(arguments, "schedule", "--name", policy.metadata.name, "--set", "suspend=false")
             say(f"{title(raw)} is suspended, and is skipped. {resume} resumes it.")
         else:
             started.append(cluster.api.merge_patch(cluster.path(raw), {"spec": {"trigger": trigger}}))
-    stuck = _not_begun(cluster, started, trigger)
+    stuck = _wait_for_runs_to_start(cluster, started, trigger)
     for raw in stuck:
-        cause = next((f"{each.reason}: {each.message}" for each in problems(raw)), "the operator has not answered")
+        cause = next((f"{each.reason}: {each.message}" for each in find_problems(raw)), "the operator has not answered")
         say(f"{title(raw)} has not started a run: {cause}")
-    backups = _backups(cluster, bank, trigger)
-    if (missing := _left_out(cluster, restores, backups)) or not backups:
+    backups = _backups_since_trigger(cluster, bank, trigger)
+    if (missing := _unprotected_volumes(cluster, restores, backups)) or not backups:
         what = f"these restored volumes: {format_names(missing)}" if missing else f"a volume into bank/{bank}"
         say(
             f"No policy backs up {what}. Deploy the application, or add a policy with"
-            f" {command(arguments, 'schedule')}. Then run this command again."
+            f" {suggest(arguments, 'schedule')}. Then run this command again."
         )
     return backups, bool(backups) and not stuck and not missing
 
 
-def conclude(
+def wait_for_backups(
     started: Sequence[tuple[Cluster, list[Raw], argparse.Namespace]],
     failed: Sequence[str],
     arguments: argparse.Namespace,
@@ -98,10 +98,10 @@ def conclude(
     if started:
         say(f"Waiting for the backups; {FIRST_BACKUP_IS_FULL}. They continue if you interrupt this command.")
     for cluster, backups, options in started:
-        ended += watch(cluster, backups, options, lambda raw: has_delivered(raw) or is_stalled(raw))
+        ended += watch(cluster, backups, options, lambda raw: has_succeeded(raw) or is_stalled(raw))
     if ended:
-        report(ended, arguments.output)
-    if namespaces := {*failed, *(VolumeBackup(raw).metadata.namespace for raw in ended if not has_delivered(raw))}:
+        report_results(ended, arguments.output)
+    if namespaces := {*failed, *(VolumeBackup(raw).metadata.namespace for raw in ended if not has_succeeded(raw))}:
         say(
             f"These namespaces are not fully protected: {format_names(sorted(namespaces))}."
             " Run the same command to retry."
@@ -115,18 +115,18 @@ def conclude(
 
 def _new_policies(restores: Sequence[Raw], namespace: str, bank: str, credentials: Raw) -> Iterator[Raw]:
     """Yield policies for the restored volumes. PVCs are selected by namespace, as a rollback changes volume IDs."""
-    found = list(map(ClaimRestore, restores))
+    found = list(map(PvcRestore, restores))
     ids = [each.view.status.created_volume_id for each in found if not each.claim]
-    selectors: list[Raw] = [{"metadata": {CSI_CLAIM_NAMESPACE: namespace}}] if len(ids) < len(found) else []
-    selectors += ({"volumeIDs": ids[at : at + MOST_IDS]} for at in range(0, len(ids), MOST_IDS))
+    selectors: list[Raw] = [{"metadata": {CSI_PVC_NAMESPACE: namespace}}] if len(ids) < len(found) else []
+    selectors += ({"volumeIDs": ids[at : at + MAX_POLICY_IDS]} for at in range(0, len(ids), MAX_POLICY_IDS))
     for number, selector in enumerate(selectors, 1):
-        spec = policy_spec(selector, NIGHTLY, "Etc/UTC", {}, bank, credentials)
-        yield policy_body(f"restored-{number}" if number > 1 else "restored", spec | {"rpo": usual_rpo(spec)})
+        spec = policy_spec(selector, DAILY_SCHEDULE, "Etc/UTC", {}, bank, credentials)
+        yield policy_body(f"restored-{number}" if number > 1 else "restored", spec | {"rpo": default_rpo(spec)})
 
 
-def _not_begun(cluster: Cluster, policies: list[Raw], trigger: str) -> list[Raw]:
+def _wait_for_runs_to_start(cluster: Cluster, policies: list[Raw], trigger: str) -> list[Raw]:
     """Wait for the triggered runs to start, and return the policies whose run has not started in time."""
-    deadline = time.monotonic() + START_SECONDS
+    deadline = time.monotonic() + START_TIMEOUT_SECONDS
     for current in cluster.follow(policies):
         waiting = [raw for raw in current if VolumeBackupPolicy(raw).status.last_trigger != trigger]
         if not waiting or time.monotonic() > deadline:
@@ -134,7 +134,7 @@ def _not_begun(cluster: Cluster, policies: list[Raw], trigger: str) -> list[Raw]
     return waiting
 
 
-def _backups(cluster: Cluster, bank: str, trigger: str) -> list[Raw]:
+def _backups_since_trigger(cluster: Cluster, bank: str, trigger: str) -> list[Raw]:
     """Return the backups of the triggered runs, and those that were already running, whose volumes a run skips."""
     began = datetime.fromisoformat(trigger).replace(microsecond=0)
 
@@ -145,12 +145,12 @@ def _backups(cluster: Cluster, bank: str, trigger: str) -> list[Raw]:
     return [raw for raw in cluster.all(VOLUME_BACKUP, POLICY_LABEL) if is_relevant(VolumeBackup(raw))]
 
 
-def _left_out(cluster: Cluster, restores: Sequence[Raw], backups: Sequence[Raw]) -> list[str]:
+def _unprotected_volumes(cluster: Cluster, restores: Sequence[Raw], backups: Sequence[Raw]) -> list[str]:
     """Describe each restored volume that has none of `backups`, unless another restored volume of its PVC has one."""
     included = {VolumeBackup(raw).metadata.labels.get(VOLUME_LABEL) for raw in backups}
-    history = History(cluster.all(VOLUME_RESTORE))
+    history = RestoreHistory(cluster.all(VOLUME_RESTORE))
     return [
         f"{each.view.status.created_volume_id} ({f'PVC {each.claim}' if each.claim else each.title})"
-        for each in map(ClaimRestore, restores)
+        for each in map(PvcRestore, restores)
         if included.isdisjoint(it.view.status.created_volume_id for it in (each, *history.into(each.claim)))
     ]

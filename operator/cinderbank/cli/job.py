@@ -21,27 +21,35 @@ from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
-from cinderbank.address_filter import deny
+from cinderbank.address_filter import deny_networks
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.index import Geometry
 from cinderbank.cli.command import Option, options, parse
-from cinderbank.cli.registry import importing
-from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, naming
+from cinderbank.cli.registry import fast_imports
+from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, prefix_errors
 from cinderbank.facts import JobFailed, TransferSucceeded
 from cinderbank.jobs import heap_trimming
-from cinderbank.jobs.credential_renewal import keys_in
-from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS, Job, JobAccess, Result, load, tell, termination_message
+from cinderbank.jobs.credential_renewal import load_credentials
+from cinderbank.jobs.job import (
+    MAX_MESSAGE_CHARACTERS,
+    Job,
+    JobAccess,
+    Result,
+    load_job,
+    termination_message,
+    write_event,
+)
 from cinderbank.ports.cloud import ImageData, KeyManager
 from cinderbank.ports.jobs import (
     BackupTransfer,
     CheckRequest,
-    CollectionRequest,
     CompareTransfer,
     CopyTransfer,
+    GcRequest,
     RestoreTransfer,
     Transfer,
     UpdateTransfer,
-    volume_in,
+    job_volume,
 )
 from cinderbank.process import secret_files
 from cinderbank.stores import opening
@@ -56,7 +64,7 @@ from cinderbank.transfer.update import run_update
 
 log = logging.getLogger(__name__)
 
-OK, REFUSED, TRY_AGAIN, ENDED = 0, 65, 75, 130
+OK, REFUSED, TRY_AGAIN, TERMINATED = 0, 65, 75, 130
 
 
 def run(argv: Sequence[str]) -> NoReturn:
@@ -86,11 +94,11 @@ def job(arguments: argparse.Namespace) -> NoReturn:
     # The SDKs log every request at INFO, and its headers at DEBUG.
     logging.basicConfig(stream=sys.stderr, level=logging.WARNING)
     for number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(number, lambda *_: os._exit(ENDED))
+        signal.signal(number, lambda *_: os._exit(TERMINATED))
     if arguments.until_stdin_closes:
-        threading.Thread(target=_end_with_stdin, name="stdin", daemon=True).start()
-    outcome = _outcome(arguments.file)
-    tell(outcome)
+        threading.Thread(target=_exit_when_stdin_closes, name="stdin", daemon=True).start()
+    outcome = _run_job_file(arguments.file)
+    write_event(outcome)
     if arguments.result is not None:
         arguments.result.write_bytes(termination_message(outcome))
     sys.stderr.flush()
@@ -100,18 +108,18 @@ def job(arguments: argparse.Namespace) -> NoReturn:
     os._exit(OK)
 
 
-def _end_with_stdin() -> None:
+def _exit_when_stdin_closes() -> None:
     while os.read(0, 4096):
         pass
-    os._exit(ENDED)
+    os._exit(TERMINATED)
 
 
-def _outcome(file: Path) -> Result | JobFailed:
+def _run_job_file(file: Path) -> Result | JobFailed:
     """Run the job; never raises, so that the operator gets every error as an event."""
     try:
-        job = load(file)
-        _bound(job)
-        return do(job, file)
+        job = load_job(file)
+        _limit_resources(job)
+        return run_job(job, file)
     except CinderbankError as error:
         message = error.message[:MAX_MESSAGE_CHARACTERS]
         return JobFailed(error.reason, message, isinstance(error, Retryable))
@@ -126,77 +134,79 @@ def _outcome(file: Path) -> Result | JobFailed:
 
 
 HOUR = 3600.0
-LONGEST_SECONDS: dict[type, float] = {CollectionRequest: 6 * HOUR}
-LONGEST_OF_OTHERS_SECONDS = 7 * 24 * HOUR
+MAX_SECONDS_BY_KIND: dict[type, float] = {GcRequest: 6 * HOUR}
+DEFAULT_MAX_SECONDS = 7 * 24 * HOUR
 """A full check, or a volume of many TiB, may take days."""
-MOST_BYTES: dict[type, int] = {CollectionRequest: 384 << 20}
-MOST_OF_OTHERS_BYTES = 512 << 20
+MAX_MEMORY_BYTES_BY_KIND: dict[type, int] = {GcRequest: 384 << 20}
+DEFAULT_MAX_MEMORY_BYTES = 512 << 20
 """Limits the memory that is reserved, which is more than is used: it includes the stack of each thread."""
-CHUNKS = 32
+BUFFERED_CHUNKS = 32
 """The default limit is raised by the size of this many chunks."""
 STACK_BYTES = 1 << 20
 """With the default of 8 MiB, the threads for a distant object store would use up the memory limit."""
 
 
-def _bound(job: Job) -> None:
+def _limit_resources(job: Job) -> None:
     """Limit the time and memory of this process, because a cloud or an S3 store can send an endless response."""
     threading.stack_size(STACK_BYTES)
-    heap_trimming.watch()
+    heap_trimming.start_trimming()
     kind = type(job.request)
-    chunks_bytes = CHUNKS * max(bank.chunk_bytes for bank in job.access.banks)
-    max_bytes = MOST_BYTES.get(kind, MOST_OF_OTHERS_BYTES + chunks_bytes)
-    max_bytes += volume.LIBRARY_BYTES if (volume := volume_in(job.request)) else 0
+    chunks_bytes = BUFFERED_CHUNKS * max(bank.chunk_bytes for bank in job.access.banks)
+    max_bytes = MAX_MEMORY_BYTES_BY_KIND.get(kind, DEFAULT_MAX_MEMORY_BYTES + chunks_bytes)
+    max_bytes += volume.LIBRARY_BYTES if (volume := job_volume(job.request)) else 0
     _, hard_limit = resource.getrlimit(resource.RLIMIT_DATA)
     if hard_limit == resource.RLIM_INFINITY or hard_limit > max_bytes:
         resource.setrlimit(resource.RLIMIT_DATA, (max_bytes, max_bytes))
-    seconds = LONGEST_SECONDS.get(kind, LONGEST_OF_OTHERS_SECONDS)
-    timer = threading.Timer(seconds, _end_late, [seconds])
+    seconds = MAX_SECONDS_BY_KIND.get(kind, DEFAULT_MAX_SECONDS)
+    timer = threading.Timer(seconds, _exit_on_timeout, [seconds])
     timer.daemon = True
     timer.start()
 
 
-def _end_late(seconds: float) -> None:
+def _exit_on_timeout(seconds: float) -> None:
     message = (
         f"the job was not finished after {seconds / HOUR:.0f} h; check the speed of the cloud and the object store"
     )
-    tell(JobFailed("JobTooSlow", message, retryable=True))
+    write_event(JobFailed("JobTooSlow", message, retryable=True))
     os._exit(TRY_AGAIN)
 
 
-def do(job: Job, file: Path | None = None) -> Result | JobFailed:
+def run_job(job: Job, file: Path | None = None) -> Result | JobFailed:
     """Run the job and write its progress. S3 keys that are refused are read again from `file`. Raises CinderbankError.
 
     Each kind of job imports what only it needs: this halves the start-up time and the memory of a process.
     """
-    deny(job.access.denied_networks)
+    deny_networks(job.access.denied_networks)
     with ExitStack() as stack:
 
         def open_bank(position: int, limited: bool = False) -> StoredBank:
             access = job.access
-            renewal = Renewal(partial(keys_in, file, access, position), access.renewal_seconds) if file else None
+            renewal = (
+                Renewal(partial(load_credentials, file, access, position), access.renewal_seconds) if file else None
+            )
             return _open_bank(access.banks[position], stack, renewal, limited=limited)
 
         match job.request:
             case CheckRequest() as request:
                 from cinderbank.cli.bank.as_job import run_check
 
-                return run_check(request, open_bank(0), tell)
-            case CollectionRequest() as request:
-                from cinderbank.cli.bank.as_job import run_collection
+                return run_check(request, open_bank(0), write_event)
+            case GcRequest() as request:
+                from cinderbank.cli.bank.as_job import run_gc
 
-                return run_collection(request, open_bank(0))
+                return run_gc(request, open_bank(0))
             case request:
-                return _transfer(request, job.access, stack, partial(open_bank, limited=True))
+                return _run_transfer(request, job.access, stack, partial(open_bank, limited=True))
 
 
-def _transfer(
+def _run_transfer(
     request: Transfer, access: JobAccess, stack: ExitStack, open_bank: Callable[[int], StoredBank]
 ) -> TransferSucceeded:
-    volume = volume_in(request)
-    meter = ProgressMeter((volume or request).size_bytes, tell)
+    volume = job_volume(request)
+    meter = ProgressMeter((volume or request).size_bytes, write_event)
     if isinstance(request, CopyTransfer):
         if access.target is None:
-            raise _incomplete("target")
+            raise _missing_field_error("target")
         source, target = open_bank(0), open_bank(1)
         copy = run_copy(request, source, target, meter)
         return TransferSucceeded(meter.now(), copy.description.content_hash)
@@ -225,21 +235,21 @@ def _transfer(
 
 def _open_cloud(access: JobAccess, stack: ExitStack) -> tuple[ImageData, KeyManager]:
     if access.cloud is None:
-        raise _incomplete("cloud")
-    with importing():
+        raise _missing_field_error("cloud")
+    with fast_imports():
         from cinderbank.openstack.glance import OpenStackGlance
         from cinderbank.openstack.key_manager import OpenStackKeyManager
         from cinderbank.openstack.session import connect, parse_cloud
     cacert = None
     if access.cloud.authorities:
         cacert = stack.enter_context(secret_files({"cacert.pem": access.cloud.authorities})) / "cacert.pem"
-    with naming(access.cloud.secret):
+    with prefix_errors(access.cloud.secret):
         connection = connect(parse_cloud(access.cloud.clouds_yaml, access.cloud.name), cacert=cacert)
     stack.callback(connection.close)
     return OpenStackGlance(connection), OpenStackKeyManager(connection)
 
 
-def _incomplete(field: str) -> InvalidSpec:
+def _missing_field_error(field: str) -> InvalidSpec:
     return InvalidSpec(f"job file: access.{field}: missing", reason="InvalidJob")
 
 

@@ -14,20 +14,20 @@ if TYPE_CHECKING:
 
 
 @dataclass
-class _Command:
+class _CommandState:
     has_plan: bool
     api: KubeApi | None = None
     """The command's first connection that has a context. The ServiceAccount of a Pod has none."""
-    has_named_context: bool = False
+    has_printed_context: bool = False
 
 
-_command: ContextVar[_Command | None] = ContextVar("command", default=None)
+_command: ContextVar[_CommandState | None] = ContextVar("command", default=None)
 
 
 @contextmanager
 def command_scope(*, has_plan: bool) -> Iterator[None]:
     """Track the context of one command. Outside the block, as in completion, nothing is remembered or printed."""
-    token = _command.set(_Command(has_plan))
+    token = _command.set(_CommandState(has_plan))
     try:
         yield
     finally:
@@ -39,7 +39,7 @@ def connect(kubeconfig: str | None, context: str | None) -> tuple[KubeApi, str]:
     config use-context` does not affect it. Warn once if the kubeconfig files disagree."""
     from cinderbank.kube.client import connect_as_user  # the Kubernetes client takes a second to load
 
-    api, namespace = connect_as_user(kubeconfig, context or name())
+    api, namespace = connect_as_user(kubeconfig, context or context_name())
     if (command := _command.get()) and command.api is None and api.context:
         command.api = api
         if api.kubeconfig_warning:
@@ -53,7 +53,7 @@ def forget() -> None:
         command.api = None
 
 
-def name() -> str | None:
+def context_name() -> str | None:
     """Return the name of the command's kubeconfig context, or None if it has not used a kubeconfig."""
     command = _command.get()
     return command.api.context if command and command.api else None
@@ -67,6 +67,6 @@ def plan_line() -> tuple[str, str | None]:
 
 def announce() -> None:
     """Print the context on stderr, once, if the command offers --dry-run. Use it where no plan shows `plan_line`."""
-    if (command := _command.get()) and command.api and command.has_plan and not command.has_named_context:
-        command.has_named_context = True
+    if (command := _command.get()) and command.api and command.has_plan and not command.has_printed_context:
+        command.has_printed_context = True
         print(*plan_line(), file=sys.stderr, flush=True)

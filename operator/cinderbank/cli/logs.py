@@ -7,19 +7,19 @@ import sys
 from contextlib import suppress
 
 from cinderbank.cli.cluster import cluster_of
-from cinderbank.cli.command import CLUSTER, OUTPUT, Option, number, options
+from cinderbank.cli.command import CLUSTER, OUTPUT, Option, int_arg, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.object_lookup import named_objects
+from cinderbank.cli.object_lookup import find_objects
 from cinderbank.cli.output.formats import clean, print_json, say
 from cinderbank.cli.output.sanitize import Verbatim
-from cinderbank.cli.time_options import moment
-from cinderbank.client.cluster import Cluster, is_over, title
-from cinderbank.client.diagnostics.object_logs import Line, log_of
-from cinderbank.client.times import told
+from cinderbank.cli.time_options import parse_moment
+from cinderbank.client.cluster import Cluster, has_ended, title
+from cinderbank.client.diagnostics.object_logs import LogLine, collect_log
+from cinderbank.client.times import format_local_and_utc
 from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.objects import Raw
 
-FOLLOW_PAUSES = 3
+PAUSES_PER_POLL = 3
 """--follow polls less often than other commands, because each poll reads the logs in full."""
 
 
@@ -31,8 +31,8 @@ FOLLOW_PAUSES = 3
         help="NAME or KIND/NAME; a volume name selects its newest backup or restore",
     ),
     Option("-f", "--follow", action="store_true", help="stream the log until the backup or restore finishes"),
-    Option("--since", type=moment, metavar="TIME", help="only lines from this time on, such as 2h"),
-    Option("--tail", type=number(1, 1_000_000), metavar="N", help="only the last N lines"),
+    Option("--since", type=parse_moment, metavar="TIME", help="only lines from this time on, such as 2h"),
+    Option("--tail", type=int_arg(1, 1_000_000), metavar="N", help="only the last N lines"),
     *CLUSTER,
     OUTPUT,
 )
@@ -50,13 +50,13 @@ def logs(arguments: argparse.Namespace) -> int:
     if arguments.follow and arguments.output == "json":
         raise InvalidSpec("--follow cannot be combined with -o json, which prints one document")
     cluster = cluster_of(arguments)
-    found = named_objects(cluster, arguments.objects, by_volume=True)
+    found = find_objects(cluster, arguments.objects, by_volume=True)
     if len(found) > 1:
         raise InvalidSpec("name one object")
     raw = found[0] if found else None
     if arguments.since:
-        say(f"Only lines from {told(arguments.since)}.")
-    log = log_of(cluster, raw)
+        say(f"Only lines from {format_local_and_utc(arguments.since)}.")
+    log = collect_log(cluster, raw)
     lines = [each for each in log.lines if not (arguments.since and each.time and each.time < arguments.since)]
     lines = lines[-(arguments.tail or len(lines)) :]
     for gap in log.gaps:
@@ -64,9 +64,9 @@ def logs(arguments: argparse.Namespace) -> int:
     if arguments.output == "json":
         print_json({"lines": [each._asdict() for each in lines], "gaps": log.gaps})
         return OK
-    _print(lines)
+    _print_lines(lines)
     if arguments.follow:
-        _follow(cluster, raw, set(log.lines))
+        _follow_log(cluster, raw, set(log.lines))
     elif not lines:
         say(
             f"Nothing was found{f' about {title(raw)}' if raw else ''}. Events last an hour, and logs as long as their Pod."
@@ -74,21 +74,21 @@ def logs(arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _follow(cluster: Cluster, raw: Raw | None, printed: set[Line]) -> None:
-    while not (raw and is_over(raw)):
-        for _ in range(FOLLOW_PAUSES):
+def _follow_log(cluster: Cluster, raw: Raw | None, printed: set[LogLine]) -> None:
+    while not (raw and has_ended(raw)):
+        for _ in range(PAUSES_PER_POLL):
             cluster.pause()
         with suppress(Unavailable):
             try:
                 raw = raw and cluster.again(raw)
             except SourceGone:
                 return
-            lines = log_of(cluster, raw).lines
-            _print([each for each in lines if each not in printed])
+            lines = collect_log(cluster, raw).lines
+            _print_lines([each for each in lines if each not in printed])
             printed = set(lines)
 
 
-def _print(lines: list[Line]) -> None:
+def _print_lines(lines: list[LogLine]) -> None:
     for line in lines:
         when = f"{line.time:%Y-%m-%d %H:%M:%S}Z" if line.time else ""
         message = "\n    ".join(map(clean, line.message.split("\n")))

@@ -9,60 +9,69 @@ from datetime import UTC, datetime
 
 from cinderbank.api.backup_bank import AccessMode, is_read_only
 from cinderbank.api.kinds import RESOURCES
-from cinderbank.api.run_status import shown_seconds
-from cinderbank.api.view import EPOCH, BackupBank, RecoveryPoint, Run, VolumeBackup, VolumeRestore, time_of, typed
-from cinderbank.bank.history.point_in_time import shown
-from cinderbank.cli.cluster import command
-from cinderbank.client.advice import has_failed, is_ready, is_reserved, problems
-from cinderbank.client.catalog.from_cluster import claim_in
-from cinderbank.client.cluster import KINDS, Cluster, at, condition, kind_and_name, title
-from cinderbank.client.object_lock import shown_lock, shown_setting
-from cinderbank.client.pvc.swaps import ClaimRestore
+from cinderbank.api.run_status import format_short_duration
+from cinderbank.api.view import (
+    EPOCH,
+    BackupBank,
+    RecoveryPoint,
+    RunView,
+    VolumeBackup,
+    VolumeRestore,
+    parse_time_or_none,
+    view_by_kind,
+)
+from cinderbank.bank.history.point_in_time import format_exact_time
+from cinderbank.cli.cluster import suggest
+from cinderbank.client.advice import find_problems, has_failed, is_ready, is_reserved
+from cinderbank.client.catalog.from_cluster import source_pvc_of
+from cinderbank.client.cluster import KINDS, Cluster, condition, split_kind_name, title, value_at
+from cinderbank.client.object_lock import format_lock, format_lock_setting
+from cinderbank.client.pvc.rollbacks import PvcRestore
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
-from cinderbank.model import LOCKED_UNTIL, Column
+from cinderbank.model import LOCKED_UNTIL_COLUMN, Column
 
 COLUMNS = {each.kind: each.columns for each in RESOURCES}
-NEWEST = 10
+MAX_RECENT = 10
 """The number of Events that `describe` shows, and of objects without a problem of each kind in the overview."""
 
 
-def run_of(raw: Raw) -> Run:
+def run_of(raw: Raw) -> RunView:
     return VolumeBackup(raw) if raw["kind"] == VOLUME_BACKUP else VolumeRestore(raw)
 
 
-def catalogue_state(bank: Raw) -> str:
+def describe_catalog(bank: Raw) -> str:
     catalog = BackupBank(bank).status.catalog
     if catalog is None or catalog.last_sync_time is None:
         return f"The catalog of {title(bank)} is not complete yet."
     return (
         f"The catalog has {catalog.recovery_points} of the {catalog.backups} backups that {title(bank)} had"
-        f" {age_of(catalog.last_sync_time)} ago."
+        f" {format_age(catalog.last_sync_time)} ago."
     )
 
 
 def needs_attention(raw: Raw) -> bool:
-    return any(not each.passes for each in problems(raw))
+    return any(not each.passes for each in find_problems(raw))
 
 
-def moment_of(raw: Raw) -> datetime:
-    found = typed(raw)
+def sort_time(raw: Raw) -> datetime:
+    found = view_by_kind(raw)
     snapshot_time = found.status.snapshot_time if isinstance(found, RecoveryPoint) else None
     return snapshot_time or found.metadata.creation_timestamp or EPOCH
 
 
 def names_of(raw: Raw) -> set[str]:
     """Return the name of the object, and the names and IDs of its volume and PVC."""
-    found, pvc = typed(raw), claim_in(raw)
+    found, pvc = view_by_kind(raw), source_pvc_of(raw)
     names: list[str | None] = [found.metadata.name, pvc, pvc.partition("/")[2]]
-    if isinstance(found, Run) and (volume := found.status.source):
+    if isinstance(found, RunView) and (volume := found.status.source):
         names += [volume.name, volume.id]
     match found:
         case VolumeBackup():
             source, pvc_ref = found.spec.source, found.spec.source.persistent_volume_claim
             names += [found.volume_name, source.volume_name, source.volume_id, pvc_ref.name if pvc_ref else None]
         case VolumeRestore():
-            names += [found.spec.target.name, ClaimRestore(raw).claim]
+            names += [found.spec.target.name, PvcRestore(raw).claim]
         case RecoveryPoint():
             names += [found.spec.volume_id, found.status.volume_name]
     return set(filter(None, names))
@@ -71,9 +80,9 @@ def names_of(raw: Raw) -> set[str]:
 def cell_of(raw: Raw, column: Column) -> str:
     """Return the text of an object's cell. Supports the two forms of JSONPath that the columns of our CRDs use."""
     match = re.search(r'type=="(\w+)"\)\]\.(\w+)', column.path)
-    value = condition(raw, match[1]).get(match[2]) if match else at(raw, column.path[1:])
-    if column.type == "date" and (moment := time_of(value)):
-        return age_of(moment) if column.name in ("Age", "Lag") else f"{moment:%Y-%m-%d %H:%M:%S}Z"
+    value = condition(raw, match[1]).get(match[2]) if match else value_at(raw, column.path[1:])
+    if column.type == "date" and (moment := parse_time_or_none(value)):
+        return format_age(moment) if column.name in ("Age", "Lag") else f"{moment:%Y-%m-%d %H:%M:%S}Z"
     if isinstance(value, dict):
         return ",".join(f"{name}={text}" for name, text in value.items())
     return "" if value is None else str(value)
@@ -82,24 +91,24 @@ def cell_of(raw: Raw, column: Column) -> str:
 def cells_of(raw: Raw, *, wide: bool) -> dict[str, str]:
     """Return an object's cells by column name, with what JSONPath cannot express: whether a lock has expired, and that
     `spec.at` makes a bank read-only. Locks are included even without `wide`."""
-    found, cells = typed(raw), {}
+    found, cells = view_by_kind(raw), {}
     for column in COLUMNS[raw["kind"]]:
-        if column is LOCKED_UNTIL and isinstance(found, VolumeBackup | RecoveryPoint):
-            cells[column.name] = shown_lock(found.status.locked_until, datetime.now(UTC))
+        if column is LOCKED_UNTIL_COLUMN and isinstance(found, VolumeBackup | RecoveryPoint):
+            cells[column.name] = format_lock(found.status.locked_until, datetime.now(UTC))
         elif column.path == ".spec.accessMode" and isinstance(found, BackupBank):
             spec = found.spec
             cells[column.name] = AccessMode.READ_ONLY.value if is_read_only(spec) else cell_of(raw, column)
-            cells |= {"Lock": shown_setting(spec), "At": shown(spec.at) if spec.at else ""}
+            cells |= {"Lock": format_lock_setting(spec), "At": format_exact_time(spec.at) if spec.at else ""}
         elif wide or not column.wide:
             cells[column.name] = cell_of(raw, column)
     return cells
 
 
-def age_of(moment: datetime) -> str:
-    return shown_seconds(max(0, int((datetime.now(UTC) - moment).total_seconds())))
+def format_age(moment: datetime) -> str:
+    return format_short_duration(max(0, int((datetime.now(UTC) - moment).total_seconds())))
 
 
-def named_objects(cluster: Cluster, words: Sequence[str], *, by_volume: bool = False) -> list[Raw]:
+def find_objects(cluster: Cluster, words: Sequence[str], *, by_volume: bool = False) -> list[Raw]:
     """Find `NAME...`, `KIND/NAME...` or `KIND NAME...`. With `by_volume`, the name of a volume stands for its newest
     backup or restore. Raises SourceGone, InvalidSpec."""
     if len(words) > 1 and words[0].lower() in KINDS:
@@ -109,32 +118,30 @@ def named_objects(cluster: Cluster, words: Sequence[str], *, by_volume: bool = F
         try:
             found.append(cluster.find(given))
         except SourceGone:
-            named_kind, name = kind_and_name(given)
+            named_kind, name = split_kind_name(given)
             kinds = [named_kind] if named_kind else [VOLUME_BACKUP, VOLUME_RESTORE]
             runs = [raw for kind in kinds for raw in cluster.all(kind) if name in names_of(raw)]
             if not runs:
                 raise
-            found.append(max(runs, key=moment_of))
+            found.append(max(runs, key=sort_time))
             if not by_volume:
                 raise InvalidSpec(f"{name!r} is a volume; name an object, such as {title(found[-1])}") from None
     return found
 
 
-def next_step(raw: Raw, arguments: argparse.Namespace) -> str:
+def next_step_for(raw: Raw, arguments: argparse.Namespace) -> str:
     """Return how the user continues a backup or restore after following the advice, or "" if nothing is needed."""
-    run = typed(raw)
-    if not isinstance(run, Run) or is_ready(raw) or run.metadata.deletion_timestamp:
+    run = view_by_kind(raw)
+    if not isinstance(run, RunView) or is_ready(raw) or run.metadata.deletion_timestamp:
         return ""
     if has_failed(raw):
         return (
-            f"This object has ended. {command(arguments, 'retry', title(raw))} creates a new {raw['kind']} like it;"
+            f"This object has ended. {suggest(arguments, 'retry', title(raw))} creates a new {raw['kind']} like it;"
             " add `--set FIELD=VALUE` for each field to change."
         )
     if is_reserved(raw):
-        return (
-            f"The volume of {title(raw)} is reserved. Create the PVC {ClaimRestore(raw).claim}, or let GitOps sync it."
-        )
-    follow = f"{command(arguments, 'wait', title(raw))} shows the progress."
+        return f"The volume of {title(raw)} is reserved. Create the PVC {PvcRestore(raw).claim}, or let GitOps sync it."
+    follow = f"{suggest(arguments, 'wait', title(raw))} shows the progress."
     if needs_attention(raw) and not run.status.outcome:
         return f"The operator continues by itself after the cause is corrected. {follow}"
     return follow

@@ -9,7 +9,7 @@ from typing import get_args
 
 from cinderbank.cli.command import Option, options
 from cinderbank.cli.exit_codes import USAGE
-from cinderbank.cli.registry import importing
+from cinderbank.cli.registry import fast_imports
 from cinderbank.config import LogFormat, LogLevel, SettingsError, load_settings
 
 
@@ -47,6 +47,6 @@ def operator(arguments: argparse.Namespace) -> int:
     except SettingsError as error:
         print(f"cinderbank: {error}", file=sys.stderr)
         return USAGE
-    with importing():
+    with fast_imports():
         from cinderbank.app import run_operator  # slow, and not needed for --help or a wrong setting
     return run_operator(settings)

@@ -14,31 +14,31 @@ from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.object_lookup import run_of
 from cinderbank.cli.output.formats import bar_text, clean, print_json, print_table, say
 from cinderbank.cli.output.sanitize import Verbatim
-from cinderbank.client.advice import Problem, activity, has_delivered, is_ready, problems
+from cinderbank.client.advice import ObjectProblem, describe_activity, find_problems, has_succeeded, is_ready
 from cinderbank.client.cluster import title
-from cinderbank.client.object_lock import shown_lock
+from cinderbank.client.object_lock import format_lock
 from cinderbank.kube.objects import Raw
 from cinderbank.ports.ceph import CEPH_NOT_ALLOWED
-from cinderbank.restore.pvc_state import PUTTING_BACK, SwapStage
+from cinderbank.restore.pvc_state import REVERT_DECISIONS, RollbackStage
 from cinderbank.runs.state import Phase
 
 BAR_CHARACTERS = 20
-_STAGES: dict[str, str] = {
-    SwapStage.RESERVED: "the volume is restored, and reserved for its PVC",
-    SwapStage.COMMITTED: "the checks have passed",
-    SwapStage.CLOSED: "stopping the Pods that use the old volume",
-    SwapStage.STOPPED: "no Pod uses the old volume",
-    **dict.fromkeys(PUTTING_BACK, "reverting to the old volumes"),
+_STAGE_TEXTS: dict[str, str] = {
+    RollbackStage.RESERVED: "the volume is restored, and reserved for its PVC",
+    RollbackStage.COMMITTED: "the checks have passed",
+    RollbackStage.CLOSED: "stopping the Pods that use the old volume",
+    RollbackStage.STOPPED: "no Pod uses the old volume",
+    **dict.fromkeys(REVERT_DECISIONS, "reverting to the old volumes"),
 }
 """Descriptions of the rollback stages. Unless a rollback is waiting, its conditions describe only the phase."""
 
 
-class Progress:
+class ProgressDisplay:
     """Shows progress on stderr. A terminal gets one line for each object, which is redrawn. A log gets a new line for
     each phase, each problem, and each tenth of the data."""
 
     def __init__(self) -> None:
-        self._drawn = 0
+        self._drawn_lines = 0
         self._logged: dict[str, object] = {}
 
     def show(self, objects: Sequence[Raw]) -> None:
@@ -47,57 +47,57 @@ class Progress:
             self._draw(objects, width)
             return
         for raw in objects:
-            state = (_phase(raw), [each.reason for each in problems(raw)], _percent(raw) // 10)
+            state = (_phase_of(raw), [each.reason for each in find_problems(raw)], _percent_done(raw) // 10)
             if self._logged.get(title(raw)) != state:
                 self._logged[title(raw)] = state
-                say(_line(raw, width))
+                say(_format_line(raw, width))
 
     def _draw(self, objects: Sequence[Raw], width: int) -> None:
         # The cursor cannot return to a line that has left the screen, and a wrapped line would count twice.
         columns, rows = shutil.get_terminal_size()
         max_lines = max(rows - 2, 1)
-        shown = objects if len(objects) <= max_lines else sorted(objects, key=_rank)[:max_lines]
-        lines = [_line(raw, width) for raw in shown]
+        shown = objects if len(objects) <= max_lines else sorted(objects, key=_display_order)[:max_lines]
+        lines = [_format_line(raw, width) for raw in shown]
         if len(objects) > 1:
-            lines.append(f"{sum(map(has_delivered, objects))} of {len(objects)} completed")
-        up = f"\x1b[{self._drawn}F" if self._drawn else ""
+            lines.append(f"{sum(map(has_succeeded, objects))} of {len(objects)} completed")
+        up = f"\x1b[{self._drawn_lines}F" if self._drawn_lines else ""
         text = "".join(f"{clean(line)[: columns - 1]}\x1b[K\n" for line in lines)
         print(Verbatim(f"{up}{text}\x1b[J"), end="", file=sys.stderr, flush=True)
-        self._drawn = len(lines)
+        self._drawn_lines = len(lines)
 
 
-def _rank(raw: Raw) -> tuple[bool, bool]:
-    return has_delivered(raw), run_of(raw).status.phase in (Phase.PENDING, Phase.QUEUED)
+def _display_order(raw: Raw) -> tuple[bool, bool]:
+    return has_succeeded(raw), run_of(raw).status.phase in (Phase.PENDING, Phase.QUEUED)
 
 
-def _percent(raw: Raw) -> int:
+def _percent_done(raw: Raw) -> int:
     progress = run_of(raw).status.progress
     return 100 if is_ready(raw) else progress.percent if progress else 0
 
 
-def _line(raw: Raw, width: int) -> str:
+def _format_line(raw: Raw, width: int) -> str:
     status = run_of(raw).status
-    if found := problems(raw):
+    if found := find_problems(raw):
         text = f"{found[0].reason}: {found[0].message}"
-    elif status.progress and status.progress.summary and _phase(raw) == status.phase:
-        text = f"{bar_text(_percent(raw), BAR_CHARACTERS)} {status.progress.summary}"
-    elif _phase(raw) in _STAGES and run_of(raw).condition("Ready").reason == status.phase:
-        text = _STAGES[_phase(raw)]
+    elif status.progress and status.progress.summary and _phase_of(raw) == status.phase:
+        text = f"{bar_text(_percent_done(raw), BAR_CHARACTERS)} {status.progress.summary}"
+    elif _phase_of(raw) in _STAGE_TEXTS and run_of(raw).condition("Ready").reason == status.phase:
+        text = _STAGE_TEXTS[_phase_of(raw)]
     else:
-        text = activity(raw)
-    return f"{title(raw):<{width}}  {_phase(raw):<14}  {text}"
+        text = describe_activity(raw)
+    return f"{title(raw):<{width}}  {_phase_of(raw):<14}  {text}"
 
 
-def _phase(raw: Raw) -> str:
+def _phase_of(raw: Raw) -> str:
     """Return the phase of a run, or its stage while a rollback or reservation is in progress."""
     run = run_of(raw)
     rollback = run.status.swap if isinstance(run, VolumeRestore) and not run.status.outcome else None
-    if rollback and rollback.decision in PUTTING_BACK:
+    if rollback and rollback.decision in REVERT_DECISIONS:
         return str(rollback.decision)
     return str((rollback and rollback.stage) or run.status.phase or "")
 
 
-def report(objects: Sequence[Raw], output: str, skipped: Mapping[str, Problem] | None = None) -> int:
+def report_results(objects: Sequence[Raw], output: str, skipped: Mapping[str, ObjectProblem] | None = None) -> int:
     """Print the results to stdout, and each problem with its advice to stderr. Return the exit code for `objects`.
     `skipped` has the reasons why other work was not started, by name."""
     skipped = skipped or {}
@@ -106,16 +106,16 @@ def report(objects: Sequence[Raw], output: str, skipped: Mapping[str, Problem] |
         print_json({"items": objects, **({"problems": refused} if refused else {})})
     else:
         shows_namespace = len({run_of(raw).metadata.namespace for raw in objects}) > 1
-        rows = list(map(_result, objects))
+        rows = list(map(_result_row, objects))
         locks = "locked-until" * any(row["locked-until"] for row in rows)
         print_table(f"{'namespace' * shows_namespace} name phase snapshotAt backupID volumeID {locks}", rows)
     sys.stdout.flush()
     for raw in objects:
         _warn_about_ceph(raw)
-    for name, problem in [*((title(raw), each) for raw in objects for each in problems(raw)), *skipped.items()]:
+    for name, problem in [*((title(raw), each) for raw in objects for each in find_problems(raw)), *skipped.items()]:
         say("")
         print_labeled([("Name:", name), *problem_lines(problem)], sys.stderr)
-    return OK if all(map(has_delivered, objects)) else FAILED
+    return OK if all(map(has_succeeded, objects)) else FAILED
 
 
 def _warn_about_ceph(raw: Raw) -> None:
@@ -127,7 +127,7 @@ def _warn_about_ceph(raw: Raw) -> None:
         say(f"Warning: {title(raw)}: {run.status.missed_change}.")
 
 
-def _result(raw: Raw) -> dict[str, object]:
+def _result_row(raw: Raw) -> dict[str, object]:
     run = run_of(raw)
     source = run.status.source
     volume_id = run.status.created_volume_id if isinstance(run, VolumeRestore) else source and source.id
@@ -135,10 +135,10 @@ def _result(raw: Raw) -> dict[str, object]:
     return {
         "name": title(raw),
         "namespace": run.metadata.namespace,
-        "phase": _phase(raw),
+        "phase": _phase_of(raw),
         "snapshotAt": run.status.snapshot_taken_at,
         "locked-until": ""
         if isinstance(run, VolumeRestore)
-        else shown_lock(run.status.locked_until, datetime.now(UTC)),
-        **{name: value if value and has_delivered(raw) else "" for name, value in ids.items()},
+        else format_lock(run.status.locked_until, datetime.now(UTC)),
+        **{name: value if value and has_succeeded(raw) else "" for name, value in ids.items()},
     }

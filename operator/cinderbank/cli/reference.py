@@ -23,30 +23,30 @@ and the [settings of the operator](settings.md).
 
 
 def commands_reference() -> str:
-    sections = (line for name in registry.documented() for line in _section(name))
-    return "\n".join([_INTRODUCTION, *_overview(), *sections])
+    sections = (line for name in registry.documented_commands() for line in _render_command(name))
+    return "\n".join([_INTRODUCTION, *_render_overview(), *sections])
 
 
-def _overview() -> Iterator[str]:
+def _render_overview() -> Iterator[str]:
     yield "| Task | Commands |\n|---|---|"
     for heading, commands in registry.SECTIONS.items():
-        names = [name for name in registry.documented() if name in commands]
+        names = [name for name in registry.documented_commands() if name in commands]
         if links := ", ".join(f"[`{name}`](#cinderbank-{name.replace(' ', '-')})" for name in names):
             yield f"| {heading} | {links} |"
     yield ""
 
 
-def _linked(text: str) -> str:
+def _link_docs(text: str) -> str:
     return re.sub(r"\bdocs/([\w/-]+\.md)", r"[\1](../\1)", text)
 
 
-def _section(name: str) -> Iterator[str]:
+def _render_command(name: str) -> Iterator[str]:
     function = registry.load(name)
     text, declared = getdoc(function) or "", [each for each in options_of(function) if not each.is_hidden]
     description, _, examples = text.partition("\n\nExamples:\n")
     yield f"## cinderbank {name}\n"
     for paragraph in description.split("\n\n"):
-        yield f"```text\n{dedent(paragraph)}\n```\n" if paragraph.startswith(" ") else f"{_linked(paragraph)}\n"
+        yield f"```text\n{dedent(paragraph)}\n```\n" if paragraph.startswith(" ") else f"{_link_docs(paragraph)}\n"
     yield from (f"`cinderbank {alias}` is an alias.\n" for alias, target in registry.ALIASES.items() if target == name)
     if successor := registry.DEPRECATED.get(name):
         yield f"This command is deprecated; {successor}.\n"
@@ -63,5 +63,5 @@ def _section(name: str) -> Iterator[str]:
         else:
             form = ", ".join(option.names) + ("" if kwargs.get("action") == "store_true" else f" {value}")
         choices = f" (one of: {', '.join(kwargs['choices'])})" if "choices" in kwargs else ""
-        yield f"| `{form}` | {_linked(kwargs.get('help', '').replace('%%', '%'))}{choices} |"
+        yield f"| `{form}` | {_link_docs(kwargs.get('help', '').replace('%%', '%'))}{choices} |"
     yield ""

@@ -12,10 +12,10 @@ from contextlib import contextmanager
 from importlib import import_module
 from typing import Any, NamedTuple
 
-from cinderbank.cli.command import BANK_AND_OUTPUT, CLUSTER, Function, Option
+from cinderbank.cli.command import BANK_AND_OUTPUT, CLUSTER, CommandFunction, Option
 
 
-class Command(NamedTuple):
+class CliCommand(NamedTuple):
     module: str
     """The module below `cinderbank.cli`, which has a function of the same name. Empty for a group of commands."""
     summary: str
@@ -23,69 +23,69 @@ class Command(NamedTuple):
 
 SECTIONS = {
     "Back up and restore": {
-        "backup": Command("backup", "back up volumes, PVCs or servers"),
-        "restore": Command("restore.command", "restore backups as new volumes or PVCs"),
-        "rollback": Command("restore.rollback", "roll PVCs back to a backup in place, or undo a rollback"),
-        "schedule": Command("schedule", "create or change a backup schedule and its retention"),
-        "standby": Command("standby", "keep volumes ready for a fast failover"),
-        "get": Command("get", "list volumes, backups, restores, policies and other objects"),
-        "delete": Command("delete", "delete backups with their data, policies and other objects"),
-        "ui": Command("ui", "serve the web UI on localhost"),
+        "backup": CliCommand("backup", "back up volumes, PVCs or servers"),
+        "restore": CliCommand("restore.command", "restore backups as new volumes or PVCs"),
+        "rollback": CliCommand("restore.rollback", "roll PVCs back to a backup in place, or undo a rollback"),
+        "schedule": CliCommand("schedule", "create or change a backup schedule and its retention"),
+        "standby": CliCommand("standby", "keep volumes ready for a fast failover"),
+        "get": CliCommand("get", "list volumes, backups, restores, policies and other objects"),
+        "delete": CliCommand("delete", "delete backups with their data, policies and other objects"),
+        "ui": CliCommand("ui", "serve the web UI on localhost"),
     },
     "Restore files": {
-        "files": Command("", "read files from a backup without restoring the volume"),
-        "files list": Command("files.ls", "list a directory in a backup"),
-        "files get": Command("files.get", "download files and directories from a backup"),
+        "files": CliCommand("", "read files from a backup without restoring the volume"),
+        "files list": CliCommand("files.ls", "list a directory in a backup"),
+        "files get": CliCommand("files.get", "download files and directories from a backup"),
     },
     "Monitor and troubleshoot": {
-        "describe": Command("describe", "show the state of an object, its problems and their solutions"),
-        "logs": Command("logs", "show the Events and logs of an object, or the operator's log"),
-        "wait": Command("wait", "show the progress of backups and restores until they finish"),
-        "retry": Command("retry", "retry a failed backup or restore"),
-        "cancel": Command("cancel", "cancel a backup or restore"),
-        "doctor": Command("doctor", "check the installation, the objects and the cloud"),
-        "support-bundle": Command("support_bundle", "collect objects and logs in one archive, without secrets"),
+        "describe": CliCommand("describe", "show the state of an object, its problems and their solutions"),
+        "logs": CliCommand("logs", "show the Events and logs of an object, or the operator's log"),
+        "wait": CliCommand("wait", "show the progress of backups and restores until they finish"),
+        "retry": CliCommand("retry", "retry a failed backup or restore"),
+        "cancel": CliCommand("cancel", "cancel a backup or restore"),
+        "doctor": CliCommand("doctor", "check the installation, the objects and the cloud"),
+        "support-bundle": CliCommand("support_bundle", "collect objects and logs in one archive, without secrets"),
     },
     "Set up": {
-        "init": Command("init", "create the Secrets and the BackupBank of a namespace"),
-        "bank policy": Command("bank.policy", "print a least-privilege S3 policy or the lifecycle rule"),
-        "bank verify-store": Command("bank.verify_store", "test whether an object store is suitable for a bank"),
-        "completion": Command("completion", "print the shell completion script"),
-        "version": Command("version", "print the version"),
+        "init": CliCommand("init", "create the Secrets and the BackupBank of a namespace"),
+        "bank policy": CliCommand("bank.policy", "print a least-privilege S3 policy or the lifecycle rule"),
+        "bank verify-store": CliCommand("bank.verify_store", "test whether an object store is suitable for a bank"),
+        "completion": CliCommand("completion", "print the shell completion script"),
+        "version": CliCommand("version", "print the version"),
     },
     "Inspect a bank": {
-        "bank": Command("", "work on a bank directly, without Kubernetes or OpenStack"),
-        "bank list": Command("bank.ls", "list the backups, newest first"),
-        "bank show": Command("bank.show", "show the details of one backup"),
-        "bank stats": Command("bank.stats", "show the number and size of the backups of each site"),
-        "bank check": Command("bank.check", "verify that backups are complete and undamaged"),
-        "bank history": Command("bank.history", "show when backups in a versioned bucket were deleted or damaged"),
+        "bank": CliCommand("", "work on a bank directly, without Kubernetes or OpenStack"),
+        "bank list": CliCommand("bank.ls", "list the backups, newest first"),
+        "bank show": CliCommand("bank.show", "show the details of one backup"),
+        "bank stats": CliCommand("bank.stats", "show the number and size of the backups of each site"),
+        "bank check": CliCommand("bank.check", "verify that backups are complete and undamaged"),
+        "bank history": CliCommand("bank.history", "show when backups in a versioned bucket were deleted or damaged"),
     },
     "Import, export and copy backups": {
-        "bank import": Command("bank.import_image", "store a disk image, a block device or stdin as a backup"),
-        "bank export": Command("bank.export", "write a backup to a disk image or to stdout"),
-        "bank serve": Command("bank.serve", "serve a backup as a read-only NBD disk"),
-        "bank copy": Command("bank.copy", "copy backups into another bank"),
+        "bank import": CliCommand("bank.import_image", "store a disk image, a block device or stdin as a backup"),
+        "bank export": CliCommand("bank.export", "write a backup to a disk image or to stdout"),
+        "bank serve": CliCommand("bank.serve", "serve a backup as a read-only NBD disk"),
+        "bank copy": CliCommand("bank.copy", "copy backups into another bank"),
     },
     "Maintain a bank": {
-        "bank delete": Command("bank.delete", "delete backups by ID"),
-        "bank prune": Command("bank.prune", "delete old backups according to retention rules"),
-        "bank gc": Command("bank.gc", "run garbage collection (a dry run without --run)"),
-        "bank repair": Command("bank.repair", "repair lost or damaged metadata (a dry run without --run)"),
-        "bank lock": Command("bank.lock", "reapply S3 Object Lock to backups (a dry run without --run)"),
+        "bank delete": CliCommand("bank.delete", "delete backups by ID"),
+        "bank prune": CliCommand("bank.prune", "delete old backups according to retention rules"),
+        "bank gc": CliCommand("bank.gc", "run garbage collection (a dry run without --run)"),
+        "bank repair": CliCommand("bank.repair", "repair lost or damaged metadata (a dry run without --run)"),
+        "bank lock": CliCommand("bank.lock", "reapply S3 Object Lock to backups (a dry run without --run)"),
     },
     "Manage encryption keys": {
-        "bank key": Command("", "manage the encryption keys of a bank"),
-        "bank key list": Command("bank.key_ls", "list the data keys and the keys that decrypt them"),
-        "bank key generate": Command("bank.key_generate", "write a random encryption key to a new file"),
-        "bank key add": Command("bank.key_add", "add an encryption key to the bank"),
-        "bank key remove": Command("bank.key_remove", "remove an encryption key from the bank"),
-        "bank key rotate": Command("bank.key_rotate", "add a key, then remove another (deprecated)"),
+        "bank key": CliCommand("", "manage the encryption keys of a bank"),
+        "bank key list": CliCommand("bank.key_ls", "list the data keys and the keys that decrypt them"),
+        "bank key generate": CliCommand("bank.key_generate", "write a random encryption key to a new file"),
+        "bank key add": CliCommand("bank.key_add", "add an encryption key to the bank"),
+        "bank key remove": CliCommand("bank.key_remove", "remove an encryption key from the bank"),
+        "bank key rotate": CliCommand("bank.key_rotate", "add a key, then remove another (deprecated)"),
     },
     "Run the operator": {
-        "operator": Command("operator", "run the operator, which reconciles the custom resources"),
-        "job": Command("job", "run a transfer, check or garbage collection for the operator"),
-        "crds": Command("crds", "print or write the CustomResourceDefinitions"),
+        "operator": CliCommand("operator", "run the operator, which reconciles the custom resources"),
+        "job": CliCommand("job", "run a transfer, check or garbage collection for the operator"),
+        "crds": CliCommand("crds", "print or write the CustomResourceDefinitions"),
     },
 }
 """The commands under the headings of --help, with the everyday commands first."""
@@ -94,20 +94,20 @@ ALIASES = {"files ls": "files list", "bank ls": "bank list", "bank key ls": "ban
 """Other names of commands. They work without a warning."""
 
 COMMANDS = {name: command for section in SECTIONS.values() for name, command in section.items()}
-SECTIONS["Aliases"] = {alias: Command(COMMANDS[name].module, f"same as {name}") for alias, name in ALIASES.items()}
+SECTIONS["Aliases"] = {alias: CliCommand(COMMANDS[name].module, f"same as {name}") for alias, name in ALIASES.items()}
 COMMANDS |= SECTIONS["Aliases"]
 
 SERVICES = frozenset({"operator", "job"})
 """Commands that programs start. They report errors and handle signals themselves."""
 
-NEED_A_READER = frozenset({"logs", "ui", "files list", "files ls", "bank list", "bank ls", "bank serve"})
+NEED_STDOUT = frozenset({"logs", "ui", "files list", "files ls", "bank list", "bank ls", "bank serve"})
 """Long-running commands that are useless without a reader. Only these exit when stdout or the terminal is lost."""
 
 DEPRECATED = {"bank key rotate": "use `cinderbank bank key add FILE`, then `cinderbank bank key remove ID`"}
 """Commands that work, and print a warning that ends with this text."""
 
 
-class Group(NamedTuple):
+class CommandGroup(NamedTuple):
     """A prefix that several commands share, such as `bank key`."""
 
     usage: str
@@ -120,24 +120,24 @@ class Group(NamedTuple):
 
 
 GROUPS = {
-    "": Group(
+    "": CommandGroup(
         "COMMAND [OPTIONS]",
         "Back up OpenStack Cinder volumes and Kubernetes PVCs into a bank, which is a\n"
         "backup repository in an S3 bucket or a directory. Restore them at any site\nthat can read the bank.",
         CLUSTER,  # as in kubectl
         examples=("cinderbank backup --pvc data --wait", "cinderbank restore --pvc data --to-pvc data-copy --wait"),
     ),
-    "files": Group(
+    "files": CommandGroup(
         "COMMAND VOLUME [PATH ...] [OPTIONS]",
         "Read files from a backup without restoring the volume. See docs/files.md.",
         examples=("cinderbank files list web /etc", "cinderbank files get web /etc/fstab --to restored"),
     ),
-    "bank": Group(
+    "bank": CommandGroup(
         "COMMAND [--bank BANK] [-o table|json] [OPTIONS]",
         "Inspect and maintain a bank (a backup repository). See docs/bank-cli.md.",
         examples=("cinderbank bank list --bank bank.yaml", "cinderbank bank check --bank ./backups"),
     ),
-    "bank key": Group(
+    "bank key": CommandGroup(
         "COMMAND [--bank BANK] [-o table|json] [OPTIONS]",
         "Manage the encryption keys of a bank. These commands open the bank with the\n"
         "keys in keyFiles of the bank configuration file. They read keys only from\n"
@@ -149,18 +149,18 @@ GROUPS = {
 }
 
 
-def documented() -> list[str]:
+def documented_commands() -> list[str]:
     """Return the commands that have a help text of their own, which excludes groups and aliases."""
     return [name for name in COMMANDS if name not in GROUPS and name not in ALIASES]
 
 
-def below(group: str) -> dict[str, Command]:
+def commands_in(group: str) -> dict[str, CliCommand]:
     """Return the commands and groups in a group, at any depth, keyed by their names without the group's prefix."""
     prefix = f"{group} ".lstrip()
     return {name.removeprefix(prefix): each for name, each in COMMANDS.items() if name.startswith(prefix)}
 
 
-class Line(NamedTuple):
+class CommandLine(NamedTuple):
     """A command line, split after the name of its command."""
 
     name: str
@@ -174,7 +174,7 @@ class Line(NamedTuple):
         return [*(word for words in self.early.values() for word in words), *self.rest]
 
 
-def split(words: Sequence[str]) -> Line:
+def split(words: Sequence[str]) -> CommandLine:
     """Split a command line after the longest command or group name with which it begins."""
     name, early, rest = "", dict[str, list[str]](), list(words)
     while rest and name in GROUPS:
@@ -183,17 +183,17 @@ def split(words: Sequence[str]) -> Line:
             count = 2 if rest[0] in flags else 1
             early.setdefault(name, []).extend(rest[:count])
             del rest[:count]
-        elif rest[0] in below(name):
+        elif rest[0] in commands_in(name):
             name = f"{name} {rest.pop(0)}".lstrip()
         else:
             break
-    return Line(name, early, rest)
+    return CommandLine(name, early, rest)
 
 
-def load(command: str) -> Function:
+def load(command: str) -> CommandFunction:
     """Import and return the function of a command."""
     module = COMMANDS[command].module
-    function: Function = function_of(module, module.removesuffix(".command").rpartition(".")[2])
+    function: CommandFunction = function_of(module, module.removesuffix(".command").rpartition(".")[2])
     return function
 
 
@@ -202,7 +202,7 @@ def function_of(module: str, command: str) -> Any:
 
 
 @contextmanager
-def importing() -> Iterator[None]:
+def fast_imports() -> Iterator[None]:
     """Exempt the modules imported in the block from Python's garbage collector, which cuts start-up time by 25 %."""
     gc.disable()
     try:

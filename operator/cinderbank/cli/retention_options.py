@@ -9,19 +9,19 @@ from datetime import timedelta
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
-from cinderbank.cli.command import Option, duration, number
-from cinderbank.durations import duration_text
+from cinderbank.cli.command import Option, duration_arg, int_arg
+from cinderbank.durations import format_spec_duration
 
 UTC_NAME = "Etc/UTC"
 _PERIODS = {"hourly": "hours", "daily": "days", "weekly": "weeks", "monthly": "months", "yearly": "years"}
-_COUNT = number(0, 10_000)
+_COUNT = int_arg(0, 10_000)
 
 
-def _age(given: str) -> str:
-    age = duration(given)
+def _parse_age(given: str) -> str:
+    age = duration_arg(given)
     if age % timedelta(hours=1) or age > timedelta(days=366 * 100):
         raise argparse.ArgumentTypeError(f"{given!r} is not a number of whole hours; m is minutes, and mo is months")
-    return duration_text(age, "y d h")
+    return format_spec_duration(age, "y d h")
 
 
 def _is_zone(name: str) -> bool:
@@ -30,13 +30,13 @@ def _is_zone(name: str) -> bool:
     return False
 
 
-def _zone(given: str) -> str:
+def _parse_zone(given: str) -> str:
     if not _is_zone(given):
         raise argparse.ArgumentTypeError(f"{given!r} is not a time zone; write it like Europe/Paris or Etc/UTC")
     return given
 
 
-KEEP = (
+RETENTION_OPTIONS = (
     Option("--keep-last", type=_COUNT, metavar="N", help="keep the N newest backups of each volume"),
     *(
         Option(
@@ -49,11 +49,13 @@ KEEP = (
     ),
     Option(
         "--keep-within",
-        type=_age,
+        type=_parse_age,
         metavar="DURATION",
         help="keep all backups that are at most this much older than the newest, such as 90d",
     ),
-    Option("--time-zone", type=_zone, metavar="ZONE", help="time zone, such as Europe/Paris (default: the local one)"),
+    Option(
+        "--time-zone", type=_parse_zone, metavar="ZONE", help="time zone, such as Europe/Paris (default: the local one)"
+    ),
 )
 
 
@@ -63,7 +65,7 @@ def retention_of(arguments: argparse.Namespace) -> dict[str, object]:
     return {field: value for field, value in values.items() if value is not None}
 
 
-def zone_of(arguments: argparse.Namespace) -> str:
+def time_zone_of(arguments: argparse.Namespace) -> str:
     """Return the IANA name of --time-zone or else of the local time zone, or UTC if the local one has no name."""
     local_zone = os.environ.get("TZ", "").lstrip(":") or str(Path("/etc/localtime").resolve())
     name = local_zone.rpartition("zoneinfo/")[2]

@@ -5,15 +5,15 @@ from __future__ import annotations
 import argparse
 
 from cinderbank.cli import kube_context
-from cinderbank.cli.backends.in_cluster import named_runs, start
+from cinderbank.cli.backends.in_cluster import find_runs, start
 from cinderbank.cli.backends.select import TIMEOUT, WAIT
 from cinderbank.cli.cluster import OBJECTS, SET, cluster_of
-from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, options
+from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, options
 from cinderbank.cli.output.formats import say
-from cinderbank.client.retry import repeats_of
+from cinderbank.client.retry import plan_retries
 
 
-@options(OBJECTS, SET, AGREEMENT, WAIT, TIMEOUT, *CLUSTER, OUTPUT)
+@options(OBJECTS, SET, CONFIRMATION, WAIT, TIMEOUT, *CLUSTER, OUTPUT)
 def retry(arguments: argparse.Namespace) -> int:
     """Retry failed or canceled backups and restores.
 
@@ -25,7 +25,7 @@ def retry(arguments: argparse.Namespace) -> int:
     """
     cluster = cluster_of(arguments)
     kube_context.announce()
-    found = repeats_of(cluster, named_runs(cluster, arguments.objects), arguments.set)
+    found = plan_retries(cluster, find_runs(cluster, arguments.objects), arguments.set)
     for note in found.notes:
         say(note)
     return start(cluster, found.bodies, arguments)

@@ -14,39 +14,50 @@ from cinderbank import kube_yaml
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.bank.layout import is_uuid
 from cinderbank.cli import kube_context
-from cinderbank.cli.backends.in_cluster import InCluster
-from cinderbank.cli.bank_config.location import OF_CLUSTER, is_without_cluster
-from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled, problem_lines
-from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, Option, duration, names, options, pairs, text, typed_by
+from cinderbank.cli.backends.in_cluster import OperatorBackend
+from cinderbank.cli.bank_config.location import CLUSTER_OPTIONS, is_path_or_url
+from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, print_labeled, problem_lines, suggest
+from cinderbank.cli.command import (
+    CLUSTER,
+    CONFIRMATION,
+    OUTPUT,
+    Option,
+    argument_type,
+    duration_arg,
+    list_option,
+    options,
+    pair_option,
+    text_arg,
+)
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.output.sanitize import Verbatim
-from cinderbank.cli.restore.confirm import asked
-from cinderbank.cli.retention_options import KEEP, retention_of, zone_of
-from cinderbank.cli.volume_lookup import Named, resolved
-from cinderbank.client.cluster import credentials_named, new, title
+from cinderbank.cli.restore.confirm import confirm
+from cinderbank.cli.retention_options import RETENTION_OPTIONS, retention_of, time_zone_of
+from cinderbank.cli.volume_lookup import VolumeLookup, find_volumes
+from cinderbank.client.cluster import new_object, parse_credentials, title
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
 from cinderbank.client.policy.specs import (
-    NIGHTLY,
-    labels_in,
+    DAILY_SCHEDULE,
+    default_rpo,
     next_runs,
+    parse_labels,
     pattern_of,
     policy_body,
     policy_spec,
     selector_of,
-    usual_rpo,
 )
 from cinderbank.client.policy.stateful_set_labels import labels_of_stateful_set
 from cinderbank.client.policy.updates import change_policy, change_warnings, with_schedule
-from cinderbank.client.spec_overrides import merged, with_fields
-from cinderbank.client.times import time_of_day
-from cinderbank.durations import duration_text
+from cinderbank.client.spec_overrides import deep_merge, with_fields
+from cinderbank.client.times import parse_time_of_day
+from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
-from cinderbank.policy.volume_selection import POLICY_LABEL, select
+from cinderbank.policy.volume_selection import POLICY_LABEL, select_volumes
 
 WIDTH = 15
-OBJECT_NAME = text(
+OBJECT_NAME = text_arg(
     lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", given)), "name: use a-z, 0-9 and -"
 )
 
@@ -58,42 +69,42 @@ OBJECT_NAME = text(
             "-l",
             "--selector",
             was="--claims",
-            type=typed_by(labels_in),
+            type=argument_type(parse_labels),
             metavar="LABELS",
             help="back up the PVCs with these labels, such as app=db",
         ),
         Option("--statefulset", metavar="NAME", help="back up the PVCs of this StatefulSet, including future ones"),
     ],
-    names("--server", "back up all volumes of the Nova server with this name, ID or pattern"),
-    pairs("--property", "NAME=VALUE", "back up the volumes that have all of these properties in Cinder"),
+    list_option("--server", "back up all volumes of the Nova server with this name, ID or pattern"),
+    pair_option("--property", "NAME=VALUE", "back up the volumes that have all of these properties in Cinder"),
     Option(
         "--all-volumes",
         was="--all",
         action="store_true",
         help="back up every volume of the project, including future ones",
     ),
-    names("--exclude", "skip the volumes with this name, ID or pattern", "VOLUME"),
+    list_option("--exclude", "skip the volumes with this name, ID or pattern", "VOLUME"),
     Option("--name", type=OBJECT_NAME, help="name of the policy (default: derived from what it selects)"),
     [
         Option(
             "--daily-at",
             was="--at",
-            type=typed_by(time_of_day),
+            type=argument_type(parse_time_of_day),
             metavar="TIME",
             help="run each day at this time (default: 02:00)",
         ),
         Option("--cron", metavar="SCHEDULE", help="run on this cron schedule, such as '0 */6 * * *' or @hourly"),
     ],
-    *KEEP,
+    *RETENTION_OPTIONS,
     Option(
         "--rpo",
-        type=duration,
+        type=duration_arg,
         metavar="DURATION",
         help="recovery point objective: alert if the newest backup is older (default: the time between runs plus 2h)",
     ),
     Option("--now", action="store_true", help="also start a run now"),
     SET,
-    AGREEMENT,
+    CONFIRMATION,
     BANK_NAME,
     CREDENTIALS,
     *CLUSTER,
@@ -119,27 +130,27 @@ def schedule(arguments: argparse.Namespace) -> int:
       cinderbank schedule --selector app=db --cron @hourly --keep-within 2d -o yaml > policy.yaml
       cinderbank schedule --name db --set suspend=true --yes
     """
-    if is_without_cluster(arguments.bank or ""):
+    if is_path_or_url(arguments.bank or ""):
         raise InvalidSpec(
             "a policy needs a cluster. Without one, run `backup` and `bank prune` from cron (docs/bank-cli.md)"
         )
-    selector = _selector(arguments)
-    name = arguments.name or _name_for(arguments)
+    selector = _build_selector(arguments)
+    name = arguments.name or _default_policy_name(arguments)
     if arguments.output == "yaml":
         return _print_yaml(name, selector, arguments)
-    backend = InCluster(cluster_of(arguments), arguments)
+    backend = OperatorBackend(cluster_of(arguments), arguments)
     cluster = backend.cluster
     old = cluster.get(VOLUME_BACKUP_POLICY, name)
-    spec = _changed(old, selector, backend, arguments) if old else _new(selector, backend, arguments)
+    spec = _changed_spec(old, selector, backend, arguments) if old else _new_spec(selector, backend, arguments)
     runs = next_runs(spec, datetime.now(UTC))
     template = spec["template"]["spec"]
     if not old or arguments.now or template.get("bankRef") != old["spec"]["template"]["spec"].get("bankRef"):
         cluster.require_writable([template])  # a policy that already uses a read-only bank can still be changed
     backend.credentials = spec["template"]["spec"]["cloudCredentialsRef"]
-    lookup = resolved(backend, "schedule", [each for each in arguments.volumes if not re.search(r"[*?\[]", each)])
+    lookup = find_volumes(backend, "schedule", [each for each in arguments.volumes if not re.search(r"[*?\[]", each)])
     body = policy_body(name, spec)
     with redirect_stdout(sys.stdout if arguments.dry_run and arguments.output != "json" else sys.stderr):
-        _show(body, runs, lookup)
+        _print_policy(body, runs, lookup)
         if old:
             print_labeled(spec_changes(old["spec"], spec), width=WIDTH)
             print_labeled((("Warning:", each) for each in change_warnings(old, spec)), width=WIDTH)
@@ -147,7 +158,7 @@ def schedule(arguments: argparse.Namespace) -> int:
         for label, problem in missing.items():
             print_labeled([("Not possible:", label), *problem_lines(problem)], sys.stderr)
         return FAILED
-    stored = body if arguments.dry_run else _store(backend, old, body, arguments)
+    stored = body if arguments.dry_run else _save_policy(backend, old, body, arguments)
     if stored is None:
         say("Nothing was changed.")
         return FAILED
@@ -155,106 +166,108 @@ def schedule(arguments: argparse.Namespace) -> int:
         print_json({"items": [stored]})
     elif not arguments.dry_run:
         print(title(stored))
-        say(f"{command(arguments, 'describe', title(stored))} shows its state.")
+        say(f"{suggest(arguments, 'describe', title(stored))} shows its state.")
     return OK
 
 
-def _selector(arguments: argparse.Namespace) -> Raw:
+def _build_selector(arguments: argparse.Namespace) -> Raw:
     selector = selector_of(arguments.volumes)
     if arguments.server:
         ids = [each.lower() for each in arguments.server if is_uuid(each.lower())]
         others = [each for each in arguments.server if each.lower() not in ids]
         selector["servers"] = {field: it for field, it in (("ids", ids), ("names", others)) if it}
-    selector = merged(selector, {"metadata": dict(arguments.property) or None})
+    selector = deep_merge(selector, {"metadata": dict(arguments.property) or None})
     labels = arguments.claims
     if stateful_set := vars(arguments).get("statefulset"):
         labels = labels_of_stateful_set(cluster_of(arguments), stateful_set)
-    selector = merged(selector, {"persistentVolumeClaims": labels and {"matchLabels": labels}})
+    selector = deep_merge(selector, {"persistentVolumeClaims": labels and {"matchLabels": labels}})
     if arguments.all and selector:
         raise InvalidSpec("specify --all-volumes or names, not both")
     return {"volumeNames": ["*"]} if arguments.all else selector
 
 
-def _name_for(arguments: argparse.Namespace) -> str:
+def _default_policy_name(arguments: argparse.Namespace) -> str:
     values = (*(arguments.claims or {}).values(), *(value for _, value in arguments.property))
     first = "all" if arguments.all else next(iter((*arguments.volumes, *arguments.server, *values)), None)
     first = vars(arguments).get("statefulset") or first
     if first is None:
         raise InvalidSpec("name what to back up, or use --all-volumes; `cinderbank schedule --help` has examples")
-    return str(new(VOLUME_BACKUP_POLICY, first, {})["metadata"]["generateName"]).rstrip("-")
+    return str(new_object(VOLUME_BACKUP_POLICY, first, {})["metadata"]["generateName"]).rstrip("-")
 
 
-def _cron(arguments: argparse.Namespace) -> str | None:
+def _cron_of(arguments: argparse.Namespace) -> str | None:
     return f"{arguments.at.minute} {arguments.at.hour} * * *" if arguments.at is not None else arguments.cron
 
 
 def _with_options(spec: Raw, arguments: argparse.Namespace) -> Raw:
     overrides = {
-        "schedule": _cron(arguments),
+        "schedule": _cron_of(arguments),
         "timeZone": arguments.time_zone,
         "retention": retention_of(arguments) or None,
-        "rpo": arguments.rpo and duration_text(arguments.rpo),
+        "rpo": arguments.rpo and format_spec_duration(arguments.rpo),
         "selector": {"exclude": selector_of(arguments.exclude)} if arguments.exclude else None,
         "trigger": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}" if arguments.now else None,
     }
-    changed = merged(spec, {field: value for field, value in overrides.items() if value is not None})
+    changed = deep_merge(spec, {field: value for field, value in overrides.items() if value is not None})
     return with_fields(VOLUME_BACKUP_POLICY, changed, arguments.set)
 
 
-def _new(selector: Raw, backend: InCluster | None, arguments: argparse.Namespace) -> Raw:
+def _new_spec(selector: Raw, backend: OperatorBackend | None, arguments: argparse.Namespace) -> Raw:
     if not selector:
         raise InvalidSpec(
             f"there is no policy {arguments.name}; to create it, name what to back up, or use --all-volumes"
         )
     bank = backend.bank_name if backend else arguments.bank or "main"
-    credentials = backend.credentials if backend else arguments.credentials or credentials_named("openstack")
-    spec = policy_spec(selector, _cron(arguments) or NIGHTLY, zone_of(arguments), {}, bank, credentials)
-    return _with_options(merged(spec, {"rpo": usual_rpo(spec)}), arguments)
+    credentials = backend.credentials if backend else arguments.credentials or parse_credentials("openstack")
+    spec = policy_spec(selector, _cron_of(arguments) or DAILY_SCHEDULE, time_zone_of(arguments), {}, bank, credentials)
+    return _with_options(deep_merge(spec, {"rpo": default_rpo(spec)}), arguments)
 
 
-def _changed(old: Raw, selector: Raw, backend: InCluster, arguments: argparse.Namespace) -> Raw:
+def _changed_spec(old: Raw, selector: Raw, backend: OperatorBackend, arguments: argparse.Namespace) -> Raw:
     before = old["spec"]
     selected = {field: it for field, it in before.get("selector", {}).items() if it and field != "exclude"}
     if selector and selector != selected and not arguments.name:
         raise InvalidSpec(f"{title(old)} exists, and selects other volumes; name the new policy with --name")
     spec = dict(before)
     if selector:
-        spec["selector"] = merged(selector, {"exclude": before.get("selector", {}).get("exclude")})
+        spec["selector"] = deep_merge(selector, {"exclude": before.get("selector", {}).get("exclude")})
     template = {"bankRef": arguments.bank and {"name": backend.bank_name}, "cloudCredentialsRef": arguments.credentials}
-    spec = merged(spec, {"template": {"spec": {field: it for field, it in template.items() if it}}})
-    if cron := _cron(arguments):
+    spec = deep_merge(spec, {"template": {"spec": {field: it for field, it in template.items() if it}}})
+    if cron := _cron_of(arguments):
         spec = with_schedule(spec, cron)
     if arguments.exclude:
-        spec = merged(spec, {"selector": {"exclude": None}})
+        spec = deep_merge(spec, {"selector": {"exclude": None}})
     return _with_options(spec, arguments)
 
 
 def _print_yaml(name: str, selector: Raw, arguments: argparse.Namespace) -> int:
     """Print a new policy as YAML without creating it. Unless --statefulset is given, this needs no cluster."""
     try:
-        backend = None if arguments.bank and arguments.credentials else InCluster(cluster_of(arguments), arguments)
+        backend = (
+            None if arguments.bank and arguments.credentials else OperatorBackend(cluster_of(arguments), arguments)
+        )
     except InvalidSpec:
-        if any(vars(arguments)[each] for each in OF_CLUSTER[1:]):
+        if any(vars(arguments)[each] for each in CLUSTER_OPTIONS[1:]):
             raise
         say("There is no kubeconfig. Check the names of the bank and the Secret, or use --bank and --credentials.")
         backend = None
-    body = policy_body(name, _new(selector, backend, arguments))
+    body = policy_body(name, _new_spec(selector, backend, arguments))
     next_runs(body["spec"], datetime.now(UTC))
     if backend:
         try:
             backend.cluster.require_writable([body["spec"]["template"]["spec"]])
         except InvalidSpec as error:  # the manifest is valid, and may be meant for another cluster
             say(f"Warning: {error.message}")
-    body["metadata"] = merged(body["metadata"], {"namespace": arguments.namespace})
+    body["metadata"] = deep_merge(body["metadata"], {"namespace": arguments.namespace})
     print(Verbatim(kube_yaml.dump(body, allow_unicode=json.dumps(body, ensure_ascii=False).isprintable())), end="")
     return OK
 
 
-def _show(body: Raw, runs: list[datetime], lookup: Named) -> None:
+def _print_policy(body: Raw, runs: list[datetime], lookup: VolumeLookup) -> None:
     spec = VolumeBackupPolicySpec.read(body["spec"], "spec")
     selector, volumes = spec.volumes, ""
     if lookup.project and not (selector.persistent_volume_claims or selector.servers):
-        found = select(lookup.project.volumes, pattern_of(selector), pattern_of(selector.exclude)).volumes
+        found = select_volumes(lookup.project.volumes, pattern_of(selector), pattern_of(selector.exclude)).volumes
         volumes = format_names([each.name or each.id for each in found]) or "none matches now"
     cloud = spec.template.spec.cloud_credentials_ref
     print_labeled([
@@ -272,28 +285,28 @@ def _show(body: Raw, runs: list[datetime], lookup: Named) -> None:
     ], width=WIDTH)  # fmt: skip
 
 
-def _in_a_line(value: object) -> str:
+def _format_value(value: object) -> str:
     return "unset" if value is None else json.dumps(value, ensure_ascii=False)
 
 
 def spec_changes(before: Raw, after: Raw) -> Iterator[tuple[str, str]]:
     changed = [field for field in before | after if before.get(field) != after.get(field)]
     for field in changed:
-        yield "Changes:", f"{field} from {_in_a_line(before.get(field))} to {_in_a_line(after.get(field))}"
+        yield "Changes:", f"{field} from {_format_value(before.get(field))} to {_format_value(after.get(field))}"
 
 
-def _store(backend: InCluster, old: Raw | None, body: Raw, arguments: argparse.Namespace) -> Raw | None:
+def _save_policy(backend: OperatorBackend, old: Raw | None, body: Raw, arguments: argparse.Namespace) -> Raw | None:
     """Create or change the policy, asking first if backups could be deleted. Return None if the user declines."""
     cluster, name = backend.cluster, body["metadata"]["name"]
     if old is None:
         has_backups = "retention" in body["spec"] and any(cluster.all(VOLUME_BACKUP, f"{POLICY_LABEL}={name}"))
-        is_agreed = not has_backups or asked(
+        is_agreed = not has_backups or confirm(
             f"An earlier policy {name} has backups. Apply these rules to them?", arguments
         )
         return cluster.create(body) if is_agreed else None
     if body["spec"] == old["spec"]:
         return old
-    only_triggers_run = merged(body["spec"], {"trigger": None}) == merged(old["spec"], {"trigger": None})
-    if not only_triggers_run and not asked(f"Change {title(old)}?", arguments):
+    only_triggers_run = deep_merge(body["spec"], {"trigger": None}) == deep_merge(old["spec"], {"trigger": None})
+    if not only_triggers_run and not confirm(f"Change {title(old)}?", arguments):
         return None
     return change_policy(cluster, old, body["spec"])

@@ -10,17 +10,17 @@ from contextlib import suppress
 from datetime import UTC, datetime
 
 from cinderbank.api.view import VolumeRestore
-from cinderbank.backup.sets import MOST_MEMBERS
+from cinderbank.backup.sets import MAX_SET_MEMBERS
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli.cluster import print_labeled
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say
 from cinderbank.client.advice import is_ready
-from cinderbank.client.clouds import connected
+from cinderbank.client.clouds import open_connection
 from cinderbank.client.cluster import POLL_SECONDS, title
 from cinderbank.client.restore.plan_volumes import ServerPlanner
 from cinderbank.client.restore.requests import ServerRequest
-from cinderbank.client.restore.servers import Member, ServerSet
+from cinderbank.client.restore.servers import ServerMember, ServerSet
 from cinderbank.errors import CinderbankError, InvalidSpec, OutcomeUnknown, SourceGone, Unavailable
 from cinderbank.facts import ServerFacts
 from cinderbank.jobs.job import JobCloud
@@ -29,25 +29,25 @@ from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.server_creation import NewServer, ServerCreator
 from cinderbank.policy.volume_selection import run_label
 
-BUILD_SECONDS = 1800.0
+BUILD_TIMEOUT_SECONDS = 1800.0
 
 
 def server_backups(names: Sequence[str], cloud: JobCloud) -> dict[str, Raw]:
     """Return the VolumeBackup fields `source`, `server` and `set` for each volume of these servers. All volumes form
     one set. Raises SourceGone, InvalidSpec, and Nova's errors."""
     set_id = f"{run_label(datetime.now(UTC))}-{secrets.token_hex(4)}"
-    with connected(cloud) as connection:
+    with open_connection(cloud) as connection:
         nova = OpenStackNova(connection)
         all_servers = nova.servers()
-        servers = [nova.describe(_named(all_servers, name), set_id) for name in names]
+        servers = [nova.describe(_find_server(all_servers, name), set_id) for name in names]
     for server in servers:
         if all(each.excluded for each in server.volumes):
             raise InvalidSpec(f"server {server.name!r} has no Cinder volume, and only those can be backed up")
         if server.image:
             say(f"Warning: the root disk of {server.name} is not a volume, and is not backed up.")
     volumes = {each.volume_id: server for server in servers for each in server.volumes if not each.excluded}
-    if len(volumes) > MOST_MEMBERS:
-        raise InvalidSpec(f"--server: these are {len(volumes)} volumes, and a set has at most {MOST_MEMBERS}")
+    if len(volumes) > MAX_SET_MEMBERS:
+        raise InvalidSpec(f"--server: these are {len(volumes)} volumes, and a set has at most {MAX_SET_MEMBERS}")
     backup_set = {"name": set_id, "size": len(volumes)}
     return {
         f"{server.name} {number}": {"source": {"volumeID": volume_id}, "server": server.dump(), "set": backup_set}
@@ -55,7 +55,7 @@ def server_backups(names: Sequence[str], cloud: JobCloud) -> dict[str, Raw]:
     }
 
 
-def _named(servers: Sequence[ServerFacts], name: str) -> ServerFacts:
+def _find_server(servers: Sequence[ServerFacts], name: str) -> ServerFacts:
     found = [each for each in servers if name == each.name or name.lower() == each.id]
     if not found:
         raise SourceGone(f"the project has no server {name!r}; `openstack server list` shows its servers")
@@ -70,31 +70,31 @@ class ServerRestore(ServerPlanner):
     def __init__(
         self,
         arguments: ServerRequest,
-        members: Sequence[Member],
+        members: Sequence[ServerMember],
         cloud: Callable[[], JobCloud],
         among: Sequence[Point] = (),
     ) -> None:
         """Choose and print the sets, and check that --create-server can work. Raises SourceGone, InvalidSpec."""
-        super().__init__(arguments, members, among, _show)
+        super().__init__(arguments, members, among, _print_server)
         self._cloud = cloud
         if arguments.create_server:
-            with connected(cloud()) as connection:
+            with open_connection(cloud()) as connection:
                 for server_set in self._sets:
-                    ServerCreator(connection).resolve(self._new(server_set))
+                    ServerCreator(connection).resolve(self._server_spec(server_set))
 
     def finish(self, restores: Sequence[Raw]) -> int:
         """Create each server whose volumes are restored, or print the command that does. Return the exit code."""
         by_backup = {bank.backup_id: raw for raw in restores if (bank := VolumeRestore(raw).spec.source.bank)}
         code = OK
         for server_set in self._sets:
-            members, server = [by_backup[each.backup_id] for each in server_set.members], self._new(server_set)
-            volume_ids = list(map(_volume_id, members))
+            members, server = [by_backup[each.backup_id] for each in server_set.members], self._server_spec(server_set)
+            volume_ids = list(map(_volume_id_or_placeholder, members))
             if not all(map(is_ready, members)):
                 say(f"Once all its volumes are restored, this creates server {server.name}:")
                 code = FAILED
             elif not self._request.create_server:
                 say(f"This creates server {server.name}:")
-            elif self._create(server, volume_ids):
+            elif self._create_server(server, volume_ids):
                 continue
             else:
                 say(
@@ -104,7 +104,7 @@ class ServerRestore(ServerPlanner):
             say(f"  {server.command(volume_ids)}")
         return code
 
-    def _new(self, server_set: ServerSet) -> NewServer:
+    def _server_spec(self, server_set: ServerSet) -> NewServer:
         """Return the original server's settings with the options applied. "FLAVOR" and "IMAGE" are placeholders."""
         request, old = self._request, server_set.server
         networks = [name for name in request.network or [each.network for each in old.ports] if name]
@@ -117,14 +117,14 @@ class ServerRestore(ServerPlanner):
             key_name=(old.key_name or "") if request.key_name is None else request.key_name,
         )
 
-    def _create(self, server: NewServer, volume_ids: Sequence[str]) -> bool:
+    def _create_server(self, server: NewServer, volume_ids: Sequence[str]) -> bool:
         """Create the server and wait until Nova has built it. Return True if it is active."""
         try:
-            with connected(self._cloud()) as connection:
+            with open_connection(self._cloud()) as connection:
                 creator = ServerCreator(connection)
                 server_id, status = creator.create(server, volume_ids), "BUILD"
                 say(f"Nova is building server {server.name} with the ID {server_id}.")
-                deadline = time.monotonic() + BUILD_SECONDS
+                deadline = time.monotonic() + BUILD_TIMEOUT_SECONDS
                 while status == "BUILD" and time.monotonic() < deadline:
                     time.sleep(POLL_SECONDS)
                     with suppress(Unavailable):
@@ -136,12 +136,12 @@ class ServerRestore(ServerPlanner):
         return status == "ACTIVE"
 
 
-def _volume_id(restore: Raw) -> str:
+def _volume_id_or_placeholder(restore: Raw) -> str:
     created = VolumeRestore(restore).status.created_volume_id
     return created if created and is_ready(restore) else f"VOLUME-OF-{title(restore)}"
 
 
-def _show(found: ServerSet) -> None:
+def _print_server(found: ServerSet) -> None:
     server = found.server
     say(f"Server {server.name} ({server.id}) as it was at {found.site}, {found.snapshot_at:%Y-%m-%d %H:%M:%S}Z:")
     flavor = server.flavor and f"{server.flavor.name} ({server.flavor.vcpus} vCPUs, {server.flavor.ram_mib} MiB)"

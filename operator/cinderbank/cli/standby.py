@@ -12,18 +12,28 @@ from cinderbank import kube_yaml
 from cinderbank.api.view import BackupBank, VolumeStandby
 from cinderbank.api.volume_standby import VolumeStandbySpec
 from cinderbank.cli import kube_context
-from cinderbank.cli.backends.in_cluster import InCluster
+from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.select import TIMEOUT, WAIT, request_of
-from cinderbank.cli.bank_config.location import is_without_cluster
-from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, command, print_labeled
-from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, SITE_NAME, Option, duration, names, options, pairs
+from cinderbank.cli.bank_config.location import is_path_or_url
+from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, print_labeled, suggest
+from cinderbank.cli.command import (
+    CLUSTER,
+    CONFIRMATION,
+    OUTPUT,
+    SITE_NAME,
+    Option,
+    duration_arg,
+    list_option,
+    options,
+    pair_option,
+)
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.output.sanitize import Verbatim
-from cinderbank.cli.restore.confirm import asked
+from cinderbank.cli.restore.confirm import confirm
 from cinderbank.cli.restore.pvc_options import MAPPING_OPTIONS
 from cinderbank.cli.schedule import OBJECT_NAME, spec_changes
-from cinderbank.client.advice import problems
+from cinderbank.client.advice import find_problems
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.policy.updates import change_spec
 from cinderbank.client.standby import StandbyRequest, only_other_site, standby_spec, with_new_volumes_accepted
@@ -34,22 +44,22 @@ from cinderbank.model import API_VERSION
 
 @options(
     Option("volumes", nargs="*", metavar="VOLUME", help="name or ID of a backed-up volume"),
-    names("--pvc", "keep a standby of this PersistentVolumeClaim (PVC)", "[NAMESPACE/]NAME", was="--claim"),
+    list_option("--pvc", "keep a standby of this PersistentVolumeClaim (PVC)", "[NAMESPACE/]NAME", was="--claim"),
     Option(
         "--all-pvcs", action="store_true", help="keep a standby of every PVC of this namespace, including future ones"
     ),
     Option(
         "--all-volumes", action="store_true", help="keep a standby of every volume of the site, including future ones"
     ),
-    names("--exclude", "skip this volume or PVC"),
+    list_option("--exclude", "skip this volume or PVC"),
     Option("--site", type=SITE_NAME, help="the site to follow (default: the only other site in the bank)"),
-    pairs("--tag", "NAME=VALUE", "use only backups with this tag"),
+    pair_option("--tag", "NAME=VALUE", "use only backups with this tag"),
     Option("--name", type=OBJECT_NAME, help="name of the VolumeStandby (default: the site)"),
     Option("--volume-type", was="--type", help="volume type of the standby volumes"),
     Option("--availability-zone", was="--zone", help="availability zone of the standby volumes"),
     *MAPPING_OPTIONS,
     Option(
-        "--max-lag", type=duration, metavar="DURATION", help="alert if the data of a volume is older (default: 26h)"
+        "--max-lag", type=duration_arg, metavar="DURATION", help="alert if the data of a volume is older (default: 26h)"
     ),
     Option(
         "--accept-new-volumes",
@@ -57,7 +67,7 @@ from cinderbank.model import API_VERSION
         help="follow the PVCs that were recreated, and overwrite the standby's data of their old volumes",
     ),
     SET,
-    AGREEMENT,
+    CONFIRMATION,
     Option(*WAIT.names, action="store_true", help="wait until the standby is ready or needs attention"),
     TIMEOUT,
     BANK_NAME,
@@ -84,9 +94,9 @@ def standby(arguments: argparse.Namespace) -> int:
       cinderbank standby db files --name servers --map-type ssd=nvme --max-lag 2h
       cinderbank standby --all-volumes --site paris-1 -o yaml > standby.yaml
     """
-    if is_without_cluster(arguments.bank or ""):
+    if is_path_or_url(arguments.bank or ""):
         raise InvalidSpec("a standby needs a cluster; --bank must name a BackupBank, which `cinderbank init` creates")
-    request, backend = request_of(StandbyRequest, arguments), InCluster(cluster_of(arguments), arguments)
+    request, backend = request_of(StandbyRequest, arguments), OperatorBackend(cluster_of(arguments), arguments)
     cluster, is_manifest = backend.cluster, arguments.output == "yaml"
 
     def source_site() -> str:
@@ -114,21 +124,21 @@ def standby(arguments: argparse.Namespace) -> int:
     if is_manifest or (arguments.dry_run and arguments.output != "json"):
         print(Verbatim(kube_yaml.dump(body)), end="")
         return OK
-    stored = body if arguments.dry_run else _store(cluster, old, body, arguments)
+    stored = body if arguments.dry_run else _save_standby(cluster, old, body, arguments)
     if stored is None:
         say("Nothing was changed.")
         return FAILED
     waits = (arguments.wait or arguments.timeout) and not arguments.dry_run
-    code, stored = _wait(cluster, stored, arguments.timeout or math.inf) if waits else (OK, stored)
+    code, stored = _await_sync(cluster, stored, arguments.timeout or math.inf) if waits else (OK, stored)
     if arguments.output == "json":
         print_json({"items": [stored]})
     else:
         print(title(stored))
-        say(f"{command(arguments, 'describe', title(stored))} shows its state.")
+        say(f"{suggest(arguments, 'describe', title(stored))} shows its state.")
     return code
 
 
-def _store(cluster: Cluster, old: Raw | None, body: Raw, arguments: argparse.Namespace) -> Raw | None:
+def _save_standby(cluster: Cluster, old: Raw | None, body: Raw, arguments: argparse.Namespace) -> Raw | None:
     """Create the VolumeStandby, or change it after confirmation. Return None if the user declines."""
     if old is None:
         return cluster.create(body)
@@ -142,12 +152,12 @@ def _store(cluster: Cluster, old: Raw | None, body: Raw, arguments: argparse.Nam
         say("Warning: the backups of these volumes will overwrite the standby's data, which may be the only copy.")
     return (
         change_spec(cluster, old, body["spec"], VolumeStandbySpec)
-        if asked(f"Change {title(old)}?", arguments)
+        if confirm(f"Change {title(old)}?", arguments)
         else None
     )
 
 
-def _wait(cluster: Cluster, raw: Raw, seconds: float) -> tuple[int, Raw]:
+def _await_sync(cluster: Cluster, raw: Raw, seconds: float) -> tuple[int, Raw]:
     deadline, shown = time.monotonic() + seconds, ""
     while time.monotonic() < deadline:
         found = VolumeStandby(raw)
@@ -156,7 +166,7 @@ def _wait(cluster: Cluster, raw: Raw, seconds: float) -> tuple[int, Raw]:
                 say(shown := message)
             if found.holds("Synced") or found.holds("Stalled"):
                 return FAILED if found.holds("Stalled") else OK, raw
-        elif unseen := [each for each in problems(raw) if each.reason == "NotSeen"]:
+        elif unseen := [each for each in find_problems(raw) if each.reason == "NotSeen"]:
             say(f"{unseen[0].message}. {unseen[0].action}")
             return TRY_AGAIN, raw
         cluster.pause()

@@ -13,14 +13,14 @@ import shlex
 from collections.abc import Iterable, Mapping
 
 from cinderbank.cli import registry
-from cinderbank.cli.bank_config.location import FILE_VARIABLE, OF_CLUSTER, ClusterBank, is_without_cluster
-from cinderbank.cli.command import flattened
+from cinderbank.cli.bank_config.location import CLUSTER_OPTIONS, FILE_VARIABLE, ClusterBank, is_path_or_url
+from cinderbank.cli.command import flatten_options
 from cinderbank.cli.help_cache import cached_help
 from cinderbank.logs import redact
 
 COMMAND = re.compile(r"`(cinderbank|kubectl|ceph) ([^`]+)`")
-_OF_CLOUD = ("clouds", "cloud")
-_SAME_AS = {
+_CLOUD_ARGS = ("clouds", "cloud")
+_FLAG_ALIASES = {
     "-n": "--namespace",
     "-A": "--namespace",
     "--all-namespaces": "--namespace",
@@ -31,10 +31,10 @@ _SAME_AS = {
 
 def shell_line(words: Iterable[str]) -> str:
     r"""Join the words like `shlex.join`, but escape control characters and backticks, as in $'\x1b'."""
-    return " ".join(map(_quoted, words))
+    return " ".join(map(_quote, words))
 
 
-def _quoted(word: str) -> str:
+def _quote(word: str) -> str:
     if word.isprintable() and "`" not in word:
         return shlex.quote(word)
     escaped = (
@@ -47,7 +47,7 @@ def _bytes_of(character: str) -> bytes:
     return character.encode(errors="surrogateescape" if "\udc80" <= character <= "\udcff" else "replace")
 
 
-def aimed(advice: str, arguments: argparse.Namespace) -> str:
+def complete_commands(advice: str, arguments: argparse.Namespace) -> str:
     """Return `advice` with the bank, cloud, namespace and cluster of `arguments` added to each suggested command. Add
     only options that the command accepts, and replace none that it already has."""
 
@@ -55,9 +55,9 @@ def aimed(advice: str, arguments: argparse.Namespace) -> str:
         words = found[2].split()
         if "--help" in words or found[1] == "ceph":
             return found[0]
-        wanted = _for_kubectl(words, arguments) if found[1] == "kubectl" else _for_cinderbank(words, arguments)
-        present = {_canonical(word.lstrip("$'").partition("=")[0]) for word in words}
-        flags = {_canonical(f"--{name}"): value for name, value in wanted.items()}
+        wanted = _kubectl_flags(words, arguments) if found[1] == "kubectl" else _cinderbank_flags(words, arguments)
+        present = {_canonical_flag(word.lstrip("$'").partition("=")[0]) for word in words}
+        flags = {_canonical_flag(f"--{name}"): value for name, value in wanted.items()}
         extra = [f"{flag}={value}" for flag, value in flags.items() if value and flag not in present]
         head, dashes, rest = found[0][:-1].partition(" -- ") if "exec" in words else (found[0][:-1], "", "")
         return f"{head} {shell_line(extra)}{dashes}{rest}`" if extra else found[0]
@@ -65,26 +65,26 @@ def aimed(advice: str, arguments: argparse.Namespace) -> str:
     return COMMAND.sub(add_flags, advice)
 
 
-def _canonical(flag: str) -> str:
-    return _SAME_AS.get(flag, flag)
+def _canonical_flag(flag: str) -> str:
+    return _FLAG_ALIASES.get(flag, flag)
 
 
-def _given(arguments: argparse.Namespace, names: Iterable[str]) -> dict[str, object]:
+def _pick(arguments: argparse.Namespace, names: Iterable[str]) -> dict[str, object]:
     return {name: vars(arguments).get(name) for name in names}
 
 
-def _for_kubectl(words: list[str], arguments: argparse.Namespace) -> Mapping[str, object]:
-    return _given(arguments, OF_CLUSTER) if len(words) > 1 else {}  # a bare verb is not meant to be run
+def _kubectl_flags(words: list[str], arguments: argparse.Namespace) -> Mapping[str, object]:
+    return _pick(arguments, CLUSTER_OPTIONS) if len(words) > 1 else {}  # a bare verb is not meant to be run
 
 
-def _for_cinderbank(words: list[str], arguments: argparse.Namespace) -> Mapping[str, object]:
+def _cinderbank_flags(words: list[str], arguments: argparse.Namespace) -> Mapping[str, object]:
     name = registry.split(words).name
     if name in registry.GROUPS or name in registry.SERVICES:
         return {}
-    offered = {each.attribute: each for each in flattened(cached_help(name).options) if each.is_offered}
+    offered = {each.attribute: each for each in flatten_options(cached_help(name).options) if each.is_offered}
     place = vars(arguments).get("bank")
     bank = (place.name if isinstance(place, ClusterBank) else place) or ""
-    is_file = not isinstance(place, str | ClusterBank | None) or is_without_cluster(str(bank))
+    is_file = not isinstance(place, str | ClusterBank | None) or is_path_or_url(str(bank))
     # The metavar says whether --bank takes a bank file, the name of a BackupBank, or both.
     takes = offered["bank"].how["metavar"] if "bank" in offered else ""
     if name == "bank key generate" or (name == "get" and words[1:2] != ["volumes"]):
@@ -93,7 +93,10 @@ def _for_cinderbank(words: list[str], arguments: argparse.Namespace) -> Mapping[
         return {}
     if is_file and takes in ("BANK", "FILE"):
         omits_bank = str(bank) == os.environ.get(FILE_VARIABLE) or redact(str(bank)) != str(bank)
-        wanted = {"bank": None if omits_bank else bank, **_given(arguments, _OF_CLOUD)}
+        wanted = {"bank": None if omits_bank else bank, **_pick(arguments, _CLOUD_ARGS)}
     else:
-        wanted = {"bank": bank if takes in ("BANK", "NAME") and not is_file else None, **_given(arguments, OF_CLUSTER)}
+        wanted = {
+            "bank": bank if takes in ("BANK", "NAME") and not is_file else None,
+            **_pick(arguments, CLUSTER_OPTIONS),
+        }
     return {option: value for option, value in wanted.items() if option in offered}

@@ -14,7 +14,7 @@ from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output.destination import Destination
 from cinderbank.cli.output.formats import json_text, say
-from cinderbank.client.diagnostics.support_bundle import collect
+from cinderbank.client.diagnostics.support_bundle import collect_bundle
 
 
 @options(Option("file", nargs="?", help="the .tar.gz to create (default: a name with a timestamp)"), *CLUSTER, OUTPUT)
@@ -36,7 +36,7 @@ def support_bundle(arguments: argparse.Namespace) -> int:
     if not arguments.file and os.path.islink(path):  # only a link that the user has named is followed
         raise exists
     destination = Destination(path, if_exists=exists)
-    files, compressed = collect(cluster_of(arguments)), io.BytesIO()
+    files, compressed = collect_bundle(cluster_of(arguments)), io.BytesIO()
     with tarfile.open(None, "w:gz", compressed) as archive:
         for name, text in files.items():
             member, content = tarfile.TarInfo(f"cinderbank-support/{name}"), text.encode()

@@ -10,20 +10,20 @@ from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 
 from cinderbank.cli.bank_config.file import open_backup, open_bank
-from cinderbank.cli.bank_config.from_cluster import bank_file_of
+from cinderbank.cli.bank_config.from_cluster import load_bank_file
 from cinderbank.cli.bank_config.location import ClusterBank
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.command import CLUSTER, Option, options
 from cinderbank.cli.output.formats import say
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.facts import BackupId
-from cinderbank.file_restore.filesystems import Volume, opened
-from cinderbank.file_restore.guestfish import require_program
+from cinderbank.file_restore.filesystems import GuestVolume, open_guest_volume
+from cinderbank.file_restore.guestfish import require_guestfish
 from cinderbank.ui.actions import Actions
 from cinderbank.ui.downloads import Downloads
-from cinderbank.ui.file_browser import FileBrowser, Source
+from cinderbank.ui.file_browser import BackupLocation, FileBrowser
 from cinderbank.ui.guestfs_appliance import Appliance
-from cinderbank.ui.server import Server
+from cinderbank.ui.server import UiServer
 
 
 @options(
@@ -50,7 +50,7 @@ def ui(arguments: argparse.Namespace) -> int:
     for number in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) is signal.SIG_DFL:  # a signal that is ignored, as under nohup, stays ignored
             signal.signal(number, signal.default_int_handler)
-    with suppress(KeyboardInterrupt), Server(arguments.port, actions, _print_link, downloads) as server:
+    with suppress(KeyboardInterrupt), UiServer(arguments.port, actions, _print_link, downloads) as server:
         say("Open this link in a browser. It works once; then a new one appears here. Ctrl-C ends the command.")
         threading.Thread(target=server.serve_forever, args=(0.1,), name="server", daemon=True).start()
         try:
@@ -61,14 +61,14 @@ def ui(arguments: argparse.Namespace) -> int:
 
 
 @contextmanager
-def open_volume(arguments: argparse.Namespace, source: Source) -> Iterator[Volume]:
+def open_volume(arguments: argparse.Namespace, source: BackupLocation) -> Iterator[GuestVolume]:
     """Open a backup for file-level restore with the user's own permissions. Raises CinderbankError."""
-    require_program()
+    require_guestfish()
     location = ClusterBank(source.bank, source.namespace, arguments.context, arguments.kubeconfig)
     title = f"bank {source.namespace}/{source.bank}"
     with ExitStack() as stack:
         try:  # read the Secrets separately, because the API server and the store raise the same error types
-            with bank_file_of(location):
+            with load_bank_file(location):
                 pass
         except Forbidden as error:
             raise Forbidden(
@@ -82,7 +82,7 @@ def open_volume(arguments: argparse.Namespace, source: Source) -> Iterator[Volum
                 f"The object store of {title} cannot be reached from the machine on which `cinderbank ui` runs."
                 f" Run the command on a machine with access, or restore the volume. {error.message}"
             ) from None
-        yield stack.enter_context(opened(bank, open_backup(bank, BackupId(source.backup_id), source.site)))
+        yield stack.enter_context(open_guest_volume(bank, open_backup(bank, BackupId(source.backup_id), source.site)))
 
 
 def _print_link(link: str) -> None:

@@ -7,14 +7,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from cinderbank.bank.layout import is_uuid
-from cinderbank.cli.backends.interface import Backend, Project
+from cinderbank.cli.backends.interface import Backend, ProjectVolumes
 from cinderbank.cli.output.formats import say
-from cinderbank.client.advice import Problem
-from cinderbank.client.catalog.restored_volumes import restored_text
+from cinderbank.client.advice import ObjectProblem
+from cinderbank.client.catalog.restored_volumes import describe_restore_origin
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.facts import VolumeFacts
 
-_INSTEAD = {
+_COMMAND_FOR_VERB = {
     "delete": "delete", "remove": "delete", "rm": "delete", "get": "get", "list": "get", "ls": "get",
     "describe": "describe", "show": "describe", "logs": "logs", "cancel": "cancel", "restore": "restore",
     "create": "",
@@ -23,32 +23,32 @@ _INSTEAD = {
 
 
 @dataclass(frozen=True, slots=True)
-class Named:
-    project: Project | None
+class VolumeLookup:
+    project: ProjectVolumes | None
     """None if the cloud cannot be queried from this machine."""
     volumes: dict[str, VolumeFacts]
-    problems: dict[str, Problem]
+    problems: dict[str, ObjectProblem]
 
 
-def resolved(backend: Backend, command: str, names: Sequence[str]) -> Named:
+def find_volumes(backend: Backend, command: str, names: Sequence[str]) -> VolumeLookup:
     """Look up volumes by name or ID. Raises InvalidSpec if the first name is a verb and not a volume. Cloud errors are
     raised only without a cluster."""
     project = project_if_reachable(backend)
-    found = {name: matching(project.volumes, name) for name in names} if project else {}
+    found = {name: matching_volumes(project.volumes, name) for name in names} if project else {}
     # Without the cloud this is a guess, and many volumes are named "logs".
-    is_verb = names and names[0] in _INSTEAD and (project or (len(names) > 1 and names[0] != "logs"))
+    is_verb = names and names[0] in _COMMAND_FOR_VERB and (project or (len(names) > 1 and names[0] != "logs"))
     if is_verb and not found.get(names[0]):
-        suggestion = _INSTEAD[names[0]] or command
+        suggestion = _COMMAND_FOR_VERB[names[0]] or command
         raise InvalidSpec(
             f"the command {command} takes volumes, and {names[0]!r} is not a known volume; did you mean"
             f" `cinderbank {suggestion}`? If a volume has that name, specify its ID"
         )
     all_names = [each.name for each in project.volumes] if project else []
-    problems = {name: _problem(name, hits, all_names) for name, hits in found.items() if len(hits) != 1}
-    return Named(project, {name: hits[0] for name, hits in found.items() if len(hits) == 1}, problems)
+    problems = {name: _lookup_problem(name, hits, all_names) for name, hits in found.items() if len(hits) != 1}
+    return VolumeLookup(project, {name: hits[0] for name, hits in found.items() if len(hits) == 1}, problems)
 
 
-def project_if_reachable(backend: Backend) -> Project | None:
+def project_if_reachable(backend: Backend) -> ProjectVolumes | None:
     """Return the project's volumes. If the cloud fails, return None in a cluster: the operator may have access."""
     try:
         return backend.project()
@@ -59,17 +59,17 @@ def project_if_reachable(backend: Backend) -> Project | None:
         return None
 
 
-def matching(volumes: Sequence[VolumeFacts], name: str) -> list[VolumeFacts]:
+def matching_volumes(volumes: Sequence[VolumeFacts], name: str) -> list[VolumeFacts]:
     if is_uuid(name.lower()):
         return [each for each in volumes if each.id == name.lower()]
     return [each for each in volumes if each.name == name]
 
 
-def _problem(name: str, found: Sequence[VolumeFacts], all_names: Sequence[str]) -> Problem:
+def _lookup_problem(name: str, found: Sequence[VolumeFacts], all_names: Sequence[str]) -> ObjectProblem:
     if found:
-        ids = (f"{it.id} ({origin})" if (origin := restored_text(it.metadata)) else it.id for it in found[:5])
+        ids = (f"{it.id} ({origin})" if (origin := describe_restore_origin(it.metadata)) else it.id for it in found[:5])
         message = f"{len(found)} volumes have the name {name!r}: {', '.join(ids)}"
-        return Problem("VolumeNameAmbiguous", message, "", "Specify the ID of the volume.")
+        return ObjectProblem("VolumeNameAmbiguous", message, "", "Specify the ID of the volume.")
     hint = "".join(f" Did you mean {each!r}?" for each in difflib.get_close_matches(name[:255], all_names, 1))
     action = f"Check the name, and that this is the project of the volume.{hint}"
-    return Problem("VolumeNotFound", f"the project has no volume {name!r}", "", action)
+    return ObjectProblem("VolumeNotFound", f"the project has no volume {name!r}", "", action)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from cinderbank.cli.backends.select import LOCAL, TIMEOUT, backend_of
+from cinderbank.cli.backends.select import LOCAL, TIMEOUT, open_backend
 from cinderbank.cli.cluster import OBJECTS
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 
@@ -18,5 +18,5 @@ def wait(arguments: argparse.Namespace) -> int:
     Examples:
       cinderbank wait backup/db-x7k2p --timeout 30m
     """
-    with backend_of(arguments) as backend:
+    with open_backend(arguments) as backend:
         return backend.wait(arguments.objects)

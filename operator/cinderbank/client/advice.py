@@ -19,23 +19,23 @@ from cinderbank.api.bank_status import BackupBankStatus, CatalogStatus, Maintena
 from cinderbank.api.view import (
     AnyKind,
     BackupBank,
-    Ours,
     RecoveryPoint,
-    Run,
+    ResourceView,
+    RunView,
     VolumeBackupPolicy,
     VolumeRestore,
     or_empty,
-    typed,
+    view_by_kind,
 )
-from cinderbank.api.volume_restore import BankSource, Resolved
-from cinderbank.client.cluster import WORDS, credentials_of
-from cinderbank.client.local_advice import LOCAL_CREDENTIALS, reworded, without_cluster
-from cinderbank.client.reasons import BAD_IF_TRUE, Verdict, of_condition, of_outcome, of_trouble
+from cinderbank.api.volume_restore import BankSource, ResolvedStatus
+from cinderbank.client.cluster import KIND_WORDS, credentials_of
+from cinderbank.client.local_advice import LOCAL_CREDENTIALS, advice_without_cluster, reword_for_local_run
+from cinderbank.client.reasons import BAD_IF_TRUE, StatusVerdict, classify_condition, classify_outcome, classify_reason
 from cinderbank.kube.objects import Raw
-from cinderbank.restore.pvc_state import ClaimMode, SwapStage
+from cinderbank.restore.pvc_state import PvcMode, RollbackStage
 from cinderbank.runs.conditions import PHASE_MESSAGES
 
-UNSEEN_LIMIT = timedelta(seconds=30)
+FIRST_STATUS_TIMEOUT = timedelta(seconds=30)
 """An operator that runs writes the first status of an object well within this time."""
 
 _PAGE = "reasons.md"
@@ -53,7 +53,7 @@ class Advice:
 
 
 @dataclass(frozen=True, slots=True)
-class Problem:
+class ObjectProblem:
     """A reason and message from a status, with the advice for that reason. The message is not trusted."""
 
     reason: str
@@ -64,14 +64,16 @@ class Problem:
     """True if waiting is enough."""
 
 
-def advice(reason: str, of: str = "") -> Advice | None:
+def advice_for(reason: str, of: str = "") -> Advice | None:
     """Return the advice for a reason, or None if there is none. `of` is a word such as restore or drill, or "in a
     shell" for a run without Kubernetes: a few reasons have a separate row for it."""
-    return _rows().get((reason, _LOCAL if of == "in a shell" else f"of a {of}")) or _rows().get((reason, ""))
+    return _load_advice().get((reason, _LOCAL if of == "in a shell" else f"of a {of}")) or _load_advice().get(
+        (reason, "")
+    )
 
 
 @cache
-def _rows() -> dict[tuple[str, str], Advice]:
+def _load_advice() -> dict[tuple[str, str], Advice]:
     found = {}
     for line in files(__package__).joinpath(_PAGE).read_text("utf-8").splitlines():
         cells = _LINK.sub(_link_as_text, line).strip("| ").split(" | ")
@@ -87,81 +89,81 @@ def _link_as_text(link: re.Match[str]) -> str:
     return target if text == posixpath.basename(page) else f"{text} ({target})"
 
 
-def explained(reason: str, message: str, of: str = "") -> Problem:
-    row = advice(reason, of) or Advice("", "")
-    return Problem(reason, message, row.meaning, row.action, of_trouble(reason) is Verdict.WAITS)
+def explain_reason(reason: str, message: str, of: str = "") -> ObjectProblem:
+    row = advice_for(reason, of) or Advice("", "")
+    return ObjectProblem(reason, message, row.meaning, row.action, classify_reason(reason) is StatusVerdict.WAITS)
 
 
-def problems(raw: Raw, now: datetime | None = None) -> list[Problem]:
+def find_problems(raw: Raw, now: datetime | None = None) -> list[ObjectProblem]:
     """Return why this object has failed, waits, or needs attention: each reason once, that of Ready first."""
-    subject = typed(raw)
-    found: dict[str, Problem] = {}
-    for verdict, reason, message in _reasons(subject, now or datetime.now(UTC)):
-        if verdict is not Verdict.WELL:
-            first = found.get(reason) or explained(reason, message, word_for(subject))
-            passes = first.passes and verdict is Verdict.WAITS
+    subject = view_by_kind(raw)
+    found: dict[str, ObjectProblem] = {}
+    for verdict, reason, message in _status_reasons(subject, now or datetime.now(UTC)):
+        if verdict is not StatusVerdict.WELL:
+            first = found.get(reason) or explain_reason(reason, message, kind_word(subject))
+            passes = first.passes and verdict is StatusVerdict.WAITS
             found[reason] = replace(first, message=first.message or message, passes=passes)
     if not subject.metadata.namespace and raw.get("spec", {}).get("cloudCredentialsRef") == LOCAL_CREDENTIALS:
-        return list(map(_in_a_shell, found.values()))
-    return [replace(each, action=_INIT.sub(partial(_aimed_at, raw), each.action)) for each in found.values()]
+        return list(map(_for_local_run, found.values()))
+    return [replace(each, action=_INIT.sub(partial(_complete_init, raw), each.action)) for each in found.values()]
 
 
-def remarks(policy: VolumeBackupPolicy) -> list[Problem]:
+def policy_remarks(policy: VolumeBackupPolicy) -> list[ObjectProblem]:
     """Return what a policy leaves undone although that is no problem, such as backups that no retention rule covers."""
     return [
-        explained(each.reason, each.message, "policy")
+        explain_reason(each.reason, each.message, "policy")
         for each in policy.status.conditions or ()
         if each.status != "True" and each.type not in ("Ready", "Reconciling", *BAD_IF_TRUE)
-        if of_condition(each.type, each.status, each.reason) is Verdict.WELL
+        if classify_condition(each.type, each.status, each.reason) is StatusVerdict.WELL
     ]
 
 
-def _in_a_shell(problem: Problem) -> Problem:
-    own = _rows().get((problem.reason, _LOCAL)) or Advice(problem.meaning, problem.action)
-    meaning, action = without_cluster(own.meaning), without_cluster(own.action)
-    return replace(problem, message=reworded(problem.message), meaning=meaning, action=action)
+def _for_local_run(problem: ObjectProblem) -> ObjectProblem:
+    own = _load_advice().get((problem.reason, _LOCAL)) or Advice(problem.meaning, problem.action)
+    meaning, action = advice_without_cluster(own.meaning), advice_without_cluster(own.action)
+    return replace(problem, message=reword_for_local_run(problem.message), meaning=meaning, action=action)
 
 
-def word_for(subject: Ours) -> str:
+def kind_word(subject: ResourceView) -> str:
     """Return the word for this object in messages, such as backup, restore or drill."""
-    return "drill" if isinstance(subject, VolumeRestore) and subject.spec.drill else WORDS[subject.raw["kind"]]
+    return "drill" if isinstance(subject, VolumeRestore) and subject.spec.drill else KIND_WORDS[subject.raw["kind"]]
 
 
-def _aimed_at(raw: Raw, command: re.Match[str]) -> str:
+def _complete_init(raw: Raw, command: re.Match[str]) -> str:
     """Complete an `init` command, so that it changes the bank or the Secret of this object and no other."""
-    subject = typed(raw)
+    subject = view_by_kind(raw)
     cloud = credentials_of(raw) if "--clouds-file" in command[0] else ""
     given = {"--bank": _bank_of(subject), "--credentials": cloud, "-n": subject.metadata.namespace}
     return " ".join([command[0], *(f"{name} {shlex.quote(value)}" for name, value in given.items() if value)])
 
 
-def _bank_of(subject: Ours) -> str:
+def _bank_of(subject: ResourceView) -> str:
     if isinstance(subject, BackupBank):
         return subject.metadata.name
     if isinstance(subject, VolumeBackupPolicy):
         return subject.spec.template.spec.bank_ref.name
     if isinstance(subject, VolumeRestore):
         named = or_empty(subject.spec.source.bank, BankSource).bank_ref.name
-        return named or or_empty(subject.status.resolved, Resolved).bank_name
+        return named or or_empty(subject.status.resolved, ResolvedStatus).bank_name
     return subject.spec.bank_ref.name
 
 
-def _reasons(subject: Ours, now: datetime) -> Iterator[tuple[Verdict, str, str]]:
+def _status_reasons(subject: ResourceView, now: datetime) -> Iterator[tuple[StatusVerdict, str, str]]:
     ready = subject.condition("Ready")
     is_seen = isinstance(subject, RecoveryPoint) or subject.status.observed_generation or ready.observed_generation
-    if not is_seen and now - (subject.metadata.creation_timestamp or now) > UNSEEN_LIMIT:
-        yield Verdict.PROBLEM, "NotSeen", "no operator has written a status for this object"
+    if not is_seen and now - (subject.metadata.creation_timestamp or now) > FIRST_STATUS_TIMEOUT:
+        yield StatusVerdict.PROBLEM, "NotSeen", "no operator has written a status for this object"
     for each in (ready, *(subject.status.conditions or ())):
         if type_ := each.type:
             reason = each.reason or "Unknown"
-            yield of_condition(type_, each.status, reason), reason, each.message
-    if isinstance(subject, Run) and (outcome := subject.status.outcome) and outcome.reason:
-        yield of_outcome(outcome.phase, outcome.reason), outcome.reason, outcome.message
+            yield classify_condition(type_, each.status, reason), reason, each.message
+    if isinstance(subject, RunView) and (outcome := subject.status.outcome) and outcome.reason:
+        yield classify_outcome(outcome.phase, outcome.reason), outcome.reason, outcome.message
     if isinstance(subject, BackupBank):
-        yield from _troubles(subject.status)
+        yield from _bank_reasons(subject.status)
 
 
-def _troubles(status: BackupBankStatus) -> Iterator[tuple[Verdict, str, str]]:
+def _bank_reasons(status: BackupBankStatus) -> Iterator[tuple[StatusVerdict, str, str]]:
     catalog, maintenance = or_empty(status.catalog, CatalogStatus), or_empty(status.maintenance, MaintenanceStatus)
     for reason, message in (
         (catalog.reason, catalog.message),
@@ -169,10 +171,10 @@ def _troubles(status: BackupBankStatus) -> Iterator[tuple[Verdict, str, str]]:
         ("VolumesKept", maintenance.kept_message),
     ):
         if reason and message:
-            yield of_trouble(reason), reason, message
+            yield classify_reason(reason), reason, message
 
 
-def activity(raw: Raw) -> str:
+def describe_activity(raw: Raw) -> str:
     """Describe what the operator is doing with the object, or how the object has ended."""
     subject = AnyKind(raw)
     phase = subject.status.phase
@@ -185,14 +187,14 @@ def is_ready(raw: Raw) -> bool:
 
 def is_reserved(raw: Raw) -> bool:
     """Return True for a restore whose volume is complete, and that only waits for somebody to create its PVC."""
-    found = typed(raw)
+    found = view_by_kind(raw)
     if not isinstance(found, VolumeRestore) or found.status.outcome or found.spec.cancel or is_stalled(raw):
         return False
     pvc, rollback = found.spec.target.persistent_volume_claim, found.status.swap
-    return bool(pvc and rollback and pvc.mode is ClaimMode.RESERVE and rollback.stage is SwapStage.RESERVED)
+    return bool(pvc and rollback and pvc.mode is PvcMode.RESERVE and rollback.stage is RollbackStage.RESERVED)
 
 
-def has_delivered(raw: Raw) -> bool:
+def has_succeeded(raw: Raw) -> bool:
     return is_ready(raw) or is_reserved(raw)
 
 

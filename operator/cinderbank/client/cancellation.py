@@ -6,34 +6,38 @@ from enum import Enum, auto
 
 from cinderbank.api.view import VolumeBackup, VolumeRestore
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.pvc.swaps import ClaimRestore
+from cinderbank.client.pvc.rollbacks import PvcRestore
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
-from cinderbank.restore.pvc_state import Decision
+from cinderbank.restore.pvc_state import RollbackDecision
 
-_NO_WAY_FORWARD = ("ClaimHasOtherVolume", "ClaimIncompatible")
+_DEAD_END_REASONS = ("ClaimHasOtherVolume", "ClaimIncompatible")
 """A rollback that is stalled for one of these reasons can be canceled even after it was confirmed."""
 
 
-class TooLate(Enum):
+class CancelRefusal(Enum):
     ENDED = auto()
     """It has an outcome."""
     SWAPPING = auto()
     """The rollback is confirmed, so a Pod may have started on a new volume. Only an undo reverts it."""
 
 
-def too_late(raw: Raw) -> TooLate | None:
+def cancel_refusal(raw: Raw) -> CancelRefusal | None:
     """Return why this VolumeBackup or VolumeRestore cannot be canceled; None if it can."""
     if raw["kind"] == VOLUME_BACKUP:
-        return TooLate.ENDED if VolumeBackup(raw).status.outcome else None
+        return CancelRefusal.ENDED if VolumeBackup(raw).status.outcome else None
     if VolumeRestore(raw).status.outcome:
-        return TooLate.ENDED
-    is_hopeless = VolumeRestore(raw).condition("Stalled").reason in _NO_WAY_FORWARD
-    return TooLate.SWAPPING if ClaimRestore(raw).swap.decision is Decision.CONFIRMED and not is_hopeless else None
+        return CancelRefusal.ENDED
+    is_hopeless = VolumeRestore(raw).condition("Stalled").reason in _DEAD_END_REASONS
+    return (
+        CancelRefusal.SWAPPING
+        if PvcRestore(raw).swap.decision is RollbackDecision.CONFIRMED and not is_hopeless
+        else None
+    )
 
 
-def cancel(cluster: Cluster, raw: Raw) -> TooLate | None:
+def cancel(cluster: Cluster, raw: Raw) -> CancelRefusal | None:
     """Set spec.cancel on the object with this UID and return None, or return why it is too late. Idempotent."""
-    if not (refusal := too_late(raw)):
+    if not (refusal := cancel_refusal(raw)):
         change = {"metadata": {"uid": raw["metadata"]["uid"]}, "spec": {"cancel": True}}
         cluster.api.merge_patch(cluster.path(raw), change)
     return refusal

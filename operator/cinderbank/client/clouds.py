@@ -12,14 +12,14 @@ from pathlib import Path
 
 import yaml
 
-from cinderbank.errors import InvalidSpec, naming
+from cinderbank.errors import InvalidSpec, prefix_errors
 from cinderbank.jobs.job import JobCloud
-from cinderbank.openstack.session import SYSTEM_AUTHORITIES, Connection, auth_plugin, connect, known_in, parse_cloud
-from cinderbank.openstack.user_clouds import VARIABLES, UserCloud, find_cloud, unusable_variables
+from cinderbank.openstack.session import SYSTEM_CA_FILES, Connection, auth_plugin, connect, parse_cloud, recognized_keys
+from cinderbank.openstack.user_clouds import VARIABLES, UserCloud, find_cloud, unusable_variables_hint
 from cinderbank.process import secret_files
 from cinderbank.text_files import read_text
 
-MOST_CA_BYTES = 4 << 20
+MAX_CA_BYTES = 4 << 20
 
 
 def read_cloud(path: Path | None, name: str | None, warn: Callable[[str], None] = lambda _: None) -> JobCloud:
@@ -28,7 +28,7 @@ def read_cloud(path: Path | None, name: str | None, warn: Callable[[str], None] 
     try:
         return _read_cloud(path, name, warn)
     except InvalidSpec as error:
-        error.message += unusable_variables()
+        error.message += unusable_variables_hint()
         raise
 
 
@@ -41,7 +41,7 @@ def _read_cloud(path: Path | None, name: str | None, warn: Callable[[str], None]
     is_by_password = "password" in entry.get("auth_type", "password") and auth.keys() & {"username", "user_id"}
     if is_by_password and not auth.keys() & {"password", "token", "application_credential_secret"}:
         if not sys.stdin.isatty():
-            notes = [f"auth.{key} is misspelled" for key in known_in(auth, ["password"])]
+            notes = [f"auth.{key} is misspelled" for key in recognized_keys(auth, ["password"])]
             if os.environ.get("OS_PASSWORD"):
                 notes.append("OS_PASSWORD is for the other cloud that OS_AUTH_URL names")
             raise InvalidSpec(
@@ -50,25 +50,25 @@ def _read_cloud(path: Path | None, name: str | None, warn: Callable[[str], None]
             )
         entry["auth"] = auth | {"password": getpass(f"Password for cloud {found.name!r}: ")}
     content = yaml.safe_dump({"clouds": {found.name: entry}}).encode()
-    with _in_terms_of(source):
+    with _prefix_errors(source):
         auth_plugin(parse_cloud(content, found.name))
-    return JobCloud(found.name, content, _authorities(found, str(cacert or "")), source)
+    return JobCloud(found.name, content, _read_ca_bundle(found, str(cacert or "")), source)
 
 
-def _authorities(cloud: UserCloud, cacert: str) -> bytes | None:
-    if not cacert or cacert in SYSTEM_AUTHORITIES:
+def _read_ca_bundle(cloud: UserCloud, cacert: str) -> bytes | None:
+    if not cacert or cacert in SYSTEM_CA_FILES:
         return None
     path = Path(os.path.expanduser(cacert))
     if cloud.path and (sibling := cloud.path.parent / path).exists():
         path = sibling
-    return read_text(path, MOST_CA_BYTES).encode()
+    return read_text(path, MAX_CA_BYTES).encode()
 
 
 @contextmanager
-def _in_terms_of(source: str) -> Iterator[None]:
+def _prefix_errors(source: str) -> Iterator[None]:
     """Prefix errors with `source`. For an openrc, replace the keys of a clouds.yaml in them with variable names."""
     try:
-        with naming(source):
+        with prefix_errors(source):
             yield
     except InvalidSpec as error:
         if source == VARIABLES:
@@ -79,10 +79,10 @@ def _in_terms_of(source: str) -> Iterator[None]:
 
 
 @contextmanager
-def connected(cloud: JobCloud) -> Iterator[Connection]:
+def open_connection(cloud: JobCloud) -> Iterator[Connection]:
     """Log in to the cloud and yield the connection. Raises InvalidSpec, AuthRefused, Forbidden, Unavailable."""
     with secret_files({"cacert": cloud.authorities} if cloud.authorities else {}) as folder:
-        with _in_terms_of(cloud.secret):
+        with _prefix_errors(cloud.secret):
             entry = parse_cloud(cloud.clouds_yaml, cloud.name)
             connection = connect(entry, cacert=folder / "cacert" if cloud.authorities else None)
         with closing(connection):

@@ -14,7 +14,16 @@ from urllib.parse import unquote
 
 from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.kinds import RESOURCES
-from cinderbank.api.view import AnyKind, BackupBank, Run, VolumeBackup, VolumeBackupPolicy, stored, typed, view
+from cinderbank.api.view import (
+    AnyKind,
+    BackupBank,
+    RunView,
+    VolumeBackup,
+    VolumeBackupPolicy,
+    raw_json,
+    view_as,
+    view_by_kind,
+)
 from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, VolumeBackupSpec
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.jobs.job import JobCloud
@@ -27,7 +36,7 @@ from cinderbank.kube.objects import (
     VOLUME_STANDBY,
     Raw,
 )
-from cinderbank.kube.paths import GROUP_VERSION_PATH, collection_path, object_path, secret_path
+from cinderbank.kube.paths import GROUP_VERSION_PATH, kind_path, object_path, secret_path
 from cinderbank.model import API_VERSION, GROUP
 
 CLOUD_ANNOTATION = f"{GROUP}/cloud"
@@ -41,18 +50,18 @@ NOT_INSTALLED = (
     f"cinderbank is not installed in this cluster; docs/tutorial.md explains how to install it. {WITHOUT_CLUSTER}"
 )
 POLL_SECONDS = 1.0
-MOST_GETS = 50
+MAX_GETS_PER_POLL = 50
 """Above this number, the objects of one kind are polled with one list request."""
 _NAME = re.compile("[a-z0-9][a-z0-9.-]*")
 
-WORDS = {each.kind: re.findall("[A-Z][a-z]+", each.kind)[-1].lower() for each in RESOURCES}
+KIND_WORDS = {each.kind: re.findall("[A-Z][a-z]+", each.kind)[-1].lower() for each in RESOURCES}
 """What the commands call each kind: bank, backup, restore, check, policy, point."""
 KINDS = {
     name: each.kind
     for each in RESOURCES
     for name in (
-        WORDS[each.kind],
-        each.plural[len(each.kind) - len(WORDS[each.kind]) :],
+        KIND_WORDS[each.kind],
+        each.plural[len(each.kind) - len(KIND_WORDS[each.kind]) :],
         each.short_name,
         each.kind.lower(),
         each.plural,
@@ -61,30 +70,30 @@ KINDS = {
 """The kind for each of these words, for its plural, and for the names that kubectl accepts."""
 
 
-def kind_named(word: str) -> str:
+def parse_kind(word: str) -> str:
     """Return the kind for a word such as backup or vbk. Raises InvalidSpec."""
     if word.lower() not in KINDS:
-        raise InvalidSpec(f"{word!r} is not a kind; the kinds are: {', '.join(WORDS.values())}")
+        raise InvalidSpec(f"{word!r} is not a kind; the kinds are: {', '.join(KIND_WORDS.values())}")
     return KINDS[word.lower()]
 
 
-def kind_and_name(given: str) -> tuple[str | None, str]:
+def split_kind_name(given: str) -> tuple[str | None, str]:
     """Split KIND/NAME. Anything else is a name, as that of a volume may contain a slash."""
     word, _, name = given.partition("/")
     return (KINDS[word.lower()], name) if name and word.lower() in KINDS else (None, given)
 
 
-def unserved(kind: str) -> tuple[type[Exception], ...]:
+def unserved_errors(kind: str) -> tuple[type[Exception], ...]:
     """Return the errors which only mean that the CRDs or the user's Role are older than this kind."""
     return (Forbidden, SourceGone) if kind == VOLUME_STANDBY else ()
 
 
 def title(raw: Raw) -> str:
     """Return how commands name this object, such as backup/db-x7k2p."""
-    return f"{WORDS[raw['kind']]}/{raw['metadata']['name']}"
+    return f"{KIND_WORDS[raw['kind']]}/{raw['metadata']['name']}"
 
 
-def at(raw: Mapping[str, Any] | None, path: str) -> Any:
+def value_at(raw: Mapping[str, Any] | None, path: str) -> Any:
     """Return the value at a path such as spec.template.spec.containers, or None. It is for objects that are not ours,
     and for paths that are data. `api.view` reads our objects through their types."""
     found: Any = raw
@@ -95,20 +104,20 @@ def at(raw: Mapping[str, Any] | None, path: str) -> Any:
 
 def condition(raw: Raw, name: str) -> Raw:
     """Return the condition of this type, or an empty dict."""
-    return dict(stored(AnyKind(raw).condition(name)))
+    return dict(raw_json(AnyKind(raw).condition(name)))
 
 
-def is_over(raw: Raw) -> bool:
+def has_ended(raw: Raw) -> bool:
     """Return True for a backup or a restore that has ended."""
-    found = typed(raw)
-    return isinstance(found, Run) and found.status.completed_at is not None
+    found = view_by_kind(raw)
+    return isinstance(found, RunView) and found.status.completed_at is not None
 
 
-def new(kind: str, label: str, spec: Mapping[str, Any], volume_name: str = "") -> Raw:
+def new_object(kind: str, label: str, spec: Mapping[str, Any], volume_name: str = "") -> Raw:
     """Return an object to create. Its name is `label`, which may be any text, with a suffix from the API server."""
-    name = re.sub("[^a-z0-9]+", "-", label.lower())[:50].strip("-") or WORDS[kind]
+    name = re.sub("[^a-z0-9]+", "-", label.lower())[:50].strip("-") or KIND_WORDS[kind]
     metadata: Raw = {"generateName": f"{name}-"}
-    if volume_name and at(spec, "source.volumeID"):
+    if volume_name and value_at(spec, "source.volumeID"):
         metadata["annotations"] = {VOLUME_NAME_ANNOTATION: volume_name}
     return {"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": dict(spec)}
 
@@ -123,15 +132,15 @@ class Cluster:
     def all(self, kind: str, selector: str = "", *, everywhere: bool = False) -> Iterator[Raw]:
         """Yield the objects of one of our kinds. Raises InvalidSpec if the cluster does not know the kind."""
         try:
-            path = collection_path(kind, None if everywhere else self.namespace)
-            yield from map(_lean, self.api.list_all(path, selector))
+            path = kind_path(kind, None if everywhere else self.namespace)
+            yield from map(_strip_managed_fields, self.api.list_all(path, selector))
         except SourceGone:
             self.require_installed()
             raise
 
     def all_if_served(self, kind: str, selector: str = "", *, everywhere: bool = False) -> Iterator[Raw]:
         """Yield the objects of a kind, or none if the CRDs or the user's Role are older than the kind."""
-        with suppress(*unserved(kind)):
+        with suppress(*unserved_errors(kind)):
             yield from self.all(kind, selector, everywhere=everywhere)
 
     def require_installed(self) -> None:
@@ -140,21 +149,23 @@ class Cluster:
 
     def get(self, kind: str, name: str) -> Raw | None:
         found = self.api.get(object_path(kind, self.namespace, name)) if _NAME.fullmatch(name) else None
-        return found and _lean(found)
+        return found and _strip_managed_fields(found)
 
     def create(self, body: Raw) -> Raw:
         """Create an object. Raises InvalidSpec also for an unknown field, which would otherwise be dropped silently."""
-        return _lean(self.api.create(f"{collection_path(body['kind'], self.namespace)}?fieldValidation=Strict", body))
+        return _strip_managed_fields(
+            self.api.create(f"{kind_path(body['kind'], self.namespace)}?fieldValidation=Strict", body)
+        )
 
     def path(self, raw: Raw) -> str:
         return object_path(raw["kind"], raw["metadata"]["namespace"], raw["metadata"]["name"])
 
     def find(self, given: str) -> Raw:
         """Return the object KIND/NAME, or the only object with this NAME. Raises SourceGone, InvalidSpec."""
-        kind, name = kind_and_name(given)
+        kind, name = split_kind_name(given)
         found: list[Raw] = []
-        for each in [kind] if kind else WORDS:
-            with suppress(*(() if kind else unserved(each))):
+        for each in [kind] if kind else KIND_WORDS:
+            with suppress(*(() if kind else unserved_errors(each))):
                 found += filter(None, [self.get(each, name)])
         if len(found) > 1:
             raise InvalidSpec(f"several objects have the name {name!r}; write {' or '.join(map(title, found))}")
@@ -177,7 +188,7 @@ class Cluster:
     def require_writable(self, backup_specs: Iterable[Raw]) -> None:
         """Raise InvalidSpec (BankReadOnly, BankNotWritable) if one of these specs requests a new backup in a bank that
         cannot be written. A BackupBank that is missing, or that the user may not read, is left to the operator."""
-        specs = (view(VolumeBackupSpec, each) for each in backup_specs)
+        specs = (view_as(VolumeBackupSpec, each) for each in backup_specs)
         for name in sorted({each.bank_ref.name for each in specs if each.bank_ref.name and not each.backup_id}):
             with suppress(Forbidden):
                 bank = BackupBank(self.get(BACKUP_BANK, name))
@@ -195,7 +206,7 @@ class Cluster:
         """Return the default cloudCredentialsRef: the one that `init` has noted on the bank, else the one that the
         objects of the namespace use, else that of the samples. Raises InvalidSpec if the objects use several."""
         if annotation := BackupBank(bank).metadata.annotations.get(CLOUD_ANNOTATION):
-            return credentials_named(annotation)
+            return parse_credentials(annotation)
         for kind in (VOLUME_BACKUP_POLICY, VOLUME_BACKUP, VOLUME_RESTORE):
             used = sorted(set(map(credentials_of, self.all(kind))))
             if len(used) > 1:
@@ -203,8 +214,8 @@ class Cluster:
                     f"namespace {self.namespace} uses several clouds; choose one with --credentials: {', '.join(used)}"
                 )
             if used:
-                return credentials_named(used[0])
-        return credentials_named("openstack")
+                return parse_credentials(used[0])
+        return parse_credentials("openstack")
 
     def secret(self, name: str) -> dict[str, bytes] | None:
         found = self.api.get(secret_path(self.namespace, name))
@@ -227,17 +238,17 @@ class Cluster:
             time.sleep(pause)
             with suppress(Unavailable):
                 began = time.monotonic()
-                listed = self._listed([raw for raw in current if not is_over(raw)])
+                listed = self._list_if_many([raw for raw in current if not has_ended(raw)])
                 current = [
-                    raw if is_over(raw) else listed.get(raw["metadata"]["uid"]) or self.again(raw) for raw in current
+                    raw if has_ended(raw) else listed.get(raw["metadata"]["uid"]) or self.again(raw) for raw in current
                 ]
                 pause = max(POLL_SECONDS, min(time.monotonic() - began, POLL_SECONDS * 10))
 
-    def _listed(self, objects: Sequence[Raw]) -> dict[str, Raw]:
+    def _list_if_many(self, objects: Sequence[Raw]) -> dict[str, Raw]:
         """Return the current objects by UID, but only of kinds with so many objects that a list is cheaper."""
         uids, found = {raw["metadata"]["uid"] for raw in objects}, dict[str, Raw]()
         for kind, count in Counter(raw["kind"] for raw in objects).items():
-            if count > MOST_GETS:
+            if count > MAX_GETS_PER_POLL:
                 with suppress(Forbidden):  # the user may be allowed to get them, but not to list them
                     found |= {raw["metadata"]["uid"]: raw for raw in self.all(kind) if raw["metadata"]["uid"] in uids}
         return found
@@ -253,29 +264,29 @@ class Cluster:
         return found
 
 
-def _lean(raw: Raw) -> Raw:
+def _strip_managed_fields(raw: Raw) -> Raw:
     """Remove managedFields, as kubectl does. They are half of an object."""
     raw["metadata"].pop("managedFields", None)
     return raw
 
 
-_CREDENTIALS = ("secretName", "cloudName", "nodesCloudName")
+_CREDENTIAL_FIELDS = ("secretName", "cloudName", "nodesCloudName")
 
 
 def credentials_of(raw: Raw) -> str:
     """Return the cloudCredentialsRef of an object as text; empty if its kind has none."""
     own, of_template = VolumeBackup(raw).spec, VolumeBackupPolicy(raw).spec.template.spec
-    return credentials_text(stored(own.cloud_credentials_ref) or stored(of_template.cloud_credentials_ref))
+    return format_credentials(raw_json(own.cloud_credentials_ref) or raw_json(of_template.cloud_credentials_ref))
 
 
-def credentials_text(reference: Mapping[str, str]) -> str:
+def format_credentials(reference: Mapping[str, str]) -> str:
     """Convert a cloudCredentialsRef to SECRET[/CLOUD[/NODES]]. A slash within a name becomes %2F, as in a URL."""
-    names = (reference.get(each, "").replace("%", "%25").replace("/", "%2F") for each in _CREDENTIALS)
+    names = (reference.get(each, "").replace("%", "%25").replace("/", "%2F") for each in _CREDENTIAL_FIELDS)
     return "/".join(names).rstrip("/")
 
 
-def credentials_named(given: str) -> dict[str, str]:
+def parse_credentials(given: str) -> dict[str, str]:
     """Convert SECRET[/CLOUD[/NODES]] to a cloudCredentialsRef."""
     defaults = {"secretName": "openstack", "cloudName": "openstack"}
     names = map(unquote, given.split("/", 2))
-    return defaults | {field: name for field, name in zip(_CREDENTIALS, names, strict=False) if name}
+    return defaults | {field: name for field, name in zip(_CREDENTIAL_FIELDS, names, strict=False) if name}

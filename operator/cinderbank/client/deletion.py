@@ -19,13 +19,13 @@ from cinderbank.api.view import (
     VolumeRestore,
     VolumeStandby,
     or_empty,
-    typed,
+    view_by_kind,
 )
-from cinderbank.client.advice import has_failed, problems
-from cinderbank.client.cluster import Cluster, new, title
+from cinderbank.client.advice import find_problems, has_failed
+from cinderbank.client.cluster import Cluster, new_object, title
 from cinderbank.client.creation import create_once
-from cinderbank.client.object_lock import after_deletion, is_locked, shown_time
-from cinderbank.client.pvc.swaps import ClaimRestore, digest
+from cinderbank.client.object_lock import format_utc, is_locked, locked_data_note
+from cinderbank.client.pvc.rollbacks import PvcRestore, digest
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.client import spec_patch
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
@@ -33,14 +33,14 @@ from cinderbank.lineage import NOT_OWNER, OBJECT_TAG
 from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.restore.steps import OnDelete
 
-CONFLICTS = 5
+MAX_CONFLICT_RETRIES = 5
 """A running backup changes its status all the time."""
-PATIENCE_SECONDS = 120.0
+OPERATOR_TIMEOUT_SECONDS = 120.0
 """How long to wait for the operator to process a VolumeBackup, for example to find its backup in the bank."""
 
 
 @dataclass(frozen=True, slots=True)
-class Deletion:
+class DeletionPlan:
     raw: Raw
     """The object. A RecoveryPoint only if its backup has no VolumeBackup."""
     effect: str
@@ -49,63 +49,65 @@ class Deletion:
     """True if data is deleted too: a backup, a restored volume or standby volumes."""
 
 
-def deletion_of(cluster: Cluster, raw: Raw, *, keeps_data: bool = False) -> Deletion:
+def plan_deletion(cluster: Cluster, raw: Raw, *, keeps_data: bool = False) -> DeletionPlan:
     """Describe what deleting this object would do, and change nothing. Raises InvalidSpec if it is not allowed."""
-    match typed(raw):
+    match view_by_kind(raw):
         case RecoveryPoint() as point:
-            return _of_point(cluster, point, keeps_data=keeps_data)
+            return _plan_for_point(cluster, point, keeps_data=keeps_data)
         case VolumeBackup() as backup:
-            return _of_backup(cluster, backup, keeps_data=keeps_data)
+            return _plan_for_backup(cluster, backup, keeps_data=keeps_data)
         case VolumeRestore() as restore:
-            return _of_restore(restore, keeps_data=keeps_data)
+            return _plan_for_restore(restore, keeps_data=keeps_data)
         case VolumeBackupPolicy():
-            return Deletion(raw, "Its scheduled backups and retention stop. Its backups stay.")
+            return DeletionPlan(raw, "Its scheduled backups and retention stop. Its backups stay.")
         case VolumeStandby() as standby if standby.spec.deletion_policy == "Delete" and not keeps_data:
-            return Deletion(raw, "Its standby volumes are deleted, as spec.deletionPolicy specifies.", erases=True)
+            return DeletionPlan(raw, "Its standby volumes are deleted, as spec.deletionPolicy specifies.", erases=True)
         case VolumeStandby():
-            return Deletion(raw, "Its updates stop. Its standby volumes stay.")
+            return DeletionPlan(raw, "Its updates stop. Its standby volumes stay.")
         case BackupBank():
-            return Deletion(raw, "Backups and restores with this bank stop. The bucket and the Secrets stay.")
-    return Deletion(raw, "The check stops, and its result is deleted. Damage that it found stays recorded in the bank.")
+            return DeletionPlan(raw, "Backups and restores with this bank stop. The bucket and the Secrets stay.")
+    return DeletionPlan(
+        raw, "The check stops, and its result is deleted. Damage that it found stays recorded in the bank."
+    )
 
 
-def _of_backup(cluster: Cluster, backup: VolumeBackup, *, keeps_data: bool) -> Deletion:
+def _plan_for_backup(cluster: Cluster, backup: VolumeBackup, *, keeps_data: bool) -> DeletionPlan:
     raw, status = dict(backup.raw), backup.status
     if has_failed(raw):
-        return Deletion(raw, "It has no data in the bank.")
+        return DeletionPlan(raw, "It has no data in the bank.")
     if backup.spec.hold:
         raise InvalidSpec(
             f"{title(raw)} is held. To release it: kubectl -n {backup.metadata.namespace} patch vbk"
             f""" {backup.metadata.name} --type merge -p '{{"spec":{{"hold":false}}}}'"""
         )
     if not status.outcome:
-        return Deletion(raw, "It is canceled, and the data that it has stored is deleted.", erases=not keeps_data)
+        return DeletionPlan(raw, "It is canceled, and the data that it has stored is deleted.", erases=not keeps_data)
     if keeps_data:
-        return Deletion(raw, f"Backup {status.backup_id} stays in the bank.")
-    bank = _spec_of(cluster, backup.spec.bank_ref.name)
-    _refuse_past(backup.spec.bank_ref.name, bank, ", or delete only the object with --keep-data")
+        return DeletionPlan(raw, f"Backup {status.backup_id} stays in the bank.")
+    bank = _read_bank_spec(cluster, backup.spec.bank_ref.name)
+    _refuse_past_view(backup.spec.bank_ref.name, bank, ", or delete only the object with --keep-data")
     source, backup_id, now = or_empty(status.source, SourceVolume), status.backup_id or "", datetime.now(UTC)
-    effect = _erased(backup_id, source.name or source.id, status.locked_until, now)
+    effect = _describe_erasure(backup_id, source.name or source.id, status.locked_until, now)
     names = [each.bank_ref.name for each in backup.spec.copies or ()]
     effect += "".join(f" Its copy in bank/{name} is also deleted." for name in names)
-    effect += after_deletion("The backup", status.locked_until, now)
+    effect += locked_data_note("The backup", status.locked_until, now)
     for copy in (each for each in status.copies or () if each.bank in names):
-        effect += after_deletion(f"The copy in bank/{copy.bank}", copy.locked_until, now)
-    return Deletion(raw, effect + _of_copy(cluster, bank, backup_id, now), erases=True)
+        effect += locked_data_note(f"The copy in bank/{copy.bank}", copy.locked_until, now)
+    return DeletionPlan(raw, effect + _copy_effect(cluster, bank, backup_id, now), erases=True)
 
 
-def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> Deletion:
+def _plan_for_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> DeletionPlan:
     raw, spec = dict(point.raw), point.spec
     for backup in map(VolumeBackup, cluster.all(VOLUME_BACKUP)):
         key = backup.spec.bank_ref.name, backup.status.site, backup.status.backup_id
         if key == (spec.bank_ref.name, spec.site, spec.backup_id):
-            return _of_backup(cluster, backup, keeps_data=keeps_data)
+            return _plan_for_backup(cluster, backup, keeps_data=keeps_data)
     if keeps_data:
         raise InvalidSpec(
             f"{title(raw)} only represents a backup in the bank, and is recreated while that backup exists"
         )
     bank = BackupBank(cluster.bank(spec.bank_ref.name))
-    _refuse_past(bank.metadata.name, bank.spec)
+    _refuse_past_view(bank.metadata.name, bank.spec)
     if bank.spec.site != spec.site or is_read_only(bank.spec):
         reason = "is read-only" if bank.spec.site == spec.site else f"belongs to site {bank.spec.site}"
         raise InvalidSpec(
@@ -118,17 +120,17 @@ def _of_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool) -> De
         creator not in ("", cluster.namespace)
     )
     until, now = point.status.locked_until, datetime.now(UTC)
-    effect = _erased(spec.backup_id, point.status.volume_name or spec.volume_id, until, now)
-    effect += foreign + after_deletion("The backup", until, now)
-    return Deletion(raw, effect + _of_copy(cluster, bank.spec, spec.backup_id, now), True)
+    effect = _describe_erasure(spec.backup_id, point.status.volume_name or spec.volume_id, until, now)
+    effect += foreign + locked_data_note("The backup", until, now)
+    return DeletionPlan(raw, effect + _copy_effect(cluster, bank.spec, spec.backup_id, now), True)
 
 
-def _erased(backup_id: str, volume: str, locked_until: datetime | None, now: datetime) -> str:
+def _describe_erasure(backup_id: str, volume: str, locked_until: datetime | None, now: datetime) -> str:
     permanently = "" if is_locked(locked_until, now) else " permanently"
     return f"Backup {backup_id} of volume {volume!r} is deleted from the bank{permanently}."
 
 
-def _spec_of(cluster: Cluster, bank: str) -> BackupBankSpec:
+def _read_bank_spec(cluster: Cluster, bank: str) -> BackupBankSpec:
     """Return the spec of a BackupBank, or an empty one if the object is missing or may not be read."""
     raw = None
     with suppress(Forbidden):
@@ -136,10 +138,10 @@ def _spec_of(cluster: Cluster, bank: str) -> BackupBankSpec:
     return BackupBank(raw).spec
 
 
-def _refuse_past(name: str, bank: BackupBankSpec, hint: str = "") -> None:
+def _refuse_past_view(name: str, bank: BackupBankSpec, hint: str = "") -> None:
     if bank.at is not None:
         raise InvalidSpec(
-            f"bank/{name} is read-only: it is a point-in-time view of the bucket at {shown_time(bank.at)}. Delete the"
+            f"bank/{name} is read-only: it is a point-in-time view of the bucket at {format_utc(bank.at)}. Delete the"
             f" backup through a BackupBank without spec.at{hint}",
             reason="BankReadOnly",
         )
@@ -150,55 +152,57 @@ def namespace_of(point: RecoveryPoint) -> str:
     return (point.status.tags.get(OBJECT_TAG) or point.status.claim or "").partition("/")[0]
 
 
-def _of_copy(cluster: Cluster, bank: BackupBankSpec, backup_id: str, now: datetime) -> str:
+def _copy_effect(cluster: Cluster, bank: BackupBankSpec, backup_id: str, now: datetime) -> str:
     """Describe what happens to the backup's copy in the bank of spec.copyTo. Only its RecoveryPoint shows its lock."""
     if bank.copy_to is None:
         return ""
     name, until = bank.copy_to.name, None
-    if is_read_only(_spec_of(cluster, name)):
+    if is_read_only(_read_bank_spec(cluster, name)):
         return f" A copy in bank/{name} stays, because that bank is read-only."
     with suppress(Forbidden):
         points = map(RecoveryPoint, cluster.all(RECOVERY_POINT, f"{BANK_LABEL}={name},{BACKUP_ID_LABEL}={backup_id}"))
         until = next((each.status.locked_until for each in points if each.spec.site == bank.site), None)
-    return f" Its copy in bank/{name} is deleted after 7 days." + after_deletion("That copy", until, now)
+    return f" Its copy in bank/{name} is deleted after 7 days." + locked_data_note("That copy", until, now)
 
 
-def _of_restore(restore: VolumeRestore, *, keeps_data: bool) -> Deletion:
+def _plan_for_restore(restore: VolumeRestore, *, keeps_data: bool) -> DeletionPlan:
     raw, status = dict(restore.raw), restore.status
-    pvc_restore = ClaimRestore(raw)
+    pvc_restore = PvcRestore(raw)
     if not status.outcome:
-        return Deletion(
+        return DeletionPlan(
             raw, "Its rollback is completed first." if pvc_restore.is_committed else "It is canceled and cleaned up."
         )
     if has_failed(raw) or restore.spec.drill or restore.spec.dry_run:
-        return Deletion(raw, "No volume changes.")
+        return DeletionPlan(raw, "No volume changes.")
     if restore.spec.standby is StandbyMode.UPDATE:
-        return Deletion(
+        return DeletionPlan(
             raw, "Its standby repeats the update. Until then, a failover without the bank lacks the metadata."
         )
     if restore.spec.on_delete is OnDelete.DELETE and not keeps_data and not restore.spec.source.undo_ref:
-        return Deletion(raw, f"Volume {status.created_volume_id} is deleted, as spec.onDelete specifies.", erases=True)
+        return DeletionPlan(
+            raw, f"Volume {status.created_volume_id} is deleted, as spec.onDelete specifies.", erases=True
+        )
     undo = " `rollback --undo` will no longer be possible." * pvc_restore.is_swap
-    return Deletion(raw, f"The restored volume stays.{undo}")
+    return DeletionPlan(raw, f"The restored volume stays.{undo}")
 
 
-def begin(cluster: Cluster, deletion: Deletion) -> Raw:
+def begin_deletion(cluster: Cluster, deletion: DeletionPlan) -> Raw:
     """Request the deletion, and return the object that disappears when all is done. Raises SourceGone if it is gone
     already, and Unavailable if the operator does not respond."""
-    found = typed(deletion.raw)
-    raw = _stand_in(cluster, found) if isinstance(found, RecoveryPoint) else cluster.again(deletion.raw)
-    match typed(raw):
+    found = view_by_kind(deletion.raw)
+    raw = _adopt_backup(cluster, found) if isinstance(found, RecoveryPoint) else cluster.again(deletion.raw)
+    match view_by_kind(raw):
         case VolumeBackup() as backup if deletion.erases:
             if backup.status.ignores_delete:  # cleared only when the operator has seen Retain
-                raw = _changed(cluster, raw, deletionPolicy="Retain")
-                raw = _awaited(cluster, raw, lambda it: not it.status.ignores_delete)
-            raw = _changed(cluster, raw, deletionPolicy="Delete")
+                raw = _patch_spec(cluster, raw, deletionPolicy="Retain")
+                raw = _wait_until(cluster, raw, lambda it: not it.status.ignores_delete)
+            raw = _patch_spec(cluster, raw, deletionPolicy="Delete")
         case VolumeBackup() if not has_failed(raw):
-            raw = _changed(cluster, raw, deletionPolicy="Retain")
+            raw = _patch_spec(cluster, raw, deletionPolicy="Retain")
         case VolumeStandby() if not deletion.erases:
-            raw = _changed(cluster, raw, deletionPolicy="Retain")
+            raw = _patch_spec(cluster, raw, deletionPolicy="Retain")
         case VolumeRestore() if not deletion.erases:
-            raw = _changed(cluster, raw, onDelete=OnDelete.DETACH.value)
+            raw = _patch_spec(cluster, raw, onDelete=OnDelete.DETACH.value)
     cluster.api.delete(cluster.path(raw), raw["metadata"]["uid"])
     return raw
 
@@ -206,12 +210,12 @@ def begin(cluster: Cluster, deletion: Deletion) -> Raw:
 class PendingDeletion:
     """Begins a deletion, and follows it to its end. Raises what `begin_deletion` raises."""
 
-    def __init__(self, cluster: Cluster, deletion: Deletion) -> None:
+    def __init__(self, cluster: Cluster, deletion: DeletionPlan) -> None:
         self._cluster = cluster
         self.deletion = deletion
-        self.raw = begin(cluster, deletion)
+        self.raw = begin_deletion(cluster, deletion)
 
-    def is_over(self, on_refused: Callable[[Deletion, str], None]) -> bool:
+    def is_over(self, on_refused: Callable[[DeletionPlan, str], None]) -> bool:
         """Poll the object, and return True once the deletion has ended. If the operator refuses to delete a backup that
         has another owner, delete only the object, and pass the reason to `on_refused`."""
         try:
@@ -221,29 +225,29 @@ class PendingDeletion:
         except SourceGone:
             self.finish()
             return True
-        refusal = next((each for each in problems(self.raw) if each.reason == NOT_OWNER), None)
+        refusal = next((each for each in find_problems(self.raw) if each.reason == NOT_OWNER), None)
         if refusal is None or self.raw["kind"] != VOLUME_BACKUP:
             return False
         with suppress(SourceGone, Unavailable):  # the operator does the same after a while
-            _changed(self._cluster, self.raw, deletionPolicy="Retain")
+            _patch_spec(self._cluster, self.raw, deletionPolicy="Retain")
         on_refused(self.deletion, refusal.message)
         return True
 
     def finish(self) -> None:
         """Remove a deleted backup from the catalog. A caller that does not wait for `is_over` calls this itself."""
         if self.deletion.erases and self.raw["kind"] == VOLUME_BACKUP:
-            forget_points(self._cluster, VolumeBackup(self.raw))
+            delete_recovery_points(self._cluster, VolumeBackup(self.raw))
 
 
-def _changed(cluster: Cluster, raw: Raw, **spec: str) -> Raw:
-    for _ in range(CONFLICTS):
+def _patch_spec(cluster: Cluster, raw: Raw, **spec: str) -> Raw:
+    for _ in range(MAX_CONFLICT_RETRIES):
         with suppress(Conflict):
             return cluster.api.merge_patch(cluster.path(raw), spec_patch(raw, **spec))
         raw = cluster.again(raw)
     return cluster.api.merge_patch(cluster.path(raw), spec_patch(raw, **spec))
 
 
-def _stand_in(cluster: Cluster, point: RecoveryPoint) -> Raw:
+def _adopt_backup(cluster: Cluster, point: RecoveryPoint) -> Raw:
     """Create a VolumeBackup that adopts the backup, since the operator deletes a backup only through one."""
     spec = point.spec
     backup_spec = {
@@ -254,10 +258,10 @@ def _stand_in(cluster: Cluster, point: RecoveryPoint) -> Raw:
     }
     # With a random name, a retry after a lost response would create a second object.
     named = {"metadata": {"name": f"delete-{spec.backup_id.lower()}-{digest(backup_spec)}"}}
-    created = create_once(cluster, new(VOLUME_BACKUP, "", backup_spec) | named)
+    created = create_once(cluster, new_object(VOLUME_BACKUP, "", backup_spec) | named)
     try:
         # The catalog may be behind. If the backup is gone already, there is only this object to delete.
-        return _awaited(cluster, created, lambda it: bool(it.status.adopted) or _has_found_nothing(it))
+        return _wait_until(cluster, created, lambda it: bool(it.status.adopted) or _has_found_nothing(it))
     except BaseException:
         cluster.api.delete(cluster.path(created), created["metadata"]["uid"])
         raise
@@ -267,7 +271,7 @@ def _has_found_nothing(backup: VolumeBackup) -> bool:
     return has_failed(dict(backup.raw)) and backup.condition("Ready").reason == "BackupNotFound"
 
 
-def forget_points(cluster: Cluster, deleted: VolumeBackup) -> None:
+def delete_recovery_points(cluster: Cluster, deleted: VolumeBackup) -> None:
     """Delete the RecoveryPoints of a backup that has been deleted, which would stay until the next sync."""
     if backup_id := deleted.status.backup_id or deleted.spec.backup_id:
         with suppress(Forbidden, Conflict, Unavailable):
@@ -276,13 +280,13 @@ def forget_points(cluster: Cluster, deleted: VolumeBackup) -> None:
                 cluster.api.delete(cluster.path(raw), raw["metadata"]["uid"])
 
 
-def _awaited(cluster: Cluster, raw: Raw, is_reached: Callable[[VolumeBackup], bool]) -> Raw:
-    deadline = time.monotonic() + PATIENCE_SECONDS
+def _wait_until(cluster: Cluster, raw: Raw, is_reached: Callable[[VolumeBackup], bool]) -> Raw:
+    deadline = time.monotonic() + OPERATOR_TIMEOUT_SECONDS
     while not is_reached(VolumeBackup(raw := cluster.again(raw))):
-        if problem := next((each for each in problems(raw) if not each.passes and has_failed(raw)), None):
+        if problem := next((each for each in find_problems(raw) if not each.passes and has_failed(raw)), None):
             raise InvalidSpec(problem.message, reason=problem.reason)
         if time.monotonic() > deadline:
-            reason = "".join(f" ({each.reason}: {each.message})" for each in problems(raw)[:1])
+            reason = "".join(f" ({each.reason}: {each.message})" for each in find_problems(raw)[:1])
             raise Unavailable(f"the operator has not processed {title(raw)}{reason}; the backup was not deleted")
         cluster.pause()
     return raw

@@ -35,13 +35,13 @@ _NEEDS_CLUSTER = re.compile(
 )
 
 
-def reworded(text: str) -> str:
+def reword_for_local_run(text: str) -> str:
     for phrase, instead in _PHRASES:
         text = re.sub(phrase, instead, text)
     return text
 
 
-def without_cluster(advice: str) -> str:
+def advice_without_cluster(advice: str) -> str:
     """Reword advice for a run without Kubernetes, and drop the sentences that still need a cluster."""
-    sentences = re.split(r"(?<=\.) (?=[A-Z`])", reworded(advice))
+    sentences = re.split(r"(?<=\.) (?=[A-Z`])", reword_for_local_run(advice))
     return " ".join(each for each in sentences if not _NEEDS_CLUSTER.search(each))

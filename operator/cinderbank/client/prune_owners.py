@@ -8,16 +8,16 @@ from datetime import datetime, timedelta
 
 from cinderbank.bank.catalog.listing import begun_at
 from cinderbank.client.catalog.from_bank import BackupRow
-from cinderbank.client.pruning import is_of_an_operator
+from cinderbank.client.pruning import is_operator_backup
 from cinderbank.errors import InvalidSpec
-from cinderbank.lineage import IMPORTER_TAG, maker_of
+from cinderbank.lineage import IMPORTER_TAG, creator_from_tags
 
 SILENT_AFTER = timedelta(days=8)
 """A command leaves no marker, so only its backups show that a project is active. This covers a weekly schedule."""
 
 
 @dataclass(frozen=True, slots=True)
-class Pruner:
+class PruneContext:
     """The caller of `bank prune`, and the other writers of its site."""
 
     now: datetime
@@ -37,16 +37,18 @@ class Pruner:
 
 
 def projects_of(backups: Iterable[BackupRow]) -> set[str]:
-    return {maker_of(each.point.tags).project for each in backups} - {""}
+    return {creator_from_tags(each.point.tags).project for each in backups} - {""}
 
 
-def recent_without_maker(backups: Iterable[BackupRow], now: datetime) -> list[BackupRow]:
+def recent_without_owner(backups: Iterable[BackupRow], now: datetime) -> list[BackupRow]:
     recent = (each for each in backups if _is_recent(each, now) and not each.point.unreadable)
     of_clouds = (each for each in recent if IMPORTER_TAG not in each.point.tags)
-    return [each for each in of_clouds if not is_of_an_operator(each) and not maker_of(each.point.tags).project]
+    return [
+        each for each in of_clouds if not is_operator_backup(each) and not creator_from_tags(each.point.tags).project
+    ]
 
 
-def refusals(backups: Sequence[BackupRow], pruner: Pruner) -> dict[str, str]:
+def prune_refusals(backups: Sequence[BackupRow], pruner: PruneContext) -> dict[str, str]:
     """Return, by backup ID, why a backup must not be pruned, as the end of a sentence that begins with "N backups".
     `backups` are all of one site. Raises InvalidSpec if it is not clear which of several projects is meant."""
     projects = projects_of(backups)
@@ -57,15 +59,15 @@ def refusals(backups: Sequence[BackupRow], pruner: Pruner) -> dict[str, str]:
         )
     own = pruner.project or next(iter(projects), "")
     active = projects_of(each for each in backups if _is_recent(each, pruner.now)) - {own}
-    other_writer = pruner.other_operator or _other_project(backups, active, pruner)
+    other_writer = pruner.other_operator or _describe_other_project(backups, active, pruner)
 
     def refusal(backup: BackupRow) -> str:
-        owner = maker_of(backup.point.tags)
+        owner = creator_from_tags(backup.point.tags)
         if (importer := backup.point.tags.get(IMPORTER_TAG)) is not None:
             other = f"were imported by another owner; to prune them, use --imported-by {importer[:64]}"
             return "" if importer == pruner.importer else other
-        if is_of_an_operator(backup):
-            return _of_operator(owner.namespace, pruner)
+        if is_operator_backup(backup):
+            return _operator_refusal(owner.namespace, pruner)
         if not owner.project:
             return other_writer and f"do not record their owner, and stay because {other_writer}"
         if owner.project in active:
@@ -81,11 +83,13 @@ def refusals(backups: Sequence[BackupRow], pruner: Pruner) -> dict[str, str]:
 
 def _has_older_writer(backups: Sequence[BackupRow], now: datetime) -> bool:
     """Return True if a recent backup records no owner although an earlier one records its project."""
-    first = min((each.point.key.backup_id for each in backups if maker_of(each.point.tags).project), default=None)
-    return first is not None and any(each.point.key.backup_id > first for each in recent_without_maker(backups, now))
+    first = min(
+        (each.point.key.backup_id for each in backups if creator_from_tags(each.point.tags).project), default=None
+    )
+    return first is not None and any(each.point.key.backup_id > first for each in recent_without_owner(backups, now))
 
 
-def _of_operator(namespace: str, pruner: Pruner) -> str:
+def _operator_refusal(namespace: str, pruner: PruneContext) -> str:
     text = "belong to an operator and are left to its retention"
     if not pruner.adopts:
         return f"{text}; once that operator is gone, --adopt includes them, even those that it held"
@@ -95,11 +99,11 @@ def _of_operator(namespace: str, pruner: Pruner) -> str:
     return active and f"{text}, because {active}"
 
 
-def _other_project(backups: Sequence[BackupRow], active: Collection[str], pruner: Pruner) -> str:
+def _describe_other_project(backups: Sequence[BackupRow], active: Collection[str], pruner: PruneContext) -> str:
     within = f"within {SILENT_AFTER.days} days"
     if active:
         return f"project {min(active)} has made a backup under this site name {within}"
-    for each in recent_without_maker(backups, pruner.now):
+    for each in recent_without_owner(backups, pruner.now):
         if pruner.volumes is not None and (volume_id := each.point.key.volume_id) not in pruner.volumes:
             return f"volume {volume_id}, which project {pruner.project} does not have, was backed up {within}"
     return ""

@@ -9,55 +9,69 @@ from zoneinfo import ZoneInfo
 
 from cinderbank import lineage
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
-from cinderbank.bank.catalog.listing import FUTURE, begun_at
+from cinderbank.bank.catalog.listing import MAX_ID_CLOCK_SKEW, begun_at
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.facts import VolumeId
-from cinderbank.policy.retention import LEAST_DELETES_PER_RUN, Retention, Verdict, judge, needed_together
+from cinderbank.policy.retention import (
+    MIN_DELETES_PER_RUN,
+    RetentionRules,
+    RetentionVerdict,
+    backups_in_kept_groups,
+    evaluate_retention,
+)
 from cinderbank.policy.volume_selection import Child, ChildState
 
 
-def verdicts_on(
-    backups: Sequence[BackupRow], retention: Retention, zone: ZoneInfo, now: datetime
-) -> tuple[Verdict, ...]:
+def retention_verdicts(
+    backups: Sequence[BackupRow], retention: RetentionRules, zone: ZoneInfo, now: datetime
+) -> tuple[RetentionVerdict, ...]:
     """Decide which backups of one site the retention rules keep. The name of a verdict's child is the backup ID. A
     damaged or unreadable backup never counts as good, and is never deleted."""
     begun: dict[str, datetime] = {}
     for each in sorted(backups, key=lambda it: it.point.at):
         begun.setdefault(_run_of(each), each.point.at)
-    children = [_child(each, begun[_run_of(each)], now) for each in backups]
+    children = [_to_child(each, begun[_run_of(each)], now) for each in backups]
     lineages = {each.volume_id: each.volume_id for each in children}
     rules = replace(retention, now=now)
-    return judge(rules, children, zone, needed=needed_together(rules, children, zone, lineages))
+    return evaluate_retention(rules, children, zone, needed=backups_in_kept_groups(rules, children, zone, lineages))
 
 
-def default_limit(backups: Sequence[BackupRow], last_deleted_at: datetime | None) -> int:
+def default_delete_limit(backups: Sequence[BackupRow], last_deleted_at: datetime | None) -> int:
     """Return how many backups one call may delete: enough to keep up with any schedule, but not a whole history after
     a typing error in the rules. Backups count as new since the site's last deletion, but for 1 to 8 days before the newest."""
     times = [begun_at(each.point.key.backup_id) for each in backups]
     if not times:
-        return LEAST_DELETES_PER_RUN
+        return MIN_DELETES_PER_RUN
     newest = max(times)
     since = min(max(last_deleted_at or newest, newest - timedelta(days=8)), newest - timedelta(days=1))
     volumes = {each.point.key.volume_id for each in backups}
-    return max(LEAST_DELETES_PER_RUN, 2 * len(volumes), 2 * sum(at > since for at in times))
+    return max(MIN_DELETES_PER_RUN, 2 * len(volumes), 2 * sum(at > since for at in times))
 
 
-def is_of_an_operator(backup: BackupRow) -> bool:
+def is_operator_backup(backup: BackupRow) -> bool:
     """Return True if an operator made the backup. Its VolumeBackup may have a hold, which the bank does not record."""
     point = backup.point
-    return lineage.OBJECT_TAG in point.tags or "/" in (lineage.run_of({}, point.backup_name) or "")
+    return lineage.OBJECT_TAG in point.tags or "/" in (lineage.run_id_from_tags({}, point.backup_name) or "")
 
 
 def _run_of(backup: BackupRow) -> str:
     point = backup.point
     return (
-        lineage.run_of(point.tags, point.backup_name) or (backup.server and backup.server.set_id) or point.key.backup_id
+        lineage.run_id_from_tags(point.tags, point.backup_name)
+        or (backup.server and backup.server.set_id)
+        or point.key.backup_id
     )
 
 
-def _child(backup: BackupRow, run_at: datetime, now: datetime) -> Child:
+def _to_child(backup: BackupRow, run_at: datetime, now: datetime) -> Child:
     point, server = backup.point, backup.server
-    state = ChildState.LOST if point.problem else ChildState.WORKING if point.at > now + FUTURE else ChildState.GOOD
+    state = (
+        ChildState.LOST
+        if point.problem
+        else ChildState.WORKING
+        if point.at > now + MAX_ID_CLOCK_SKEW
+        else ChildState.GOOD
+    )
     return Child(
         point.key.backup_id,
         point.key.backup_id,

@@ -11,7 +11,7 @@ from enum import IntEnum
 from cinderbank.runs.state import Phase
 
 
-class Verdict(IntEnum):
+class StatusVerdict(IntEnum):
     WELL = 0
     WAITS = 1
     PROBLEM = 2
@@ -20,7 +20,7 @@ class Verdict(IntEnum):
 BAD_IF_TRUE = frozenset({"Stalled", "SiteShared", "RolledBack"})
 """The condition types that should be False. All others should be True, except Reconciling, which repeats Ready."""
 
-ORDINARY = frozenset({
+ORDINARY_REASONS = frozenset({
     *(each.value for each in Phase if each is not Phase.FAILED),
     "Attaching", "BackingOff", "BindingClaim", "Freezing", "JobSuspended", "Settling", "Starting", "Thawing", "WaitingForSet",
     "StoppingPods", "WaitingForClaim",
@@ -31,7 +31,7 @@ ORDINARY = frozenset({
 })  # fmt: skip
 """Work in progress, or what the spec requests."""
 
-PASSING = frozenset({
+TRANSIENT_REASONS = frozenset({
     "NoCheckSlot", "NoCollectionSlot", "NoTransferSlot", "WaitingForQuota",
     "CheckRunning", "CollectionRunning", "TransferRunning", "PodEnding", "PodLost",
     "BackupNotCompleted", "CopiesMissing",
@@ -44,22 +44,28 @@ FLAWED_SUCCESS = frozenset({"Salvaged", "DrillFoundDifference"})
 """A problem even though the work is done."""
 
 
-def of_trouble(reason: str) -> Verdict:
+def classify_reason(reason: str) -> StatusVerdict:
     """Classify the reason for an unmet condition as normal, transient or a problem. Unknown reasons are problems."""
-    return Verdict.WELL if reason in ORDINARY else Verdict.WAITS if reason in PASSING else Verdict.PROBLEM
+    return (
+        StatusVerdict.WELL
+        if reason in ORDINARY_REASONS
+        else StatusVerdict.WAITS
+        if reason in TRANSIENT_REASONS
+        else StatusVerdict.PROBLEM
+    )
 
 
-def of_condition(type_: str, status: str, reason: str) -> Verdict:
+def classify_condition(type_: str, status: str, reason: str) -> StatusVerdict:
     if type_ in BAD_IF_TRUE:
-        return Verdict.PROBLEM if status == "True" else Verdict.WELL
+        return StatusVerdict.PROBLEM if status == "True" else StatusVerdict.WELL
     if type_ == "Reconciling" or (type_, reason) == ("Together", "SetPartial"):  # each large run has several sets
-        return Verdict.WELL
+        return StatusVerdict.WELL
     if status == "True":
-        return Verdict.PROBLEM if reason in FLAWED_SUCCESS else Verdict.WELL
-    verdict = of_trouble(reason)
+        return StatusVerdict.PROBLEM if reason in FLAWED_SUCCESS else StatusVerdict.WELL
+    verdict = classify_reason(reason)
     is_settled = type_ in ("Consistent", "Together")  # no wait changes how a snapshot was taken
-    return Verdict.PROBLEM if is_settled and verdict else verdict
+    return StatusVerdict.PROBLEM if is_settled and verdict else verdict
 
 
-def of_outcome(phase: str, reason: str) -> Verdict:
-    return Verdict.PROBLEM if phase == Phase.FAILED or reason in FLAWED_SUCCESS else Verdict.WELL
+def classify_outcome(phase: str, reason: str) -> StatusVerdict:
+    return StatusVerdict.PROBLEM if phase == Phase.FAILED or reason in FLAWED_SUCCESS else StatusVerdict.WELL

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 
 from cinderbank.api.view import AnyKind, VolumeBackup
 from cinderbank.client.advice import has_failed
-from cinderbank.client.cluster import Cluster, new, title
-from cinderbank.client.pvc.swaps import ClaimRestore, History, repeated
-from cinderbank.client.spec_overrides import merged, with_fields
+from cinderbank.client.cluster import Cluster, new_object, title
+from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory, build_retry_sets
+from cinderbank.client.spec_overrides import deep_merge, with_fields
 from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.lineage import BATCH_TAG
@@ -24,17 +24,17 @@ class RetryPlan:
     """The PVCs whose volumes are replaced."""
 
 
-def repeats_of(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str, str]] = ()) -> RetryPlan:
+def plan_retries(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str, str]] = ()) -> RetryPlan:
     """Plan the retry of failed runs, and change nothing. A rollback is retried as a whole set. Raises InvalidSpec."""
     found, rollbacks = RetryPlan(), set[str]()
     for raw in runs:
         run = AnyKind(raw)
         if not has_failed(raw):
             raise InvalidSpec(f"{title(raw)} is {run.status.phase}; only a Failed or Canceled object can be retried")
-        if raw["kind"] == VOLUME_RESTORE and ClaimRestore(raw).is_swap:
+        if raw["kind"] == VOLUME_RESTORE and PvcRestore(raw).is_swap:
             rollbacks.add(run.metadata.name)
             continue
-        spec = with_fields(raw["kind"], spec_alone(raw), fields)
+        spec = with_fields(raw["kind"], retry_spec(raw), fields)
         if raw["kind"] == VOLUME_BACKUP:
             cluster.require_writable([spec])
         if raw["spec"].keys() & {"set", "server"}:
@@ -44,18 +44,18 @@ def repeats_of(cluster: Cluster, runs: Iterable[Raw], fields: Sequence[tuple[str
             )
         is_same_volume = raw["kind"] == VOLUME_BACKUP and spec.get("source") == raw["spec"].get("source")
         volume_name = VolumeBackup(raw).volume_name if is_same_volume else ""
-        found.bodies.append(new(raw["kind"], run.metadata.generate_name or run.metadata.name, spec, volume_name))
+        found.bodies.append(new_object(raw["kind"], run.metadata.generate_name or run.metadata.name, spec, volume_name))
     if rollbacks:
-        retries = repeated(History(cluster.all(VOLUME_RESTORE)), rollbacks, fields)
-        found.claims = [ClaimRestore(each).claim for each in retries]
+        retries = build_retry_sets(RestoreHistory(cluster.all(VOLUME_RESTORE)), rollbacks, fields)
+        found.claims = [PvcRestore(each).claim for each in retries]
         found.notes.append(f"This replaces the volumes of {format_names(found.claims)}, and restarts their Pods.")
         found.bodies += retries
     return found
 
 
-def spec_alone(raw: Raw) -> Raw:
+def retry_spec(raw: Raw) -> Raw:
     """Return the spec without cancel, server, set and batch tag: a later snapshot must not complete the old run."""
     removed: Raw = {"cancel": None, "server": None, "set": None}
     if raw["kind"] == VOLUME_BACKUP and BATCH_TAG in VolumeBackup(raw).spec.tags:
         removed["tags"] = {BATCH_TAG: None}
-    return merged(raw["spec"], removed)
+    return deep_merge(raw["spec"], removed)

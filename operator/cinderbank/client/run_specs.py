@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from cinderbank.bank.layout import is_backup_id, is_uuid
-from cinderbank.client.cluster import credentials_text, kind_and_name
-from cinderbank.client.spec_overrides import merged, with_fields
+from cinderbank.client.cluster import format_credentials, split_kind_name
+from cinderbank.client.spec_overrides import deep_merge, with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
-from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
+from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
 
 
 @dataclass(kw_only=True)
@@ -28,13 +28,13 @@ class RunRequest:
 
 
 @dataclass(kw_only=True)
-class BackupRequest(RunRequest):
+class UserBackupRequest(RunRequest):
     description: str | None = None
     full: bool = False
 
 
 @dataclass(kw_only=True)
-class RestoreRequest(RunRequest):
+class UserRestoreRequest(RunRequest):
     """Restores the named volumes, backups and PVCs. restore/requests.py has the other modes."""
 
     as_of: datetime | None = None
@@ -61,7 +61,7 @@ class RestoreRequest(RunRequest):
         given = {"site": self.site, "as-of": as_of, "volume-type": self.type, "availability-zone": self.zone}
         given |= {
             "standby": self.standby,
-            "credentials": credentials_text(self.credentials) if self.credentials else "",
+            "credentials": format_credentials(self.credentials) if self.credentials else "",
         }
         given |= {"name": self.name, "to-pvc": self.to_claim, "size-gib": str(self.size_gib or "")}
         pairs = {"tag": self.tag, "map-class": self.map_class, "map-type": self.map_type, "map-zone": self.map_zone}
@@ -73,45 +73,47 @@ class RestoreRequest(RunRequest):
 STANDBY_MODES = {"auto": "Auto", "never": "Never", "as-is": "AsIs"}
 
 
-def backup_specs(arguments: BackupRequest, bank: str, credentials: Raw) -> dict[str, Raw]:
+def backup_specs(arguments: UserBackupRequest, bank: str, credentials: Raw) -> dict[str, Raw]:
     """Return the spec of a VolumeBackup for each volume and PVC of the request. Raises InvalidSpec."""
-    sources = {name: _volume(name) for name in arguments.volumes}
+    sources = {name: _volume_selector(name) for name in arguments.volumes}
     sources |= {f"claim/{name}": {"persistentVolumeClaim": {"name": name}} for name in arguments.claim}
     return {label: backup_spec(arguments, source, bank, credentials) for label, source in sources.items()}
 
 
-def backup_spec(arguments: BackupRequest, source: Raw, bank: str, credentials: Raw) -> Raw:
+def backup_spec(arguments: UserBackupRequest, source: Raw, bank: str, credentials: Raw) -> Raw:
     spec = {"source": source, "bankRef": {"name": bank}, "cloudCredentialsRef": credentials}
     chosen = {
         "tags": dict(arguments.tag) or None,
         "description": arguments.description,
         "incremental": "Full" if arguments.full else None,
     }
-    return with_fields(VOLUME_BACKUP, merged(spec, chosen), arguments.set)
+    return with_fields(VOLUME_BACKUP, deep_merge(spec, chosen), arguments.set)
 
 
-def _volume(name: str) -> Raw:
+def _volume_selector(name: str) -> Raw:
     return {"volumeID": name.lower()} if is_uuid(name.lower()) else {"volumeName": name}
 
 
-def restore_specs(arguments: RestoreRequest, bank: str, credentials: Raw, namespace: str = "") -> dict[str, Raw]:
+def restore_specs(arguments: UserRestoreRequest, bank: str, credentials: Raw, namespace: str = "") -> dict[str, Raw]:
     """Return the spec of a VolumeRestore for each volume and PVC of the request. Raises InvalidSpec."""
-    specs = {name: restore_spec(arguments, _source(arguments, bank, name), credentials) for name in arguments.volumes}
-    for given, source in _claims_given(arguments, namespace).items():
-        spec = claim_spec(arguments, bank, credentials, source)
-        specs[f"claim/{given}"] = merged({"target": {"persistentVolumeClaim": {"name": source[1]}}}, spec)
+    specs = {
+        name: restore_spec(arguments, _restore_source(arguments, bank, name), credentials) for name in arguments.volumes
+    }
+    for given, source in _parse_pvcs(arguments, namespace).items():
+        spec = pvc_spec(arguments, bank, credentials, source)
+        specs[f"claim/{given}"] = deep_merge({"target": {"persistentVolumeClaim": {"name": source[1]}}}, spec)
     return specs
 
 
-def claims_named(arguments: RestoreRequest, namespace: str) -> dict[str, tuple[str, str]]:
+def requested_pvcs(arguments: UserRestoreRequest, namespace: str) -> dict[str, tuple[str, str]]:
     """Return the source namespace and name of each --pvc, by the name that it gets here. Raises InvalidSpec."""
-    found = _claims_given(arguments, namespace).values()
+    found = _parse_pvcs(arguments, namespace).values()
     if arguments.to_claim and len(found) > 1:
         raise InvalidSpec(f"--to-pvc is for one PVC, but this command restores {len(found)}")
     return {arguments.to_claim or source[1]: source for source in found}
 
 
-def _claims_given(arguments: RestoreRequest, namespace: str) -> dict[str, tuple[str, str]]:
+def _parse_pvcs(arguments: UserRestoreRequest, namespace: str) -> dict[str, tuple[str, str]]:
     found, taken = {}, dict[str, str]()
     for given in arguments.claim:
         old, _, name = given.rpartition("/")
@@ -120,42 +122,42 @@ def _claims_given(arguments: RestoreRequest, namespace: str) -> dict[str, tuple[
                 f"--pvc: {taken[name]} and {given} would both become the PVC {name!r} of this namespace; restore each"
                 " with a command of its own, and with --namespace or --to-pvc"
             )
-        if (new := _mapped(arguments, "namespace").get(old, namespace)) != namespace:
+        if (new := _mapping_for(arguments, "namespace").get(old, namespace)) != namespace:
             raise InvalidSpec(f"--map-namespace {old}={new}: this restores into {namespace}; add --namespace {new}")
         found[given] = old or old_namespace(arguments, namespace), name
     return found
 
 
-def old_namespace(arguments: RestoreRequest, namespace: str) -> str:
+def old_namespace(arguments: UserRestoreRequest, namespace: str) -> str:
     """Return the namespace whose PVCs --map-namespace brings into this one. Raises InvalidSpec."""
-    mapping = _mapped(arguments, "namespace")
+    mapping = _mapping_for(arguments, "namespace")
     found = [old for old, new in mapping.items() if new == namespace]
     if mapping and len(found) != 1:
         raise InvalidSpec(f"--map-namespace: this restores into {namespace}, so give exactly one OLD={namespace}")
     return found[0] if found else namespace
 
 
-def mappings_of(arguments: RestoreRequest) -> Raw:
+def mappings_of(arguments: UserRestoreRequest) -> Raw:
     fields = {"volumeType": "type", "availabilityZone": "zone", "storageClass": "class"}
-    return {field: found for field, subject in fields.items() if (found := _mapped(arguments, subject))}
+    return {field: found for field, subject in fields.items() if (found := _mapping_for(arguments, subject))}
 
 
-def _mapped(arguments: RestoreRequest, subject: str) -> dict[str, str]:
+def _mapping_for(arguments: UserRestoreRequest, subject: str) -> dict[str, str]:
     """Return the pairs of the option --map-SUBJECT. Callers from before these options have none."""
     return dict(getattr(arguments, f"map_{subject}", ()))
 
 
-def claim_spec(
-    arguments: RestoreRequest, bank: str, credentials: Raw, source: tuple[str, str], until: datetime | None = None
+def pvc_spec(
+    arguments: UserRestoreRequest, bank: str, credentials: Raw, source: tuple[str, str], until: datetime | None = None
 ) -> Raw:
     """Return the spec that restores the newest backup of this namespace and PVC, up to `until` and to --as-of."""
-    selector: Raw = {"tags": {CLAIM_NAMESPACE_TAG: source[0], CLAIM_NAME_TAG: source[1]}}
+    selector: Raw = {"tags": {PVC_NAMESPACE_TAG: source[0], PVC_NAME_TAG: source[1]}}
     if until:
         selector["asOf"] = min(until, arguments.as_of or until).isoformat()
-    return restore_spec(arguments, selected(arguments, bank, selector), credentials)
+    return restore_spec(arguments, selector_source(arguments, bank, selector), credentials)
 
 
-def restore_spec(arguments: RestoreRequest, source: Raw, credentials: Raw) -> Raw:
+def restore_spec(arguments: UserRestoreRequest, source: Raw, credentials: Raw) -> Raw:
     target = {
         "name": arguments.name,
         "volumeType": arguments.type,
@@ -163,7 +165,7 @@ def restore_spec(arguments: RestoreRequest, source: Raw, credentials: Raw) -> Ra
         "sizeGiB": arguments.size_gib,
         "persistentVolumeClaim": arguments.to_claim and {"name": arguments.to_claim},
     }
-    spec = merged({"cloudCredentialsRef": credentials}, {"source": source, "target": target})
+    spec = deep_merge({"cloudCredentialsRef": credentials}, {"source": source, "target": target})
     if mappings := mappings_of(arguments):
         spec["mappings"] = mappings
     if mode := getattr(arguments, "standby", None):  # callers from before this option have none
@@ -174,11 +176,11 @@ def restore_spec(arguments: RestoreRequest, source: Raw, credentials: Raw) -> Ra
     return spec
 
 
-def _source(arguments: RestoreRequest, bank: str, given: str) -> Raw:
-    kind, name = kind_and_name(given)
+def _restore_source(arguments: UserRestoreRequest, bank: str, given: str) -> Raw:
+    kind, name = split_kind_name(given)
     reference = {VOLUME_BACKUP: "backupRef", RECOVERY_POINT: "recoveryPointRef"}.get(kind or "")
     if not reference and not is_backup_id(given):
-        return selected(arguments, bank, _volume(given))
+        return selector_source(arguments, bank, _volume_selector(given))
     if arguments.as_of or arguments.tag:
         raise InvalidSpec(f"{given} identifies a single backup; with --as-of or --tag, name the volume instead")
     if reference:
@@ -186,8 +188,8 @@ def _source(arguments: RestoreRequest, bank: str, given: str) -> Raw:
     return {"bank": {"bankRef": {"name": bank}, "backupID": given, "site": arguments.site}}
 
 
-def selected(arguments: RestoreRequest, bank: str, selector: Raw) -> Raw:
+def selector_source(arguments: UserRestoreRequest, bank: str, selector: Raw) -> Raw:
     """Return the spec.source for this selector, with --site, --as-of and --tag."""
     as_of = arguments.as_of and arguments.as_of.isoformat()
     wanted = {"site": arguments.site, "asOf": as_of, "tags": dict(arguments.tag) or None}
-    return {"bank": {"bankRef": {"name": bank}, "selector": merged(wanted, selector)}}
+    return {"bank": {"bankRef": {"name": bank}, "selector": deep_merge(wanted, selector)}}

@@ -11,7 +11,7 @@ from cinderbank.api.crds import structural_schema
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import InvalidSpec
 
-_RIVALS = {
+_EXCLUSIVE_FIELDS = {
     "source": (
         "volumeID",
         "volumeName",
@@ -27,14 +27,14 @@ _RIVALS = {
 """Fields that exclude each other, by the name of their parent."""
 
 
-def merged(old: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
+def deep_merge(old: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
     """Return `old` with these changes, at any depth. None removes a key, as in a JSON Merge Patch."""
     found = dict(old)
     for key, value in changes.items():
         if value is None:
             found.pop(key, None)
         elif isinstance(value, Mapping):
-            found[key] = merged(found[key] if isinstance(found.get(key), Mapping) else {}, value)
+            found[key] = deep_merge(found[key] if isinstance(found.get(key), Mapping) else {}, value)
         else:
             found[key] = value
     return found
@@ -45,15 +45,15 @@ def with_fields(kind: str, spec: Mapping[str, Any], fields: Iterable[tuple[str, 
     Raises InvalidSpec for a field that the kind does not have."""
     found = dict(spec)
     for path, text in fields:
-        change = _change(_schema(kind), path.removeprefix("spec."), text, "spec")
-        found = merged(found, _without_rivals(change) if text else change)
+        change = _parse_change(_schema(kind), path.removeprefix("spec."), text, "spec")
+        found = deep_merge(found, _clear_exclusive(change) if text else change)
     return found
 
 
-def _without_rivals(change: Mapping[str, Any], parent: str = "") -> dict[str, Any]:
+def _clear_exclusive(change: Mapping[str, Any], parent: str = "") -> dict[str, Any]:
     """Return a change that also removes the fields that cannot be set together with the new one."""
-    exclusive = _RIVALS.get(parent, ())
-    inner = {key: _without_rivals(value, key) if isinstance(value, dict) else value for key, value in change.items()}
+    exclusive = _EXCLUSIVE_FIELDS.get(parent, ())
+    inner = {key: _clear_exclusive(value, key) if isinstance(value, dict) else value for key, value in change.items()}
     outdated = ("warnings",) if parent == "bank" else ()  # they are about the backup that was named before
     return dict.fromkeys((*exclusive, *outdated) if change.keys() & exclusive else ()) | inner
 
@@ -63,7 +63,7 @@ def _schema(kind: str) -> dict[str, Any]:
     return next(structural_schema(each.spec) for each in RESOURCES if each.kind == kind)
 
 
-def _change(schema: Mapping[str, Any], path: str, text: str, parent: str) -> dict[str, Any]:
+def _parse_change(schema: Mapping[str, Any], path: str, text: str, parent: str) -> dict[str, Any]:
     if "additionalProperties" in schema:  # a map, whose keys may contain dots
         return {path: text or None}
     name, _, rest = path.partition(".")
@@ -71,7 +71,7 @@ def _change(schema: Mapping[str, Any], path: str, text: str, parent: str) -> dic
     if name not in properties:
         raise InvalidSpec(f"--set: {parent} has no field {name!r}; it has: {', '.join(properties) or 'none'}")
     if rest:
-        return {name: _change(properties[name], rest, text, f"{parent}.{name}")}
+        return {name: _parse_change(properties[name], rest, text, f"{parent}.{name}")}
     if properties[name]["type"] == "string":
         return {name: text or None}
     return {name: user_yaml.load(text, f"--set: the value of {parent}.{name}")}

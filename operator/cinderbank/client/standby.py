@@ -10,15 +10,15 @@ from cinderbank.api.view import VolumeStandby
 from cinderbank.api.volume_standby import VolumeStandbySpec
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.layout import is_uuid
-from cinderbank.client.run_specs import RestoreRequest, mappings_of
-from cinderbank.client.spec_overrides import merged, with_fields
-from cinderbank.durations import duration_text
+from cinderbank.client.run_specs import UserRestoreRequest, mappings_of
+from cinderbank.client.spec_overrides import deep_merge, with_fields
+from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_STANDBY, Raw
 
 
 @dataclass(kw_only=True)
-class StandbyRequest(RestoreRequest):
+class StandbyRequest(UserRestoreRequest):
     all_volumes: bool = False
     all_pvcs: bool = False
     exclude: Sequence[str] = ()
@@ -65,8 +65,8 @@ def standby_spec(request: StandbyRequest, before: Raw, namespace: str) -> Raw:
         "volumeType": request.type,
         "availabilityZone": request.zone,
         "mappings": mappings_of(request),
-        "maxLag": request.max_lag and duration_text(request.max_lag),
+        "maxLag": request.max_lag and format_spec_duration(request.max_lag),
     }
-    spec = with_fields(VOLUME_STANDBY, merged(before, {k: v for k, v in given.items() if v}), request.set)
+    spec = with_fields(VOLUME_STANDBY, deep_merge(before, {k: v for k, v in given.items() if v}), request.set)
     VolumeStandbySpec.read(spec, "spec")
     return spec

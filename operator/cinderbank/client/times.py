@@ -36,12 +36,12 @@ _FORMS = [
         rf"(?:at )?{_CLOCK}",
     )
 ]
-_OF_DATE_COMMAND = re.compile(r"([a-z]{3} [a-z]{3} \d\d?) (\d\d:.*) (\d{4})", re.IGNORECASE)
+_DATE_OUTPUT = re.compile(r"([a-z]{3} [a-z]{3} \d\d?) (\d\d:.*) (\d{4})", re.IGNORECASE)
 _DAY_WITH_OFFSET = re.compile(r"\d{4}-\d\d-\d\d ?[+z]|\d{4}-\d\d-\d\d -", re.IGNORECASE)
-_LONGEST_TEXT = 100
+_MAX_TEXT_CHARS = 100
 
 
-class Typed(NamedTuple):
+class ParsedTime(NamedTuple):
     """The parts of a time that a user has typed, before the defaults of an option apply."""
 
     day: date
@@ -50,61 +50,63 @@ class Typed(NamedTuple):
     """None for the time zone of this machine."""
 
 
-def past_time(given: str, now: datetime, zone: tzinfo | None = None) -> datetime:
+def parse_past_time(given: str, now: datetime, zone: tzinfo | None = None) -> datetime:
     """Parse a time up to which backups count. Raises InvalidSpec, also for a time of day that is still to come. Without
     a zone of its own the time is in `zone`, by default that of this machine. A day alone means its end. A weekday is
     the last one before today."""
-    parsed = _read(given, now, zone, zone)
-    found = _moment(given, parsed, time(23, 59, 59))
+    parsed = _parse(given, now, zone, zone)
+    found = _to_utc(given, parsed, time(23, 59, 59))
     if found > now and (parsed.clock or parsed.day > now.astimezone(parsed.zone).date()):
         raise InvalidSpec(f"{given!r} is in the future: it is {now.astimezone(parsed.zone):%Y-%m-%d %H:%M %Z} now")
     return min(found, now)
 
 
-def boundary(given: str, now: datetime, zone: tzinfo | None = None) -> datetime:
+def parse_boundary(given: str, now: datetime, zone: tzinfo | None = None) -> datetime:
     """Parse an end of a period, in the spellings of `parse_past_time`. It may be in the future, and a day alone means
     its beginning. A date without a zone is in UTC, as in the tables from which it is copied. Raises InvalidSpec."""
-    return _moment(given, _read(given, now, zone, UTC), time())
+    return _to_utc(given, _parse(given, now, zone, UTC), time())
 
 
-def exact_time(given: str) -> datetime:
+def parse_exact_time(given: str) -> datetime:
     """Parse a time from a file, where it must be absolute: relative times raise InvalidSpec, as invalid ones do."""
-    one, other = (boundary(given, datetime(year, 6, 1, tzinfo=UTC)) for year in (3000, 3001))
+    one, other = (parse_boundary(given, datetime(year, 6, 1, tzinfo=UTC)) for year in (3000, 3001))
     if one != other:
-        raise _no_time(given)
+        raise _time_error(given)
     return one
 
 
-def told(moment: datetime) -> str:
+def format_local_and_utc(moment: datetime) -> str:
     return f"{moment.astimezone():%A %Y-%m-%d %H:%M %Z} ({moment.astimezone(UTC):%Y-%m-%d %H:%M:%S}Z)"
 
 
-def _moment(given: str, parsed: Typed, default_time: time) -> datetime:
+def _to_utc(given: str, parsed: ParsedTime, default_time: time) -> datetime:
     try:
         found = datetime.combine(parsed.day, parsed.clock or default_time, parsed.zone).astimezone(UTC)
         found.astimezone()  # fails now if the time cannot be shown in the local zone
     except (ValueError, OverflowError, OSError):
-        raise _no_time(given) from None
+        raise _time_error(given) from None
     return found
 
 
-def _read(given: str, now: datetime, zone: tzinfo | None, zone_of_dates: tzinfo | None) -> Typed:
-    text = " ".join(given[: _LONGEST_TEXT + 1].split())
+def _parse(given: str, now: datetime, zone: tzinfo | None, zone_of_dates: tzinfo | None) -> ParsedTime:
+    text = " ".join(given[: _MAX_TEXT_CHARS + 1].split())
     try:
-        if len(given) > _LONGEST_TEXT:
+        if len(given) > _MAX_TEXT_CHARS:
             raise ValueError(text)
-        if (exact := _relative(text.lower(), now)) is not None:
-            return Typed(exact.astimezone(UTC).date(), exact.astimezone(UTC).time(), UTC)
-        return _iso(text, zone_of_dates) or _spelled(_OF_DATE_COMMAND.sub(r"\1 \3 \2", text), now, zone, zone_of_dates)
+        if (exact := _parse_relative(text.lower(), now)) is not None:
+            return ParsedTime(exact.astimezone(UTC).date(), exact.astimezone(UTC).time(), UTC)
+        return _parse_iso(text, zone_of_dates) or _parse_forms(
+            _DATE_OUTPUT.sub(r"\1 \3 \2", text), now, zone, zone_of_dates
+        )
     except (ValueError, OverflowError, OSError):
-        raise _no_time(given) from None
+        raise _time_error(given) from None
 
 
-def _no_time(given: str) -> InvalidSpec:
-    return InvalidSpec(f"{given[:_LONGEST_TEXT]!r} is not a time; write it like {TIME_EXAMPLES}")
+def _time_error(given: str) -> InvalidSpec:
+    return InvalidSpec(f"{given[:_MAX_TEXT_CHARS]!r} is not a time; write it like {TIME_EXAMPLES}")
 
 
-def _relative(text: str, now: datetime) -> datetime | None:
+def _parse_relative(text: str, now: datetime) -> datetime | None:
     if text in ("now", "latest"):
         return now
     if re.fullmatch(r"@[0-9]{1,11}", text):
@@ -113,32 +115,32 @@ def _relative(text: str, now: datetime) -> datetime | None:
     return None if age is None else now - age
 
 
-def _iso(text: str, zone: tzinfo | None) -> Typed | None:
+def _parse_iso(text: str, zone: tzinfo | None) -> ParsedTime | None:
     if _DAY_WITH_OFFSET.match(text):  # ISO 8601 would take the offset for a time of day
         return None
     with suppress(ValueError):
-        return Typed(date.fromisoformat(text), None, zone)
+        return ParsedTime(date.fromisoformat(text), None, zone)
     with suppress(ValueError):
         found = datetime.fromisoformat(text.upper())
-        return Typed(found.date(), found.time(), found.tzinfo or zone)
+        return ParsedTime(found.date(), found.time(), found.tzinfo or zone)
     return None
 
 
-def _spelled(text: str, now: datetime, local: tzinfo | None, zone_of_dates: tzinfo | None) -> Typed:
+def _parse_forms(text: str, now: datetime, local: tzinfo | None, zone_of_dates: tzinfo | None) -> ParsedTime:
     match = next(filter(None, (form.fullmatch(text) for form in _FORMS)), None)
     if match is None:
         raise ValueError(text)
     parts = {name: value for name, value in match.groupdict().items() if value}
-    clock = _clock(parts["clock"], parts.get("half", "").lower()) if "clock" in parts else None
+    clock = _parse_clock(parts["clock"], parts.get("half", "").lower()) if "clock" in parts else None
     if "year" in parts:
-        day = date(int(parts["year"]), _month(parts["month"].lower()), int(parts["day"]))
-        return Typed(day, clock, _zone(parts, day, clock, local) or zone_of_dates)
+        day = date(int(parts["year"]), _parse_month(parts["month"].lower()), int(parts["day"]))
+        return ParsedTime(day, clock, _parse_zone(parts, day, clock, local) or zone_of_dates)
     word = parts.get("word", "today").lower()
-    zone = _zone(parts, _day(word, now.astimezone(local).date()), clock, local) or local
-    return Typed(_day(word, now.astimezone(zone).date()), clock, zone)
+    zone = _parse_zone(parts, _parse_day(word, now.astimezone(local).date()), clock, local) or local
+    return ParsedTime(_parse_day(word, now.astimezone(zone).date()), clock, zone)
 
 
-def _zone(parts: dict[str, str], day: date, clock: time | None, local: tzinfo | None) -> tzinfo | None:
+def _parse_zone(parts: dict[str, str], day: date, clock: time | None, local: tzinfo | None) -> tzinfo | None:
     """Return the zone in `parts`, if any. An abbreviation such as CST is ambiguous, so it must be the user's own."""
     name = parts.get("zone", "")
     if "offset" in parts:
@@ -160,19 +162,19 @@ def _zone(parts: dict[str, str], day: date, clock: time | None, local: tzinfo | 
     )
 
 
-def _month(text: str) -> int:
+def _parse_month(text: str) -> int:
     names = {name: number for number, full in enumerate(MONTHS, 1) for name in (full, full[:3])}
     return names.get(text) or int(text)
 
 
-def _day(word: str, today: date) -> date:
+def _parse_day(word: str, today: date) -> date:
     days_ago = {"today": 0, "yesterday": 1}
     for number, name in enumerate(_WEEKDAYS):
         days_ago[name] = days_ago[name[:3]] = (today.weekday() - number) % 7 or 7
     return today - timedelta(days=days_ago[word])
 
 
-def _clock(text: str, half: str) -> time:
+def _parse_clock(text: str, half: str) -> time:
     hour, colon, rest = text.partition(":")
     found = time.fromisoformat(f"{hour:0>2}{colon}{rest}")
     if half and not 1 <= found.hour <= 12:
@@ -180,9 +182,9 @@ def _clock(text: str, half: str) -> time:
     return found.replace(hour=found.hour % 12 + 12 * (half == "pm")) if half else found
 
 
-def time_of_day(given: str) -> time:
+def parse_time_of_day(given: str) -> time:
     """Parse a time such as 02:30 or 2am. Raises InvalidSpec."""
     with suppress(ValueError):
         if found := re.fullmatch(_CLOCK, given.strip().lower(), re.ASCII):
-            return _clock(found["clock"], found["half"] or "")
-    raise InvalidSpec(f"{given[:_LONGEST_TEXT]!r} is not a time of day; write it like 02:30 or 2am")
+            return _parse_clock(found["clock"], found["half"] or "")
+    raise InvalidSpec(f"{given[:_MAX_TEXT_CHARS]!r} is not a time of day; write it like 02:30 or 2am")

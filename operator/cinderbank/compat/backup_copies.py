@@ -13,17 +13,17 @@ from typing import Any
 from cinderbank.api.backup_bank import BackupBankSpec, PlainCopy
 from cinderbank.api.bank_status import COPIED, BackupBankStatus
 from cinderbank.api.compat import CopyPhase, CopyStatus, CopyTarget, owes_copies
-from cinderbank.api.run_status import at_rest, progress_of
+from cinderbank.api.run_status import final_progress, transfer_progress_status
 from cinderbank.api.view import VolumeBackup
 from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.backup.steps import DeletionPolicy
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.layout import SealKey
-from cinderbank.controllers.bank.copies import LONGEST_STALL, RETRIES, STALLS, transfer_of
-from cinderbank.controllers.bank.reconciler import NEXT_SECONDS, NOT_STARTED, POLL_SECONDS, not_started
-from cinderbank.controllers.context.clients import Context, merged
+from cinderbank.bank.layout import CommitKey
+from cinderbank.controllers.bank.copies import COPY_BACKOFF, MAX_STALL_DELAY, STALL_BACKOFF, plan_copy
+from cinderbank.controllers.bank.reconciler import NEXT_STEP_SECONDS, NOT_STARTED, POLL_SECONDS, format_start_obstacle
+from cinderbank.controllers.context.clients import Context, status_conditions
 from cinderbank.controllers.ownership import Ownership
-from cinderbank.controllers.policy.backup_presence import holds_backup, present
+from cinderbank.controllers.policy.backup_presence import holds_backup, require_live
 from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, SourceGone
 from cinderbank.facts import BackupId, Condition, JobAbsent, JobFailed, JobRunning, TransferSucceeded, VolumeId
 from cinderbank.kube.client import find_object, is_torn_down
@@ -31,11 +31,11 @@ from cinderbank.kube.objects import BACKUP_BANK, Key, Raw
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.work_queue import Work
 from cinderbank.lineage import NOT_OWNER
-from cinderbank.model import seconds_left
-from cinderbank.runs.retry import NO_TRANSFER_SLOT, jittered
+from cinderbank.model import seconds_until
+from cinderbank.runs.retry import NO_TRANSFER_SLOT, with_jitter
 from cinderbank.runs.rules import is_silent
-from cinderbank.runs.state import known
-from cinderbank.transfer.copy import refuse_wrong_pair
+from cinderbank.runs.state import required
+from cinderbank.transfer.copy import require_copyable
 
 DELETE_TRIES = 12
 """After this many failures in a row, about an hour, a copy is left in its bank."""
@@ -53,9 +53,11 @@ class _Backup:
     now: datetime
 
     @property
-    def seal(self) -> SealKey:
+    def seal(self) -> CommitKey:
         status = self.status
-        return SealKey(known(status.site), BackupId(known(status.backup_id)), VolumeId(known(status.source).id))
+        return CommitKey(
+            required(status.site), BackupId(required(status.backup_id)), VolumeId(required(status.source).id)
+        )
 
     def moved(self, copy: CopyStatus, phase: CopyPhase, reason: str, message: str, **changes: Any) -> CopyStatus:
         since = copy.last_transition_time if phase == copy.phase else self.now
@@ -66,13 +68,13 @@ class _Backup:
         passes = error.retryable if isinstance(error, JobFailed) else isinstance(error, Retryable)
         phase: CopyPhase = "Deleting" if deleting else "Retrying" if passes else "Stalled"
         # A BackupBank or a Secret that is missing or wrong costs little to look at again.
-        curve = RETRIES if passes or deleting or isinstance(error, InvalidSpec) else STALLS
+        curve = COPY_BACKOFF if passes or deleting or isinstance(error, InvalidSpec) else STALL_BACKOFF
         failures = copy.failures + 1
-        until = self.now + timedelta(seconds=round(jittered(curve.seconds(failures), f"{self.key.uid}:{failures}")))
+        until = self.now + timedelta(seconds=round(with_jitter(curve.seconds(failures), f"{self.key.uid}:{failures}")))
         return self.moved(copy, phase, error.reason, error.message, failures=failures, next_try_time=until)
 
     def pause_seconds(self, copy: CopyStatus) -> float:
-        return seconds_left(copy.next_try_time or self.now, self.now, LONGEST_STALL)
+        return seconds_until(copy.next_try_time or self.now, self.now, MAX_STALL_DELAY)
 
 
 class BackupCopies:
@@ -129,31 +131,33 @@ class BackupCopies:
         if isinstance(job, JobRunning):
             patience = backup.spec.timeouts.to_domain().no_progress
             if job.moved_at is None or backup.now - job.moved_at < patience:
-                seen, last = job.progress and progress_of(job.progress), copy.progress
+                seen, last = job.progress and transfer_progress_status(job.progress), copy.progress
                 is_news = seen and (last is None or abs(seen.percent - last.percent) >= PROGRESS_STEP_PERCENT)
                 if last is not None and job.moved_at is not None and is_silent(job.moved_at, backup.now):
-                    is_news, last = False, at_rest(last, completed=False)
-                told = (NOT_STARTED, not_started(job)) if job.obstacle else ("Copying", "the copy is being made")
+                    is_news, last = False, final_progress(last, completed=False)
+                told = (
+                    (NOT_STARTED, format_start_obstacle(job)) if job.obstacle else ("Copying", "the copy is being made")
+                )
                 return backup.moved(copy, "Copying", *told, progress=seen if is_news else last)
             job = JobFailed("NoProgress", f"no data was transferred for {patience}", retryable=True)
         if not isinstance(job, JobAbsent):
             transfers.forget()
         if isinstance(job, JobFailed):
             return backup.failed(copy, job)
-        progress = progress_of(job.progress) if isinstance(job, TransferSucceeded) else None
+        progress = transfer_progress_status(job.progress) if isinstance(job, TransferSucceeded) else None
         return backup.moved(copy, "Pending", "Pending", "its job has ended", progress=progress)
 
     def _start(self, backup: _Backup, copy: CopyStatus, target: CopyTarget) -> CopyStatus:
         context, key, seal = self._context, backup.key, backup.seal
         try:
             first, other = (context.open_bank(key.namespace, each) for each in (backup.spec.bank_ref.name, copy.bank))
-            refuse_wrong_pair(seal.site, present(first.bank), other.bank)
-            transfer = transfer_of(first.bank, other.bank, seal, allow_plain=target.plain_copy is PlainCopy.ALLOWED)
+            require_copyable(seal.site, require_live(first.bank), other.bank)
+            transfer = plan_copy(first.bank, other.bank, seal, allow_plain=target.plain_copy is PlainCopy.ALLOWED)
             if transfer is None:
                 raise SourceGone(f"backup {seal.backup_id} is not in its bank any more", reason="BackupGone")
             copy = copy.model_copy(update={"backup_id": transfer.copy_id})
             if _is_whole(other.bank, seal.site, transfer.copy_id):
-                progress = copy.progress and at_rest(copy.progress, completed=True)
+                progress = copy.progress and final_progress(copy.progress, completed=True)
                 until = other.bank.observe(seal.site, transfer.copy_id).locked_until
                 done = {"failures": 0, "completion_time": backup.now, "progress": progress, "locked_until": until}
                 return backup.moved(copy, "Completed", "Copied", "the copy is committed to its bank", **done)
@@ -187,7 +191,7 @@ class BackupCopies:
         after = [self._delete(backup, each) if each in todo else each for each in before]
         self._write(backup, after)
         pauses = (backup.pause_seconds(each) for each in after if each.phase == "Deleting")
-        return max(NEXT_SECONDS, min(pauses, default=0.0))
+        return max(NEXT_STEP_SECONDS, min(pauses, default=0.0))
 
     def _delete(self, backup: _Backup, copy: CopyStatus) -> CopyStatus:
         if copy.phase != "Deleting":
@@ -216,7 +220,7 @@ class BackupCopies:
         status["conditions"] = [each for each in status.get("conditions", ()) if each["type"] != COPIED]
         if copies:
             status["copies"] = [each.dump() for each in copies]
-            status["conditions"] += [each.dump() for each in merged(raw, [_copied(copies)], backup.now)]
+            status["conditions"] += [each.dump() for each in status_conditions(raw, [_copied(copies)], backup.now)]
         context.writer.write_if_worth_it(raw, status)
         before = {each.bank: (each.phase, each.reason) for each in backup.status.copies or ()}
         for each in copies:

@@ -11,29 +11,29 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 
 from cinderbank.api.view import or_empty
-from cinderbank.api.volume_restore import Plan
-from cinderbank.bank.catalog.name_resolution import SAME_RUN
+from cinderbank.api.volume_restore import PlanStatus
+from cinderbank.bank.catalog.name_resolution import SAME_RUN_WINDOW
 from cinderbank.bank.catalog.run_choice import RUNS_DIFFER
-from cinderbank.bank.catalog.selector import PASSED_OVER
-from cinderbank.client.restore.dry_run import Planned
+from cinderbank.bank.catalog.selector import NEWER_SKIPPED
+from cinderbank.client.restore.dry_run import PlannedRestore
 from cinderbank.errors import InvalidSpec, format_names
-from cinderbank.facts import Warned
+from cinderbank.facts import RunWarning
 
 MOST_STEPS = 16
 LONGEST_RUN = timedelta(hours=1)
 """The search skips backups that are this much later than the oldest."""
 
-Planner = Callable[[Mapping[str, datetime | None]], list[Planned]]
+Planner = Callable[[Mapping[str, datetime | None]], list[PlannedRestore]]
 """Plans the newest backup of each claim up to its time, or up to the user's if that is earlier or there is none. The
 label of a plan is its claim."""
 
 
-def run_of(planned: Planned) -> tuple[str, str]:
+def run_of(planned: PlannedRestore) -> tuple[str, str]:
     """Site and run. A backup that was made alone is a run of its own."""
-    return planned.resolved.site, or_empty(planned.restore.status.plan, Plan).run or planned.resolved.backup_id
+    return planned.resolved.site, or_empty(planned.restore.status.plan, PlanStatus).run or planned.resolved.backup_id
 
 
-def of_one_run(newest: Sequence[Planned], planner: Planner) -> list[Planned]:
+def of_one_run(newest: Sequence[PlannedRestore], planner: Planner) -> list[PlannedRestore]:
     """`newest` has a possible plan for each claim. Raises InvalidSpec (NoCommonRun)."""
     seen = {each.label: {run_of(each): each} for each in newest}
     last = {each.label: each for each in newest}
@@ -59,40 +59,44 @@ def of_one_run(newest: Sequence[Planned], planner: Planner) -> list[Planned]:
     )
 
 
-def in_same_run(chosen: Sequence[Planned], others: Iterable[Planned], planner: Planner) -> list[Planned]:
+def in_same_run(
+    chosen: Sequence[PlannedRestore], others: Iterable[PlannedRestore], planner: Planner
+) -> list[PlannedRestore]:
     """Returns a plan for those of the other claims that the chosen run has, too."""
-    run, until = run_of(chosen[0]), max(map(_taken_at, chosen)) + SAME_RUN
+    run, until = run_of(chosen[0]), max(map(_taken_at, chosen)) + SAME_RUN_WINDOW
     found = {each.label: each for each in others if not each.problem}
     if later := [claim for claim, each in found.items() if run_of(each) != run and _taken_at(each) > until]:
         found |= {each.label: each for each in planner(dict.fromkeys(later, until))}
     return [each for each in found.values() if not each.problem and run_of(each) == run]
 
 
-def apart(plans: Sequence[Planned]) -> list[Warned]:
+def apart(plans: Sequence[PlannedRestore]) -> list[RunWarning]:
     """Warns unless these snapshots were taken by one run, at about one time."""
     if len({run_of(each) for each in plans}) > 1:
         return [
-            Warned(
+            RunWarning(
                 RUNS_DIFFER,
                 f"the backups are from different runs, and may not be consistent with each other: {_runs(plans)}",
             )
         ]
-    if plans and (spread := max(map(_taken_at, plans)) - min(map(_taken_at, plans))) > SAME_RUN:
-        return [Warned("SnapshotsApart", f"the snapshots of this run are {spread.total_seconds():.0f} seconds apart")]
+    if plans and (spread := max(map(_taken_at, plans)) - min(map(_taken_at, plans))) > SAME_RUN_WINDOW:
+        return [
+            RunWarning("SnapshotsApart", f"the snapshots of this run are {spread.total_seconds():.0f} seconds apart")
+        ]
     return []
 
 
-def _passing_over(newest: Planned, chosen: Planned) -> Planned:
+def _passing_over(newest: PlannedRestore, chosen: PlannedRestore) -> PlannedRestore:
     if newest is chosen:
         return chosen
     message = (
         f"the newer backup {newest.resolved.backup_id}, of {_shown(_taken_at(newest))}, is skipped: its run has no"
         " usable backup of every PVC. --mixed-runs selects it"
     )
-    return chosen.noting([Warned(PASSED_OVER, message)])
+    return chosen.noting([RunWarning(NEWER_SKIPPED, message)])
 
 
-def _no_common_run(newest: Sequence[Planned], cut_short: str) -> InvalidSpec:
+def _no_common_run(newest: Sequence[PlannedRestore], cut_short: str) -> InvalidSpec:
     search = f" The search was not complete ({cut_short})." if cut_short else ""
     return InvalidSpec(
         f"no run has a usable backup of every PVC. Their newest backups: {_runs(newest)}.{search} Add --mixed-runs to"
@@ -101,8 +105,8 @@ def _no_common_run(newest: Sequence[Planned], cut_short: str) -> InvalidSpec:
     )
 
 
-def _runs(plans: Iterable[Planned]) -> str:
-    runs: dict[tuple[str, str], list[Planned]] = defaultdict(list)
+def _runs(plans: Iterable[PlannedRestore]) -> str:
+    runs: dict[tuple[str, str], list[PlannedRestore]] = defaultdict(list)
     for each in sorted(plans, key=_taken_at):
         runs[run_of(each)].append(each)
     return format_names(
@@ -110,11 +114,11 @@ def _runs(plans: Iterable[Planned]) -> str:
     )
 
 
-def _taken_at(planned: Planned) -> datetime:
+def _taken_at(planned: PlannedRestore) -> datetime:
     return planned.resolved.snapshot_at
 
 
-def _just_before(planned: Planned) -> datetime:
+def _just_before(planned: PlannedRestore) -> datetime:
     return _taken_at(planned).replace(microsecond=0) - timedelta(microseconds=1)
 
 

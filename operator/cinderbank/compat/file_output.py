@@ -6,12 +6,15 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 
-from cinderbank.file_restore.extract import unfinished
+from cinderbank.file_restore.extract import create_atomically
 
 
 def write_file(path: Path, pieces: Iterable[bytes]) -> None:
     """Raises as `unfinished`."""
-    with unfinished(path) as aside, open(aside, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+    with (
+        create_atomically(path) as aside,
+        open(aside, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file,
+    ):
         file.writelines(pieces)
         file.flush()
         os.fsync(file.fileno())

@@ -3,14 +3,14 @@
 from collections.abc import Iterator
 from datetime import datetime
 
-from cinderbank.bank.catalog.listing import Filter, begun_at, dated_of_site
-from cinderbank.bank.layout import SealKey
+from cinderbank.bank.catalog.listing import BackupFilter, begun_at, list_dated_keys
+from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.facts import PointKey
 
 
-def of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[SealKey]:
-    return (key for key, _ in dated_of_site(store, site, wanted))
+def of_site(store: ObjectStore, site: str, wanted: BackupFilter) -> Iterator[CommitKey]:
+    return (key for key, _ in list_dated_keys(store, site, wanted))
 
 
 def rank(key: PointKey, limit: datetime) -> tuple[bool, str, str, str]:

@@ -7,12 +7,12 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from cinderbank.client.pvc.disaster_recovery import with_source_warnings
-from cinderbank.client.pvc.swaps import ClaimRestore
-from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.pvc.rollbacks import PvcRestore
+from cinderbank.client.restore.dry_run import PlannedRestore
 from cinderbank.compat.common_run import apart, run_of
 
 
-def other_data(restore: ClaimRestore | None, site: str | None, as_of: datetime | None) -> str:
+def other_data(restore: PvcRestore | None, site: str | None, as_of: datetime | None) -> str:
     """Says why --site or --as-of rule out the backup of an earlier restore. Empty if they do not."""
     if restore is None or (resolved := restore.view.status.resolved) is None:
         return ""
@@ -23,9 +23,9 @@ def other_data(restore: ClaimRestore | None, site: str | None, as_of: datetime |
     return ""
 
 
-def with_doubts(plans: Sequence[Planned], last_at: Mapping[str, datetime]) -> list[Planned]:
+def with_doubts(plans: Sequence[PlannedRestore], last_at: Mapping[str, datetime]) -> list[PlannedRestore]:
     """As `with_source_warnings`, and also warns if the recent backups of a policy are from different runs."""
-    policies: dict[str, list[Planned]] = defaultdict(list)
+    policies: dict[str, list[PlannedRestore]] = defaultdict(list)
     for each in with_source_warnings(plans, last_at):
         is_old = any(it.reason == "ClaimMayBeGone" for it in each.noted)
         if not each.problem and not is_old and "/" in (run := run_of(each)[1]):

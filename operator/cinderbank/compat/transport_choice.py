@@ -12,11 +12,11 @@ from cinderbank.facts import GIB, NoDevice
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs import intents
 from cinderbank.runs.compat import LEAVING, is_leaving
-from cinderbank.runs.image_format import GLANCE_IS_FASTER, is_shortcut
+from cinderbank.runs.image_format import GLANCE_IS_FASTER, is_glance_shortcut
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
 from cinderbank.runs.rules import L
-from cinderbank.runs.state import LastError, M, Memory, Observed, Phase, TransportChoice
-from cinderbank.runs.steps import TickContext
+from cinderbank.runs.state import M, Memory, Phase, RecordedError, RunObserved, TransportChoice
+from cinderbank.runs.steps import ReconcileContext
 
 NO_VOLUME = frozenset({"ConversionFailed", "TargetTooSmall", "VolumeFailed"})
 
@@ -52,11 +52,11 @@ def weigh(costs: Costs, known: BackupDescription, size_bytes: int, runs_at_once:
     return _DEVICE
 
 
-def weighed(o: Observed, found: BackupDescription | None = None, gib: int | None = None) -> Weighed:
+def weighed(o: RunObserved, found: BackupDescription | None = None, gib: int | None = None) -> Weighed:
     return _DEVICE
 
 
-def faster_of(o: Observed, device: TransportChoice, glance: TransportChoice, weighed: Weighed) -> TransportChoice:
+def faster_of(o: RunObserved, device: TransportChoice, glance: TransportChoice, weighed: Weighed) -> TransportChoice:
     """The choice that `weighed` prefers, with the reason in its message."""
     if weighed.is_glance and not o.no_glance:
         return replace(glance, message=weighed.why, no_device=NoDevice(GLANCE_IS_FASTER, weighed.why))
@@ -64,7 +64,7 @@ def faster_of(o: Observed, device: TransportChoice, glance: TransportChoice, wei
     return replace(device, message=f"{device.message}: {why}")
 
 
-def with_glance_checked(seen: L, context: TickContext, image_name: str) -> L:
+def with_glance_checked(seen: L, context: ReconcileContext, image_name: str) -> L:
     """Adds why Glance cannot be used, if it does not even list images."""
     try:
         context.glance.images_named(image_name)
@@ -73,19 +73,19 @@ def with_glance_checked(seen: L, context: TickContext, image_name: str) -> L:
     return seen
 
 
-def trouble_of(before: Memory, after: Memory) -> LastError | None:
+def trouble_of(before: Memory, after: Memory) -> RecordedError | None:
     """The new error in `after`, if it happened on the shortcut after an image was requested."""
     error, outcome = after.last_error, after.outcome
-    if not is_shortcut(after) or is_leaving(after) or intents.find(after, intents.IMAGE) is None:
+    if not is_glance_shortcut(after) or is_leaving(after) or intents.find(after, intents.IMAGE) is None:
         return None
     if before.outcome is not None or (outcome is not None and outcome.phase is not Phase.FAILED):
         return None
     return None if error is None or error == before.last_error or error.reason == NO_TRANSFER_SLOT else error
 
 
-def leaving(memory: M, error: LastError) -> M:
+def leaving(memory: M, error: RecordedError) -> M:
     """Memory that gives the shortcut up, instead of failing or trying it again."""
-    memory = intents.begun(memory, LEAVING, error.at, creates=False)
+    memory = intents.mark_begun(memory, LEAVING, error.at, creates=False)
     if not (intents.made_something(memory, intents.IMAGE) or intents.find(memory, intents.LOST + intents.IMAGE)):
         memory = intents.drop(memory, intents.IMAGE)
     return replace(memory, outcome=None, failures=0, next_try_at=None, last_error=replace(error, retryable=True))

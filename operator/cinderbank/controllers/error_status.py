@@ -14,17 +14,17 @@ from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, Forbidden, Retryable, SourceGone
 from cinderbank.kube.client import find_object
 from cinderbank.kube.objects import BACKUP_BANK, Key, Raw
-from cinderbank.kube.summaries import known_of
+from cinderbank.kube.summaries import summarize
 from cinderbank.kube.work_queue import Work
 from cinderbank.logs import redact
 from cinderbank.model import merge_conditions
-from cinderbank.runs.conditions import blocked
+from cinderbank.runs.conditions import error_conditions
 from cinderbank.runs.retry import as_cinderbank_error
 
 log = logging.getLogger(__name__)
 
 NOT_RECONCILED = "the operator cannot reconcile this object, so its status may be outdated"
-OUTAGE = timedelta(seconds=20)
+TRANSIENT_ERROR_GRACE = timedelta(seconds=20)
 """A transient error is shown only when it has lasted this long."""
 
 
@@ -33,10 +33,10 @@ class ErrorReporter:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._since: dict[Key, datetime] = {}
+        self._failing_since: dict[Key, datetime] = {}
 
     def forget(self, key: Key) -> None:
-        self._since.pop(key, None)
+        self._failing_since.pop(key, None)
 
     def run(self, work: Work, key: Key, raw: Raw) -> float | None:
         """Call `work`, and return the seconds until the next call. Re-raise its error unless the status shows it."""
@@ -46,8 +46,8 @@ class ErrorReporter:
             raise
         except Exception as raised:
             error, now = as_cinderbank_error(raised), self._context.clock.now()
-            is_new = now - self._since.setdefault(key, now) < OUTAGE
-            if (is_new and isinstance(error, Retryable | Forbidden)) or not self._show(key, error):
+            is_new = now - self._failing_since.setdefault(key, now) < TRANSIENT_ERROR_GRACE
+            if (is_new and isinstance(error, Retryable | Forbidden)) or not self._write_error(key, error):
                 raise
             self._context.metrics.error(error.reason)
             log.warning("%s: %s: %s", key, error.reason, error.message, exc_info=isinstance(error, BrokenInvariant))
@@ -56,13 +56,13 @@ class ErrorReporter:
         self.forget(key)
         return seconds
 
-    def _show(self, key: Key, error: CinderbankError) -> bool:
+    def _write_error(self, key: Key, error: CinderbankError) -> bool:
         context = self._context
         message = redact(f"{NOT_RECONCILED}: {error.message}")
-        ready, *others = (replace(each, message=each.message and message) for each in blocked(error))
+        ready, *others = (replace(each, message=each.message and message) for each in error_conditions(error))
         try:
             raw = find_object(context.api, key)  # the reconciliation may have changed it
-            if raw is None or known_of(raw).finished:  # a final result stays true
+            if raw is None or summarize(raw).finished:  # a final result stays true
                 return False
             status = raw.get("status") or {}
             before, generation = status.get("conditions") or [], raw["metadata"].get("generation", 0)

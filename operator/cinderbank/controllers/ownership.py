@@ -16,21 +16,21 @@ from functools import cached_property
 
 from cinderbank import lineage
 from cinderbank.api.view import BackupBank, VolumeBackup
-from cinderbank.bank.bank import LOOK_SECONDS, StoredBank
+from cinderbank.bank.bank import MAX_SCAN_SECONDS, StoredBank
 from cinderbank.bank.catalog.listing import begun_at
 from cinderbank.bank.metadata import state
 from cinderbank.bank.verify import store_check
-from cinderbank.controllers.backup_origins import home_of
+from cinderbank.controllers.backup_origins import read_namespace
 from cinderbank.controllers.context.clients import Context, read_cluster_uid
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import BackupId
-from cinderbank.kube.client import may_exist
+from cinderbank.kube.client import namespace_may_exist
 from cinderbank.kube.objects import BACKUP_BANK
 from cinderbank.kube.paths import object_path
 from cinderbank.lineage import BackupOrigin
-from cinderbank.policy.adoption import Home
+from cinderbank.policy.adoption import NamespaceIdentity
 
-SETTLING = timedelta(hours=1)
+MARKER_GRACE = timedelta(hours=1)
 """How long other clusters get to renew their writer markers after an outage of the store or of this operator too."""
 CLOCK_SKEW = timedelta(minutes=5)
 """The tolerance between the API server, which dates an object, and the operator, which dates its backup."""
@@ -46,14 +46,14 @@ class Ownership:
     def refusal(self, site: str, backup_id: BackupId, *, is_adopted: bool, object_at: datetime | None) -> str:
         """Return why the backup must not be deleted, as a clause; empty if it may be. `object_at` is when its
         VolumeBackup was created; None if that object has adopted the backup instead of creating it."""
-        origin = self._maker(site, backup_id)
+        origin = self._read_origin(site, backup_id)
         if site != self._bank.site:
             return f"it belongs to site {site}, and BackupBank {self._bank_name} belongs to site {self._bank.site}"
-        knows_owner = bool(origin.namespace_uid) and self._home is not None
-        if self._home is not None and origin.namespace_uid == self._home.uid:
+        knows_owner = bool(origin.namespace_uid) and self._own_namespace is not None
+        if self._own_namespace is not None and origin.namespace_uid == self._own_namespace.uid:
             return ""
         may_be_ours = not knows_owner and object_at is not None and object_at <= begun_at(backup_id) + CLOCK_SKEW
-        reason = self._neighbour(site, backup_id, origin) or self.other_writer
+        reason = self._namespace_conflict(site, backup_id, origin) or self.other_writer
         if reason := reason or ("" if may_be_ours else self.concurrent_writer):
             owner_clause = "another namespace created it" if knows_owner else "it does not record its owner"
             return f"{owner_clause}, and {reason}"
@@ -66,13 +66,13 @@ class Ownership:
         site = backup.status.site or ""
         adopted = bool(backup.status.adopted)
         object_at = None if adopted else backup.metadata.creation_timestamp
-        reason = self.refusal(site, backup_id, is_adopted=adopted or asks_to_adopt(backup), object_at=object_at)
+        reason = self.refusal(site, backup_id, is_adopted=adopted or requests_adoption(backup), object_at=object_at)
         # A deletion that has already written its tombstone may be completed.
-        return "" if reason and state.has_tomb(self._bank.store, site, backup_id) else reason
+        return "" if reason and state.has_tombstone(self._bank.store, site, backup_id) else reason
 
-    def knows(self, site: str, backup_id: BackupId) -> bool:
+    def has_cached_origin(self, site: str, backup_id: BackupId) -> bool:
         """Return True if `refusal` need not read the manifest."""
-        return (*self._reader, site, backup_id) in self._context.makers
+        return (*self._cache_prefix, site, backup_id) in self._context.origins
 
     @cached_property
     def other_writer(self) -> str:
@@ -82,10 +82,10 @@ class Ownership:
             return ""
         # Our own marker has the store's time, so a wrong local clock cannot make another writer seem inactive.
         own_times = [at for writer, at in self._markers.items() if writer not in others and not bank.read_only]
-        if reason := store_check.active_writer(others, bank.site, max(own_times, default=bank.now())):
+        if reason := store_check.describe_active_writer(others, bank.site, max(own_times, default=bank.now())):
             return reason
-        ready_at = self._object.condition("Ready").last_transition_time
-        if self._context.clock.now() - max(ready_at, self._context.started_at or ready_at) < SETTLING:
+        ready_at = self._backup_bank.condition("Ready").last_transition_time
+        if self._context.clock.now() - max(ready_at, self._context.started_at or ready_at) < MARKER_GRACE:
             return (
                 f"another cluster ({max(others, key=others.__getitem__)}) has written as site {bank.site}, and this"
                 " operator has watched the bank for less than an hour"
@@ -96,7 +96,7 @@ class Ownership:
     def concurrent_writer(self) -> str:
         """Return a clause that names a cluster that ran at the same time as this one and may only be down; or empty."""
         for writer, at in self._other_markers.items():
-            if writer in (self._object.status.concurrent_writers or ()):
+            if writer in (self._backup_bank.status.concurrent_writers or ()):
                 return (
                     f"another cluster ({writer}) has written as site {self._bank.site} at the same time as this one,"
                     f" last at {at:%FT%TZ}; if it is permanently gone, delete BackupBank {self._bank_name} and create"
@@ -106,7 +106,7 @@ class Ownership:
 
     @cached_property
     def _markers(self) -> Mapping[str, datetime]:
-        return store_check.markers(self._bank.within(LOOK_SECONDS), self._bank.site)
+        return store_check.list_writers(self._bank.within(MAX_SCAN_SECONDS), self._bank.site)
 
     @cached_property
     def _other_markers(self) -> Mapping[str, datetime]:
@@ -115,33 +115,33 @@ class Ownership:
         return {writer: at for writer, at in self._markers.items() if writer not in own}
 
     @cached_property
-    def _object(self) -> BackupBank:
+    def _backup_bank(self) -> BackupBank:
         return BackupBank(self._context.api.get(object_path(BACKUP_BANK, self._namespace, self._bank_name)))
 
-    def _neighbour(self, site: str, backup_id: BackupId, origin: BackupOrigin) -> str:
+    def _namespace_conflict(self, site: str, backup_id: BackupId, origin: BackupOrigin) -> str:
         if origin.namespace == self._namespace:
             return ""  # no other namespace of this cluster can have our name
-        if origin.namespace and may_exist(self._context.api, origin.namespace):
+        if origin.namespace and namespace_may_exist(self._context.api, origin.namespace):
             return f"its namespace {origin.namespace} still exists, or this operator lacks permission to check that"
-        if other := self._next_door.get((site, backup_id)):
+        if other := self._other_namespaces.get((site, backup_id)):
             return f"namespace {other} also has a VolumeBackup for it"
         return ""
 
-    def _maker(self, site: str, backup_id: BackupId) -> BackupOrigin:
+    def _read_origin(self, site: str, backup_id: BackupId) -> BackupOrigin:
         def read() -> BackupOrigin:
             self._bank.open()  # outside the try: its errors must not count as an unreadable manifest
             try:
                 description = self._bank.find(backup_id, site)
             except CinderbankError as error:
-                if state.is_of_store(error):
+                if state.is_store_failure(error):
                     raise
                 description = None
-            return lineage.maker_of(description.tags if description else {})
+            return lineage.creator_from_tags(description.tags if description else {})
 
-        return self._context.makers.get((*self._reader, site, backup_id), read)
+        return self._context.origins.get((*self._cache_prefix, site, backup_id), read)
 
     @cached_property
-    def _reader(self) -> tuple[str, str, str]:
+    def _cache_prefix(self) -> tuple[str, str, str]:
         """Return the prefix of cache keys. A manifest never changes, but another address or key may show another."""
         version = self._context.inventory.bank_version(self._namespace, self._bank_name)
         return self._namespace, self._bank_name, version
@@ -151,13 +151,13 @@ class Ownership:
         return self._context.open_bank(self._namespace, self._bank_name).bank
 
     @cached_property
-    def _home(self) -> Home | None:
-        return home_of(self._context, self._namespace)
+    def _own_namespace(self) -> NamespaceIdentity | None:
+        return read_namespace(self._context, self._namespace)
 
     @cached_property
-    def _next_door(self) -> Mapping[tuple[str, BackupId], str]:
+    def _other_namespaces(self) -> Mapping[tuple[str, BackupId], str]:
         return self._context.inventory.committed_outside(self._namespace)
 
 
-def asks_to_adopt(backup: VolumeBackup) -> bool:
+def requests_adoption(backup: VolumeBackup) -> bool:
     return backup.metadata.annotations.get(lineage.ADOPT_ANNOTATION) == backup.metadata.uid

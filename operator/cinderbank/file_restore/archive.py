@@ -10,35 +10,37 @@ from typing import NamedTuple
 from cinderbank.errors import DataCorrupt
 
 PIECE_BYTES = 1 << 20
-_ATTRIBUTE = "SCHILY.xattr."
+_XATTR_PREFIX = "SCHILY.xattr."
 _KEPT_FIELDS = ("SCHILY.", "RHT.", "mtime")
 """The prefixes of the pax headers for extended attributes, ACLs, SELinux and sub-second times."""
 
 
-class Member(NamedTuple):
+class TarMember(NamedTuple):
     info: tarfile.TarInfo
     content: Iterator[bytes]
 
 
-def name_of(raw: bytes) -> str:
+def decode_name(raw: bytes) -> str:
     """Decode a file name losslessly, as `tarfile` does."""
     return raw.decode("utf-8", "surrogateescape")
 
 
-def raw_of(name: str) -> bytes:
+def encode_name(name: str) -> bytes:
     return name.encode("utf-8", "surrogateescape")
 
 
-def attribute_field(name: bytes) -> str:
+def xattr_field(name: bytes) -> str:
     """Return the name of the pax header in which GNU tar stores this extended attribute."""
-    return _ATTRIBUTE + name_of(name).replace("%", "%25").replace("=", "%3D")
+    return _XATTR_PREFIX + decode_name(name).replace("%", "%25").replace("=", "%3D")
 
 
-def attributes_of(info: tarfile.TarInfo) -> dict[bytes, bytes]:
+def parse_xattrs(info: tarfile.TarInfo) -> dict[bytes, bytes]:
     fields = (
-        (key.removeprefix(_ATTRIBUTE), value) for key, value in info.pax_headers.items() if key.startswith(_ATTRIBUTE)
+        (key.removeprefix(_XATTR_PREFIX), value)
+        for key, value in info.pax_headers.items()
+        if key.startswith(_XATTR_PREFIX)
     )
-    return {raw_of(name.replace("%3D", "=").replace("%25", "%")): raw_of(value) for name, value in fields}
+    return {encode_name(name.replace("%3D", "=").replace("%25", "%")): encode_name(value) for name, value in fields}
 
 
 def modified_ns(info: tarfile.TarInfo) -> int:
@@ -47,32 +49,34 @@ def modified_ns(info: tarfile.TarInfo) -> int:
 
 
 def _is_utf8(text: str) -> bool:
-    return raw_of(text).decode("utf-8", "replace") == text
+    return encode_name(text).decode("utf-8", "replace") == text
 
 
-def shown(raw: bytes) -> str:
+def escape_name(raw: bytes) -> str:
     """Format a name for display. Invalid UTF-8 and unprintable bytes become \\xNN, as in $'...' of a shell."""
     escaped = (
-        c if c.isprintable() else "".join(f"\\x{byte:02x}" for byte in raw_of(c))
-        for c in name_of(raw).replace("\\", "\\\\")
+        c if c.isprintable() else "".join(f"\\x{byte:02x}" for byte in encode_name(c))
+        for c in decode_name(raw).replace("\\", "\\\\")
     )
     return "".join(escaped)
 
 
-def parts_of(name: str) -> list[bytes]:
+def split_safe_path(name: str) -> list[bytes]:
     """Split a member's path into its components. Raises DataCorrupt if it could escape the target directory, because a
     damaged or forged file system can contain any name."""
-    parts = raw_of(name).split(b"/")
+    parts = encode_name(name).split(b"/")
     if {b"", b".", b".."} & set(parts) or "\0" in name:
-        raise DataCorrupt(f"the file system has an entry {shown(raw_of(name))[:300]}, which is not a valid path")
+        raise DataCorrupt(
+            f"the file system has an entry {escape_name(encode_name(name))[:300]}, which is not a valid path"
+        )
     return parts
 
 
-def as_tar(members: Iterable[Member]) -> Iterator[bytes]:
+def stream_tar(members: Iterable[TarMember]) -> Iterator[bytes]:
     """Yield the bytes of a tar archive. After an error, the end-of-archive marker is missing."""
     for info, content in members:
         for name in (info.name, *([info.linkname] if info.islnk() else [])):
-            parts_of(name)
+            split_safe_path(name)
         # The name of a field must be UTF-8.
         info.pax_headers = {
             k: value for k, value in info.pax_headers.items() if k.startswith(_KEPT_FIELDS) and _is_utf8(k)

@@ -13,22 +13,30 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from cinderbank.errors import DataCorrupt, InvalidSpec
-from cinderbank.file_restore.archive import Member, attributes_of, modified_ns, parts_of, raw_of, shown
+from cinderbank.file_restore.archive import (
+    TarMember,
+    encode_name,
+    escape_name,
+    modified_ns,
+    parse_xattrs,
+    split_safe_path,
+)
 
 HOLE_BYTES = 4096
 _ZEROS = bytes(1 << 20)
-_FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
+_DIRECTORY_FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
 
 
-def require_free(path: Path) -> None:
+def require_unused_path(path: Path) -> None:
     """Raise InvalidSpec (TargetExists) if anything exists at `path`, even a dangling link."""
     if os.path.lexists(path):
-        raise target_exists(path)
+        raise target_exists_error(path)
 
 
-def target_exists(path: Path) -> InvalidSpec:
+def target_exists_error(path: Path) -> InvalidSpec:
     return InvalidSpec(
-        f"{shown(bytes(path))} exists, and is never overwritten; choose another destination", reason="TargetExists"
+        f"{escape_name(bytes(path))} exists, and is never overwritten; choose another destination",
+        reason="TargetExists",
     )
 
 
@@ -40,82 +48,82 @@ def temporary_name(path: Path) -> Path:
 def rename_without_replacing(source: Path, path: Path) -> None:
     """Raises InvalidSpec (TargetExists), OSError."""
     try:  # a rename alone would replace what has appeared meanwhile
-        path.mkdir(0o700) if _is_folder(source) else path.touch(0o600, exist_ok=False)
+        path.mkdir(0o700) if _is_real_directory(source) else path.touch(0o600, exist_ok=False)
     except FileExistsError:
-        raise target_exists(path) from None
+        raise target_exists_error(path) from None
     source.replace(path)
 
 
 @contextmanager
-def unfinished(path: Path) -> Iterator[Path]:
+def create_atomically(path: Path) -> Iterator[Path]:
     """Yield a temporary path next to `path`. What the block creates there is renamed to `path`, or removed after an
     error. Raises InvalidSpec (TargetExists), OSError."""
-    require_free(path)
+    require_unused_path(path)
     temporary = temporary_name(path)
     try:
         yield temporary
         rename_without_replacing(temporary, path)
     finally:
-        if _is_folder(temporary):
-            _open_up(temporary)
+        if _is_real_directory(temporary):
+            _make_deletable(temporary)
             shutil.rmtree(temporary, ignore_errors=True)
         else:
             temporary.unlink(missing_ok=True)
 
 
-def _is_folder(path: Path) -> bool:
+def _is_real_directory(path: Path) -> bool:
     return path.is_dir() and not path.is_symlink()
 
 
-def _open_up(top: Path) -> None:
+def _make_deletable(top: Path) -> None:
     """Give all directories of a tree mode 0700, because their restored modes may prevent deleting their files."""
     with suppress(OSError):
         top.chmod(0o700)
         for folder, names, _ in os.walk(top):
-            for each in filter(_is_folder, (Path(folder, name) for name in names)):
+            for each in filter(_is_real_directory, (Path(folder, name) for name in names)):
                 each.chmod(0o700)
 
 
-def write_tree(path: Path, members: Iterable[Member], on_skipped: Callable[[bytes], None]) -> None:
+def write_tree(path: Path, members: Iterable[TarMember], on_skipped: Callable[[bytes], None]) -> None:
     """Write the first member as `path`, and the others below it. Skip devices and FIFOs. Preserve modes without setuid
     and setgid, times, holes, hard links, `user.` attributes and, for root, owners. Raises DataCorrupt for members that
     no intact file system has, and what `create_atomically` raises."""
-    with unfinished(path) as temporary, _opened(os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)) as root:
+    with create_atomically(path) as temporary, _closing_fd(os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)) as root:
         folders: list[tuple[list[bytes], tarfile.TarInfo]] = []
 
         def target_parts(name: str) -> list[bytes]:
-            return [os.fsencode(temporary.name), *parts_of(name)[1:]]
+            return [os.fsencode(temporary.name), *split_safe_path(name)[1:]]
 
         for info, content in members:
             *parents, name = parts = target_parts(info.name)
             try:
-                with _folder(root, parents) as folder:
+                with _open_directory(root, parents) as folder:
                     if info.isdir():
                         os.mkdir(name, 0o700, dir_fd=folder)
                         folders.append((parts, info))
                     elif info.isreg():
                         _write_regular(folder, name, info, content)
                     elif info.issym():
-                        os.symlink(raw_of(info.linkname), name, dir_fd=folder)
+                        os.symlink(encode_name(info.linkname), name, dir_fd=folder)
                         _set_owner_and_time(name, info, dir_fd=folder, follow_symlinks=False)
                     elif info.islnk():
-                        if not _link(root, target_parts(info.linkname), folder, name):
-                            on_skipped(raw_of(info.name))
+                        if not _create_hard_link(root, target_parts(info.linkname), folder, name):
+                            on_skipped(encode_name(info.name))
                     else:
-                        on_skipped(raw_of(info.name))
+                        on_skipped(encode_name(info.name))
             except (FileExistsError, NotADirectoryError, FileNotFoundError) as error:
                 raise DataCorrupt(
-                    f"{shown(raw_of(info.name))[:300]} cannot be written: {error.strerror}. The file system is"
+                    f"{escape_name(encode_name(info.name))[:300]} cannot be written: {error.strerror}. The file system is"
                     " damaged, or the target is case-insensitive; --tar keeps all names"
                 ) from None
         # The top directory gets its mode last, so that no other user can enter before then.
         for parts, info in reversed(folders):
-            with _folder(root, parts) as folder:
-                _describe(folder, info)
+            with _open_directory(root, parts) as folder:
+                _apply_metadata(folder, info)
 
 
 @contextmanager
-def _opened(descriptor: int) -> Iterator[int]:
+def _closing_fd(descriptor: int) -> Iterator[int]:
     try:
         yield descriptor
     finally:
@@ -123,21 +131,21 @@ def _opened(descriptor: int) -> Iterator[int]:
 
 
 @contextmanager
-def _folder(root: int, parts: Sequence[bytes]) -> Iterator[int]:
+def _open_directory(root: int, parts: Sequence[bytes]) -> Iterator[int]:
     """Yield a descriptor of the directory `parts` below `root`. Raises NotADirectoryError at a symbolic link."""
     descriptor = os.dup(root)
     try:
         for part in parts:
-            descriptor, parent = os.open(part, _FOLDER, dir_fd=descriptor), descriptor
+            descriptor, parent = os.open(part, _DIRECTORY_FLAGS, dir_fd=descriptor), descriptor
             os.close(parent)
         yield descriptor
     finally:
         os.close(descriptor)
 
 
-def _link(root: int, source: Sequence[bytes], folder: int, name: bytes) -> bool:
+def _create_hard_link(root: int, source: Sequence[bytes], folder: int, name: bytes) -> bool:
     """Link `name` in `folder` to `source` below `root`. Return False if the source is missing, as it was skipped."""
-    with _folder(root, source[:-1]) as parent:
+    with _open_directory(root, source[:-1]) as parent:
         try:
             os.link(source[-1], name, src_dir_fd=parent, dst_dir_fd=folder, follow_symlinks=False)
         except FileNotFoundError:
@@ -146,19 +154,19 @@ def _link(root: int, source: Sequence[bytes], folder: int, name: bytes) -> bool:
 
 
 def _write_regular(folder: int, name: bytes, info: tarfile.TarInfo, content: Iterable[bytes]) -> None:
-    with _opened(os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600, dir_fd=folder)) as file:
+    with _closing_fd(os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600, dir_fd=folder)) as file:
         offset = 0
         for piece in content:
-            for first, end in _with_data(piece, offset):
+            for first, end in _nonzero_ranges(piece, offset):
                 start = first
                 while start < end:
                     start += os.pwrite(file, memoryview(piece)[start:end], offset + start)
             offset += len(piece)
         os.ftruncate(file, offset)
-        _describe(file, info)
+        _apply_metadata(file, info)
 
 
-def _with_data(piece: bytes, offset: int) -> Iterator[tuple[int, int]]:
+def _nonzero_ranges(piece: bytes, offset: int) -> Iterator[tuple[int, int]]:
     """Yield the ranges of `piece` without all-zero blocks. `offset`, its position in the file, aligns the blocks."""
     if _ZEROS.startswith(piece):
         return
@@ -172,8 +180,8 @@ def _with_data(piece: bytes, offset: int) -> Iterator[tuple[int, int]]:
         yield start, len(piece)
 
 
-def _describe(descriptor: int, info: tarfile.TarInfo) -> None:
-    for name, value in attributes_of(info).items():
+def _apply_metadata(descriptor: int, info: tarfile.TarInfo) -> None:
+    for name, value in parse_xattrs(info).items():
         if name.startswith(b"user.") and hasattr(os, "setxattr"):
             with suppress(OSError):  # the target file system may not support extended attributes
                 os.setxattr(descriptor, name, value)

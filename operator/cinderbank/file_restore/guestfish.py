@@ -18,18 +18,18 @@ from typing import IO
 from cinderbank.errors import InvalidSpec, ResourceFailed
 
 PROGRAM = "guestfish"
-MOST_LINE_BYTES = 8000
+MAX_LINE_BYTES = 8000
 """guestfish cuts longer lines, and takes the rest for the next command."""
-MOST_ANSWER_BYTES = 256 << 20
+MAX_OUTPUT_BYTES = 256 << 20
 """The limit for output that is not streamed. It fits the names of a directory with millions of files."""
-EXIT_SECONDS = 3.0
-END_SECONDS = 10.0
-_PRIVATE = ("AWS_", "MINIO_", "OS_", "KUBE", "LIBGUESTFS_DEBUG", "LIBGUESTFS_TRACE")
+EXIT_GRACE_SECONDS = 3.0
+KILL_WAIT_SECONDS = 10.0
+_WITHHELD_ENV = ("AWS_", "MINIO_", "OS_", "KUBE", "LIBGUESTFS_DEBUG", "LIBGUESTFS_TRACE")
 """Prefixes of the environment variables that may hold secrets, or would fill stderr."""
-_MAY_CHATTER = ("set-memsize", "add-drive", "run")
+_NOISY_COMMANDS = ("set-memsize", "add-drive", "run")
 _PING = "ping-daemon"
 _ERROR = re.compile(r"(?:\*stdin\*:\d+: )?libguestfs: error: ")
-_ADVICE = re.compile(r"Do:\s+export LIBGUESTFS_DEBUG.{0,500}?mailing list\.", re.DOTALL)
+_DEBUG_ADVICE = re.compile(r"Do:\s+export LIBGUESTFS_DEBUG.{0,500}?mailing list\.", re.DOTALL)
 """Removed from errors: LIBGUESTFS_DEBUG is not passed on, and the long advice would crowd out the cause."""
 _SPECIAL = re.compile(rb'[\x00-\x1f\x7f"\\]')
 
@@ -44,7 +44,7 @@ class CommandFailed(GuestfishError):
     """A command failed, but the virtual machine still responds. Only this error says something about the volume."""
 
 
-def require_program() -> str:
+def require_guestfish() -> str:
     """Return the path of guestfish. Raises InvalidSpec (GuestfishMissing), which says what to install."""
     if found := shutil.which(PROGRAM):
         return found
@@ -56,12 +56,12 @@ def require_program() -> str:
     )
 
 
-def quoted(word: bytes) -> bytes:
+def quote_word(word: bytes) -> bytes:
     """Quote and escape arbitrary bytes as one guestfish argument."""
     return b'"' + _SPECIAL.sub(lambda found: b"\\x%02x" % found[0][0], word) + b'"'
 
 
-def as_list(words: Iterable[bytes]) -> bytes:
+def quote_list(words: Iterable[bytes]) -> bytes:
     """Encode words as one guestfish list argument. No word may end with a backslash."""
     return b" ".join(b"'" + each.replace(b"'", b"\\'") + b"'" for each in words)
 
@@ -78,7 +78,7 @@ class Guestfish:
     def __init__(self, folder: Path, *, emulates: bool = False) -> None:
         """Start guestfish with its temporary files in the private `folder`. With `emulates`, qemu does not use KVM.
         Raises InvalidSpec (GuestfishMissing)."""
-        inherited = {name: value for name, value in os.environ.items() if not name.startswith(_PRIVATE)}
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith(_WITHHELD_ENV)}
         # libvirt would run qemu as another user, who cannot open our socket.
         overrides = {
             "LIBGUESTFS_BACKEND": "direct",
@@ -88,9 +88,9 @@ class Guestfish:
         }
         if emulates:
             overrides["LIBGUESTFS_BACKEND_SETTINGS"] = "force_tcg"
-        program, self._errors = require_program(), folder / "guestfish.errors"
-        self._errors.unlink(missing_ok=True)  # may remain from an earlier attempt
-        with self._errors.open("ab") as errors:
+        program, self._stderr_path = require_guestfish(), folder / "guestfish.errors"
+        self._stderr_path.unlink(missing_ok=True)  # may remain from an earlier attempt
+        with self._stderr_path.open("ab") as errors:
             self._process = subprocess.Popen(
                 [program, "--ro"],
                 stdin=subprocess.PIPE,
@@ -103,29 +103,29 @@ class Guestfish:
         self._is_busy = False
         self._handled_bytes = 0
         """How much of stderr is handled. guestfish may write to it at any time, even before the first command."""
-        self._cause_of_end = ""
+        self._fatal_message = ""
 
     @property
     def is_usable(self) -> bool:
         """False once guestfish or its virtual machine has exited, or a command's output was not read to its end."""
-        return self._is_listening and not self._cause_of_end
+        return self._is_idle and not self._fatal_message
 
     @property
-    def _is_listening(self) -> bool:
+    def _is_idle(self) -> bool:
         return not self._is_busy and self._process.poll() is None
 
     def close(self) -> None:
         """Stop guestfish and its virtual machine. Idempotent."""
         process = self._process
-        if self._is_listening and process.stdin is not None:
+        if self._is_idle and process.stdin is not None:
             # As root, guestfish always keeps its sockets in /tmp, and removes them only on a clean exit.
             with suppress(OSError, ValueError, subprocess.TimeoutExpired):
                 process.stdin.write(b"-set-autosync false\nexit\n")
-                process.wait(EXIT_SECONDS)
+                process.wait(EXIT_GRACE_SECONDS)
         if process.returncode is None:
             with suppress(ProcessLookupError):  # killing is safe, because its writes are discarded anyway
                 os.killpg(process.pid, signal.SIGKILL)
-            process.wait(END_SECONDS)
+            process.wait(KILL_WAIT_SECONDS)
         for pipe in (process.stdin, process.stdout):
             if pipe is not None:
                 pipe.close()
@@ -135,8 +135,8 @@ class Guestfish:
         output = bytearray()
         for piece in self.stream(command, *arguments, silence_seconds=silence_seconds):
             output += piece
-            if len(output) > MOST_ANSWER_BYTES:
-                raise GuestfishError(f"{command}: the answer has more than {MOST_ANSWER_BYTES >> 20} MiB")
+            if len(output) > MAX_OUTPUT_BYTES:
+                raise GuestfishError(f"{command}: the answer has more than {MAX_OUTPUT_BYTES >> 20} MiB")
         return bytes(output)
 
     def stream(self, command: str, *arguments: bytes | str, silence_seconds: float | None = None) -> Iterator[bytes]:
@@ -144,36 +144,36 @@ class Guestfish:
         GuestfishError (GuestfishFailed) if no further command can work, as after `silence_seconds` without output."""
         words = [each if isinstance(each, bytes) else os.fsencode(each) for each in arguments]
         # With the dash an error does not end guestfish.
-        line, marker = b" ".join([b"-" + command.encode(), *map(quoted, words)]), secrets.token_hex(16).encode()
-        if len(line) > MOST_LINE_BYTES or any(b"\0" in each for each in words):
+        line, marker = b" ".join([b"-" + command.encode(), *map(quote_word, words)]), secrets.token_hex(16).encode()
+        if len(line) > MAX_LINE_BYTES or any(b"\0" in each for each in words):
             raise InvalidSpec("the path is too long, or has a NUL; use a parent directory")
         if not self.is_usable:
-            raise self._ended(self._take_stderr())
+            raise self._mark_failed(self._take_stderr())
         stdin, stdout = self._process.stdin, self._process.stdout
         assert stdin is not None and stdout is not None
         self._is_busy, end, pending = True, marker + b"\n", b""
         try:
-            stderr_offset = self._errors.stat().st_size
+            stderr_offset = self._stderr_path.stat().st_size
             stdin.write(b"%s\necho %s\n" % (line, marker))
             while not pending.endswith(end):
                 if len(pending) > len(end):
                     yield pending[: -len(end)]
                 if silence_seconds is not None and not _has_output(stdout, silence_seconds):
-                    raise self._ended(f"the virtual machine did not answer within {silence_seconds:g} seconds")
+                    raise self._mark_failed(f"the virtual machine did not answer within {silence_seconds:g} seconds")
                 if not (piece := stdout.read(1 << 20)):
                     raise BrokenPipeError
                 pending = pending[-len(end) :] + piece
         except (BrokenPipeError, FileNotFoundError, ValueError):  # the last two after `close`
-            raise self._ended(self._take_stderr()) from None
+            raise self._mark_failed(self._take_stderr()) from None
         # Skip stderr from before this command, which matters only if guestfish has exited.
         self._is_busy, self._handled_bytes = False, stderr_offset
         # The commands that start the virtual machine may print warnings. All others are silent unless they fail.
-        if message := self._take_stderr(only_errors=command in _MAY_CHATTER):
-            raise CommandFailed(message) if command == _PING or self._machine_answers() else self._ended(message)
+        if message := self._take_stderr(only_errors=command in _NOISY_COMMANDS):
+            raise CommandFailed(message) if command == _PING or self._is_vm_alive() else self._mark_failed(message)
         if rest := pending[: -len(end)]:
             yield rest
 
-    def _machine_answers(self) -> bool:
+    def _is_vm_alive(self) -> bool:
         """Ping the virtual machine. guestfish outlives a killed qemu, and then fails every command."""
         try:
             self.ask(_PING)
@@ -181,19 +181,19 @@ class Guestfish:
             return False
         return True
 
-    def _ended(self, message: str) -> GuestfishError:
+    def _mark_failed(self, message: str) -> GuestfishError:
         """Mark this process as unusable, and return the error to raise."""
-        self._cause_of_end = message or self._cause_of_end or "guestfish has ended"
-        return GuestfishError(self._cause_of_end, reason="GuestfishFailed")
+        self._fatal_message = message or self._fatal_message or "guestfish has ended"
+        return GuestfishError(self._fatal_message, reason="GuestfishFailed")
 
     def _take_stderr(self, *, only_errors: bool = False) -> str:
         """Return the unhandled part of stderr, cleaned and shortened. With `only_errors`, "" unless it has an error."""
-        with suppress(FileNotFoundError), self._errors.open("rb") as file:
+        with suppress(FileNotFoundError), self._stderr_path.open("rb") as file:
             from_bytes, self._handled_bytes = self._handled_bytes, file.seek(0, os.SEEK_END)
             file.seek(from_bytes)
             text = file.read(min(self._handled_bytes - from_bytes, 1 << 20)).decode(errors="replace")
             if only_errors and not _ERROR.search(text):
                 return ""
-            message = " ".join(_ERROR.sub("", _ADVICE.sub("", text)).split())
+            message = " ".join(_ERROR.sub("", _DEBUG_ADVICE.sub("", text)).split())
             return message if len(message) <= 600 else f"{message[:300]} ... {message[-300:]}"
         return ""

@@ -9,13 +9,13 @@ import json
 from dataclasses import asdict
 from pathlib import Path
 
-from cinderbank.jobs.job import Job, JobAccess, load
+from cinderbank.jobs.job import Job, JobAccess, load_job
 from cinderbank.stores.s3.signed_http import S3Credentials
 
-PATIENCE_SECONDS = 180.0
+RENEWAL_WAIT_SECONDS = 180.0
 """How long a job of the operator waits for new keys: a minute until the next reconciliation of a check or a copy, and
 up to two until the kubelet has the changed Secret."""
-_FIELDS = ("bank", "target")
+_BANK_FIELDS = ("bank", "target")
 
 
 def new_keys(old: JobAccess, new: JobAccess) -> dict[int, S3Credentials]:
@@ -29,17 +29,17 @@ def new_keys(old: JobAccess, new: JobAccess) -> dict[int, S3Credentials]:
     }
 
 
-def renewed_file(content: bytes, access: JobAccess) -> bytes | None:
+def job_file_with_new_keys(content: bytes, access: JobAccess) -> bytes | None:
     """Return the job file with the S3 keys of `access`, or None if it has them. Raises ValueError if it is invalid."""
     if not (keys := new_keys(Job.model_validate_json(content).access, access)):
         return None
     # Edit the JSON, not the model: a job of an earlier release would reject fields that it does not know.
     file = json.loads(content)
     for position, each in keys.items():
-        file["access"][_FIELDS[position]]["credentials"] = asdict(each)
+        file["access"][_BANK_FIELDS[position]]["credentials"] = asdict(each)
     return json.dumps(file).encode()
 
 
-def keys_in(file: Path, started_with: JobAccess, position: int) -> object:
+def load_credentials(file: Path, started_with: JobAccess, position: int) -> object:
     """Return the credentials that the job file has now for one of the job's banks. Raises InvalidSpec."""
-    return new_keys(started_with, load(file).access).get(position, started_with.banks[position].credentials)
+    return new_keys(started_with, load_job(file).access).get(position, started_with.banks[position].credentials)

@@ -13,30 +13,30 @@ import threading
 import time
 from pathlib import Path
 
-LARGE_BYTES = 290 << 20
+TRIM_THRESHOLD_BYTES = 290 << 20
 """Only a job with a distant object store or many packs uses this much. Below it, reusing the heap saves CPU."""
-MAPPED_FROM_BYTES = 1 << 20
-LOOK_SECONDS = 0.25
+MMAP_THRESHOLD_BYTES = 1 << 20
+POLL_SECONDS = 0.25
 _M_MMAP_THRESHOLD = -3
 
 
-def watch() -> None:
+def start_trimming() -> None:
     """Start a thread that calls `shrink_if_large` until the process ends. Do nothing without glibc."""
     if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "gnu_get_libc_version"):
-        threading.Thread(target=_watch, args=(libc,), name="heap", daemon=True).start()
+        threading.Thread(target=_trim_forever, args=(libc,), name="heap", daemon=True).start()
 
 
-def _watch(libc: ctypes.CDLL) -> None:
+def _trim_forever(libc: ctypes.CDLL) -> None:
     while True:
-        time.sleep(LOOK_SECONDS)
+        time.sleep(POLL_SECONDS)
         shrink_if_large(libc)
 
 
 def shrink_if_large(libc: ctypes.CDLL) -> None:
     """Above the threshold, release free heap pages, and from then on mmap large blocks, so that `free` unmaps them."""
-    if resident_bytes() > LARGE_BYTES:
+    if resident_bytes() > TRIM_THRESHOLD_BYTES:
         libc.malloc_trim(0)
-        libc.mallopt(_M_MMAP_THRESHOLD, MAPPED_FROM_BYTES)
+        libc.mallopt(_M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES)
 
 
 def resident_bytes() -> int:

@@ -6,7 +6,7 @@ Secret. It is parsed strictly, because a Pod may run another version than the op
 Events are JSON lines that the job writes to stdout:
 
     {"event":"progress",...}   the fields of a TransferProgress or CheckProgress, at most two a second
-    {"event":"result",...}     those of a TransferSucceeded, CheckEnded or `CollectionEnded`: the last line after success
+    {"event":"result",...}     those of a TransferSucceeded, CheckEnded or `GcEnded`: the last line after success
     {"event":"error",...}      those of a JobFailed: the last line after a failure
 
 Each line is complete by itself, so a reader that starts again, or reads only the last lines, gets the same result.
@@ -33,15 +33,7 @@ from pydantic_core import from_json
 
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import JobFailed, JobRunning, TransferProgress, TransferSucceeded
-from cinderbank.ports.jobs import (
-    CheckEnded,
-    CheckProgress,
-    CheckRequest,
-    CollectionEnded,
-    CollectionRequest,
-    Transfer,
-    volume_in,
-)
+from cinderbank.ports.jobs import CheckEnded, CheckProgress, CheckRequest, GcEnded, GcRequest, Transfer, job_volume
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials
 
@@ -51,10 +43,10 @@ K = TypeVar("K", bound=Hashable)
 
 RETRY_SECONDS = 600.0
 """An object is notified when a slot is free. Its own retries are rare, because thousands may be waiting."""
-CLAIM_SECONDS = 30.0
+SLOT_OFFER_SECONDS = 30.0
 """How long a free slot is reserved for the object that was notified of it."""
 
-Request = Transfer | CheckRequest | CollectionRequest
+Request = Transfer | CheckRequest | GcRequest
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +71,7 @@ class JobAccess:
     target: BankConfig | None = None
     """The bank that a copy is written to."""
     denied_networks: tuple[str, ...] = ()
-    """The networks that the job must not connect to, as `address_filter.deny` takes them."""
+    """The networks that the job must not connect to, as `address_filter.deny_networks` takes them."""
     renewal_seconds: Annotated[float, Field(ge=0)] = 0.0
     """How long the job waits for new S3 keys in its job file when the store no longer accepts its keys."""
 
@@ -118,7 +110,7 @@ def refuse_start(request: Request) -> None:
     raise Unavailable("no job is started while the BackupBank cannot be opened", reason="BankUnavailable")
 
 
-Running = Sequence[tuple[Hashable, Collection[str]]]
+RunningJobs = Sequence[tuple[Hashable, Collection[str]]]
 """The namespace and `JobAccess.places` of each running job."""
 
 
@@ -130,48 +122,48 @@ class Slots(Generic[K]):
     the object that has waited longest.
     """
 
-    def __init__(self, kind: Kind, slots: int, namespace_of: Callable[[K], Hashable], spare: int = 1) -> None:
+    def __init__(self, kind: JobKind, slots: int, namespace_of: Callable[[K], Hashable], spare: int = 1) -> None:
         self._kind = kind
         self._slots = slots
-        self._in_all = slots + spare
+        self._total_slots = slots + spare
         self._namespace_of = namespace_of
         self.waiting: dict[K, JobAccess] = {}
         self._offered_at: dict[K, float] = {}
-        self._turn_at: dict[Hashable, float] = {}
+        self._last_served_at: dict[Hashable, float] = {}
 
-    def take(self, key: K, access: JobAccess, running: Running) -> None:
+    def take(self, key: K, access: JobAccess, running: RunningJobs) -> None:
         """Take a slot, or raise Unavailable (No...Slot) if the object must wait. It then stays in the queue."""
         self.waiting[key] = access
         limit = self._reached_limit(key, running)
-        if not limit and key in self._next(running):
+        if not limit and key in self._eligible_keys(running):
             self.leave(key)
             return
         self._offered_at.pop(key, None)
         queue = [each for each in self.waiting if self._namespace_of(each) == self._namespace_of(key)]
         problem = f"{limit} are in use" if limit else "another object is ahead in the queue"
-        raise no_slot(self._kind, queue.index(key) + 1, problem)
+        raise no_slot_error(self._kind, queue.index(key) + 1, problem)
 
     def leave(self, key: K) -> None:
         self._offered_at.pop(key, None)
         if self.waiting.pop(key, None) is not None:
-            self._turn_at[self._namespace_of(key)] = time.monotonic()
+            self._last_served_at[self._namespace_of(key)] = time.monotonic()
 
-    def offer(self, running: Running) -> list[K]:
+    def offer(self, running: RunningJobs) -> list[K]:
         """Return the objects to notify of a free slot. One that does not take it in time loses its position."""
         now = time.monotonic()
-        for key in [key for key, at in self._offered_at.items() if now - at >= CLAIM_SECONDS]:
+        for key in [key for key, at in self._offered_at.items() if now - at >= SLOT_OFFER_SECONDS]:
             self.leave(key)
-        notified = [key for key in self._next(running) if key not in self._offered_at]
+        notified = [key for key in self._eligible_keys(running) if key not in self._offered_at]
         self._offered_at |= dict.fromkeys(notified, now)
         return notified
 
-    def _next(self, running: Running) -> list[K]:
+    def _eligible_keys(self, running: RunningJobs) -> list[K]:
         """Return the waiting objects that may start a job now."""
         counts, ranks = Counter(namespace for namespace, _ in running), {}
         for key in self.waiting:
             namespace = self._namespace_of(key)
             counts[namespace] += 1
-            ranks[key] = counts[namespace], self._turn_at.get(namespace, 0.0)
+            ranks[key] = counts[namespace], self._last_served_at.get(namespace, 0.0)
         taken, eligible = [*running], []
         for key in sorted(ranks, key=lambda each: ranks[each]):
             if not self._reached_limit(key, taken):
@@ -179,13 +171,13 @@ class Slots(Generic[K]):
                 eligible.append(key)
         return eligible
 
-    def _reached_limit(self, key: K, running: Running) -> str:
+    def _reached_limit(self, key: K, running: RunningJobs) -> str:
         """Describe the limit that prevents one more job of this object; empty if none does."""
         namespace, access = self._namespace_of(key), self.waiting[key]
         if sum(each == namespace for each, _ in running) >= self._slots:
             return f"all {self._slots} {self._kind.name} slots"
-        if len(running) >= self._in_all:
-            return f"all {self._in_all} {self._kind.name} slots of the operator"
+        if len(running) >= self._total_slots:
+            return f"all {self._total_slots} {self._kind.name} slots of the operator"
         for bank, place in zip(access.banks, access.places, strict=True):
             limit = bank.concurrent_transfers
             if limit is not None and sum(place in places for _, places in running) >= limit:
@@ -193,7 +185,7 @@ class Slots(Generic[K]):
         return ""
 
 
-def no_slot(kind: Kind, position: int, why: str) -> Unavailable:
+def no_slot_error(kind: JobKind, position: int, why: str) -> Unavailable:
     message = f"position {position} in the queue: {why}"
     return Unavailable(message, reason=kind.reason("No{}Slot"), retry_after_seconds=RETRY_SECONDS)
 
@@ -210,11 +202,11 @@ class Job(
     def secrets(self) -> Iterator[str]:
         """Yield the secrets of the access, and the Ceph keys of the request."""
         yield from self.access.secrets()
-        if volume := volume_in(self.request):
+        if volume := job_volume(self.request):
             yield from volume.secrets()
 
 
-def load(path: Path) -> Job:
+def load_job(path: Path) -> Job:
     """Read a job file. Raises InvalidSpec (InvalidJob), which names the invalid field but not its value."""
     try:
         return Job.model_validate_json(path.read_bytes())
@@ -233,39 +225,39 @@ MAX_TERMINATION_MESSAGE_BYTES = 4096
 """The kubelet truncates a longer termination message."""
 
 Progress = TransferProgress | CheckProgress
-Result = TransferSucceeded | CheckEnded | CollectionEnded
-Facts = JobRunning[Progress] | Result | JobFailed
+Result = TransferSucceeded | CheckEnded | GcEnded
+JobState = JobRunning[Progress] | Result | JobFailed
 
 
-def tell(said: Progress | Result | JobFailed) -> None:
+def write_event(said: Progress | Result | JobFailed) -> None:
     """Write one event to stdout. Lines of several threads are not mixed."""
-    sys.stdout.buffer.write(_line(_event(said)) + b"\n")
+    sys.stdout.buffer.write(_encode_event(_to_event(said)) + b"\n")
     sys.stdout.buffer.flush()
 
 
 def termination_message(said: Result | JobFailed) -> bytes:
     """Encode the final event within `MAX_TERMINATION_MESSAGE_BYTES`. Lists are only samples, so are cut first."""
-    event = _event(said)
+    event = _to_event(said)
     for max_items in (64, 16, 4, 0):
-        line = _line(event)
+        line = _encode_event(event)
         if len(line) <= MAX_TERMINATION_MESSAGE_BYTES:
             break
-        event = _shorter(event, max_items)
-    return _line(event)
+        event = _truncate(event, max_items)
+    return _encode_event(event)
 
 
-def _shorter(value: Any, max_items: int) -> Any:
+def _truncate(value: Any, max_items: int) -> Any:
     match value:
         case str():
             return value[: max(100, 25 * max_items)]  # ids and hashes are shorter than that
         case list() | tuple():
-            return [_shorter(each, max_items) for each in value[:max_items]]
+            return [_truncate(each, max_items) for each in value[:max_items]]
         case dict():
-            return {key: _shorter(each, max_items) for key, each in value.items()}
+            return {key: _truncate(each, max_items) for key, each in value.items()}
     return value
 
 
-def _event(report: Progress | Result | JobFailed) -> dict[str, Any]:
+def _to_event(report: Progress | Result | JobFailed) -> dict[str, Any]:
     match report:
         case TransferProgress() | CheckProgress():
             event = "progress"
@@ -276,12 +268,12 @@ def _event(report: Progress | Result | JobFailed) -> dict[str, Any]:
     return {"event": event, **asdict(report)}
 
 
-def _line(event: dict[str, Any]) -> bytes:
+def _encode_event(event: dict[str, Any]) -> bytes:
     return json.dumps(event, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "replace")
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
+class JobKind:
     """A kind of job. Jobs of one kind share slots and report the same types of events."""
 
     name: str
@@ -293,22 +285,22 @@ class Kind:
         return form.format(self.name.capitalize())
 
 
-TRANSFER = Kind("transfer", TypeAdapter(TransferProgress), TypeAdapter(TransferSucceeded))
-CHECK = Kind("check", TypeAdapter(CheckProgress), TypeAdapter(CheckEnded))
-COLLECTION = Kind("collection", TypeAdapter(None), TypeAdapter(CollectionEnded))
-FAILED = TypeAdapter(JobFailed)
+TRANSFER = JobKind("transfer", TypeAdapter(TransferProgress), TypeAdapter(TransferSucceeded))
+CHECK = JobKind("check", TypeAdapter(CheckProgress), TypeAdapter(CheckEnded))
+GC = JobKind("collection", TypeAdapter(None), TypeAdapter(GcEnded))
+FAILURE_ADAPTER = TypeAdapter(JobFailed)
 
 
-class Events:
+class JobEventReader:
     """Parses the output of one job. `facts` is its current state, and may be read at any time from any thread."""
 
-    def __init__(self, kind: Kind, secrets: Iterable[str]) -> None:
+    def __init__(self, kind: JobKind, secrets: Iterable[str]) -> None:
         self.kind = kind
         self._secrets = tuple(secrets)
-        self._last: Result | JobFailed | None = None
+        self._outcome: Result | JobFailed | None = None
         self._processed_bytes = 0
-        self._moved_at = datetime.now(UTC)
-        self.facts: Facts = JobRunning(None, self._moved_at)
+        self._progress_at = datetime.now(UTC)
+        self.facts: JobState = JobRunning(None, self._progress_at)
 
     def hide(self, secrets: Iterable[str]) -> None:
         """Also redact these secrets from later events."""
@@ -317,22 +309,22 @@ class Events:
     def read(self, line: bytes) -> None:
         """Parse one line; a line that is not an event is ignored."""
         try:
-            event = self._clean(from_json(line, allow_inf_nan=False))
+            event = self._redact(from_json(line, allow_inf_nan=False))
             match event["event"]:
                 case "progress":
-                    self._progressed(self.kind.progress.validate_python(event))
+                    self._record_progress(self.kind.progress.validate_python(event))
                 case "result":
-                    self._last = self.kind.result.validate_python(event)
+                    self._outcome = self.kind.result.validate_python(event)
                 case "error":
-                    self._last = FAILED.validate_python(event)
+                    self._outcome = FAILURE_ADAPTER.validate_python(event)
         except (ValueError, LookupError, TypeError):
             log.warning("a %s job wrote a line that is not an event", self.kind.name)
 
     def end(self, exit_code: int, how: str) -> None:
         """Set the final state after the job has ended. `how` is the message when the job reported no result itself."""
-        last = self._last
+        last = self._outcome
         if last is None or (exit_code != 0 and not isinstance(last, JobFailed)):
-            last = JobFailed(self.kind.reason("{}Died"), self._clean(how), retryable=True)
+            last = JobFailed(self.kind.reason("{}Died"), self._redact(how), retryable=True)
         self.facts = last
 
     def is_unreadable(self) -> None:
@@ -340,19 +332,19 @@ class Events:
         if isinstance(self.facts, JobRunning):
             self.facts = JobRunning(self.facts.progress)
 
-    def _progressed(self, progress: Progress) -> None:
+    def _record_progress(self, progress: Progress) -> None:
         processed_bytes = progress.bytes_processed if isinstance(progress, TransferProgress) else 0
         if processed_bytes > self._processed_bytes:
-            self._processed_bytes, self._moved_at = processed_bytes, datetime.now(UTC)
-        self.facts = JobRunning(progress, self._moved_at)
+            self._processed_bytes, self._progress_at = processed_bytes, datetime.now(UTC)
+        self.facts = JobRunning(progress, self._progress_at)
 
-    def _clean(self, data: Any) -> Any:
+    def _redact(self, data: Any) -> Any:
         """Return JSON data with the job's secrets masked in all string values."""
         if isinstance(data, str):
             for secret in self._secrets:
                 data = data.replace(secret, "<secret>")
         elif isinstance(data, list):
-            return [self._clean(each) for each in data]
+            return [self._redact(each) for each in data]
         elif isinstance(data, dict):
-            return {key: self._clean(value) for key, value in data.items()}
+            return {key: self._redact(value) for key, value in data.items()}
         return data

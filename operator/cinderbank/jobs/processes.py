@@ -24,20 +24,20 @@ from typing import IO, Any, Generic, TypeVar
 
 from cinderbank.errors import Conflict, Unavailable
 from cinderbank.facts import JobAbsent, JobRunning
-from cinderbank.jobs.credential_renewal import new_keys, renewed_file
+from cinderbank.jobs.credential_renewal import job_file_with_new_keys, new_keys
 from cinderbank.jobs.job import (
-    CLAIM_SECONDS,
     MAX_LINE_BYTES,
-    Events,
+    SLOT_OFFER_SECONDS,
     Job,
     JobAccess,
-    Kind,
+    JobEventReader,
+    JobKind,
     ObjectJobs,
     Request,
     Slots,
     refuse_start,
 )
-from cinderbank.openstack.http import tidy
+from cinderbank.openstack.http import sanitize
 from cinderbank.ports.jobs import Jobs
 from cinderbank.process import write_secret_files
 
@@ -45,8 +45,8 @@ log = logging.getLogger(__name__)
 
 K = TypeVar("K", bound=Hashable)
 
-KEPT_LINES = 5
-TERM_SECONDS = 5.0
+MAX_STDERR_LINES = 5
+TERM_GRACE_SECONDS = 5.0
 
 PASSED_ENVIRONMENT = (
     "PATH", "LANG", "LC_ALL", "TZ", "PYTHONPATH", "PYTHONHOME", "LD_LIBRARY_PATH",
@@ -55,7 +55,7 @@ PASSED_ENVIRONMENT = (
     "http_proxy", "https_proxy", "all_proxy", "no_proxy",
 )  # fmt: skip
 
-MALLOC = {
+MALLOC_ENV = {
     # Chunks are allocated and freed all the time. Returning them to the kernel each time (a low mmap threshold) costs
     # twice the CPU, because the kernel zeroes 1024 pages again; arenas for each thread would fragment. So there is one
     # arena, and it keeps its free memory.
@@ -64,7 +64,7 @@ MALLOC = {
     "MALLOC_TRIM_THRESHOLD_": str(64 << 20),
 }
 # The linear algebra of numpy is not used, but would allocate buffers for each core.
-TUNING = {**MALLOC, "OPENBLAS_NUM_THREADS": "1"}
+TUNING_ENV = {**MALLOC_ENV, "OPENBLAS_NUM_THREADS": "1"}
 
 
 def job_command(job_file: Path) -> list[str]:
@@ -73,10 +73,10 @@ def job_command(job_file: Path) -> list[str]:
     return [*command, str(job_file)]
 
 
-def environment(folder: Path) -> dict[str, str]:
+def job_environment(folder: Path) -> dict[str, str]:
     """Return the environment of a job: only what Python and its network connections need."""
     passed = {name: os.environ[name] for name in PASSED_ENVIRONMENT if name in os.environ}
-    return {**passed, "HOME": str(folder), "TMPDIR": str(folder), **TUNING}
+    return {**passed, "HOME": str(folder), "TMPDIR": str(folder), **TUNING_ENV}
 
 
 class JobProcesses(Generic[K]):
@@ -89,7 +89,7 @@ class JobProcesses(Generic[K]):
 
     def __init__(
         self,
-        kind: Kind,
+        kind: JobKind,
         folder: Path,
         slots: int,
         on_progress: Callable[[K], None],
@@ -106,7 +106,7 @@ class JobProcesses(Generic[K]):
         self._namespace_of = namespace_of
         self._lock = threading.Lock()
         self._closed = False
-        self._children: dict[K, _Child] = {}
+        self._children: dict[K, _JobProcess] = {}
 
     def of(self, key: K, access: JobAccess | None) -> Jobs[Any, Any]:
         """Return an object's jobs, and renew the S3 keys of a running one. The object's `key` must never change."""
@@ -119,14 +119,14 @@ class JobProcesses(Generic[K]):
         """Write any new S3 keys of `access` into the running job's file (see jobs/credential_renewal.py)."""
         with self._lock:
             child = self._children.get(key)
-            if child is None or not child.is_running or not new_keys(child.offered, access):
+            if child is None or not child.is_running or not new_keys(child.current_access, access):
                 return
             child.events.hide(access.secrets())
             try:
-                if file := renewed_file((child.folder / "job.json").read_bytes(), access):
+                if file := job_file_with_new_keys((child.folder / "job.json").read_bytes(), access):
                     write_secret_files(child.folder, {"job.new": file})
                     (child.folder / "job.new").replace(child.folder / "job.json")  # the job never reads half a file
-                    child.offered = Job.model_validate_json(file).access
+                    child.current_access = Job.model_validate_json(file).access
             except OSError as error:
                 log.warning(
                     "the %s of %s does not get the new S3 credentials: %s", self._kind.name, key, error.strerror
@@ -145,18 +145,18 @@ class JobProcesses(Generic[K]):
             child = self._children.get(key)
             if child is not None and child.is_running:
                 raise Conflict(f"a {kind.name} of {key} is running already", reason=kind.reason("{}Running"))
-            self._slots.take(key, access, self._running())
+            self._slots.take(key, access, self._running_jobs())
             self._children[key] = self._spawn(key, access, request)
         self._offer_slots()
 
-    def _running(self) -> list[tuple[Hashable, Collection[str]]]:
+    def _running_jobs(self) -> list[tuple[Hashable, Collection[str]]]:
         return [
             (self._namespace_of(each), child.access.places)
             for each, child in self._children.items()
             if child.is_running
         ]
 
-    def _spawn(self, key: K, access: JobAccess, request: Request) -> _Child:
+    def _spawn(self, key: K, access: JobAccess, request: Request) -> _JobProcess:
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         kind = self._kind
         folder = Path(tempfile.mkdtemp(prefix=f"{kind.name}-", dir=self._folder))
@@ -165,7 +165,7 @@ class JobProcesses(Generic[K]):
             write_secret_files(folder, {"job.json": job.model_dump_json().encode()})
             process = subprocess.Popen(
                 self._command(folder / "job.json"),
-                env=environment(folder),
+                env=job_environment(folder),
                 cwd=folder,
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
@@ -179,11 +179,11 @@ class JobProcesses(Generic[K]):
                 message = f"a {kind.name} process cannot be started: {error.strerror}"
                 raise Unavailable(message) from error
             raise
-        child = _Child(process, Events(kind, job.secrets()), access, folder)
-        child.follow(lambda: self._on_progress(key), lambda: self._ended(key, folder))
+        child = _JobProcess(process, JobEventReader(kind, job.secrets()), access, folder)
+        child.follow(lambda: self._on_progress(key), lambda: self._on_exit(key, folder))
         return child
 
-    def _ended(self, key: K, folder: Path) -> None:
+    def _on_exit(self, key: K, folder: Path) -> None:
         with self._lock:  # so that `renew` cannot recreate the folder
             shutil.rmtree(folder, ignore_errors=True)
         self._on_end(key)
@@ -193,9 +193,9 @@ class JobProcesses(Generic[K]):
         """Notify the objects that may start a job now. Repeat the offer later, because a notified object may be gone or
         stuck, while others wait behind it."""
         with self._lock:
-            notified = self._slots.offer(self._running())
+            notified = self._slots.offer(self._running_jobs())
             if notified and not self._closed:
-                timer = threading.Timer(CLAIM_SECONDS, self._offer_slots)
+                timer = threading.Timer(SLOT_OFFER_SECONDS, self._offer_slots)
                 timer.daemon = True
                 timer.start()
         for each in notified:
@@ -225,18 +225,20 @@ class JobProcesses(Generic[K]):
             self.forget(key)
 
 
-class _Child:
+class _JobProcess:
     """One child process, and the threads that read its output."""
 
-    def __init__(self, process: subprocess.Popen[bytes], events: Events, access: JobAccess, folder: Path) -> None:
+    def __init__(
+        self, process: subprocess.Popen[bytes], events: JobEventReader, access: JobAccess, folder: Path
+    ) -> None:
         self.process = process
         self.events = events
         self.access = access
-        self.offered = access
+        self.current_access = access
         """The access that is now in the job file, with any renewed keys."""
         self.folder = folder
-        self._stderr_lines: deque[str] = deque(maxlen=KEPT_LINES)
-        self._listener = threading.Thread(target=self._listen_to_stderr, daemon=True)
+        self._stderr_lines: deque[str] = deque(maxlen=MAX_STDERR_LINES)
+        self._stderr_thread = threading.Thread(target=self._read_stderr, daemon=True)
 
     @property
     def is_running(self) -> bool:
@@ -244,37 +246,37 @@ class _Child:
 
     def follow(self, on_event: Callable[[], None], on_end: Callable[[], None]) -> None:
         """Start reading the output. `on_end` is called once, when the process has ended and its state is final."""
-        self._listener.start()
-        self._follower = threading.Thread(target=self._follow, args=(on_event, on_end), daemon=True)
-        self._follower.start()
+        self._stderr_thread.start()
+        self._stdout_thread = threading.Thread(target=self._read_until_exit, args=(on_event, on_end), daemon=True)
+        self._stdout_thread.start()
 
     def end(self) -> None:
         """Send SIGTERM, then SIGKILL. Returns when the process has ended and `on_end` was called."""
         self.process.terminate()
         try:
-            self.process.wait(TERM_SECONDS)
+            self.process.wait(TERM_GRACE_SECONDS)
         except subprocess.TimeoutExpired:
             self.process.kill()
-        self._follower.join()
+        self._stdout_thread.join()
 
-    def _follow(self, on_event: Callable[[], None], on_end: Callable[[], None]) -> None:
-        for line in _lines(self.process.stdout):
+    def _read_until_exit(self, on_event: Callable[[], None], on_end: Callable[[], None]) -> None:
+        for line in _read_lines(self.process.stdout):
             self.events.read(line)
             on_event()
         code = self.process.wait()
-        self._listener.join()
+        self._stderr_thread.join()
         for pipe in (self.process.stdin, self.process.stdout, self.process.stderr):
             if pipe is not None:
                 pipe.close()
         self.events.end(code, describe_end(self.events.kind, code, self._stderr_lines))
         on_end()
 
-    def _listen_to_stderr(self) -> None:
-        for line in _lines(self.process.stderr):
+    def _read_stderr(self) -> None:
+        for line in _read_lines(self.process.stderr):
             self._stderr_lines.append(line.decode("utf-8", "replace").strip())
 
 
-def describe_end(kind: Kind, code: int, stderr_lines: Iterable[str]) -> str:
+def describe_end(kind: JobKind, code: int, stderr_lines: Iterable[str]) -> str:
     """Describe for the user how a job ended that reported no result. `code` is -N after signal N."""
     if code < 0:
         hint = "; it may have run out of memory" if -code == signal.SIGKILL else ""
@@ -282,11 +284,11 @@ def describe_end(kind: Kind, code: int, stderr_lines: Iterable[str]) -> str:
     else:
         ending = f"ended with code {code} and without a result"
     # Any library may write to stderr, so truncate it and remove what looks like a token or a signature.
-    stderr = tidy(" | ".join(stderr_lines))
+    stderr = sanitize(" | ".join(stderr_lines))
     return f"the {kind.name} process {ending}" + (f": {stderr}" if stderr else "")
 
 
-def _lines(pipe: IO[bytes] | None) -> Iterator[bytes]:
+def _read_lines(pipe: IO[bytes] | None) -> Iterator[bytes]:
     """Yield lines of limited length until the other end closes."""
     assert pipe is not None
     return iter(lambda: pipe.readline(MAX_LINE_BYTES), b"")

@@ -40,14 +40,7 @@ from cinderbank.errors import (
 )
 from cinderbank.kube.kubeconfig import Kubeconfig
 from cinderbank.kube.objects import Key, Raw
-from cinderbank.kube.paths import (
-    GROUP_VERSION_PATH,
-    collection_path,
-    crd_path,
-    namespace_path,
-    object_path,
-    secret_path,
-)
+from cinderbank.kube.paths import GROUP_VERSION_PATH, crd_path, kind_path, namespace_path, object_path, secret_path
 from cinderbank.lineage import ADOPT_ANNOTATION
 from cinderbank.model import API_VERSION, FINALIZER
 
@@ -56,7 +49,7 @@ APPLY_PATCH = "application/apply-patch+yaml"
 JSON_PATCH = "application/json-patch+json"
 MERGE_PATCH = "application/merge-patch+json"
 
-LIST_CHUNK = 500
+LIST_PAGE_SIZE = 500
 EXEC_LIMIT_BYTES = 4096
 _STDOUT, _STATUS = 1, 3
 """The first byte of each message of an exec names its channel."""
@@ -106,7 +99,7 @@ class KubeApi:
 
     def pages(self, path: str, label_selector: str = "", field_selector: str = "") -> Iterator[dict[str, Any]]:
         """Like `list_all`, but yields the pages. Their metadata has the resourceVersion for `watch`."""
-        base_query = [("limit", str(LIST_CHUNK))]
+        base_query = [("limit", str(LIST_PAGE_SIZE))]
         if label_selector:
             base_query.append(("labelSelector", label_selector))
         if field_selector:
@@ -124,10 +117,10 @@ class KubeApi:
         """Yield the type and object of each event under `path` after this resourceVersion, including bookmarks, for
         `seconds`. Also raises SourceGone if the version is too old."""
         query = {"watch": "1", "allowWatchBookmarks": "1", "resourceVersion": version, "timeoutSeconds": str(seconds)}
-        with self._response("GET", path, query=list(query.items()), timeout=(seconds, 2 * seconds)) as lines:
+        with self._open_response("GET", path, query=list(query.items()), timeout=(seconds, 2 * seconds)) as lines:
             for event in map(json.loads, lines):
                 if event["type"] == "ERROR":
-                    raise error_of(event["object"]["code"], json.dumps(event["object"]).encode(), "GET", path)
+                    raise api_error(event["object"]["code"], json.dumps(event["object"]).encode(), "GET", path)
                 yield event["type"], event["object"]
 
     def has_any(self, path: str, label_selector: str) -> bool:
@@ -180,20 +173,20 @@ class KubeApi:
         channels, deadline = {_STDOUT: b"", _STATUS: b""}, time.monotonic() + sum(self._timeout)
         self.before_write()
         try:
-            with closing(self._websocket(f"ws{url.removeprefix('http')}?{query}", headers)) as connection:
+            with closing(self._open_websocket(f"ws{url.removeprefix('http')}?{query}", headers)) as connection:
                 while not channels[_STATUS] and time.monotonic() < deadline and (data := connection.recv()):
                     if isinstance(data, bytes) and data[0] in channels:
                         channels[data[0]] = (channels[data[0]] + data[1:])[:EXEC_LIMIT_BYTES]
             status = json.loads(channels[_STATUS])
         except websocket.WebSocketBadStatusException as error:
-            raise error_of(error.status_code, error.resp_body or b"", "GET", f"{pod}/exec") from error
+            raise api_error(error.status_code, error.resp_body or b"", "GET", f"{pod}/exec") from error
         except (websocket.WebSocketException, OSError, ValueError) as error:
             raise Unavailable(f"Kubernetes API: GET {pod}/exec: no answer ({type(error).__name__})") from error
         if status.get("status") != "Success":
             raise Unavailable(f"{command[0]} failed in the container: {str(status.get('message'))[-300:]}")
         return channels[_STDOUT].decode(errors="replace")
 
-    def _websocket(self, url: str, headers: Mapping[str, str]) -> websocket.WebSocket:
+    def _open_websocket(self, url: str, headers: Mapping[str, str]) -> websocket.WebSocket:
         """Open a WebSocket. The client's own `stream` has no connect timeout, and changes the shared ApiClient."""
         settings = self._client.configuration
         tls = {
@@ -233,11 +226,11 @@ class KubeApi:
         return parsed
 
     def _send(self, method: str, path: str, **options: Any) -> bytes:
-        with self._response(method, path, **options) as response:
+        with self._open_response(method, path, **options) as response:
             return response.data
 
     @contextmanager
-    def _response(
+    def _open_response(
         self,
         method: str,
         path: str,
@@ -258,14 +251,15 @@ class KubeApi:
             self.before_write()
             response = self._client.call_api(*request, _request_timeout=timeout or self._timeout).response
             if response.status >= 400:
-                refusal = error_of(response.status, response.data, method, path)
+                refusal = api_error(response.status, response.data, method, path)
                 if self.identity and (response.status == 401 or b"system:anonymous" in response.data):
                     refusal.message += f" ({self.identity})"
                 raise refusal
             yield response
         except (urllib3.exceptions.HTTPError, ApiException, OSError) as error:
             raise Unavailable(
-                f"Kubernetes API: {method} {path}: no answer ({_cause(error)})", reason="KubernetesUnavailable"
+                f"Kubernetes API: {method} {path}: no answer ({_describe_failure(error)})",
+                reason="KubernetesUnavailable",
             ) from error
 
 
@@ -279,7 +273,7 @@ def create_object(api: KubeApi, kind: str, namespace: str, name: str, spec: Mapp
     """Create one of our custom resources. Raises as `KubeApi.create`."""
     metadata = {"namespace": namespace, "name": name, **metadata}
     body = {"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": spec}
-    return api.create(collection_path(kind, namespace), body)
+    return api.create(kind_path(kind, namespace), body)
 
 
 def spec_patch(raw: Mapping[str, Any], **spec: str) -> dict[str, Any]:
@@ -294,7 +288,7 @@ def spec_patch(raw: Mapping[str, Any], **spec: str) -> dict[str, Any]:
     return {"metadata": changed, "spec": spec}
 
 
-def _cause(error: Exception) -> str:
+def _describe_failure(error: Exception) -> str:
     """Return which server did not respond, and why. The libraries' own messages change with each attempt."""
     if not isinstance(error, urllib3.exceptions.MaxRetryError) or error.reason is None:
         return type(error).__name__
@@ -308,7 +302,7 @@ def connect(connect_timeout_seconds: float, read_timeout_seconds: float, pool_si
 
     Raises InvalidSpec if there is neither.
     """
-    return _connect(*own_configuration(), (connect_timeout_seconds, read_timeout_seconds), pool_size)
+    return _connect(*load_operator_configuration(), (connect_timeout_seconds, read_timeout_seconds), pool_size)
 
 
 def _connect(configuration: Configuration, identity: str, timeouts: tuple[float, float], pool_size: int) -> KubeApi:
@@ -320,7 +314,7 @@ def _connect(configuration: Configuration, identity: str, timeouts: tuple[float,
     return api
 
 
-def own_configuration(kubeconfig: str | None = None) -> tuple[Configuration, str]:
+def load_operator_configuration(kubeconfig: str | None = None) -> tuple[Configuration, str]:
     """Return the operator's credentials, as `connect` finds them, and their description. Raises InvalidSpec."""
     configuration = Configuration()
     with suppress(kube_config.ConfigException):
@@ -380,7 +374,7 @@ _ERRORS: Mapping[int, type[CinderbankError]] = {
 }
 
 
-def error_of(status_code: int, data: bytes, method: str, path: str) -> CinderbankError:
+def api_error(status_code: int, data: bytes, method: str, path: str) -> CinderbankError:
     try:
         message = json.loads(data).get("message") or ""
     except (ValueError, AttributeError):
@@ -390,7 +384,7 @@ def error_of(status_code: int, data: bytes, method: str, path: str) -> Cinderban
 
 
 @dataclass(frozen=True, slots=True)
-class Secret:
+class KubeSecret:
     """One Secret. `resource_version` changes when its content does."""
 
     namespace: str
@@ -410,26 +404,26 @@ class KubeSecrets:
     def __init__(self, api: KubeApi, on_change: Callable[[str, str], None] = lambda namespace, name: None) -> None:
         self._api = api
         self._on_change = on_change
-        self._seen: dict[tuple[str, str], tuple[str, float]] = {}
+        self._versions: dict[tuple[str, str], tuple[str, float]] = {}
         """The version of each Secret, and when it was first seen. Never the content."""
 
     def unchanged_seconds(self, namespace: str, name: str) -> float:
         """Return for how long the Secret has been unchanged; 0 if it was not read yet."""
-        entry = self._seen.get((namespace, name))
+        entry = self._versions.get((namespace, name))
         return 0.0 if entry is None else time.monotonic() - entry[1]
 
     def forget(self, namespace: str, name: str) -> None:
         """Drop the recorded version of a Secret that no object waits for."""
-        self._seen.pop((namespace, name), None)
+        self._versions.pop((namespace, name), None)
 
-    def _see(self, namespace: str, name: str, version: str) -> None:
-        before = self._seen.get((namespace, name))
+    def _record_version(self, namespace: str, name: str, version: str) -> None:
+        before = self._versions.get((namespace, name))
         if before is None or before[0] != version:
-            self._seen[namespace, name] = version, time.monotonic()
+            self._versions[namespace, name] = version, time.monotonic()
         if before is not None and before[0] != version:
             self._on_change(namespace, name)
 
-    def find(self, namespace: str, name: str) -> Secret | None:
+    def find(self, namespace: str, name: str) -> KubeSecret | None:
         """Return the Secret, or None. Raises InvalidSpec, Unavailable, AuthRefused, Forbidden (SecretNotReadable)."""
         try:
             found = self._api.get(secret_path(namespace, name))
@@ -441,15 +435,15 @@ class KubeSecrets:
                 status_code=error.status_code,
             ) from error
         if found is None:
-            self._see(namespace, name, "")
+            self._record_version(namespace, name, "")
             return None
         metadata = found["metadata"]
-        self._see(namespace, name, f"{metadata['uid']} {metadata['resourceVersion']}")
+        self._record_version(namespace, name, f"{metadata['uid']} {metadata['resourceVersion']}")
         try:
             data = {key: base64.b64decode(value, validate=True) for key, value in (found.get("data") or {}).items()}
         except (binascii.Error, ValueError) as error:
             raise InvalidSpec(f"Secret {namespace}/{name} has a value that is not base64") from error
-        return Secret(namespace, name, metadata["uid"], metadata["resourceVersion"], data)
+        return KubeSecret(namespace, name, metadata["uid"], metadata["resourceVersion"], data)
 
 
 # Detects that a namespace or a CRD is being deleted. That is not a request to delete data in the bank.
@@ -458,11 +452,11 @@ class KubeSecrets:
 # But the finalizer controllers of namespaces and CRDs mark the namespace or CRD first, and delete its objects after
 # that.
 
-SETTLED_SECONDS = 15.0
+DISCOVERY_LAG_SECONDS = 15.0
 """The age of a deletion from which discovery is trusted about the CRD. It far exceeds informer lag plus clock skew."""
 
 
-def may_exist(api: KubeApi, namespace: str) -> bool:
+def namespace_may_exist(api: KubeApi, namespace: str) -> bool:
     """Return False only if the API server says that there is no such namespace."""
     try:
         return api.get(namespace_path(namespace)) is not None
@@ -477,21 +471,21 @@ def is_torn_down(api: KubeApi, kind: str, namespace: str, deleting_for: timedelt
     Never guesses: raises what `KubeApi.get` raises, Forbidden if the namespace may not be read, and Conflict with
     `retry_after_seconds` while it is too early to know.
     """
-    if is_leaving(api.get(namespace_path(namespace))):
+    if is_deleting_or_gone(api.get(namespace_path(namespace))):
         return True
     try:
-        return is_leaving(api.get(crd_path(kind)))
+        return is_deleting_or_gone(api.get(crd_path(kind)))
     except Forbidden:  # an operator that serves single namespaces cannot get this permission
-        wait_seconds = SETTLED_SECONDS - deleting_for.total_seconds()
+        wait_seconds = DISCOVERY_LAG_SECONDS - deleting_for.total_seconds()
         if wait_seconds > 0:
             raise Conflict(
                 f"waiting {wait_seconds:.0f} s to confirm whether the CRD of {kind} is being deleted",
-                retry_after_seconds=min(wait_seconds, SETTLED_SECONDS),
+                retry_after_seconds=min(wait_seconds, DISCOVERY_LAG_SECONDS),
             ) from None
         return not _can_be_created(api, kind)
 
 
-def is_leaving(raw: dict[str, Any] | None) -> bool:
+def is_deleting_or_gone(raw: dict[str, Any] | None) -> bool:
     return raw is None or "deletionTimestamp" in raw["metadata"]
 
 

@@ -15,8 +15,8 @@ from functools import cache
 from importlib.resources import files
 from urllib.parse import quote
 
-from cinderbank.backup.freeze_hooks import BUSY
-from cinderbank.backup.sets import MOST_PODS, Answer, Hook, Problem, Target
+from cinderbank.backup.freeze_hooks import POD_BUSY
+from cinderbank.backup.sets import MAX_PODS_PER_HOOK, FreezeHook, HookContainer, HookState, SnapshotProblem
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import Raw
@@ -25,31 +25,37 @@ from cinderbank.kube.paths import namespace_path
 ANNOTATION = "cinderbank.io/hook-containers"
 FOLDER = "/dev/shm"  # noqa: S108
 """This folder is writable even with a read-only root file system, cannot be frozen, and survives container restarts."""
-NO_RIGHT = (
+NO_PERMISSION = (
     "the operator lacks permission to run hooks in this namespace. To allow it: kubectl apply -n {} -f"
     " deploy/hooks.yaml"
 )
 
-_LOG = "; its errors are in {log} in the container"
-_FROZEN = ". The application may still be frozen: check it now"
+_LOG_HINT = "; its errors are in {log} in the container"
+_FROZEN_HINT = ". The application may still be frozen: check it now"
 PROBLEMS = {
-    "before-exit": Problem("HookFailed", "`before` exited with {code}" + _LOG),
-    "before-timeout": Problem("HookTimeout", "`before` took longer than its timeout ({timeout})" + _LOG),
-    "not-ready": Problem("HookFailed", "`before` did not print its readyLine within {timeout}" + _LOG),
-    "released": Problem("HookFailed", "`before` ended too early. With readyLine it must run until its input is closed"),
-    "after-exit": Problem("ThawFailed", "`after` exited with {code}" + _LOG + _FROZEN),
-    "after-timeout": Problem("ThawFailed", "`after` took longer than its timeout ({timeout})" + _LOG + _FROZEN),
-    "expired": Problem(
+    "before-exit": SnapshotProblem("HookFailed", "`before` exited with {code}" + _LOG_HINT),
+    "before-timeout": SnapshotProblem("HookTimeout", "`before` took longer than its timeout ({timeout})" + _LOG_HINT),
+    "not-ready": SnapshotProblem("HookFailed", "`before` did not print its readyLine within {timeout}" + _LOG_HINT),
+    "released": SnapshotProblem(
+        "HookFailed", "`before` ended too early. With readyLine it must run until its input is closed"
+    ),
+    "after-exit": SnapshotProblem("ThawFailed", "`after` exited with {code}" + _LOG_HINT + _FROZEN_HINT),
+    "after-timeout": SnapshotProblem(
+        "ThawFailed", "`after` took longer than its timeout ({timeout})" + _LOG_HINT + _FROZEN_HINT
+    ),
+    "expired": SnapshotProblem(
         "FreezeExpired",
         "the hook thawed automatically after maxFreeze ({max_freeze}), before the operator requested it",
     ),
-    "lost": Problem("HookInterrupted", "the Pod, the container or the hook's process ended during the freeze"),
-    "stopped": Problem("HookInterrupted", "`before` was stopped, because the freeze was aborted"),
-    "no-tools": Problem("HookFailed", "the container lacks /proc, grep, mkdir, mkfifo, rm or sleep; use a sidecar"),
-    "no-folder": Problem("HookFailed", f"{FOLDER} is full or not writable in the container"),
+    "lost": SnapshotProblem("HookInterrupted", "the Pod, the container or the hook's process ended during the freeze"),
+    "stopped": SnapshotProblem("HookInterrupted", "`before` was stopped, because the freeze was aborted"),
+    "no-tools": SnapshotProblem(
+        "HookFailed", "the container lacks /proc, grep, mkdir, mkfifo, rm or sleep; use a sidecar"
+    ),
+    "no-folder": SnapshotProblem("HookFailed", f"{FOLDER} is full or not writable in the container"),
 }
 """The problem for each keyword that hook.sh prints."""
-_PROBLEM = re.compile(f"({'|'.join(PROBLEMS)}) ?([0-9]{{0,3}})")
+_PROBLEM_PATTERN = re.compile(f"({'|'.join(PROBLEMS)}) ?([0-9]{{0,3}})")
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,14 +65,16 @@ class PodHooks:
     answer_seconds: float = 10.0
     """How long to wait for the Pods. A request to a lost node hangs much longer, while other Pods may be frozen."""
 
-    def pending_pod(self, hook: Hook) -> str:
+    def pending_pod(self, hook: FreezeHook) -> str:
         return self._list_pods(hook)[1]
 
-    def targets(self, hook: Hook) -> Sequence[Target]:
+    def targets(self, hook: FreezeHook) -> Sequence[HookContainer]:
         pods, _ = self._list_pods(hook)
-        return [Target(hook.name, pod["metadata"]["name"], _container(pod, hook.container)) for pod in pods]
+        return [
+            HookContainer(hook.name, pod["metadata"]["name"], _allowed_container(pod, hook.container)) for pod in pods
+        ]
 
-    def _list_pods(self, hook: Hook) -> tuple[list[Raw], str]:
+    def _list_pods(self, hook: FreezeHook) -> tuple[list[Raw], str]:
         """Return the hook's Pods that may be writing, and the name of one that has not started (or "")."""
         labels = ",".join(f"{key}={value}" for key, value in sorted(hook.labels.items()))
         pods, starting = [], ""
@@ -76,94 +84,108 @@ class PodHooks:
                     pods.append(pod)
                 elif pod["status"].get("phase") == "Pending":
                     starting = pod["metadata"]["name"]
-                if len(pods) > MOST_PODS:
+                if len(pods) > MAX_PODS_PER_HOOK:
                     break
         except Forbidden as error:
-            raise Forbidden(NO_RIGHT.format(self.namespace), reason="HookNotAllowed") from error
+            raise Forbidden(NO_PERMISSION.format(self.namespace), reason="HookNotAllowed") from error
         if starting and not pods:
             message = f"no running Pod has the labels {labels}; Pod {starting} is Pending"
             raise Unavailable(message, reason="HookPodsMismatch")
-        if not 1 <= len(pods) <= MOST_PODS:
-            count = f"more than {MOST_PODS} running Pods have" if pods else "no running Pod has"
+        if not 1 <= len(pods) <= MAX_PODS_PER_HOOK:
+            count = f"more than {MAX_PODS_PER_HOOK} running Pods have" if pods else "no running Pod has"
             raise InvalidSpec(f"{count} the labels {labels}; check podSelector", reason="HookPodsMismatch")
         return pods, starting
 
-    def check(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
-        return self._ask_all("check", token, hook, targets)
+    def check(self, token: str, hook: FreezeHook, targets: Sequence[HookContainer]) -> Sequence[HookState]:
+        return self._request_all("check", token, hook, targets)
 
-    def freeze(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
+    def freeze(self, token: str, hook: FreezeHook, targets: Sequence[HookContainer]) -> Sequence[HookState]:
         # The first Pod acts as a lock between two sets. If each set froze some of the Pods, both would fail.
-        first = self._ask_all("freeze", token, hook, targets[:1])
-        if first == [BUSY]:
+        first = self._request_all("freeze", token, hook, targets[:1])
+        if first == [POD_BUSY]:
             return first * len(targets)
-        return first + self._ask_all("freeze", token, hook, targets[1:])
+        return first + self._request_all("freeze", token, hook, targets[1:])
 
-    def thaw(self, token: str, hook: Hook, targets: Sequence[Target]) -> Sequence[Answer]:
-        return self._ask_all("thaw", token, hook, targets)
+    def thaw(self, token: str, hook: FreezeHook, targets: Sequence[HookContainer]) -> Sequence[HookState]:
+        return self._request_all("thaw", token, hook, targets)
 
-    def _ask_all(self, request: str, token: str, hook: Hook, targets: Sequence[Target]) -> list[Answer]:
-        pool = ThreadPoolExecutor(MOST_PODS, "hook")
-        futures = [pool.submit(self._ask, request, token, hook, each) for each in targets]
+    def _request_all(
+        self, request: str, token: str, hook: FreezeHook, targets: Sequence[HookContainer]
+    ) -> list[HookState]:
+        pool = ThreadPoolExecutor(MAX_PODS_PER_HOOK, "hook")
+        futures = [pool.submit(self._request, request, token, hook, each) for each in targets]
         pool.shutdown(wait=False)  # a late request does no harm: a freeze after its thaw does nothing
         wait(futures, self.answer_seconds)
-        timed_out = Answer(False, Problem("HookUnreachable", f"no answer within {self.answer_seconds:.0f} s"))
+        timed_out = HookState(
+            False, SnapshotProblem("HookUnreachable", f"no answer within {self.answer_seconds:.0f} s")
+        )
         return [each.result() if each.done() else timed_out for each in futures]
 
-    def _ask(self, request: str, token: str, hook: Hook, target: Target) -> Answer:
+    def _request(self, request: str, token: str, hook: FreezeHook, target: HookContainer) -> HookState:
         path = f"{namespace_path(self.namespace)}/pods/{quote(target.pod, safe='')}"
         limits = (f"{each.total_seconds():.0f}" for each in (hook.timeout, hook.max_freeze))
         arguments = request, FOLDER, token, hook.name, *limits, hook.before, hook.after, hook.ready_line
         has_begun = request != "check"  # before the freeze, a Pod still has time to recover or be replaced
-        gone = Answer(has_begun, PROBLEMS["lost"] if has_begun else Problem("HookUnreachable", "the Pod is gone"))
+        gone = HookState(
+            has_begun, PROBLEMS["lost"] if has_begun else SnapshotProblem("HookUnreachable", "the Pod is gone")
+        )
         try:
             pod = self.api.get(path)
             if pod is None:
                 return gone
-            if request != "thaw" and (obstacle := _obstacle(pod, target.container)):
-                return Answer(has_begun, obstacle)
-            _container(pod, target.container)  # the target comes from a status, and the Pod may be another one by now
-            state = self.api.execute(path, target.container, ["sh", "-c", 'eval "$0"', _script(), *arguments]).strip()
+            if request != "thaw" and (obstacle := _freeze_problem(pod, target.container)):
+                return HookState(has_begun, obstacle)
+            _allowed_container(
+                pod, target.container
+            )  # the target comes from a status, and the Pod may be another one by now
+            state = self.api.execute(
+                path, target.container, ["sh", "-c", 'eval "$0"', _load_script(), *arguments]
+            ).strip()
         except InvalidSpec as error:
-            return Answer(True, Problem(error.reason, error.message))
+            return HookState(True, SnapshotProblem(error.reason, error.message))
         except Forbidden:
-            return Answer(True, Problem("HookNotAllowed", NO_RIGHT.format(self.namespace)))
+            return HookState(True, SnapshotProblem("HookNotAllowed", NO_PERMISSION.format(self.namespace)))
         except SourceGone:
             return gone
         except CinderbankError as error:
-            return Answer(False, Problem("HookUnreachable", error.message))
-        if found := _PROBLEM.findall(state)[:2]:  # `after` may fail because `before` has failed
+            return HookState(False, SnapshotProblem("HookUnreachable", error.message))
+        if found := _PROBLEM_PATTERN.findall(state)[:2]:  # `after` may fail because `before` has failed
             log = f"{FOLDER}/cinderbank-hook.{token}.{hook.name}/log"
             values = {"log": log, "timeout": hook.timeout, "max_freeze": hook.max_freeze}
             message = ". Then ".join(PROBLEMS[keyword].message.format(code=code, **values) for keyword, code in found)
-            return Answer(True, Problem(PROBLEMS[found[0][0]].reason, message))
+            return HookState(True, SnapshotProblem(PROBLEMS[found[0][0]].reason, message))
         if state == "busy":
-            return BUSY
-        return Answer(not has_begun or state == ("frozen" if request == "freeze" else "ended"))
+            return POD_BUSY
+        return HookState(not has_begun or state == ("frozen" if request == "freeze" else "ended"))
 
 
-def _statuses(pod: Raw) -> list[Raw]:
+def _container_statuses(pod: Raw) -> list[Raw]:
     return [each for kind in ("initContainerStatuses", "containerStatuses") for each in pod["status"].get(kind) or ()]
 
 
 def _may_write(pod: Raw) -> bool:
     """Return False for a Pod that has ended, or in which nothing runs yet. Init containers run in the phase Pending."""
     if pod["status"].get("phase") == "Pending":
-        return any("running" in (each.get("state") or {}) or each.get("restartCount") for each in _statuses(pod))
+        return any(
+            "running" in (each.get("state") or {}) or each.get("restartCount") for each in _container_statuses(pod)
+        )
     return pod["status"].get("phase") not in ("Succeeded", "Failed")
 
 
-def _obstacle(pod: Raw, container: str) -> Problem | None:
+def _freeze_problem(pod: Raw, container: str) -> SnapshotProblem | None:
     """Return why the Pod cannot be frozen now, if so. A Pod whose container keeps crashing is still Running."""
     if "deletionTimestamp" in pod["metadata"]:
         # Its preStop command has run, and the watchdog would end with it. Nothing would thaw a file system.
-        return Problem("HookInterrupted", "the Pod is being deleted")
-    states: Raw = next((each.get("state") or {} for each in _statuses(pod) if each["name"] == container), {})
+        return SnapshotProblem("HookInterrupted", "the Pod is being deleted")
+    states: Raw = next((each.get("state") or {} for each in _container_statuses(pod) if each["name"] == container), {})
     for state in states.keys() - {"running"}:
-        return Problem("HookUnreachable", f"the container is not running ({states[state].get('reason') or state})")
+        return SnapshotProblem(
+            "HookUnreachable", f"the container is not running ({states[state].get('reason') or state})"
+        )
     return None
 
 
-def _container(pod: Raw, wanted: str) -> str:
+def _allowed_container(pod: Raw, wanted: str) -> str:
     """Return `wanted` or the default container. Raises InvalidSpec (HookNotAllowed) unless it allows hooks."""
     metadata = pod["metadata"]
     allowed: list[str] = (metadata.get("annotations") or {}).get(ANNOTATION, "").replace(",", " ").split()
@@ -178,7 +200,7 @@ def _container(pod: Raw, wanted: str) -> str:
 
 
 @cache
-def _script() -> str:
+def _load_script() -> str:
     """Return hook.sh without comments and indentation. It is sent in a URL, whose length proxies limit."""
     lines = (line.strip() for line in files("cinderbank.kube").joinpath("hook.sh").read_text().splitlines())
     return "\n".join(line for line in lines if line and not line.startswith("#"))

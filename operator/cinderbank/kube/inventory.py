@@ -29,14 +29,14 @@ from cinderbank.kube.objects import (
     Name,
     key_of,
 )
-from cinderbank.kube.summaries import Summary, exceeds_rpo, known_of, next_try_at
+from cinderbank.kube.summaries import ResourceSummary, exceeds_rpo, next_try_at, summarize
 from cinderbank.metrics import Gauges
 from cinderbank.policy.volume_selection import Child, ChildState
 from cinderbank.runs.state import Phase
 
 
 @dataclass(frozen=True, slots=True)
-class Project:
+class ProjectKey:
     """An OpenStack project, identified by the credentials that a namespace has for it."""
 
     namespace: str
@@ -45,7 +45,7 @@ class Project:
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class QueueUpdate:
     """What the work queue must do after an object was seen."""
 
     key: Key
@@ -60,27 +60,27 @@ class Seen:
     """For an object that is seen for the first time: the end of its wait after an error."""
 
 
-class Inventory:
+class ResourceInventory:
     """A summary of each of our custom resources, which may be out of date. Thread-safe."""
 
     def __init__(self) -> None:
-        self._objects: dict[Key, Summary] = {}
+        self._objects: dict[Key, ResourceSummary] = {}
         self._needed_by: dict[tuple[str, str, str], set[Key]] = {}
         """The objects that depend on an object, by its namespace, kind and name."""
-        self._made: dict[tuple[str, str, str], dict[str, Child]] = {}
+        self._children: dict[tuple[str, str, str], dict[str, Child]] = {}
         """The objects that a policy has created, by kind, namespace and policy, then by name."""
         self._policies: dict[Name, Key] = {}
-        self._selected: dict[Key, tuple[Project | None, frozenset[VolumeId]]] = {}
+        self._selected: dict[Key, tuple[ProjectKey | None, frozenset[VolumeId]]] = {}
         """The project and volumes that each policy selected at its last reconciliation; empty after a start."""
         self._failing: set[Key] = set()
         """The policies whose last reconciliation raised an error. Their status may not say so."""
         self._banks: dict[Name, Key] = {}
-        self._unprotected: dict[Project, int] = {}
+        self._unprotected: dict[ProjectKey, int] = {}
         self._lock = threading.RLock()
 
-    def see(self, raw: Mapping[str, Any]) -> Seen:
+    def see(self, raw: Mapping[str, Any]) -> QueueUpdate:
         """Store an object's state, and return the work that it causes. Our own status writes do not requeue it."""
-        key, after = key_of(raw), known_of(raw)
+        key, after = key_of(raw), summarize(raw)
         with self._lock:
             before = self._objects.get(key)
             self._objects[key] = after
@@ -90,17 +90,17 @@ class Inventory:
             must_run = (changed or wants_sync) and not after.finished
             changed = changed or (before is not None and (before.ready, before.version) != (after.ready, after.version))
             if before is None or before.references != after.references:
-                self._unlink(key, before)
+                self._drop_references(key, before)
                 for kind, name in after.references:
                     self._needed_by.setdefault((key.namespace, kind, name), set()).add(key)
-            policy = self._take_made(key, before, after)
+            policy = self._index_child(key, before, after)
             if key.kind == VOLUME_BACKUP_POLICY:
                 self._policies[key.namespace, key.name] = key
             elif key.kind == BACKUP_BANK:
                 self._banks[key.namespace, key.name] = key
             wakes = self.waiting_for(key) if changed else ()
         secrets = () if after.finished else [name for kind, name in after.references if kind == SECRET]
-        return Seen(
+        return QueueUpdate(
             key, must_run, wakes, policy,
             tuple(Key(SECRET, key.namespace, name, "") for name in secrets),
             next_try_at(raw) if before is None else None,
@@ -112,8 +112,8 @@ class Inventory:
             summary = self._objects.pop(key, None)
             if summary is None:
                 return ()
-            self._unlink(key, summary)
-            self._drop_made(key, summary)
+            self._drop_references(key, summary)
+            self._drop_child(key, summary)
             for by_name in (self._policies, self._banks):
                 if by_name.get((key.namespace, key.name)) == key:
                     del by_name[key.namespace, key.name]
@@ -131,7 +131,7 @@ class Inventory:
             return tuple(key for key in needed_by if not self._objects[key].finished)
 
     def committed_to(self, bank: Key) -> dict[Key, tuple[str, BackupId, str]]:
-        """Return `Summary.committed` of the VolumeBackups of a BackupBank."""
+        """Return `ResourceSummary.committed` of the VolumeBackups of a BackupBank."""
         with self._lock:
             needed_by = self._needed_by.get((bank.namespace, bank.kind, bank.name), ())
             return {key: found for key in needed_by if (found := self._objects[key].committed)}
@@ -177,39 +177,39 @@ class Inventory:
         with self._lock:
             return [key for key in self._objects if key.kind == kind and key in known_before and key not in present]
 
-    def _unlink(self, key: Key, summary: Summary | None) -> None:
+    def _drop_references(self, key: Key, summary: ResourceSummary | None) -> None:
         for kind, name in () if summary is None else summary.references:
             needed = key.namespace, kind, name
             self._needed_by[needed].discard(key)
             if not self._needed_by[needed]:
                 del self._needed_by[needed]
 
-    def _take_made(self, key: Key, before: Summary | None, summary: Summary) -> Key | None:
+    def _index_child(self, key: Key, before: ResourceSummary | None, summary: ResourceSummary) -> Key | None:
         """Index an object under the policy that created it. Return that policy if the entry has changed."""
         if before is not None and before.policy != summary.policy:
-            self._drop_made(key, before)  # somebody may have removed its labels
+            self._drop_child(key, before)  # somebody may have removed its labels
         if summary.made is None:
             return None
-        children = self._made.setdefault((key.kind, key.namespace, summary.policy), {})
+        children = self._children.setdefault((key.kind, key.namespace, summary.policy), {})
         changed = children.get(key.name) != summary.made
         children[key.name] = summary.made
         return self._policies.get((key.namespace, summary.policy)) if changed else None
 
-    def _drop_made(self, key: Key, summary: Summary) -> None:
+    def _drop_child(self, key: Key, summary: ResourceSummary) -> None:
         owner = key.kind, key.namespace, summary.policy
-        children = self._made.get(owner, {})
+        children = self._children.get(owner, {})
         # It may already be replaced by a newer object of the same name.
         if summary.made is not None and children.get(key.name) is summary.made:
             del children[key.name]
             if not children:
-                del self._made[owner]
+                del self._children[owner]
 
     def children(self, namespace: str, policy: str, kind: str = VOLUME_BACKUP) -> tuple[Child, ...]:
         """Return the backups of a policy, or its drills if `kind` is VolumeRestore."""
         with self._lock:
-            return tuple(self._made.get((kind, namespace, policy), {}).values())
+            return tuple(self._children.get((kind, namespace, policy), {}).values())
 
-    def select(self, key: Key, project: Project, volumes: frozenset[VolumeId]) -> None:
+    def select(self, key: Key, project: ProjectKey, volumes: frozenset[VolumeId]) -> None:
         """Store which volumes a policy selects."""
         with self._lock:
             self._selected[key] = (project, volumes)
@@ -235,7 +235,7 @@ class Inventory:
                 remaining = {project for project, _ in self._selected.values()}
                 self._unprotected = {owner: n for owner, n in self._unprotected.items() if owner in remaining}
 
-    def unprotected(self, key: Key, project: Project, volumes: frozenset[VolumeId]) -> frozenset[VolumeId] | None:
+    def unprotected(self, key: Key, project: ProjectKey, volumes: frozenset[VolumeId]) -> frozenset[VolumeId] | None:
         """Return those of a project's `volumes` that no policy of the namespace selects. Returns None if the selection
         of a policy in the namespace is not known yet. Only the first policy of a project, by name, gets a result, so
         that it is reported once."""
@@ -252,18 +252,18 @@ class Inventory:
 
     def phases(self, kind: str) -> Counter[str]:
         """Return the number of objects of a kind in each phase. An object without a phase counts as Pending."""
-        found = Counter(summary.phase or "Pending" for _, summary in self._of_kind(kind))
+        found = Counter(summary.phase or "Pending" for _, summary in self._summaries(kind))
         # a phase without objects is reported as 0, or an alert on it would never end
         return Counter({**dict.fromkeys(map(str, Phase), 0), **found})
 
     def banks(self) -> dict[Name, bool]:
         """Return for each BackupBank whether it is Ready."""
-        return {name: summary.ready for name, summary in self._of_kind(BACKUP_BANK)}
+        return {name: summary.ready for name, summary in self._summaries(BACKUP_BANK)}
 
     def banks_intact(self) -> dict[Name, bool]:
         """Return for each BackupBank that was checked whether the last check found no damage."""
         newest: dict[Name, tuple[str, bool]] = {}
-        for (namespace, _), summary in self._of_kind(BANK_CHECK):
+        for (namespace, _), summary in self._summaries(BANK_CHECK):
             if summary.intact is not None:
                 for _, bank in summary.references:
                     name = namespace, bank
@@ -274,7 +274,7 @@ class Inventory:
         """Return for each BackupBank with spec.copyTo the age in seconds of the oldest backup without a copy."""
         return {
             name: max(0.0, time.time() - summary.uncopied_since)
-            for name, summary in self._of_kind(BACKUP_BANK)
+            for name, summary in self._summaries(BACKUP_BANK)
             if summary.uncopied_since is not None
         }
 
@@ -287,7 +287,7 @@ class Inventory:
         gauges: dict[str, dict[Name, float | None]] = {}
         with self._lock:
             failing = {(key.namespace, key.name) for key in self._failing}
-        for name, summary in self._of_kind(VOLUME_BACKUP_POLICY):
+        for name, summary in self._summaries(VOLUME_BACKUP_POLICY):
             metrics = {**summary.figures, "policy_ready": summary.ready and name not in failing}
             if exceeds_rpo(metrics, now or datetime.now(UTC)):
                 metrics["policy_rpo_met"] = False
@@ -295,10 +295,10 @@ class Inventory:
                 gauges.setdefault(gauge, {})[name] = value
         return gauges
 
-    def standbys(self) -> Gauges:
+    def standby_gauges(self) -> Gauges:
         """Return the metrics of all VolumeStandbys. The lag grows with time even if no status is written."""
         gauges: dict[str, dict[Name, float | None]] = {}
-        for name, summary in self._of_kind(VOLUME_STANDBY):
+        for name, summary in self._summaries(VOLUME_STANDBY):
             metrics = {**summary.figures, "standby_ready": summary.ready}
             oldest = metrics.pop("oldest")
             metrics["standby_lag_seconds"] = None if oldest is None else max(0.0, time.time() - oldest)
@@ -314,6 +314,6 @@ class Inventory:
                 for owner, count in self._unprotected.items()
             }
 
-    def _of_kind(self, kind: str) -> list[tuple[Name, Summary]]:
+    def _summaries(self, kind: str) -> list[tuple[Name, ResourceSummary]]:
         with self._lock:
             return [((key.namespace, key.name), summary) for key, summary in self._objects.items() if key.kind == kind]

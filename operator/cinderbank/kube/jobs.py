@@ -36,14 +36,24 @@ from typing import Any, Protocol
 
 from cinderbank.errors import CinderbankError, Conflict, Permanent, Unavailable
 from cinderbank.facts import Device, JobAbsent, JobFailed, JobRunning, TransferProgress
-from cinderbank.jobs.credential_renewal import new_keys, renewed_file
-from cinderbank.jobs.job import Events, Job, JobAccess, Kind, ObjectJobs, Request, Running, Slots, refuse_start
-from cinderbank.jobs.processes import KEPT_LINES, TERM_SECONDS, TUNING, describe_end
+from cinderbank.jobs.credential_renewal import job_file_with_new_keys, new_keys
+from cinderbank.jobs.job import (
+    Job,
+    JobAccess,
+    JobEventReader,
+    JobKind,
+    ObjectJobs,
+    Request,
+    RunningJobs,
+    Slots,
+    refuse_start,
+)
+from cinderbank.jobs.processes import MAX_STDERR_LINES, TERM_GRACE_SECONDS, TUNING_ENV, describe_end
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.paths import events_path, namespace_path, secret_path
 from cinderbank.model import GROUP
-from cinderbank.ports.jobs import Jobs, RestoreTransfer, UpdateTransfer, device_in, volume_in
+from cinderbank.ports.jobs import Jobs, RestoreTransfer, UpdateTransfer, job_device, job_volume
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.stores.s3.web_identity import WebIdentity
@@ -54,40 +64,40 @@ TEMPLATE = "cinderbank-job"
 """The PodTemplate from which every Pod is created: image, resources, placement, labels. deploy/ has it."""
 
 KIND_LABEL, NAMESPACE_LABEL = f"{GROUP}/job", f"{GROUP}/namespace"
-OBJECT, BANKS = f"{GROUP}/object", f"{GROUP}/banks"
+OBJECT_ANNOTATION, BANKS_ANNOTATION = f"{GROUP}/object", f"{GROUP}/banks"
 """Annotations: the object that the Job works for, and `JobAccess.places`."""
 
 JOB_VOLUME, JOB_FOLDER = "cinderbank-job", "/run/cinderbank"
 IDENTITY_VOLUME = "cinderbank-identity"
 """In the PodTemplate, if web identity is enabled: the token for the STS."""
 DEVICE_VOLUME = "cinderbank-device"
-VOLUME_ID = f"{GROUP}/volume"
+VOLUME_ANNOTATION = f"{GROUP}/volume"
 """Annotation of a Job with a device: the Cinder volume."""
 DISK_GROUP = 6
 """The group `disk` of Debian, Ubuntu, Red Hat and Flatcar, which owns block devices."""
 TERMINATION_LOG = "/dev/termination-log"
-ENDED = 130
+SIGTERM_EXIT_CODE = 130
 """Exit code of `cinderbank job` after SIGTERM (cli/job.py)."""
 
 WATCH_SECONDS = 2.0
-CLOSE_SECONDS = 60.0
+POD_POLL_WINDOW_SECONDS = 60.0
 """Kubernetes reports the end of a Job some seconds after that of its container. So the Pods are watched, too, and more
 often, while a Job is younger than this, or expected to end within it."""
 LOG_LINES = 20
 """More than one, because the container runtime splits lines of more than 16 KiB."""
-START_SECONDS = 600.0
+MAX_START_SECONDS = 600.0
 """Enough to add a node and to pull an image."""
-USUAL_WAITS = frozenset({"ContainerCreating", "PodInitializing"})
-MOUNT_SECONDS = 15.0
+NORMAL_WAIT_REASONS = frozenset({"ContainerCreating", "PodInitializing"})
+MOUNT_GRACE_SECONDS = 15.0
 """Warnings about a younger Pod are not shown: its Secret is created after its Job, so the first mount may fail."""
-END_SECONDS = 15.0
+END_WAIT_SECONDS = 15.0
 """How long `forget` waits for the end of a Pod before it raises Unavailable."""
-FORCE_SECONDS = 300.0
+FORCE_AFTER_SECONDS = 300.0
 """A Pod that has not ended this long after its deletion is on a lost node, and is deleted by force. Its process may
 still run there. Each attempt writes under its own names, so that only costs space."""
 DEADLINE_SECONDS = 7 * 86_400
 """Ends a Job whose operator never returns. A running operator ends stuck transfers after spec.timeouts.noProgress."""
-KEPT_SECONDS = 86_400
+JOB_TTL_SECONDS = 86_400
 """How long the result of a Job is kept for an operator that is not running."""
 
 
@@ -105,33 +115,35 @@ class Runner(Protocol):
 
 
 @dataclass(slots=True)
-class _Seen:
+class _TrackedJob:
     uid: str
     since: float
-    events: Events | None = None
+    events: JobEventReader | None = None
     """None until the container was seen running or ended."""
-    ended: JobFailed | None = None
+    failure: JobFailed | None = None
     """A failure that the job did not report itself."""
     pending: JobRunning[Any] = field(default_factory=lambda: JobRunning(None))
     """The state to report until the container runs."""
-    told: frozenset[str] = frozenset()
+    reported_state: frozenset[str] = frozenset()
     """The state of the container for which `on_end` was called last."""
-    offered: JobAccess | None = None
+    current_access: JobAccess | None = None
     """The access that is in the Job's Secret, or that cannot be written there. None until the Secret is read."""
     secrets: set[str] = field(default_factory=set)
     """Every secret that the job may know, to be redacted from its output."""
 
     @property
-    def answer(self) -> Any:
-        return self.ended or (self.pending if self.events is None else self.events.facts)
+    def state(self) -> Any:
+        return self.failure or (self.pending if self.events is None else self.events.facts)
 
-    def is_close(self, now: float) -> bool:
+    def may_change_soon(self, now: float) -> bool:
         """Return True if the Job's container may start or end soon."""
-        state = self.answer
+        state = self.state
         if not isinstance(state, JobRunning):
             return False
         eta_seconds = state.progress.eta_seconds if isinstance(state.progress, TransferProgress) else None
-        return now - self.since < CLOSE_SECONDS or (eta_seconds is not None and eta_seconds < CLOSE_SECONDS)
+        return now - self.since < POD_POLL_WINDOW_SECONDS or (
+            eta_seconds is not None and eta_seconds < POD_POLL_WINDOW_SECONDS
+        )
 
 
 class KubeJobs:
@@ -143,7 +155,7 @@ class KubeJobs:
 
     def __init__(
         self,
-        kind: Kind,
+        kind: JobKind,
         api: KubeApi,
         namespace: str,
         slots: int,
@@ -158,7 +170,7 @@ class KubeJobs:
         self._slots = Slots[Key](kind, slots, attrgetter("namespace"), spare)
         self._on_end = on_end
         self._lock = threading.Lock()
-        self._seen: dict[Key, _Seen] = {}
+        self._tracked: dict[Key, _TrackedJob] = {}
         self._closed = threading.Event()
         threading.Thread(target=self._watch, name=f"{kind.name}-jobs", daemon=True).start()
 
@@ -172,26 +184,26 @@ class KubeJobs:
 
     def observe(self, key: Key, access: JobAccess | None) -> Any:
         with _as_unavailable():
-            job = self._api.get(self._path("jobs", self._name(key)))
+            job = self._api.get(self._path("jobs", self._job_name(key)))
             if job is None or "deletionTimestamp" in job["metadata"]:
-                self._seen.pop(key, None)
+                self._tracked.pop(key, None)
                 return JobAbsent()
-            tracked = self._seen.get(key)
+            tracked = self._tracked.get(key)
             if tracked is None or tracked.uid != job["metadata"]["uid"]:
-                tracked = self._seen[key] = _Seen(job["metadata"]["uid"], self._clock())
+                tracked = self._tracked[key] = _TrackedJob(job["metadata"]["uid"], self._clock())
             if access is None:  # its log is not read, because the secrets to remove from it are not known
-                return tracked.answer
-            if isinstance(tracked.answer, JobRunning):
-                self._renew(job, tracked, access)
-                if not self._look(job, tracked):
+                return tracked.state
+            if isinstance(tracked.state, JobRunning):
+                self._renew_keys(job, tracked, access)
+                if not self._poll_pod(job, tracked):
                     return JobAbsent()
-            return tracked.answer
+            return tracked.state
 
-    def _renew(self, job: Raw, tracked: _Seen, access: JobAccess) -> None:
+    def _renew_keys(self, job: Raw, tracked: _TrackedJob, access: JobAccess) -> None:
         """Write any new S3 keys of `access` into the Job's Secret (see jobs/credential_renewal.py). If that fails, the
         job ends when its keys expire, and the next attempt has the new ones."""
         tracked.secrets.update(access.secrets())
-        if tracked.offered is not None and not new_keys(tracked.offered, access):
+        if tracked.current_access is not None and not new_keys(tracked.current_access, access):
             return
         name, path = job["metadata"]["name"], self._secret_path(job)
         try:
@@ -199,14 +211,14 @@ class KubeJobs:
                 return
             content = b64decode(secret["data"]["job.json"])
             tracked.secrets.update(Job.model_validate_json(content).secrets())
-            if file := renewed_file(content, access):
+            if file := job_file_with_new_keys(content, access):
                 self._api.merge_patch(path, {"data": {"job.json": b64encode(file).decode()}})
-            tracked.offered = Job.model_validate_json(file or content).access
+            tracked.current_access = Job.model_validate_json(file or content).access
         except (KeyError, ValueError):
-            tracked.offered = access
+            tracked.current_access = access
             log.warning("Job %s gets no new S3 credentials: its job file is from another version", name)
         except Permanent as error:
-            tracked.offered = access
+            tracked.current_access = access
             log.warning(
                 "Job %s does not get the new S3 credentials, and starts again when its own expire. The operator needs"
                 " permission to patch Secrets in its namespace, and Jobs of earlier releases cannot be changed (HTTP"
@@ -221,48 +233,52 @@ class KubeJobs:
         [volume] = [each for each in job["spec"]["template"]["spec"]["volumes"] if each["name"] == JOB_VOLUME]
         return secret_path(self._namespace, volume["secret"]["secretName"])
 
-    def _look(self, job: Raw, tracked: _Seen) -> bool:
+    def _poll_pod(self, job: Raw, tracked: _TrackedJob) -> bool:
         """Update `tracked` from the Pod and its log. Return False if the Job has no Secret."""
-        pod = max(self._pods(job), key=lambda each: str(each["metadata"]["creationTimestamp"]), default=None)
-        state = _state(pod)
+        pod = max(self._list_pods(job), key=lambda each: str(each["metadata"]["creationTimestamp"]), default=None)
+        state = _container_state(pod)
         if pod is None or not state.keys() & {"running", "terminated"}:
-            return self._not_started(job, pod, state, tracked)
-        events = tracked.events = tracked.events or Events(self._kind, ())
+            return self._poll_unstarted(job, pod, state, tracked)
+        events = tracked.events = tracked.events or JobEventReader(self._kind, ())
         events.hide(tracked.secrets)
         terminated = state.get("terminated")
         lines = str((terminated or {}).get("message", "")).encode().splitlines()
-        evicted = _condition(pod, "DisruptionTarget")
+        evicted = _find_condition(pod, "DisruptionTarget")
         try:
             # The log is read last: it has the full event, which the termination message may have shortened.
-            lines += self._api.log(self._path("pods", pod["metadata"]["name"]), _container(pod), LOG_LINES).splitlines()
+            lines += self._api.log(
+                self._path("pods", pod["metadata"]["name"]), _container_name(pod), LOG_LINES
+            ).splitlines()
         except CinderbankError as error:
             log.debug("no log of Pod %s: %s", pod["metadata"]["name"], error.message)
             if terminated is None:
                 events.is_unreadable()
             if terminated is None and evicted is not None:
-                tracked.ended = _lost(f"Pod {pod['metadata']['name']} was evicted, and its node does not answer")
+                tracked.failure = _pod_lost_failure(
+                    f"Pod {pod['metadata']['name']} was evicted, and its node does not answer"
+                )
         for line in lines:
             if line.startswith(b'{"event":'):
                 events.read(line)
         if terminated is not None:
             code = int(terminated["exitCode"])
-            if code != ENDED and code - 128 in [*Signals]:
+            if code != SIGTERM_EXIT_CODE and code - 128 in [*Signals]:
                 code = 128 - code
             others = dict.fromkeys(line.decode(errors="replace") for line in lines if not line.startswith(b"{"))
-            events.end(code, describe_end(self._kind, code, [*others][-KEPT_LINES:]))
+            events.end(code, describe_end(self._kind, code, [*others][-MAX_STDERR_LINES:]))
             has_died = isinstance(events.facts, JobFailed) and events.facts.reason == self._kind.reason("{}Died")
-            if has_died and (evicted is not None or code == ENDED):
+            if has_died and (evicted is not None or code == SIGTERM_EXIT_CODE):
                 cause = (evicted or {}).get("message") or "it received SIGTERM"
-                tracked.ended = _lost(f"Pod {pod['metadata']['name']} was evicted or deleted: {cause}")
+                tracked.failure = _pod_lost_failure(f"Pod {pod['metadata']['name']} was evicted or deleted: {cause}")
         return True
 
-    def _not_started(self, job: Raw, pod: Raw | None, state: Raw, tracked: _Seen) -> bool:
+    def _poll_unstarted(self, job: Raw, pod: Raw | None, state: Raw, tracked: _TrackedJob) -> bool:
         """Record why the container does not run, or that it never will. Return False if the Job has no Secret."""
         name = job["metadata"]["name"]
-        end = next((found for each in ("Complete", "Failed") if (found := _condition(job, each))), None)
+        end = next((found for each in ("Complete", "Failed") if (found := _find_condition(job, each))), None)
         if end is not None:
             cause = _pod_problem(pod) or end.get("message") or end["type"]
-            tracked.ended = _lost(f"Job {name} has ended without a result: {cause}")
+            tracked.failure = _pod_lost_failure(f"Job {name} has ended without a result: {cause}")
             return True
         if self._api.get(self._secret_path(job)) is None:
             return False
@@ -270,23 +286,23 @@ class KubeJobs:
             tracked.since = self._clock()
             tracked.pending = JobRunning(None, waiting=f"Job {self._namespace}/{name} is suspended", is_suspended=True)
             return True
-        age, volume_id = self._clock() - tracked.since, job["metadata"].get("annotations", {}).get(VOLUME_ID)
-        unattached, refusal = self._attachment(pod, volume_id) if volume_id else ("", "")
+        age, volume_id = self._clock() - tracked.since, job["metadata"].get("annotations", {}).get(VOLUME_ANNOTATION)
+        unattached, refusal = self._attachment_problem(pod, volume_id) if volume_id else ("", "")
         problem = refusal or _pod_problem(pod)
-        if not problem and (pod is None or age > MOUNT_SECONDS):
+        if not problem and (pod is None or age > MOUNT_GRACE_SECONDS):
             problem = self._last_warning(pod or job)
         usual = "it has no Pod" if pod is None else f"its Pod is {state.get('waiting', {}).get('reason', 'Pending')}"
         cause = problem or f"{usual}; see kubectl -n {self._namespace} describe job {name}"
         if unattached:
             cause = f"{unattached}: {problem or 'the CSI driver has not answered yet'}"
         tracked.pending = JobRunning(None, waiting=cause, is_starting=not problem)
-        if not volume_id and age > START_SECONDS:  # with a device, spec.timeouts.attach limits this
-            tracked.ended = JobFailed(
+        if not volume_id and age > MAX_START_SECONDS:  # with a device, spec.timeouts.attach limits this
+            tracked.failure = JobFailed(
                 "PodNotStarted", f"the Pod of Job {name} has not started: {cause}", retryable=True
             )
         return True
 
-    def _attachment(self, pod: Raw | None, volume_id: str) -> tuple[str, str]:
+    def _attachment_problem(self, pod: Raw | None, volume_id: str) -> tuple[str, str]:
         """Return a "not attached" message and the CSI error; both empty if attached, or if the Pod has no node."""
         node = None if pod is None else pod["spec"].get("nodeName")
         if node is None:
@@ -308,17 +324,17 @@ class KubeJobs:
             log.debug("cannot list Events: %s", error.message)
             return ""
         newest = max(found, key=lambda each: str(each["metadata"].get("creationTimestamp")), default={})
-        return _words(newest, "reason", "note")
+        return _join_fields(newest, "reason", "note")
 
     def start(self, key: Key, access: JobAccess, request: Request) -> None:
         kind = self._kind
         if isinstance(self.observe(key, access), JobRunning):
             raise Conflict(f"a {kind.name} of {key} is running already", reason=kind.reason("{}Running"))
-        self._end(key)
+        self._delete_and_wait(key)
         with self._lock, _as_unavailable():
             if self._closed.is_set():
                 raise Unavailable("the operator is shutting down; no new jobs are started")
-            self._slots.take(key, access, _running(self._unfinished()))
+            self._slots.take(key, access, _running_jobs(self._unfinished_jobs()))
             template = self._api.get(self._path("podtemplates", TEMPLATE))
             if template is None:
                 where = f"{self._namespace}/{TEMPLATE}"
@@ -326,17 +342,19 @@ class KubeJobs:
                     f"PodTemplate {where} does not exist; run `helm upgrade`, or without Helm apply the manifests again",
                     reason="JobRefused",
                 )
-            secret = f"{self._name(key)}-{secrets.token_hex(4)}"
-            body = self._job(key, access, template, secret)
-            if device := device_in(request):
+            secret = f"{self._job_name(key)}-{secrets.token_hex(4)}"
+            body = self._build_job(key, access, template, secret)
+            if device := job_device(request):
                 _add_device(body, device, writes=isinstance(request, RestoreTransfer | UpdateTransfer))
-            if volume_in(request):
+            if job_volume(request):
                 access = replace(access, cloud=None)
             job = self._api.create(self._path("jobs"), body)
             file = Job(request=request, access=access)
-            self._seen[key] = _Seen(job["metadata"]["uid"], self._clock(), offered=access, secrets={*file.secrets()})
+            self._tracked[key] = _TrackedJob(
+                job["metadata"]["uid"], self._clock(), current_access=access, secrets={*file.secrets()}
+            )
             try:
-                self._api.create(self._path("secrets"), _secret(job, secret, file.model_dump_json().encode()))
+                self._api.create(self._path("secrets"), _build_secret(job, secret, file.model_dump_json().encode()))
             except CinderbankError:
                 with suppress(CinderbankError):  # if this fails, `observe` finds the Job without its Secret
                     self._delete(job)
@@ -345,12 +363,12 @@ class KubeJobs:
     def forget(self, key: Key) -> None:
         with self._lock:
             self._slots.leave(key)
-        self._end(key)
-        self._seen.pop(key, None)
+        self._delete_and_wait(key)
+        self._tracked.pop(key, None)
 
-    def _end(self, key: Key) -> None:
+    def _delete_and_wait(self, key: Key) -> None:
         """Delete the Job. Returns when it is gone, which is after its process has ended."""
-        path, deadline = self._path("jobs", self._name(key)), time.monotonic() + END_SECONDS
+        path, deadline = self._path("jobs", self._job_name(key)), time.monotonic() + END_WAIT_SECONDS
         with _as_unavailable():
             job = found = self._api.get(path)
             while job is not None and found is not None and found["metadata"]["uid"] == job["metadata"]["uid"]:
@@ -359,31 +377,35 @@ class KubeJobs:
                     self._delete(found, "Background")  # the kubelet takes seconds more to remove the Pod
                 elif deleted_at is None:
                     self._delete(found)
-                elif (datetime.now(UTC) - datetime.fromisoformat(deleted_at)).total_seconds() > FORCE_SECONDS:
-                    self._force(found)
+                elif (datetime.now(UTC) - datetime.fromisoformat(deleted_at)).total_seconds() > FORCE_AFTER_SECONDS:
+                    self._force_delete_pods(found)
                 if time.monotonic() > deadline:
-                    raise Unavailable(f"the Pod of Job {self._name(key)} is still terminating", reason="PodEnding")
+                    raise Unavailable(f"the Pod of Job {self._job_name(key)} is still terminating", reason="PodEnding")
                 time.sleep(0.1)
                 found = self._api.get(path)
 
     def _holds_nothing(self, job: Raw) -> bool:
         """Return True if the Job's container has terminated, and its Pod has no device to release."""
-        states = [] if VOLUME_ID in job["metadata"].get("annotations", {}) else [*map(_state, self._pods(job))]
+        states = (
+            []
+            if VOLUME_ANNOTATION in job["metadata"].get("annotations", {})
+            else [*map(_container_state, self._list_pods(job))]
+        )
         return bool(states) and all("terminated" in each for each in states)
 
     def _delete(self, job: Raw, propagation: str = "Foreground") -> None:
         metadata = job["metadata"]
         self._api.delete(self._path("jobs", metadata["name"]), metadata["uid"], propagationPolicy=propagation)
 
-    def _pods(self, job: Raw) -> Iterator[Raw]:
+    def _list_pods(self, job: Raw) -> Iterator[Raw]:
         return self._api.list_all(self._path("pods"), f"batch.kubernetes.io/controller-uid={job['metadata']['uid']}")
 
-    def _force(self, job: Raw) -> None:
-        for pod in self._pods(job):
+    def _force_delete_pods(self, job: Raw) -> None:
+        for pod in self._list_pods(job):
             metadata = pod["metadata"]
             self._api.delete(self._path("pods", metadata["name"]), metadata["uid"], gracePeriodSeconds=0)
 
-    def _job(self, key: Key, access: JobAccess, template: Raw, secret: str) -> Raw:
+    def _build_job(self, key: Key, access: JobAccess, template: Raw, secret: str) -> Raw:
         """Return the Job's manifest. Fields of the template that are not set here belong to the administrator."""
         # The PodTemplate owns the Jobs, so an uninstall deletes them and their Secrets.
         owner = {"apiVersion": "v1", "kind": "PodTemplate", "name": TEMPLATE, "uid": template["metadata"]["uid"]}
@@ -392,7 +414,7 @@ class KubeJobs:
         template.setdefault("metadata", {}).setdefault("labels", {}).update(labels)
         pod = template["spec"]
         pod |= {"restartPolicy": "Never", "automountServiceAccountToken": False, "enableServiceLinks": False}
-        pod["terminationGracePeriodSeconds"] = int(TERM_SECONDS)
+        pod["terminationGracePeriodSeconds"] = int(TERM_GRACE_SECONDS)
         pod.setdefault("volumes", []).append({"name": JOB_VOLUME, "secret": {"secretName": secret}})
         container = pod["containers"][0]
         container["args"] = ["job", "--result", TERMINATION_LOG, f"{JOB_FOLDER}/job.json"]
@@ -402,8 +424,8 @@ class KubeJobs:
             # The token can assume the roles of all namespaces, so only a Job that needs it has it.
             for part, name in ((pod, "volumes"), (container, "volumeMounts")):
                 part[name] = [each for each in part[name] if each["name"] != IDENTITY_VOLUME]
-        template_env = [each for each in container.get("env", []) if each["name"] not in TUNING]
-        container["env"] = [*template_env, *({"name": name, "value": value} for name, value in TUNING.items())]
+        template_env = [each for each in container.get("env", []) if each["name"] not in TUNING_ENV]
+        container["env"] = [*template_env, *({"name": name, "value": value} for name, value in TUNING_ENV.items())]
         # There must be no second Pod, because it would write under the names of the same attempt. The policy adds the exit
         # code to the Job's condition, which outlives the Pod.
         codes = {"containerName": container["name"], "operator": "NotIn", "values": [0]}
@@ -411,36 +433,41 @@ class KubeJobs:
             "apiVersion": "batch/v1",
             "kind": "Job",
             "metadata": {
-                "name": self._name(key),
+                "name": self._job_name(key),
                 "labels": template["metadata"]["labels"],
                 "ownerReferences": [owner],
-                "annotations": {OBJECT: f"{key.kind} {key.namespace}/{key.name}", BANKS: " ".join(access.places)},
+                "annotations": {
+                    OBJECT_ANNOTATION: f"{key.kind} {key.namespace}/{key.name}",
+                    BANKS_ANNOTATION: " ".join(access.places),
+                },
             },
             "spec": {
                 "backoffLimit": 0,
                 "podFailurePolicy": {"rules": [{"action": "FailJob", "onExitCodes": codes}]},
                 "activeDeadlineSeconds": DEADLINE_SECONDS,
-                "ttlSecondsAfterFinished": KEPT_SECONDS,
+                "ttlSecondsAfterFinished": JOB_TTL_SECONDS,
                 "template": template,
             },
         }
 
-    def _unfinished(self) -> list[Raw]:
+    def _unfinished_jobs(self) -> list[Raw]:
         jobs = self._api.list_all(self._path("jobs"), f"{KIND_LABEL}={self._kind.name}")
-        return [job for job in jobs if not _condition(job, "Complete") and not _condition(job, "Failed")]
+        return [job for job in jobs if not _find_condition(job, "Complete") and not _find_condition(job, "Failed")]
 
     def _watch(self) -> None:
         """Poll the Jobs and call `on_end` until `close`. This only wakes objects; each observes its Job itself."""
         is_first = True
         while not self._closed.wait(self._watch_seconds()):
-            tracked = {key: each.uid for key, each in self._seen.copy().items() if isinstance(each.answer, JobRunning)}
+            tracked = {
+                key: each.uid for key, each in self._tracked.copy().items() if isinstance(each.state, JobRunning)
+            }
             if not tracked and not self._slots.waiting and not is_first:
                 continue
             try:
-                self._tell_of_containers()
+                self._report_container_changes()
                 with self._lock:
-                    jobs = self._unfinished()
-                    notified = self._slots.offer(_running(jobs))
+                    jobs = self._unfinished_jobs()
+                    notified = self._slots.offer(_running_jobs(jobs))
             except CinderbankError as error:
                 log.debug("cannot list Jobs: %s", error.message)
                 continue
@@ -450,34 +477,34 @@ class KubeJobs:
             unfinished = {job["metadata"]["uid"] for job in jobs}
             ended = [key for key, uid in tracked.items() if uid not in unfinished]
             if is_first:  # the object of a Job may have been deleted while no operator was running
-                ended += [key for job in jobs if (key := _owner(job)) is not None and key not in self._seen]
+                ended += [key for job in jobs if (key := _owner_key(job)) is not None and key not in self._tracked]
                 is_first = False
             for each in (*ended, *notified):
                 self._on_end(each)
 
     def _watch_seconds(self) -> float:
         """Return the poll interval. It is shortest for a single young Job, where a delay would matter most."""
-        waits = [poll_seconds(self._clock() - tracked.since) for _, tracked in self._close().values()]
+        waits = [poll_seconds(self._clock() - tracked.since) for _, tracked in self._jobs_changing_soon().values()]
         return min(sum(waits), WATCH_SECONDS / 2) if waits else WATCH_SECONDS
 
-    def _close(self) -> dict[str, tuple[Key, _Seen]]:
+    def _jobs_changing_soon(self) -> dict[str, tuple[Key, _TrackedJob]]:
         """Return the Jobs whose container may start or end soon, by their uid."""
         now = self._clock()
-        return {each.uid: (key, each) for key, each in self._seen.copy().items() if each.is_close(now)}
+        return {each.uid: (key, each) for key, each in self._tracked.copy().items() if each.may_change_soon(now)}
 
-    def _tell_of_containers(self) -> None:
+    def _report_container_changes(self) -> None:
         """Call `on_end` once when a container has started, and once when it has ended. One request covers all Pods."""
-        if not (changing := self._close()):
+        if not (changing := self._jobs_changing_soon()):
             return
         for pod in self._api.list_all(self._path("pods"), f"{KIND_LABEL}={self._kind.name}"):
             if (found := changing.get(pod["metadata"]["labels"].get("batch.kubernetes.io/controller-uid"))) is None:
                 continue
-            (key, tracked), state = found, frozenset(_state(pod).keys() & {"running", "terminated"})
-            if state and state != tracked.told:
-                tracked.told = state
+            (key, tracked), state = found, frozenset(_container_state(pod).keys() & {"running", "terminated"})
+            if state and state != tracked.reported_state:
+                tracked.reported_state = state
                 self._on_end(key)
 
-    def _name(self, key: Key) -> str:
+    def _job_name(self, key: Key) -> str:
         return f"{self._kind.name}-{key.uid}"
 
     def _path(self, plural: str, name: str = "") -> str:
@@ -491,12 +518,15 @@ def _add_device(job: Raw, device: Device, *, writes: bool) -> None:
     pod["volumes"].append({"name": DEVICE_VOLUME, "persistentVolumeClaim": pvc})
     pod["containers"][0]["volumeDevices"] = [{"name": DEVICE_VOLUME, "devicePath": device.path}]
     pod.setdefault("securityContext", {}).setdefault("supplementalGroups", [DISK_GROUP])
-    job["metadata"]["annotations"][VOLUME_ID] = device.volume_id
+    job["metadata"]["annotations"][VOLUME_ANNOTATION] = device.volume_id
 
 
-def _running(jobs: list[Raw]) -> Running:
+def _running_jobs(jobs: list[Raw]) -> RunningJobs:
     found = [job["metadata"] for job in jobs]
-    return [(each["labels"].get(NAMESPACE_LABEL), each.get("annotations", {}).get(BANKS, "").split()) for each in found]
+    return [
+        (each["labels"].get(NAMESPACE_LABEL), each.get("annotations", {}).get(BANKS_ANNOTATION, "").split())
+        for each in found
+    ]
 
 
 @contextmanager
@@ -508,17 +538,17 @@ def _as_unavailable() -> Iterator[None]:
         raise Unavailable(error.message, reason="JobRefused", status_code=error.status_code) from error
 
 
-def _owner(job: Raw) -> Key | None:
+def _owner_key(job: Raw) -> Key | None:
     """Return the key of the object that the Job works for; None for a Job that somebody else created."""
     metadata = job["metadata"]
-    kind, _, where = metadata.get("annotations", {}).get(OBJECT, "").partition(" ")
+    kind, _, where = metadata.get("annotations", {}).get(OBJECT_ANNOTATION, "").partition(" ")
     if not where:
         return None
     namespace, _, name = where.partition("/")
     return Key(kind, namespace, name, uid=metadata["name"].partition("-")[2])
 
 
-def _secret(job: Raw, name: str, file: bytes) -> Raw:
+def _build_secret(job: Raw, name: str, file: bytes) -> Raw:
     """Return the Secret with the job file. The Job owns it, so they are deleted together."""
     metadata = job["metadata"]
     owner = {"apiVersion": "batch/v1", "kind": "Job", "name": metadata["name"], "uid": metadata["uid"]}
@@ -530,7 +560,7 @@ def _secret(job: Raw, name: str, file: bytes) -> Raw:
     }
 
 
-def _container(pod: Raw) -> str:
+def _container_name(pod: Raw) -> str:
     """Return the name of the container with the job file. A service mesh may have added others."""
     containers = pod["spec"]["containers"]
     return next(
@@ -538,12 +568,12 @@ def _container(pod: Raw) -> str:
     )
 
 
-def _state(pod: Raw | None) -> Raw:
+def _container_state(pod: Raw | None) -> Raw:
     """Return the state of the job's container (`waiting`, `running` or `terminated`); empty if it is unknown."""
     if pod is None:
         return {}
     found = {each["name"]: each.get("state") or {} for each in pod["status"].get("containerStatuses") or ()}
-    state: Raw = found.get(_container(pod), {})
+    state: Raw = found.get(_container_name(pod), {})
     # If the node is gone, only the phase is updated.
     return {} if "running" in state and pod["status"].get("phase") == "Failed" else state
 
@@ -553,18 +583,18 @@ def _pod_problem(pod: Raw | None) -> str:
     status = (pod or {}).get("status", {})
     containers = [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]
     waits = [(each.get("state") or {}).get("waiting") for each in containers]
-    unusual = next((each for each in waits if each and each.get("reason") not in USUAL_WAITS), None)
-    return _words(unusual or _condition(pod, "PodScheduled", "False") or status, "reason", "message")
+    unusual = next((each for each in waits if each and each.get("reason") not in NORMAL_WAIT_REASONS), None)
+    return _join_fields(unusual or _find_condition(pod, "PodScheduled", "False") or status, "reason", "message")
 
 
-def _words(raw: Raw, *keys: str) -> str:
+def _join_fields(raw: Raw, *keys: str) -> str:
     return " ".join(str(raw[key]) for key in keys if raw.get(key))
 
 
-def _condition(raw: Mapping[str, Any] | None, kind: str, status: str = "True") -> Raw | None:
+def _find_condition(raw: Mapping[str, Any] | None, kind: str, status: str = "True") -> Raw | None:
     conditions = (raw or {}).get("status", {}).get("conditions") or ()
     return next((each for each in conditions if each["type"] == kind and each["status"] == status), None)
 
 
-def _lost(message: str) -> JobFailed:
+def _pod_lost_failure(message: str) -> JobFailed:
     return JobFailed("PodLost", message, retryable=True)

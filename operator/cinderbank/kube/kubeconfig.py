@@ -16,7 +16,7 @@ from cinderbank import kube_yaml, user_yaml
 from cinderbank.errors import InvalidSpec
 from cinderbank.text_files import read_text
 
-_MOST_BYTES = 16 << 20
+_MAX_FILE_BYTES = 16 << 20
 _KINDS = ("context", "cluster", "user")
 _CREDENTIALS = (
     "auth-provider",
@@ -35,21 +35,21 @@ class Kubeconfig:
 
     def __init__(self, paths: str | None = None, context: str | None = None) -> None:
         self._paths = paths or os.environ.get("KUBECONFIG") or os.path.expanduser("~/.kube/config")
-        self._files = {path: _read(path) for path in _existing_files(self._paths)}
+        self._files = {path: _load_file(path) for path in _existing_files(self._paths)}
         if not any(self._files.values()):
-            raise self._unusable("it is empty" if self._files else "it does not exist")
+            raise self._error("it is empty" if self._files else "it does not exist")
         self._conflicts: set[tuple[str, str]] = set()
-        self._entries = {kind: self._merged(kind) for kind in _KINDS}
+        self._entries = {kind: self._merge_entries(kind) for kind in _KINDS}
         # The first one wins, as in kubectl. The Python client of Kubernetes would take the last.
         current = [str(each["current-context"]) for each in self._files.values() if each.get("current-context")]
         self._name = context or (current[0] if current else "")
-        self._has_rival_context = not context and len(set(current)) > 1
+        self._has_context_conflict = not context and len(set(current)) > 1
         if not self._name:
-            raise self._unusable(f"it has no current-context; its contexts are: {_listed(self._entries['context'])}")
+            raise self._error(f"it has no current-context; its contexts are: {_format_names(self._entries['context'])}")
         self._context = self._section("context", self._name)
         self._cluster, self._user = (str(self._context.get(kind) or "") for kind in ("cluster", "user"))
         if not self._section("cluster", self._cluster).get("server"):
-            raise self._unusable(f"cluster {self._cluster!r} has no server")
+            raise self._error(f"cluster {self._cluster!r} has no server")
 
     @property
     def context(self) -> str:
@@ -59,7 +59,7 @@ class Kubeconfig:
     def warning(self) -> str:
         """A warning if the chosen context depends on the order of the files; otherwise empty."""
         used = zip(_KINDS, (self._name, self._cluster, self._user), strict=True)
-        subjects = ["current-context"] if self._has_rival_context else []
+        subjects = ["current-context"] if self._has_context_conflict else []
         subjects += [f"{kind} {name!r}" for kind, name in used if (kind, name) in self._conflicts]
         if not subjects:
             return ""
@@ -78,23 +78,21 @@ class Kubeconfig:
         try:
             name = self._entries["context"][self._name].value["name"]
             root = _library.ConfigNode("kubeconfig", lists | {"clusters": [self._cluster_for_library()]})
-            loader = _library.KubeConfigLoader(root, name, config_base_path=None, config_persister=self._save)
+            loader = _library.KubeConfigLoader(root, name, config_base_path=None, config_persister=self._save_token)
             loader.load_and_set(configuration)
         except (_library.ConfigException, OSError) as error:
-            raise self._unusable(str(error)) from None
+            raise self._error(str(error)) from None
         except binascii.Error:
-            raise self._unusable(f"a certificate or key of context {self._name!r} is not valid base64") from None
+            raise self._error(f"a certificate or key of context {self._name!r} is not valid base64") from None
         except Exception as error:  # noqa: BLE001 - whatever a wrong type causes in the library; its text may quote a secret
-            raise self._unusable(
-                f"context {self._name!r} has a value of the wrong type: {type(error).__name__}"
-            ) from None
+            raise self._error(f"context {self._name!r} has a value of the wrong type: {type(error).__name__}") from None
         if token := vars(loader).get("token"):
             # A token file usually ends with a line feed. The error about an invalid header would show the token.
             loader.token = token.strip()
             if not (loader.token.isascii() and loader.token.isprintable()):
-                raise self._unusable(f"the token of context {self._name!r} has a line break or a special character")
+                raise self._error(f"the token of context {self._name!r} has a line break or a special character")
         self._check_certificates(configuration)
-        return f"context {self._name!r} of {self._paths} {self._identity(bool(token or configuration.cert_file))}"
+        return f"context {self._name!r} of {self._paths} {self._describe_user(bool(token or configuration.cert_file))}"
 
     def _cluster_for_library(self) -> Any:
         """Return the cluster's entry with an absolute CA path, attributed to the file of the user's entry. The library
@@ -105,11 +103,11 @@ class Kubeconfig:
         path = self._entries["user"].get(self._user, entry).path
         return _library.ConfigNode(entry.name, entry.value | {"cluster": section}, path)
 
-    def _identity(self, has_credentials: bool) -> str:
+    def _describe_user(self, has_credentials: bool) -> str:
         name = self._user
         if name not in self._entries["user"]:
             problem = f"names the unknown user {name!r}" if name else "names no user"
-            return f"{problem}; the users are: {_listed(self._entries['user'])}"
+            return f"{problem}; the users are: {_format_names(self._entries['user'])}"
         found = ", ".join(key for key in _CREDENTIALS if key in self._section("user", name))
         if has_credentials:
             return f"has the user {name!r}, with {found}; log in again if that has expired"
@@ -125,9 +123,9 @@ class Kubeconfig:
                 tls.load_cert_chain(configuration.cert_file, configuration.key_file, password="")
         except OSError as error:
             why = hint if isinstance(error, ssl.SSLError) else f"a certificate or key cannot be read: {error.strerror}"
-            raise self._unusable(f"context {self._name!r}: {why}") from None
+            raise self._error(f"context {self._name!r}: {why}") from None
 
-    def _merged(self, kind: str) -> dict[str, Any]:
+    def _merge_entries(self, kind: str) -> dict[str, Any]:
         """Return the first entry of each name with its file, to which its paths are relative. Record conflicts."""
         found: dict[str, Any] = {}
         for path, content in self._files.items():
@@ -143,24 +141,24 @@ class Kubeconfig:
 
     def _section(self, kind: str, name: str) -> dict[str, Any]:
         if name not in self._entries[kind]:
-            raise self._unusable(f"it has no {kind} {name!r}; its {kind}s are: {_listed(self._entries[kind])}")
+            raise self._error(f"it has no {kind} {name!r}; its {kind}s are: {_format_names(self._entries[kind])}")
         if not isinstance(section := self._entries[kind][name].value.get(kind), dict):
-            raise self._unusable(f"{kind} {name!r} has no section `{kind}`; check the indentation")
+            raise self._error(f"{kind} {name!r} has no section `{kind}`; check the indentation")
         return section
 
-    def _save(self) -> None:
+    def _save_token(self) -> None:
         """Store a token that the library has refreshed, because a refresh token may work only once."""
         user = self._entries["user"][self._user]
-        content = _read(user.path)  # kubectl may have changed it meanwhile
+        content = _load_file(user.path)  # kubectl may have changed it meanwhile
         users = [user.value if each["name"] == user.value["name"] else each for each in content.get("users") or []]
         if users and users != content["users"]:
             Path(user.path).write_text(kube_yaml.dump(content | {"users": users}))
 
-    def _unusable(self, problem: str) -> InvalidSpec:
+    def _error(self, problem: str) -> InvalidSpec:
         return InvalidSpec(f"cannot use the kubeconfig {self._paths} ({problem})")
 
 
-def default_of_library() -> str:
+def library_default_paths() -> str:
     """Return the files that kopf would read: KUBECONFIG as it was at the start of the process, or ~/.kube/config."""
     return str(_library.KUBE_CONFIG_DEFAULT_LOCATION)
 
@@ -172,9 +170,9 @@ def _existing_files(paths: str) -> list[str]:
     return [path for path in dict.fromkeys([*given, *map(os.path.expanduser, given)]) if os.path.exists(path)]
 
 
-def _read(path: str) -> dict[str, Any]:
+def _load_file(path: str) -> dict[str, Any]:
     try:
-        content = user_yaml.load(read_text(Path(path), _MOST_BYTES), f"kubeconfig {path}")
+        content = user_yaml.load(read_text(Path(path), _MAX_FILE_BYTES), f"kubeconfig {path}")
     except OSError as error:
         raise InvalidSpec(f"kubeconfig {path} cannot be read: {error.strerror}") from None
     if not isinstance(content, dict | None):
@@ -182,5 +180,5 @@ def _read(path: str) -> dict[str, Any]:
     return content or {}
 
 
-def _listed(names: Iterable[str]) -> str:
+def _format_names(names: Iterable[str]) -> str:
     return ", ".join(sorted(name[:80] for name in names)[:20]) or "none"

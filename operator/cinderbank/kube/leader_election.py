@@ -26,17 +26,17 @@ from cinderbank.kube.objects import Raw
 
 log = logging.getLogger(__name__)
 
-NAME = "cinderbank-operator"
+LEASE_NAME = "cinderbank-operator"
 
 # The durations of Kubernetes' own controllers.
 LEASE_SECONDS = 15.0
 """Another operator takes the Lease when it has not changed for this long."""
-LIFE_SECONDS = 10.0
+RENEW_DEADLINE_SECONDS = 10.0
 """A leader exits this long after its last successful renewal began. The rest of the Lease covers requests in flight."""
 RENEW_SECONDS = 2.0
-LOOK_SECONDS = 1.0
+POLL_SECONDS = 1.0
 """The interval at which a waiting operator reads the Lease, and a leader retries a failed renewal."""
-REQUEST_SECONDS = 2.0
+REQUEST_TIMEOUT_SECONDS = 2.0
 """The connect and read timeout. It leaves a leader time to retry before its deadline."""
 
 
@@ -70,7 +70,7 @@ def _holder(lease: Raw | None) -> str | None:
     return None if lease is None else str((lease.get("spec") or {}).get("holderIdentity") or "")
 
 
-class Lease:
+class LeaderLease:
     """The Lease as one process sees it. Only one thread at a time may call `hold`.
 
     `end_after` ends this process after so many seconds, unless it is called again before; 0 cancels.
@@ -84,8 +84,8 @@ class Lease:
         end_after: Callable[[float], None] = end_process_after,
     ) -> None:
         self._api = api
-        self._collection = f"/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases"
-        self._path = f"{self._collection}/{NAME}"
+        self._leases_path = f"/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases"
+        self._path = f"{self._leases_path}/{LEASE_NAME}"
         self._clock = clock
         self._end_after = end_after
         # Not the name of the Pod alone: its container may be restarted.
@@ -93,10 +93,10 @@ class Lease:
         self.leads = False
         self._version: str | None = None
         self._unchanged_since = float("-inf")  # the first operator of a cluster need not wait
-        self._ends_at = float("inf")
+        self._deadline = float("inf")
         self._problem = "the Lease was not read yet"
         self._released = threading.Event()
-        self._thread = threading.Thread(target=self._renew, name="lease", daemon=True)
+        self._thread = threading.Thread(target=self._renew_until_released, name="lease", daemon=True)
 
     def hold(self) -> bool:
         """Take or renew the Lease. Return False if another process holds it.
@@ -114,26 +114,26 @@ class Lease:
             return False
         if self.leads:
             self._write(lease, self.me)
-            self._live_from(began_at)
+            self._set_deadline(began_at)
             return True
-        self._live_from(began_at)  # before the request, because the process may be stopped in between
+        self._set_deadline(began_at)  # before the request, because the process may be stopped in between
         try:
             self._write(lease, self.me)
         except CinderbankError:
-            self._ends_at = float("inf")
+            self._deadline = float("inf")
             self._end_after(0)
             raise
         self.leads = True
         return True
 
-    def _live_from(self, began_at: float) -> None:
-        self._ends_at = began_at + LIFE_SECONDS
-        self._end_after(self._ends_at - self._clock())
+    def _set_deadline(self, began_at: float) -> None:
+        self._deadline = began_at + RENEW_DEADLINE_SECONDS
+        self._end_after(self._deadline - self._clock())
 
     def check(self) -> None:
         """Exit the process if the renewal deadline has passed. Call it before each request: when a stopped process
         continues, its threads may run for a moment before the signal of `end_process_after` is handled."""
-        if self._clock() >= self._ends_at:
+        if self._clock() >= self._deadline:
             os._exit(signal.SIGALRM)
 
     def _write(self, lease: Raw | None, holder: str) -> None:
@@ -143,7 +143,7 @@ class Lease:
             spec["acquireTime"] = now
         if lease is None:
             kind = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease"}
-            written = self._api.create(self._collection, {**kind, "metadata": {"name": NAME}, "spec": spec})
+            written = self._api.create(self._leases_path, {**kind, "metadata": {"name": LEASE_NAME}, "spec": spec})
         else:
             version = {"resourceVersion": lease["metadata"]["resourceVersion"]}
             written = self._api.merge_patch(self._path, {"metadata": version, "spec": spec})
@@ -166,17 +166,17 @@ class Lease:
                 if problem != self._problem:
                     log.warning("%s", problem)
                 self._problem = problem
-            stop.wait(LOOK_SECONDS)
+            stop.wait(POLL_SECONDS)
         return False
 
     def problems(self) -> list[str]:
         """Return why this process could not take over now."""
         return [self._problem] if self._problem else []
 
-    def _renew(self) -> None:
+    def _renew_until_released(self) -> None:
         interval_seconds = RENEW_SECONDS
         while not self._released.wait(interval_seconds):
-            interval_seconds = LOOK_SECONDS
+            interval_seconds = POLL_SECONDS
             try:
                 if not self.hold():
                     log.error("another operator holds the Lease; this one exits immediately")
@@ -186,7 +186,7 @@ class Lease:
             except CinderbankError as error:
                 log.warning(
                     "the Lease cannot be renewed; without a renewal the operator exits %.0f s after the last one: %s",
-                    LIFE_SECONDS, error.message,
+                    RENEW_DEADLINE_SECONDS, error.message,
                 )  # fmt: skip
 
     def release(self) -> None:
@@ -194,7 +194,7 @@ class Lease:
         then exit: the process is still terminated `RENEW_DEADLINE_SECONDS` after its last renewal."""
         self._released.set()
         if self._thread.is_alive():
-            self._thread.join(LIFE_SECONDS)
+            self._thread.join(RENEW_DEADLINE_SECONDS)
         try:
             lease = self._api.get(self._path)
             if _holder(lease) == self.me:

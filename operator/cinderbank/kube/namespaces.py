@@ -15,18 +15,18 @@ from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import CinderbankError, Forbidden, SourceGone
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import Raw
-from cinderbank.kube.paths import collection_path
+from cinderbank.kube.paths import kind_path
 from cinderbank.ports.clock import Clock
 
 log = logging.getLogger(__name__)
 
 NAMESPACE = "Namespace"
-"""The kind of the keys whose work is `Namespaces.check`."""
-PATIENCE = timedelta(minutes=10)
+"""The kind of the keys whose work is `ServedNamespaces.check`."""
+GRACE_PERIOD = timedelta(minutes=10)
 CHECK_SECONDS = 10.0
 
 
-class Namespaces:
+class ServedNamespaces:
     """Tracks lost (unreadable) namespaces. Thread-safe. Without `names`, the whole cluster is served and none is lost.
 
     `on_change` is called with a namespace that was lost or is back; before that, `on_listed` gets its objects.
@@ -57,22 +57,22 @@ class Namespaces:
     def rest_seconds(self, name: str) -> float | None:
         """Return the remaining grace period of a lost namespace, or None if it is served."""
         lost_at = self._lost_at.get(name)
-        return None if lost_at is None else max(0.0, (lost_at + PATIENCE - self._clock.now()).total_seconds())
+        return None if lost_at is None else max(0.0, (lost_at + GRACE_PERIOD - self._clock.now()).total_seconds())
 
     def objects(self, kind: str) -> Iterator[Raw]:
         """List a kind in all namespaces that can be served. Raises Forbidden if there is none, for example before the
         CRDs are installed, and what other failed requests raise."""
         if not self._names:
-            yield from self._api.list_all(collection_path(kind, None))
+            yield from self._api.list_all(kind_path(kind, None))
             return
         for name in self._names:
             try:
                 if self.is_lost(name):
                     self.check(name)
                 if not self.is_lost(name):
-                    yield from self._api.list_all(collection_path(kind, name))
+                    yield from self._api.list_all(kind_path(kind, name))
             except (Forbidden, SourceGone) as error:
-                self._lose(name, error)
+                self._mark_lost(name, error)
         if not any(self.served().values()):
             raise Forbidden(f"none of the namespaces {', '.join(self._names)} can be read")
 
@@ -80,18 +80,18 @@ class Namespaces:
         """Check whether a namespace is lost or back. Return the seconds until the next check, if one is needed."""
         if name not in self._names:
             return None
-        paths = [collection_path(each.kind, name) for each in RESOURCES if each.watched]
+        paths = [kind_path(each.kind, name) for each in RESOURCES if each.watched]
         try:
             for path in paths:
                 next(self._api.list_all(path), None)
             if self.is_lost(name):
-                self._regain(name, paths)
+                self._resume(name, paths)
         except (Forbidden, SourceGone) as error:
-            self._lose(name, error)
+            self._mark_lost(name, error)
             return CHECK_SECONDS
         return None
 
-    def _regain(self, name: str, paths: Sequence[str]) -> None:
+    def _resume(self, name: str, paths: Sequence[str]) -> None:
         """List all objects of a lost namespace, then serve it again. A policy must first see all its backups."""
         self._lost_at[name] = self._clock.now()
         for path in paths:
@@ -101,7 +101,7 @@ class Namespaces:
             log.info("namespace %s is served again", name)
             self._on_change(name)
 
-    def _lose(self, name: str, error: CinderbankError) -> None:
+    def _mark_lost(self, name: str, error: CinderbankError) -> None:
         if error.status_code == 410:  # only the list has expired
             raise error
         if not self.is_lost(name):

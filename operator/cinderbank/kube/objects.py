@@ -15,7 +15,7 @@ BANK_CHECK = "BankCheck"
 RECOVERY_POINT = "RecoveryPoint"
 SECRET = "Secret"  # noqa: S105 - a kind
 CONFIG_MAP = "ConfigMap"
-CLAIM = "PersistentVolumeClaim"
+PVC = "PersistentVolumeClaim"
 
 Raw = dict[str, Any]
 """An object as the API server returns it."""

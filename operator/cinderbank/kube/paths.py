@@ -10,14 +10,14 @@ from cinderbank.model import API_VERSION, GROUP
 GROUP_VERSION_PATH = f"/apis/{API_VERSION}"
 
 
-def collection_path(kind: str, namespace: str | None) -> str:
+def kind_path(kind: str, namespace: str | None) -> str:
     if namespace is None:
         return f"{GROUP_VERSION_PATH}/{PLURALS[kind]}"
     return f"{GROUP_VERSION_PATH}/namespaces/{quote(namespace, safe='')}/{PLURALS[kind]}"
 
 
 def object_path(kind: str, namespace: str, name: str) -> str:
-    return f"{collection_path(kind, namespace)}/{quote(name, safe='')}"
+    return f"{kind_path(kind, namespace)}/{quote(name, safe='')}"
 
 
 def namespace_path(namespace: str) -> str:
@@ -28,7 +28,7 @@ def secret_path(namespace: str, name: str) -> str:
     return f"{namespace_path(namespace)}/secrets/{quote(name, safe='')}"
 
 
-def claim_path(namespace: str, name: str = "") -> str:
+def pvc_path(namespace: str, name: str = "") -> str:
     """Return the path of a PVC, or without a name that of all PVCs in the namespace."""
     return f"{namespace_path(namespace)}/persistentvolumeclaims/{quote(name, safe='')}".rstrip("/")
 

@@ -6,13 +6,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from cinderbank.api.view import BackupBank, VolumeRestore, VolumeStandby
-from cinderbank.api.volume_standby import Content, StandbyVolume
+from cinderbank.api.volume_standby import StandbyContent, StandbyVolume
 from cinderbank.errors import Forbidden, SourceGone
 from cinderbank.facts import GIB, BackupId, VolumeId
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, VOLUME_STANDBY
-from cinderbank.kube.paths import collection_path, object_path
-from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
+from cinderbank.kube.paths import kind_path, object_path
+from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.standby_state import UNDESCRIBED_TAG
 from cinderbank.runs.intents import STANDBY_TAG
@@ -21,7 +21,7 @@ from cinderbank.runs.intents import STANDBY_TAG
 def standbys_of(api: KubeApi, namespace: str, bank_name: str) -> list[VolumeStandby]:
     """List the VolumeStandbys of a bank, including those that read it through another BackupBank."""
     try:
-        found = [*map(VolumeStandby, api.list_all(collection_path(VOLUME_STANDBY, namespace)))]
+        found = [*map(VolumeStandby, api.list_all(kind_path(VOLUME_STANDBY, namespace)))]
     except (Forbidden, SourceGone):  # the RBAC rules and CRDs of an earlier release lack this kind
         return []
 
@@ -35,7 +35,7 @@ def standbys_of(api: KubeApi, namespace: str, bank_name: str) -> list[VolumeStan
 
 def recovery_points(api: KubeApi, namespace: str, bank_name: str, backup_id: str = "") -> Iterator[BackupDescription]:
     """Yield the standbys' recovery points, or those with this ID. The details come from the update that wrote each."""
-    listed = () if backup_id else api.list_all(collection_path(VOLUME_RESTORE, namespace), STANDBY_TAG)
+    listed = () if backup_id else api.list_all(kind_path(VOLUME_RESTORE, namespace), STANDBY_TAG)
     updates = {raw["metadata"]["name"]: raw for raw in listed}
     for standby in standbys_of(api, namespace, bank_name):
         for entry in standby.status.volumes:
@@ -46,9 +46,9 @@ def recovery_points(api: KubeApi, namespace: str, bank_name: str, backup_id: str
                 yield _with_details(_describe_from_entry(standby.spec.site, entry, point), VolumeRestore(update))
 
 
-def _describe_from_entry(site: str, entry: StandbyVolume, point: Content) -> BackupDescription:
+def _describe_from_entry(site: str, entry: StandbyVolume, point: StandbyContent) -> BackupDescription:
     namespace, _, pvc = entry.source.partition("/")
-    pvc_tags = {CLAIM_NAMESPACE_TAG: namespace, CLAIM_NAME_TAG: pvc} if pvc else {}
+    pvc_tags = {PVC_NAMESPACE_TAG: namespace, PVC_NAME_TAG: pvc} if pvc else {}
     return BackupDescription(
         backup_id=BackupId(point.backup_id),
         volume_id=VolumeId(entry.source_volume_id),

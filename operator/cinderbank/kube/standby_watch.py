@@ -12,8 +12,8 @@ from cinderbank.errors import CinderbankError
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.list_watch import ListWatch
 from cinderbank.kube.objects import VOLUME_STANDBY, Raw
-from cinderbank.kube.paths import collection_path
-from cinderbank.kube.pvc.watch import AGAIN_SECONDS, FAILED_SECONDS, WATCH_SECONDS
+from cinderbank.kube.paths import kind_path
+from cinderbank.kube.pvc.watch import FAILED_RETRY_SECONDS, RESTART_SECONDS, WATCH_SECONDS
 
 log = logging.getLogger(__name__)
 
@@ -25,7 +25,7 @@ class StandbyWatch(ListWatch):
         self, api: KubeApi, namespace: str | None, on_event: Callable[[bool, Raw], None], is_lost: Callable[[str], bool]
     ) -> None:
         """`is_lost` is true for a namespace that is not served at all, which has its own warning."""
-        super().__init__(api, collection_path(VOLUME_STANDBY, namespace), WATCH_SECONDS)
+        super().__init__(api, kind_path(VOLUME_STANDBY, namespace), WATCH_SECONDS)
         self._namespace, self._on_event, self._is_lost = namespace, on_event, is_lost
         self._is_refused = False
 
@@ -42,11 +42,11 @@ class StandbyWatch(ListWatch):
 
     def _on_end(self, error: Exception | None) -> float:
         if error is None:
-            return AGAIN_SECONDS
+            return RESTART_SECONDS
         self._version = None
         if not isinstance(error, CinderbankError):
             log.error("restarting the watch of VolumeStandbys", exc_info=error)
         elif error.status_code in (403, 404) and not (self._is_refused or self._is_lost(self._namespace or "")):
             self._is_refused = True
             log.warning("VolumeStandbys are not served until their CRD and RBAC rules are applied: %s", error.message)
-        return FAILED_SECONDS
+        return FAILED_RETRY_SECONDS

@@ -26,10 +26,10 @@ from cinderbank.errors import CinderbankError, SourceGone, Unavailable
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import VOLUME_STANDBY
 from cinderbank.kube.paths import events_path, object_path
-from cinderbank.kube.work_queue import may_take
+from cinderbank.kube.work_queue import is_within_share
 from cinderbank.model import API_VERSION, FINALIZER, GROUP
 from cinderbank.runs.retry import BackoffCurve
-from cinderbank.runs.state import Memory, Report
+from cinderbank.runs.state import Memory, RunReport
 
 log = logging.getLogger(__name__)
 
@@ -37,12 +37,12 @@ FIELD_MANAGER = "cinderbank"
 STATUS_LIMIT_BYTES = 16 << 10
 
 STATUS_REFUSED = "StatusRefused"
-REFUSALS = frozenset({400, 403, 413, 422})
+REFUSAL_CODES = frozenset({400, 403, 413, 422})
 """An invalid status (perhaps for another CRD version), a missing permission, a webhook's denial, or a size limit."""
-_REFUSED = re.compile("webhook|too large")
+_REFUSAL_PATTERN = re.compile("webhook|too large")
 """Matches a 500 that is a refusal: a webhook does not respond, or etcd rejects the size."""
-REFUSED_AGAIN = BackoffCurve(5, 300)
-LONGEST_WAIT_SECONDS = 10.0
+REFUSAL_BACKOFF = BackoffCurve(5, 300)
+MAX_WAIT_SECONDS = 10.0
 """A write waits at most this long for the rate limit, because it occupies a worker thread."""
 
 
@@ -70,16 +70,18 @@ def add_finalizer(api: KubeApi, target: Mapping[str, Any]) -> dict[str, Any]:
     """Add our finalizer, which `target` must lack. Raises Conflict if the object has changed since it was read."""
     present = target["metadata"].get("finalizers")
     path = "/metadata/finalizers/-" if present else "/metadata/finalizers"
-    return _patch(api, target, {"op": "add", "path": path, "value": FINALIZER if present else [FINALIZER]})
+    return _patch_if_unchanged(api, target, {"op": "add", "path": path, "value": FINALIZER if present else [FINALIZER]})
 
 
 def remove_finalizer(api: KubeApi, target: Mapping[str, Any]) -> dict[str, Any]:
     """Remove our finalizer, which `target` must have. Raises Conflict if the object has changed since it was read."""
     path = f"/metadata/finalizers/{target['metadata']['finalizers'].index(FINALIZER)}"
-    return _patch(api, target, {"op": "test", "path": path, "value": FINALIZER}, {"op": "remove", "path": path})
+    return _patch_if_unchanged(
+        api, target, {"op": "test", "path": path, "value": FINALIZER}, {"op": "remove", "path": path}
+    )
 
 
-def _patch(api: KubeApi, target: Mapping[str, Any], *operations: Mapping[str, Any]) -> dict[str, Any]:
+def _patch_if_unchanged(api: KubeApi, target: Mapping[str, Any], *operations: Mapping[str, Any]) -> dict[str, Any]:
     """Apply a JSON Patch. Raises Conflict if the object has changed since `target` was read."""
     metadata = target["metadata"]
     path = object_path(target["kind"], metadata["namespace"], metadata["name"])
@@ -92,17 +94,17 @@ class WriteLimit:
 
     def __init__(self, per_second: float, burst: int, clock: Callable[[], float] = time.monotonic) -> None:
         self._per_second, self._burst, self._clock = per_second, burst, clock
-        self._left, self._counted_at = float(burst), clock()
+        self._tokens, self._counted_at = float(burst), clock()
         self._lock = threading.Lock()
 
     def take(self, *, may_owe: bool) -> float:
         """Return the seconds until a token is available. Take it if that is now, or in advance if `may_owe`."""
         with self._lock:
             now = self._clock()
-            self._left = min(self._burst, self._left + (now - self._counted_at) * self._per_second)
+            self._tokens = min(self._burst, self._tokens + (now - self._counted_at) * self._per_second)
             self._counted_at = now
-            seconds = max(0.0, (1 - self._left) / self._per_second)
-            self._left -= may_owe or not seconds
+            seconds = max(0.0, (1 - self._tokens) / self._per_second)
+            self._tokens -= may_owe or not seconds
             return seconds
 
 
@@ -125,9 +127,9 @@ class StatusWriter:
         self._events = events
         self._count = count
         self._clock = clock
-        self._written: dict[str, float] = {}
+        self._written_at: dict[str, float] = {}
         """When the status of an object was last written, by uid."""
-        self._refused: dict[str, int] = {}
+        self._refusal_counts: dict[str, int] = {}
         """How often in a row the status of an object was refused, by uid."""
         self._lock = threading.Lock()
 
@@ -139,25 +141,25 @@ class StatusWriter:
             return None
         only_progress = _without_progress(status) == _without_progress(previous)
         may_skip = only_progress and "progress" in previous
-        if may_skip and (not self._progress_is_due(target, status) or self._wait_seconds(may_owe=False)):
+        if may_skip and (not self._progress_is_due(target, status) or self._take_token(may_owe=False)):
             self._count("held_back")
             return None
-        if not may_skip and (seconds := self._wait_seconds(may_owe=True)):
-            time.sleep(min(seconds, LONGEST_WAIT_SECONDS))
+        if not may_skip and (seconds := self._take_token(may_owe=True)):
+            time.sleep(min(seconds, MAX_WAIT_SECONDS))
         return self._write(target, status)
 
-    def _wait_seconds(self, *, may_owe: bool) -> float:
+    def _take_token(self, *, may_owe: bool) -> float:
         return 0.0 if self._limit is None else self._limit.take(may_owe=may_owe)
 
     def forget(self, uid: str) -> None:
         with self._lock:
-            self._written.pop(uid, None)
-            self._refused.pop(uid, None)
+            self._written_at.pop(uid, None)
+            self._refusal_counts.pop(uid, None)
 
     def _progress_is_due(self, target: Mapping[str, Any], status: Mapping[str, Any]) -> bool:
         """Return True if the progress interval has passed, and either 30 s have too or the progress grew by 1 %."""
         with self._lock:
-            last = self._written.get(target["metadata"]["uid"])
+            last = self._written_at.get(target["metadata"]["uid"])
         if last is None:
             return True
         seconds = self._clock() - last
@@ -169,7 +171,7 @@ class StatusWriter:
         """Write the status. It is durable when this returns. Raises Unavailable (StatusRefused) if the API server
         refuses it, with a growing `retry_after_seconds`, as the cause can be corrected. An Event reports the refusal,
         because the object itself cannot. The write counts toward the rate limit, but never waits for it."""
-        self._wait_seconds(may_owe=True)
+        self._take_token(may_owe=True)
         return self._write(target, status)
 
     def _write(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any]:
@@ -180,23 +182,25 @@ class StatusWriter:
         try:
             updated = apply_status(self._api, target, status)
         except CinderbankError as error:
-            if error.status_code not in REFUSALS and not (error.status_code == 500 and _REFUSED.search(error.message)):
+            if error.status_code not in REFUSAL_CODES and not (
+                error.status_code == 500 and _REFUSAL_PATTERN.search(error.message)
+            ):
                 raise
-            raise self._refusal(target, error) from error
+            raise self._report_refusal(target, error) from error
         with self._lock:
-            self._written[target["metadata"]["uid"]] = self._clock()
-            self._refused.pop(target["metadata"]["uid"], None)
+            self._written_at[target["metadata"]["uid"]] = self._clock()
+            self._refusal_counts.pop(target["metadata"]["uid"], None)
         self._count("written")
         return updated
 
-    def _refusal(self, target: Mapping[str, Any], error: CinderbankError) -> Unavailable:
+    def _report_refusal(self, target: Mapping[str, Any], error: CinderbankError) -> Unavailable:
         uid = target["metadata"]["uid"]
         with self._lock:
-            times = self._refused[uid] = self._refused.get(uid, 0) + 1
+            times = self._refusal_counts[uid] = self._refusal_counts.get(uid, 0) + 1
         self._count("refused")
         message = f"the status cannot be written, so reconciliation is paused: {error.message}"
         self._events.say(target, STATUS_REFUSED, message, warning=True)
-        return Unavailable(message, reason=STATUS_REFUSED, retry_after_seconds=REFUSED_AGAIN.seconds(times))
+        return Unavailable(message, reason=STATUS_REFUSED, retry_after_seconds=REFUSAL_BACKOFF.seconds(times))
 
 
 class KubeRecords:
@@ -219,11 +223,11 @@ class KubeRecords:
         self._model = status
         self._now = now
 
-    def remember(self, memory: Memory, report: Report) -> None:
-        self._target = self._writer.write_now(self._target, self._status(memory, report))
+    def remember(self, memory: Memory, report: RunReport) -> None:
+        self._target = self._writer.write_now(self._target, self._build_status(memory, report))
 
-    def publish(self, memory: Memory, report: Report) -> None:
-        updated = self._writer.write_if_worth_it(self._target, self._status(memory, report))
+    def publish(self, memory: Memory, report: RunReport) -> None:
+        updated = self._writer.write_if_worth_it(self._target, self._build_status(memory, report))
         if updated is not None:
             self._target = updated
 
@@ -239,7 +243,7 @@ class KubeRecords:
     def event(self, reason: str, message: str, *, warning: bool = False) -> None:
         self._events.say(self._target, reason, message, warning=warning)
 
-    def _status(self, memory: Memory, report: Report) -> dict[str, Any]:
+    def _build_status(self, memory: Memory, report: RunReport) -> dict[str, Any]:
         generation = self._target["metadata"].get("generation", 0)
         return self._model.of(memory, report, self._target.get("status"), generation, self._now()).dump()
 
@@ -257,9 +261,9 @@ def _percent(status: Mapping[str, Any]) -> float:
 
 
 REPEAT_SECONDS = 600.0
-REMEMBERED = 2000
-MOST_A_MINUTE = 300
-NOTE_LIMIT = 1000
+MAX_RECENT_EVENTS = 2000
+MAX_EVENTS_PER_MINUTE = 300
+MAX_NOTE_BYTES = 1000
 """The API server refuses notes of more than 1,024 bytes."""
 
 
@@ -279,10 +283,10 @@ class KubeEvents:
         self._instance = instance
         self._clean = clean
         self._clock = clock
-        self._times: deque[tuple[float, str]] = deque()
+        self._last_minute: deque[tuple[float, str]] = deque()
         """Time and namespace of each Event of the last minute."""
-        self._said: OrderedDict[tuple[str, str, str], float] = OrderedDict()
-        self._waiting: queue.Queue[dict[str, Any] | None] = queue.Queue(1000)
+        self._sent_at: OrderedDict[tuple[str, str, str], float] = OrderedDict()
+        self._queue: queue.Queue[dict[str, Any] | None] = queue.Queue(1000)
         self._thread = threading.Thread(target=self._loop, name="events", daemon=True)
 
     def start(self) -> None:
@@ -291,7 +295,7 @@ class KubeEvents:
     def close(self, seconds: float) -> None:
         """Write the waiting Events, for at most `seconds`."""
         try:
-            self._waiting.put_nowait(None)
+            self._queue.put_nowait(None)
         except queue.Full:
             return
         self._thread.join(seconds)
@@ -311,16 +315,16 @@ class KubeEvents:
             "action": "Reconcile",
             "reason": reason[:128],
             "type": "Warning" if warning else "Normal",
-            "note": self._clean(message).encode()[:NOTE_LIMIT].decode(errors="ignore"),
+            "note": self._clean(message).encode()[:MAX_NOTE_BYTES].decode(errors="ignore"),
             "regarding": {"apiVersion": about.get("apiVersion", API_VERSION), "kind": about["kind"], **subject},
         }
         try:
-            self._waiting.put_nowait(event)
+            self._queue.put_nowait(event)
         except queue.Full:
             log.debug("an Event was dropped: the queue of Events is full")
 
     def _loop(self) -> None:
-        while (event := self._waiting.get()) is not None:
+        while (event := self._queue.get()) is not None:
             try:
                 self._write(event)
             except CinderbankError as error:
@@ -330,17 +334,17 @@ class KubeEvents:
 
     def _write(self, event: dict[str, Any]) -> None:
         now, key = self._clock(), (event["regarding"]["uid"], event["reason"], event["note"])
-        if key in self._said and now - self._said[key] < REPEAT_SECONDS:
+        if key in self._sent_at and now - self._sent_at[key] < REPEAT_SECONDS:
             return
         namespace = event["metadata"]["namespace"]
-        while self._times and now - self._times[0][0] >= 60:
-            self._times.popleft()
-        free = MOST_A_MINUTE - len(self._times)
-        if not free or not may_take(sum(each == namespace for _, each in self._times), free):
+        while self._last_minute and now - self._last_minute[0][0] >= 60:
+            self._last_minute.popleft()
+        free = MAX_EVENTS_PER_MINUTE - len(self._last_minute)
+        if not free or not is_within_share(sum(each == namespace for _, each in self._last_minute), free):
             return
-        self._times.append((now, namespace))
+        self._last_minute.append((now, namespace))
         self._api.create(events_path(namespace), event)
-        self._said[key] = now
-        self._said.move_to_end(key)
-        if len(self._said) > REMEMBERED:
-            self._said.popitem(last=False)
+        self._sent_at[key] = now
+        self._sent_at.move_to_end(key)
+        if len(self._sent_at) > MAX_RECENT_EVENTS:
+            self._sent_at.popitem(last=False)

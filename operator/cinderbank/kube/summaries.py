@@ -17,28 +17,28 @@ from typing import Any
 from cinderbank import lineage
 from cinderbank.api.backup_bank import BackupBankSpec, is_read_only
 from cinderbank.api.bank_status import COPIED, SYNC_ANNOTATION
-from cinderbank.api.run_status import ClaimStatus, Outcome, SourceVolume
+from cinderbank.api.run_status import OutcomeStatus, PvcStatus, SourceVolume
 from cinderbank.api.view import (
     EPOCH,
     BackupBank,
     BankCheck,
-    Ours,
-    Run,
-    Task,
+    ResourceView,
+    RunView,
+    TaskView,
     VolumeBackup,
     VolumeBackupPolicy,
     VolumeRestore,
     VolumeStandby,
-    stored,
-    typed,
-    view,
+    raw_json,
+    view_as,
+    view_by_kind,
 )
 from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, SECRET, VOLUME_BACKUP, VOLUME_RESTORE
-from cinderbank.model import Condition, kubernetes_time, parse_duration
+from cinderbank.model import ApiCondition, kubernetes_time, parse_duration
 from cinderbank.policy.volume_selection import (
     POLICY_LABEL,
     REPEAT_LABEL,
@@ -46,10 +46,10 @@ from cinderbank.policy.volume_selection import (
     SELECTOR_LABEL,
     TRIGGER_LABEL,
     VOLUME_LABEL,
-    Attempt,
     Child,
     ChildState,
-    Identity,
+    RetryAttempt,
+    VolumeIdentity,
     identity_of,
     is_child,
     read_run_label,
@@ -57,15 +57,15 @@ from cinderbank.policy.volume_selection import (
 from cinderbank.runs.intents import LOST
 from cinderbank.runs.transport.traits import traits_of
 
-RPO = "policy_rpo_seconds"
-OLDEST_POINT = "policy_oldest_recovery_point_timestamp_seconds"
+RPO_METRIC = "policy_rpo_seconds"
+OLDEST_POINT_METRIC = "policy_oldest_recovery_point_timestamp_seconds"
 
-_run_time = lru_cache(maxsize=256)(read_run_label)
+_parse_run_time = lru_cache(maxsize=256)(read_run_label)
 """Cached, because parsing is slow and all backups of a run have the same label."""
 
 
 @dataclass(frozen=True, slots=True)
-class Summary:
+class ResourceSummary:
     """What the inventory stores of one object."""
 
     generation: int
@@ -94,26 +94,26 @@ class Summary:
     """Only for a VolumeBackup that was committed and is not being deleted: site, id, and the reason of status.loss."""
 
 
-def known_of(raw: Mapping[str, Any]) -> Summary:
-    resource = typed(raw)
+def summarize(raw: Mapping[str, Any]) -> ResourceSummary:
+    resource = view_by_kind(raw)
     generation, deleting = resource.metadata.generation, resource.is_deleting
-    child = _child(resource) if isinstance(resource, Run) else None
-    return Summary(
+    child = _to_child(resource) if isinstance(resource, RunView) else None
+    return ResourceSummary(
         generation=generation,
         deleting=deleting,
-        phase=sys.intern(str(resource.status.phase or "")) if isinstance(resource, Task) else "",
+        phase=sys.intern(str(resource.status.phase or "")) if isinstance(resource, TaskView) else "",
         ready=resource.holds("Ready") is True,
-        finished=isinstance(resource, Task) and not deleting and _is_finished(resource),
+        finished=isinstance(resource, TaskView) and not deleting and _is_finished(resource),
         references=tuple(dict.fromkeys((kind, sys.intern(name)) for kind, name in _references(resource) if name)),
         policy="" if child is None else sys.intern(resource.metadata.labels[POLICY_LABEL]),
         made=child,
-        figures=_figures(resource) if isinstance(resource, VolumeBackupPolicy) else _standby_figures(resource),
+        figures=_policy_metrics(resource) if isinstance(resource, VolumeBackupPolicy) else _standby_metrics(resource),
         version=_bank_version(resource) if isinstance(resource, BackupBank) else "",
         is_read_only=isinstance(resource, BackupBank) and is_read_only(resource.spec),
         sync_request=sync_request_of(raw) if isinstance(resource, BackupBank) else "",
         uncopied_since=_uncopied_since(resource) if isinstance(resource, BackupBank) else None,
-        committed=_committed(resource.status) if isinstance(resource, VolumeBackup) and not deleting else None,
-        intact=_intact(resource) if isinstance(resource, BankCheck) else None,
+        committed=_committed_backup(resource.status) if isinstance(resource, VolumeBackup) and not deleting else None,
+        intact=_check_verdict(resource) if isinstance(resource, BankCheck) else None,
     )
 
 
@@ -123,37 +123,37 @@ def sync_request_of(bank: Mapping[str, Any]) -> str:
 
 def next_try_at(raw: Mapping[str, Any]) -> datetime | None:
     """Return when the wait of an object after an error ends."""
-    found = typed(raw)
+    found = view_by_kind(raw)
     if isinstance(found, BankCheck):
         return found.status.next_try_time
-    return found.status.next_try_at if isinstance(found, Run) else None
+    return found.status.next_try_at if isinstance(found, RunView) else None
 
 
-def _has_ended(task: Task) -> bool:
+def _has_ended(task: TaskView) -> bool:
     if isinstance(task, BankCheck):
         return task.status.phase in ("Completed", "Failed")
     outcome = task.status.outcome
     return outcome is not None and outcome.final
 
 
-def _is_finished(task: Task) -> bool:
+def _is_finished(task: TaskView) -> bool:
     if not _has_ended(task) or task.status.observed_generation != task.metadata.generation:
         return False
     return isinstance(task, BankCheck) or not any(each.step.startswith(LOST) for each in task.status.intents)
 
 
-def _committed(status: VolumeBackupStatus) -> tuple[str, BackupId, str] | None:
+def _committed_backup(status: VolumeBackupStatus) -> tuple[str, BackupId, str] | None:
     site, backup_id, outcome, loss = status.site, status.backup_id, status.outcome, status.loss
     if outcome is None or outcome.phase != "Completed" or not (site and backup_id):
         return None
     return sys.intern(site), BackupId(backup_id), loss.reason if loss else ""
 
 
-def _references(resource: Ours) -> Iterator[tuple[str, str]]:
+def _references(resource: ResourceView) -> Iterator[tuple[str, str]]:
     """Yield kind and name of what a spec refers to, some twice, and some with an empty name."""
-    spec = stored(resource.spec.template.spec if isinstance(resource, VolumeBackupPolicy) else resource.spec)
+    spec = raw_json(resource.spec.template.spec if isinstance(resource, VolumeBackupPolicy) else resource.spec)
     # A field has the same meaning in each kind that has it.
-    backup, source = view(VolumeBackupSpec, spec), view(VolumeRestoreSpec, spec).source
+    backup, source = view_as(VolumeBackupSpec, spec), view_as(VolumeRestoreSpec, spec).source
     yield BACKUP_BANK, backup.bank_ref.name
     if source.bank:
         yield BACKUP_BANK, source.bank.bank_ref.name
@@ -195,7 +195,7 @@ def _uncopied_since(bank: BackupBank) -> float | None:
     return None if copies.missing is None else math.inf
 
 
-def _intact(check: BankCheck) -> tuple[str, bool] | None:
+def _check_verdict(check: BankCheck) -> tuple[str, bool] | None:
     if check.spec.backup_id is not None or not _has_ended(check):
         return None
     return kubernetes_time(check.status.completed_time or EPOCH), check.holds("Intact") is True
@@ -204,26 +204,26 @@ def _intact(check: BankCheck) -> tuple[str, bool] | None:
 def child_of(raw: Mapping[str, Any]) -> Child | None:
     """Read a VolumeBackup or a restore drill that a policy has created; None for any other object."""
     is_restore = raw.get("kind") == VOLUME_RESTORE  # backups in a list have no kind
-    return _child(VolumeRestore(raw) if is_restore else VolumeBackup(raw))
+    return _to_child(VolumeRestore(raw) if is_restore else VolumeBackup(raw))
 
 
-def _child(run: Run) -> Child | None:
+def _to_child(run: RunView) -> Child | None:
     metadata, status, labels = run.metadata, run.status, run.metadata.labels
     is_drill = isinstance(run, VolumeRestore)
     if POLICY_LABEL not in labels or (isinstance(run, VolumeRestore) and not run.spec.drill):
         return None
     if not is_child(metadata.name, labels, drill=is_drill):
         return None
-    run_at = _run_time(labels[RUN_LABEL])
+    run_at = _parse_run_time(labels[RUN_LABEL])
     assert run_at is not None  # is_child has read it
-    stuck = _left_outcome(run)
+    stuck = _stuck_cleanup_outcome(run)
     phase = stuck.phase if stuck else status.phase
-    state = _state(run, phase, has_ended=stuck is not None or _has_ended(run))
+    state = _child_state(run, phase, has_ended=stuck is not None or _has_ended(run))
     is_working = state is ChildState.WORKING
     has_reason = is_drill and (not is_working or status.failures > 0)
     has_reason = has_reason or (is_working and run.holds("Stalled") is True) or state is ChildState.FAILED
     # Of these fields a drill has only `cancel`.
-    spec = view(VolumeBackupSpec, stored(run.spec))
+    spec = view_as(VolumeBackupSpec, raw_json(run.spec))
     in_set, server, source = spec.set, spec.server, status.source
     needed = (each.volume_id for each in server.volumes if not each.excluded) if server else ()
     backup_id, site, ended_at = status.backup_id, status.site, status.completed_at
@@ -235,7 +235,7 @@ def _child(run: Run) -> Child | None:
         volume_id=VolumeId(labels[VOLUME_LABEL]),
         run_at=run_at,
         state=state,
-        point_at=_point_at(status.snapshot_taken_at, run_at, ended_at),
+        point_at=_recovery_point_time(status.snapshot_taken_at, run_at, ended_at),
         ended_at=ended_at or (stuck.at if stuck and stuck.at != EPOCH else None),
         hold=spec.hold,
         encrypted=source is not None and source.encrypted and not traits_of(status.transport).sees_plaintext,
@@ -250,28 +250,28 @@ def _child(run: Run) -> Child | None:
         set_name=sys.intern(in_set.name) if in_set else "",
         set_size=(in_set.size or 1) if in_set else 1,
         has_hooks=bool(spec.hooks or consistent.type),
-        is_consistent=_says_of_its_set(consistent) == "True",
-        is_apart=_says_of_its_set(run.condition("Together")) == "False",
+        is_consistent=_set_condition_status(consistent) == "True",
+        is_apart=_set_condition_status(run.condition("Together")) == "False",
         is_canceled=phase == "Canceled" or (spec.cancel and state is ChildState.FAILED),
-        attempt=Attempt.read(labels.get(REPEAT_LABEL, "")),
-        identity=_identity(metadata.namespace, labels[VOLUME_LABEL], source, status.claim),
+        attempt=RetryAttempt.read(labels.get(REPEAT_LABEL, "")),
+        identity=_volume_identity(metadata.namespace, labels[VOLUME_LABEL], source, status.claim),
         is_adopted=isinstance(run, VolumeBackup) and bool(run.status.adopted or spec.backup_id),
         project=sys.intern(status.project or ""),
         created_at=metadata.creation_timestamp,
         run_size=lineage.read_count(metadata.annotations, lineage.RUN_SIZE_TAG),
         run_number=lineage.read_count(metadata.annotations, lineage.RUN_NUMBER_TAG),
         has_volume_group=lineage.GROUP_TAG in spec.tags,
-        left_kinds=tuple(each.kind for each in status.temporaries if stuck and each.kind in ("snapshot", "volume")),
+        leftover_kinds=tuple(each.kind for each in status.temporaries if stuck and each.kind in ("snapshot", "volume")),
     )
 
 
-def _left_outcome(run: Run) -> Outcome | None:
+def _stuck_cleanup_outcome(run: RunView) -> OutcomeStatus | None:
     """Return the outcome of a run whose clean-up is failing. That may last days, and must not block later backups."""
     is_stuck = run.condition("CleanedUp").reason == "CleanUpFailing"
     return outcome if is_stuck and (outcome := run.status.outcome) and outcome.phase else None
 
 
-def _state(run: Run, phase: str | None, *, has_ended: bool) -> ChildState:
+def _child_state(run: RunView, phase: str | None, *, has_ended: bool) -> ChildState:
     if run.is_deleting:
         return ChildState.LEAVING
     if not has_ended:
@@ -283,24 +283,26 @@ def _state(run: Run, phase: str | None, *, has_ended: bool) -> ChildState:
     return ChildState.LOST if run.holds("Banked") is False else ChildState.GOOD
 
 
-def _reason(run: Run) -> str:
+def _reason(run: RunView) -> str:
     ready = run.condition("Ready")
     return (ready if ready.type else run.condition("Stalled")).reason
 
 
-def _says_of_its_set(condition: Condition) -> str:
+def _set_condition_status(condition: ApiCondition) -> str:
     """Return a condition's status, counting SetPartial as "True": only the members that the set had matter."""
     return "True" if condition.reason == "SetPartial" else condition.status
 
 
-def _identity(namespace: str, volume_id: str, source: SourceVolume | None, pvc: ClaimStatus | None) -> Identity | None:
-    if source is None or not stored(source):
+def _volume_identity(
+    namespace: str, volume_id: str, source: SourceVolume | None, pvc: PvcStatus | None
+) -> VolumeIdentity | None:
+    if source is None or not raw_json(source):
         return None
     pvc_name = f"{namespace}/{pvc.name}" if pvc and pvc.name else ""
     return identity_of(volume_id, source.name, source.metadata, pvc_name)
 
 
-def _point_at(taken_at: datetime | None, run_at: datetime, ended_at: datetime | None) -> datetime:
+def _recovery_point_time(taken_at: datetime | None, run_at: datetime, ended_at: datetime | None) -> datetime:
     """Return the snapshot time, clamped to the operator's own start and end times. It comes from the cloud's
     clock, which may be wrong: with a clock that is ahead, one backup would be the newest for a long time."""
     point_at = run_at if taken_at is None else max(taken_at, run_at)
@@ -309,12 +311,12 @@ def _point_at(taken_at: datetime | None, run_at: datetime, ended_at: datetime | 
 
 def is_late(policy: Mapping[str, Any], now: datetime) -> bool:
     """Return True if a recovery point in the status of a policy is older than its spec.rpo."""
-    return exceeds_rpo(_figures(VolumeBackupPolicy(policy)), now)
+    return exceeds_rpo(_policy_metrics(VolumeBackupPolicy(policy)), now)
 
 
 def exceeds_rpo(figures: Mapping[str, float | None], now: datetime) -> bool:
     """Return True if the oldest recovery point in a policy's metrics (`figures`) is older than its RPO."""
-    limit_seconds, oldest = figures[RPO], figures[OLDEST_POINT]
+    limit_seconds, oldest = figures[RPO_METRIC], figures[OLDEST_POINT_METRIC]
     return limit_seconds is not None and oldest is not None and now.timestamp() - oldest > limit_seconds
 
 
@@ -334,12 +336,12 @@ def rpo_seconds(policy: VolumeBackupPolicy) -> float | None:
         return None
 
 
-def _figures(policy: VolumeBackupPolicy) -> dict[str, float | None]:
+def _policy_metrics(policy: VolumeBackupPolicy) -> dict[str, float | None]:
     status, success = policy.status, policy.status.last_success_time
     hooks_failed = policy.condition("Consistent").reason == "HooksFailed"
     return {
-        RPO: rpo_seconds(policy),
-        OLDEST_POINT: _oldest_point(policy),
+        RPO_METRIC: rpo_seconds(policy),
+        OLDEST_POINT_METRIC: _oldest_point(policy),
         "policy_backups_failing": policy.holds("BackupsSucceeded") is False or hooks_failed,
         "policy_rpo_met": policy.holds("RPOMet"),
         "policy_drilled": policy.holds("Drilled"),
@@ -351,7 +353,7 @@ def _figures(policy: VolumeBackupPolicy) -> dict[str, float | None]:
     }
 
 
-def _standby_figures(resource: Ours) -> dict[str, float | None]:
+def _standby_metrics(resource: ResourceView) -> dict[str, float | None]:
     if not isinstance(resource, VolumeStandby):
         return {}
     oldest = resource.status.oldest_snapshot_at

@@ -17,9 +17,9 @@ import kopf
 
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.errors import CinderbankError
-from cinderbank.kube.client import own_configuration
-from cinderbank.kube.inventory import Inventory
-from cinderbank.kube.kubeconfig import default_of_library
+from cinderbank.kube.client import load_operator_configuration
+from cinderbank.kube.inventory import ResourceInventory
+from cinderbank.kube.kubeconfig import library_default_paths
 from cinderbank.kube.objects import Key, Raw, key_of
 from cinderbank.model import GROUP, VERSION
 
@@ -95,8 +95,8 @@ class Informer:
     async def _main(self) -> None:
         heartbeat = asyncio.create_task(self._heartbeat())
         try:
-            if (watching := _module_of_stream()) is not None:
-                await self._watch_the_stream(watching)
+            if (watching := _find_stream_module()) is not None:
+                await self._watch_through_stream(watching)
             else:
                 log.warning(
                     "kopf has no %s.infinite_watch. Events go through its handlers, which is slower with thousands of"
@@ -127,9 +127,9 @@ class Informer:
             identity="cinderbank",  # type: ignore[arg-type]
         )
 
-    async def _watch_the_stream(self, watching: Any) -> None:
+    async def _watch_through_stream(self, watching: Any) -> None:
         stream = watching.infinite_watch
-        watching.infinite_watch = partial(take_events, partial(self._lasting, stream), self._on_event)
+        watching.infinite_watch = partial(intercept_events, partial(self._retry_stream, stream), self._on_event)
         try:
             await self._run_kopf(self._namespaces, self._stop)
         finally:
@@ -141,7 +141,7 @@ class Informer:
         if not self._namespaces:
             await self._run_kopf((), self._stop)
         while self._namespaces and not self._stop.is_set():
-            served, outdated = self._served(), threading.Event()
+            served, outdated = self._served_namespaces(), threading.Event()
             observer = asyncio.create_task(self._set_when_changed(served, outdated))
             try:
                 await (self._run_kopf(served, outdated) if served else observer)
@@ -154,15 +154,15 @@ class Informer:
                 observer.cancel()
                 outdated.set()  # a thread of kopf waits for it
 
-    def _served(self) -> list[str]:
+    def _served_namespaces(self) -> list[str]:
         return [each for each in self._namespaces if not self._is_lost(each)]
 
     async def _set_when_changed(self, served: list[str], outdated: threading.Event) -> None:
-        while served == self._served() and not self._stop.is_set():
+        while served == self._served_namespaces() and not self._stop.is_set():
             await asyncio.sleep(HEARTBEAT_SECONDS)
         outdated.set()
 
-    async def _lasting(self, stream: Callable[..., AsyncIterator[Any]], **options: Any) -> AsyncIterator[Any]:
+    async def _retry_stream(self, stream: Callable[..., AsyncIterator[Any]], **options: Any) -> AsyncIterator[Any]:
         """Yield from `stream`, restarting it after a 403 or 404 in its namespace. kopf would end all watches."""
         namespace = options["namespace"]
         while True:
@@ -182,7 +182,7 @@ class Informer:
             await asyncio.sleep(HEARTBEAT_SECONDS)
 
 
-def _module_of_stream() -> ModuleType | None:
+def _find_stream_module() -> ModuleType | None:
     """Return kopf's private module with `infinite_watch`, or None if this version lacks it."""
     try:
         module = importlib.import_module(STREAM_MODULE)
@@ -191,7 +191,7 @@ def _module_of_stream() -> ModuleType | None:
     return module if hasattr(module, "infinite_watch") else None
 
 
-async def take_events(
+async def intercept_events(
     stream: Callable[..., AsyncIterator[Any]], on_event: OnEvent, **options: Any
 ) -> AsyncIterator[Any]:
     """Pass our kinds' events to `on_event`, and yield the rest. kopf's own dispatch is too slow (docs/adr/0018)."""
@@ -237,7 +237,7 @@ def build_registry(on_event: OnEvent = lambda is_gone, raw: None) -> kopf.Operat
     def login(settings: kopf.OperatorSettings, **_: Any) -> kopf.ConnectionInfo:
         """Return the credentials. kopf's own login would read the kubeconfig without the limits of user_yaml.py."""
         try:
-            config: Any = own_configuration(default_of_library())[0]
+            config: Any = load_operator_configuration(library_default_paths())[0]
         except CinderbankError as error:
             raise kopf.LoginError(error.message) from None
         scheme, _space, token = (config.get_api_key_with_prefix("BearerToken") or "").rpartition(" ")
@@ -268,7 +268,7 @@ class Resync:
     def __init__(
         self,
         list_kind: Callable[[str], Iterable[Raw]],
-        inventory: Inventory,
+        inventory: ResourceInventory,
         *,
         on_seen: Callable[[Raw], None],
         on_missing: Callable[[Key], None],

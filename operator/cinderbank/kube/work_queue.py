@@ -20,10 +20,10 @@ from dataclasses import dataclass
 from typing import Generic, NamedTuple, TypeGuard, TypeVar
 
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, SourceGone, Unavailable
-from cinderbank.jobs.job import TRANSFER, no_slot
+from cinderbank.jobs.job import TRANSFER, no_slot_error
 from cinderbank.kube.client import KubeApi, find_object
 from cinderbank.kube.objects import Key, Raw
-from cinderbank.logs import logging_about
+from cinderbank.logs import log_context
 from cinderbank.runs.quota_reservations import Reservations
 
 log = logging.getLogger(__name__)
@@ -31,17 +31,17 @@ log = logging.getLogger(__name__)
 K = TypeVar("K", bound=Hashable)
 
 FIRST_RETRY_SECONDS = 1.0
-LONGEST_RETRY_SECONDS = 300.0
+MAX_RETRY_SECONDS = 300.0
 CONFLICT_SECONDS = 0.5
 """Delay after a Conflict: somebody else changed the object, so it is read again without the back-off of an error."""
-CURRENT_POSITIONS = 5
+MAX_UPDATED_POSITIONS = 5
 """This many waiting objects show their current position. Each costs a status write whenever the queue moves."""
 
 Work = Callable[[Key, Raw], float | None]
 """Reconciles an object. Returns the seconds until the next reconciliation, or None to wait for a change."""
 
 
-def may_take(held: int, free: int) -> bool:
+def is_within_share(held: int, free: int) -> bool:
     """Return True if a namespace that holds `held` shared slots may take another one: at least as many must be free.
 
     Of 8 slots the first namespace gets 5, the next one 2 and a third one 1, so a late namespace need not wait until the
@@ -84,20 +84,20 @@ class WorkQueue(Generic[K]):
     def add(self, key: K, after_seconds: float = 0.0) -> None:
         """Request a reconciliation. A request for an earlier time takes precedence."""
         with self._changed:
-            self._request(key, self._clock() + after_seconds)
+            self._schedule(key, self._clock() + after_seconds)
 
     def wake(self, key: K, interval_seconds: float = 1.0) -> None:
         """Request a reconciliation, throttled for frequent events: `interval_seconds` after the last one began."""
         with self._changed:
             entry = self._entries.get(key, _Entry())
-            self._request(key, max(self._clock(), entry.started_at + interval_seconds))
+            self._schedule(key, max(self._clock(), entry.started_at + interval_seconds))
 
     def remind(self, key: K, after_seconds: float = 0.0) -> None:
         """Request a reconciliation, unless one is running or already requested, however late."""
         with self._changed:
             entry = self._entries.get(key)
             if entry is None or (entry.due_at is None and not entry.running):
-                self._request(key, self._clock() + after_seconds)
+                self._schedule(key, self._clock() + after_seconds)
 
     def take(self) -> K | None:
         """Wait for a key that is due and take it. Return None once the queue is closed."""
@@ -119,7 +119,7 @@ class WorkQueue(Generic[K]):
                 heapq.heappush(self._due.setdefault(self._namespace_of(row[2]), []), row)
             running = self._running.total()
             for namespace in [*self._due]:
-                if self._threads is not None and not may_take(self._running[namespace], self._threads - running):
+                if self._threads is not None and not is_within_share(self._running[namespace], self._threads - running):
                     continue
                 rows = self._due.pop(namespace)
                 while rows:
@@ -138,16 +138,16 @@ class WorkQueue(Generic[K]):
         """Record that a reconciliation succeeded. `after_seconds` requests the next one."""
         with self._changed:
             self._entries[key].failures = 0
-            self._ended(key, after_seconds)
+            self._finish(key, after_seconds)
 
     def failed(self, key: K) -> float:
         """Record that a reconciliation raised an error, and return the seconds of back-off until its retry."""
         with self._changed:
             entry = self._entries[key]
             entry.failures += 1
-            delay = min(LONGEST_RETRY_SECONDS, FIRST_RETRY_SECONDS * 2.0 ** min(entry.failures - 1, 20))
+            delay = min(MAX_RETRY_SECONDS, FIRST_RETRY_SECONDS * 2.0 ** min(entry.failures - 1, 20))
             delay *= random.uniform(0.8, 1.2)
-            self._ended(key, delay)
+            self._finish(key, delay)
             return delay
 
     def close(self) -> None:
@@ -162,7 +162,7 @@ class WorkQueue(Generic[K]):
             now, waiting = self._clock(), (each for each in self._entries.values() if not each.running)
             return sum(each.due_at is not None and each.due_at <= now for each in waiting)
 
-    def _request(self, key: K, due_at: float) -> None:
+    def _schedule(self, key: K, due_at: float) -> None:
         entry = self._entries.setdefault(key, _Entry())
         if entry.due_at is None or due_at < entry.due_at:
             entry.due_at = due_at
@@ -170,7 +170,7 @@ class WorkQueue(Generic[K]):
                 self._push(key, due_at)
                 self._changed.notify()
 
-    def _ended(self, key: K, after_seconds: float | None) -> None:
+    def _finish(self, key: K, after_seconds: float | None) -> None:
         namespace = self._namespace_of(key)
         self._running[namespace] -= 1
         if not self._running[namespace]:
@@ -273,8 +273,8 @@ class RunQueue:
         self.quota = Reservations(wake)
         self._slots = slots
         self._wake = wake
-        self._lines: dict[Hashable, list[_Place]] = {}
-        self._places: dict[Key, _Place] = {}
+        self._queues: dict[Hashable, list[_QueuedRun]] = {}
+        self._runs: dict[Key, _QueuedRun] = {}
         self._sizes_gib: dict[Key, int] = {}
         self._detaching: set[Key] = set()
         self._arrivals = itertools.count()
@@ -282,10 +282,10 @@ class RunQueue:
 
     def enter(self, key: Key, raw: Raw, *, has_turn: bool = False) -> None:
         """Add an object to its queue, with a slot if `has_turn`. One that is queued keeps its position or slot."""
-        queue_key, status = _line_of(key, raw), raw.get("status") or {}
+        queue_key, status = _queue_key(key, raw), raw.get("status") or {}
         with self._lock:
             self._sizes_gib[key] = (status.get("source") or {}).get("sizeGiB", 0)
-            if (old := self._places.get(key)) is not None:
+            if (old := self._runs.get(key)) is not None:
                 has_turn = has_turn or not (old.waits or self.quota.is_waiting(key))
                 if has_turn != old.waits:
                     return
@@ -293,10 +293,10 @@ class RunQueue:
             created = raw["metadata"].get("creationTimestamp", "")
             arrival = next(self._arrivals) if old is None else old.arrival
             holds_nothing = not ("set" in status and "snapshotTime" in status)
-            run = self._places[key] = _Place(not has_turn, holds_nothing, created, arrival, key, queue_key)
-            insort(queue := self._lines.setdefault(queue_key, []), run)
+            run = self._runs[key] = _QueuedRun(not has_turn, holds_nothing, created, arrival, key, queue_key)
+            insort(queue := self._queues.setdefault(queue_key, []), run)
             if old is not None and run.waits:
-                for each in queue[: self._slots + self._spare(queue)]:
+                for each in queue[: self._slots + self._count_detaching(queue)]:
                     if each.waits and not each.holds_nothing:
                         self._wake(each.key)
 
@@ -304,75 +304,77 @@ class RunQueue:
         """Take one of `at_once` slots until `leave` and return None, or return why the object must wait."""
         with self._lock:
             self.enter(key, raw)
-            run = self._places[key]
-            queue = self._lines[run.line]
-            position = bisect_left(queue, run) + 1 - at_once - min(self._spare(queue), at_once)
+            run = self._runs[key]
+            queue = self._queues[run.queue_key]
+            position = bisect_left(queue, run) + 1 - at_once - min(self._count_detaching(queue), at_once)
             if run.waits and position > 0:
-                return no_slot(TRANSFER, position, f"{at_once} run at once; nothing is created in the cloud meanwhile")
+                return no_slot_error(
+                    TRANSFER, position, f"{at_once} run at once; nothing is created in the cloud meanwhile"
+                )
             self.enter(key, raw, has_turn=True)
             return None
 
     def detaches(self, key: Key) -> None:
         """Record that an object with a slot has only its clean-up left, and wake the next objects."""
         with self._lock:
-            if key in self._places and key not in self._detaching:
+            if key in self._runs and key not in self._detaching:
                 self._detaching.add(key)
-                self._wake_next(self._lines[self._places[key].line])
+                self._wake_next(self._queues[self._runs[key].queue_key])
 
     def count(self, key: Key, raw: Raw) -> int:
         """Return the length of this object's queue, including itself and the objects that have a slot."""
         with self._lock:
-            return len(self._lines.get(_line_of(key, raw), ())) + (key not in self._places)
+            return len(self._queues.get(_queue_key(key, raw), ())) + (key not in self._runs)
 
     def older(self, key: Key, raw: Raw) -> dict[Key, int]:
         """Return the backups in this one's queue that were not created later, with their GiB (0 if unknown)."""
         created = raw["metadata"].get("creationTimestamp", "")
         with self._lock:
-            queue = self._lines.get(_line_of(key, raw), ())
+            queue = self._queues.get(_queue_key(key, raw), ())
             return {each.key: self._sizes_gib[each.key] for each in queue if each.created <= created}
 
     def leave(self, key: Key) -> None:
         """Remove an object from its queue, and wake the next objects."""
         with self._lock:
-            if key in self._places:
+            if key in self._runs:
                 del self._sizes_gib[key]
                 self._detaching.discard(key)
-                self._wake_next(self._remove(self._places.pop(key)))
+                self._wake_next(self._remove(self._runs.pop(key)))
 
-    def _wake_next(self, queue: list[_Place]) -> None:
-        for each in queue[: self._slots + self._spare(queue) + CURRENT_POSITIONS]:
+    def _wake_next(self, queue: list[_QueuedRun]) -> None:
+        for each in queue[: self._slots + self._count_detaching(queue) + MAX_UPDATED_POSITIONS]:
             if each.waits:
                 self._wake(each.key)
 
-    def _spare(self, queue: list[_Place]) -> int:
+    def _count_detaching(self, queue: list[_QueuedRun]) -> int:
         """Count the runs that have a slot but only wait for their volume to be detached."""
         return sum(each.key in self._detaching for each in itertools.takewhile(lambda each: not each.waits, queue))
 
-    def _remove(self, run: _Place) -> list[_Place]:
+    def _remove(self, run: _QueuedRun) -> list[_QueuedRun]:
         """Remove a run from its queue, and return the rest of that queue."""
-        queue = self._lines[run.line]
+        queue = self._queues[run.queue_key]
         del queue[bisect_left(queue, run)]
-        return queue or self._lines.pop(run.line)
+        return queue or self._queues.pop(run.queue_key)
 
 
-def _line_of(key: Key, raw: Raw) -> Hashable:
+def _queue_key(key: Key, raw: Raw) -> Hashable:
     spec = raw["spec"]
     bank = spec["source"].get("bank", spec).get("bankRef")
     return key.kind, key.namespace, repr((spec["cloudCredentialsRef"], bank))
 
 
-class _Place(NamedTuple):
+class _QueuedRun(NamedTuple):
     waits: bool
     holds_nothing: bool
     created: str
     arrival: int
     key: Key
-    line: Hashable
+    queue_key: Hashable
 
 
 def reconcile(key: Key, api: KubeApi, works: Mapping[str, Work], on_gone: Callable[[Key], None]) -> float | None:
     """Read an object and return the result of its kind's reconciler. Raises API errors, which the queue retries."""
-    with logging_about(kind=key.kind, namespace=key.namespace, name=key.name, uid=key.uid):
+    with log_context(kind=key.kind, namespace=key.namespace, name=key.name, uid=key.uid):
         raw = find_object(api, key)
         if raw is None:
             on_gone(key)

@@ -29,7 +29,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
-from cinderbank.backup.quota import backup_standings
+from cinderbank.backup.quota import backup_quota_states
 from cinderbank.backup.reconcile import BACKUP
 from cinderbank.backup.steps import BackupRequest
 from cinderbank.bank.bank import StoredBank
@@ -42,24 +42,24 @@ from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.openstack.nova import OpenStackNova
-from cinderbank.openstack.session import Connection, whereabouts
-from cinderbank.process import SystemClock, UlidMint
-from cinderbank.restore.quota import restore_standings
+from cinderbank.openstack.session import Connection, describe_connection
+from cinderbank.process import SystemClock, UlidGenerator
+from cinderbank.restore.quota import restore_quota_demands
 from cinderbank.restore.reconcile import RESTORE
 from cinderbank.runs import intents
-from cinderbank.runs.cleanup import IN_ORDER_SECONDS, SNAPSHOT_LAST_SECONDS
-from cinderbank.runs.pvc.interface import Claims
+from cinderbank.runs.cleanup import ORDERED_CLEANUP_SECONDS, SNAPSHOT_LAST_SECONDS
+from cinderbank.runs.pvc.interface import Pvcs
 from cinderbank.runs.quota_reservations import Reservations
 from cinderbank.runs.quota_steps import QUOTA_TOO_SMALL
-from cinderbank.runs.reconcile import Kind, TickResult, tick
-from cinderbank.runs.retry import concluded
-from cinderbank.runs.state import Memory, Outcome, Phase
-from cinderbank.runs.steps import TickContext
-from cinderbank.runs.wait_limits import cause_of, is_lasting
+from cinderbank.runs.reconcile import ReconcileResult, RunKind, reconcile_run
+from cinderbank.runs.retry import with_outcome
+from cinderbank.runs.state import Memory, Phase, RunOutcome
+from cinderbank.runs.steps import ReconcileContext
+from cinderbank.runs.wait_limits import current_delay, is_long_delayed
 
-PATIENT_TRIES = 5
+MAX_TRIES = 5
 BANK_FULL = StoreFull.default_reason
-PAUSE_SECONDS = 0.1
+MAX_PAUSE_SECONDS = 0.1
 """The longest pause between two rounds, and so the delay with which the end of a job or a cancel is noticed."""
 REREAD_SECONDS = 2.0
 """The interval at which running jobs get the S3 keys that their source has now."""
@@ -67,7 +67,7 @@ RENEWAL_SECONDS = 15.0
 """How long a job waits for new S3 keys: the reconciliation of another run may block the loop."""
 CLEAN_UP_SLOT_SECONDS = 120.0
 """A clean-up that takes longer gives its slot to the next run, and continues beside it."""
-CLEAN_UP_SECONDS = SNAPSHOT_LAST_SECONDS + IN_ORDER_SECONDS
+CLEAN_UP_SECONDS = SNAPSHOT_LAST_SECONDS + ORDERED_CLEANUP_SECONDS
 """By then a clean-up has tried to delete each resource, even if another one hangs. The rest is left to a later command."""
 SLOW_POLL_SECONDS = 2.0
 """The shortest wait of a run without a slot, because there may be many of them."""
@@ -85,7 +85,7 @@ class Site:
     """Returns `access` with the S3 keys that their source has now. Raises CinderbankError, OSError."""
 
 
-class _Line:
+class _RunScheduler:
     """Decides which runs are worked on. A backup does not begin before an earlier one of the same source has ended."""
 
     def __init__(self, runs: Sequence[FileRecords], slots: int) -> None:
@@ -99,7 +99,7 @@ class _Line:
     def advance(self, now: datetime) -> list[FileRecords]:
         """Assign the free slots, and return the runs to reconcile. The list is empty when all are done."""
         for run in [*self._with_slot]:
-            if _cleaning_seconds(run.memory, now) > CLEAN_UP_SLOT_SECONDS:
+            if _cleanup_seconds(run.memory, now) > CLEAN_UP_SLOT_SECONDS:
                 self._with_slot.remove(run)
                 self.without_slot.append(run)
         while len(self._with_slot) < self._slots and (first := next(filter(self._may_begin, self._waiting), None)):
@@ -111,40 +111,40 @@ class _Line:
         (self._with_slot if run in self._with_slot else self.without_slot).remove(run)
         if run.memory.outcome is None:
             # The run keeps its temporary resources. Each later backup would add more, and stop for the same reason.
-            self._waiting = [each for each in self._waiting if each.is_canceled or not _follows(each, run)]
+            self._waiting = [each for each in self._waiting if each.is_canceled or not _repeats_backup(each, run)]
 
     def _may_begin(self, run: FileRecords) -> bool:
-        return not any(_follows(run, each) for each in self._with_slot)
+        return not any(_repeats_backup(run, each) for each in self._with_slot)
 
 
-def _cleaning_seconds(memory: Memory, now: datetime) -> float:
+def _cleanup_seconds(memory: Memory, now: datetime) -> float:
     """Return how long the run has been cleaning up. It is absolute, so that a clock set back cannot prolong that."""
     return 0.0 if memory.outcome is None else abs((now - memory.outcome.at).total_seconds())
 
 
-def _follows(run: FileRecords, other: FileRecords) -> bool:
+def _repeats_backup(run: FileRecords, other: FileRecords) -> bool:
     return run.is_backup and bool(run.raw["spec"] == other.raw["spec"])
 
 
-def work(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[None]:
+def reconcile_runs(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[None]:
     """Reconcile at most `at_once` runs at a time, and yield after each round. The caller may then cancel runs.
 
     Closing the iterator ends the jobs. Raises Unavailable if a record cannot be written.
     """
-    scheduler, clock = _Line(runs, at_once), SystemClock()
+    scheduler, clock = _RunScheduler(runs, at_once), SystemClock()
     due_at: dict[FileRecords, float] = {}
     canceled: dict[FileRecords, bool] = {}
     woken: set[FileRecords] = set()
     jobs = JobProcesses[FileRecords](TRANSFER, site.temporary_folder, at_once, lambda run: None, woken.add)
     quota = Reservations[FileRecords](woken.add)
     with closing(jobs):
-        location = whereabouts(site.connection)
+        location = describe_connection(site.connection)
         contexts = {
-            run: replace(_context(site, jobs, run), ask_quota=partial(quota.ask, run), whereabouts=location)
+            run: replace(_build_context(site, jobs, run), ask_quota=partial(quota.ask, run), whereabouts=location)
             for run in runs
         }
         for run in scheduler.advance(clock.now()):
-            _reserve(quota, run, contexts[run])
+            _reserve_quota(quota, run, contexts[run])
         access, read_at = site.access, time.monotonic()
         while active := scheduler.advance(clock.now()):
             if site.reread is not None and time.monotonic() - read_at >= REREAD_SECONDS:
@@ -159,31 +159,31 @@ def work(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[Non
                     continue
                 canceled[run] = run.is_canceled
                 woken.discard(run)
-                seconds = _tick(run, contexts[run], forgets_failures=is_first)
-                _reserve(quota, run, contexts[run])
+                seconds = _reconcile_run(run, contexts[run], forgets_failures=is_first)
+                _reserve_quota(quota, run, contexts[run])
                 if seconds is None:
                     quota.forget(run, contexts[run].clock.now())
                     jobs.forget(run)
                     scheduler.leave(run)
                 else:
-                    if run in scheduler.without_slot and cause_of(run.memory):
+                    if run in scheduler.without_slot and current_delay(run.memory):
                         seconds = max(seconds, SLOW_POLL_SECONDS)
                     due_at[run] = time.monotonic() + seconds
             yield
             next_at = min(0.0 if run in woken else due_at.get(run, 0.0) for run in active)
             if (idle_seconds := next_at - time.monotonic()) > 0:
-                time.sleep(min(idle_seconds, PAUSE_SECONDS))
+                time.sleep(min(idle_seconds, MAX_PAUSE_SECONDS))
 
 
-def _reserve(quota: Reservations[FileRecords], run: FileRecords, context: TickContext) -> None:
+def _reserve_quota(quota: Reservations[FileRecords], run: FileRecords, context: ReconcileContext) -> None:
     record: Any = run.record()
-    standings, now = backup_standings if run.is_backup else restore_standings, context.clock.now()
+    standings, now = backup_quota_states if run.is_backup else restore_quota_demands, context.clock.now()
     quota.see(run, standings(record.request, record.memory, now, context.project), now)
 
 
-def _context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords) -> TickContext:
+def _build_context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords) -> ReconcileContext:
     clock, ceph = SystemClock(), run.ceph
-    return TickContext(
+    return ReconcileContext(
         records=run,
         clock=clock,
         cinder=OpenStackCinder(site.connection),
@@ -191,27 +191,27 @@ def _context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords) -> T
         key_manager=OpenStackKeyManager(site.connection),
         bank=site.bank,
         transfers=jobs.of(run, site.access),
-        identities=UlidMint(clock),
+        identities=UlidGenerator(clock),
         site=site.bank.site,
         is_bank_read_only=site.bank.read_only,
         project=site.connection.session.get_project_id() or "",
         # The user holds the key, so it needs no protection from the user's own clouds.yaml.
         ceph=(lambda writes: (ceph.access,)) if ceph else None,
         nova=lambda: OpenStackNova(site.connection),
-        claims=cast(Claims, None),  # `parse_request` refuses PVCs
+        claims=cast(Pvcs, None),  # `parse_request` refuses PVCs
     )
 
 
-def _tick(run: FileRecords, context: TickContext, *, forgets_failures: bool) -> float | None:
+def _reconcile_run(run: FileRecords, context: ReconcileContext, *, forgets_failures: bool) -> float | None:
     """Reconcile a run once. Return the seconds until the next time, or None if this command is done with the run."""
-    kind: Kind[Any] = BACKUP if run.is_backup else RESTORE
+    kind: RunKind[Any] = BACKUP if run.is_backup else RESTORE
     record = run.record()
     if isinstance(record.request, BackupRequest) and context.project:
         record = replace(record, request=replace(record.request, maker_tags={PROJECT_TAG: context.project}))
     if forgets_failures:
         fresh = replace(record.memory, failures=0, next_try_at=None, delay=None, cloud=context.whereabouts or None)
         record = replace(record, memory=fresh)
-    result = tick(kind, record, context)
+    result = reconcile_run(kind, record, context)
     memory, error = result.memory, result.memory.last_error
     if result.error is not None and result.error.reason == NOT_WRITTEN:
         raise result.error
@@ -221,27 +221,27 @@ def _tick(run: FileRecords, context: TickContext, *, forgets_failures: bool) -> 
         # A request without a response may still take effect for an hour. Later commands check for that.
         return None if result.error or result.step == "Wait" else result.requeue_after_seconds
     is_under_way = memory.outcome is None and not run.is_canceled and intents.has_created(memory)
-    now, cause = context.clock.now(), cause_of(memory)
-    may_wait = is_under_way if memory.outcome is None else _cleaning_seconds(memory, now) < CLEAN_UP_SECONDS
-    if cause is not None and is_lasting(memory) and not may_wait:
-        return _give_up(run, result, Outcome(Phase.FAILED, cause.reason, cause.message, now))
+    now, cause = context.clock.now(), current_delay(memory)
+    may_wait = is_under_way if memory.outcome is None else _cleanup_seconds(memory, now) < CLEAN_UP_SECONDS
+    if cause is not None and is_long_delayed(memory) and not may_wait:
+        return _fail_or_stop(run, result, RunOutcome(Phase.FAILED, cause.reason, cause.message, now))
     if error is None or not memory.failures:
         return result.requeue_after_seconds
     # A long attempt resets the count of failures, so the time without progress counts too.
-    has_waited = memory.failures >= PATIENT_TRIES or is_lasting(memory)
+    has_waited = memory.failures >= MAX_TRIES or is_long_delayed(memory)
     if is_under_way and run.is_backup and error.reason == BANK_FULL and has_waited:
-        run.remember(concluded(memory, Outcome(Phase.FAILED, error.reason, error.message, now)), result.report)
+        run.remember(with_outcome(memory, RunOutcome(Phase.FAILED, error.reason, error.message, now)), result.report)
         return 0.0
     is_transient = not needs_human(error.reason, retryable=error.retryable)
     is_transient |= run.is_backup and error.reason == QUOTA_TOO_SMALL
-    if is_transient and (is_under_way or memory.failures < PATIENT_TRIES):
+    if is_transient and (is_under_way or memory.failures < MAX_TRIES):
         return result.requeue_after_seconds
-    return _give_up(run, result, Outcome(Phase.FAILED, error.reason, error.message, error.at))
+    return _fail_or_stop(run, result, RunOutcome(Phase.FAILED, error.reason, error.message, error.at))
 
 
-def _give_up(run: FileRecords, result: TickResult, failure: Outcome) -> float | None:
+def _fail_or_stop(run: FileRecords, result: ReconcileResult, failure: RunOutcome) -> float | None:
     """Fail a run that has no outcome or transfer yet, and return 0 to clean it up. Return None to stop any other."""
     if result.memory.outcome is not None or result.memory.transfer_attempt:
         return None
-    run.remember(concluded(result.memory, failure), result.report)
+    run.remember(with_outcome(result.memory, failure), result.report)
     return 0.0

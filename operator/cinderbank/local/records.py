@@ -27,22 +27,22 @@ from cinderbank.errors import Conflict, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId
 from cinderbank.model import FINALIZER
 from cinderbank.runs import intents
-from cinderbank.runs.state import Identity, Memory, Phase, Record, Report, Request
+from cinderbank.runs.state import Memory, Phase, Record, Request, RunIdentity, RunReport
 
 Raw = dict[str, Any]
 
-FILE = "run.json"
+RECORD_FILE = "run.json"
 NOT_WRITTEN = "RecordNotWritten"
 QUEUED = {"phase": Phase.QUEUED.value}
-OTHER_FILES = 256
+MAX_OTHER_FILES = 256
 """The file descriptors that a command needs in addition to the locks of its runs."""
 NAMESPACE = "shell"
 """Stands for the namespace in the descriptions of temporary resources."""
-FRESH = timedelta(minutes=5)
+MAX_FRESH_AGE = timedelta(minutes=5)
 """An interrupted backup up to this age has data that is recent enough for a repeated command."""
 
 
-def request_of(raw: Mapping[str, Any]) -> Request:
+def parse_request(raw: Mapping[str, Any]) -> Request:
     """Convert an object's spec to a request. Raises InvalidSpec, also if the spec needs a cluster."""
     if raw["kind"] == VOLUME_BACKUP.kind:
         backup = VolumeBackupSpec.read(raw["spec"], "spec")
@@ -95,7 +95,7 @@ class FileRecords:
     def is_fresh(self, now: datetime) -> bool:
         """Return True if the run began within `MAX_FRESH_AGE`, or has not begun."""
         started_at = self.memory.started_at
-        return started_at is None or abs(now - started_at) <= FRESH
+        return started_at is None or abs(now - started_at) <= MAX_FRESH_AGE
 
     def cancel(self) -> None:
         if self.memory.outcome is None:
@@ -109,15 +109,15 @@ class FileRecords:
     def record(self) -> Record:
         metadata = self.raw["metadata"]
         has_finalizer = bool(metadata.get("finalizers"))
-        identity = Identity(NAMESPACE, metadata["name"], metadata["uid"], 1, has_finalizer=has_finalizer)
-        return Record(identity, request_of(self.raw), self.memory)
+        identity = RunIdentity(NAMESPACE, metadata["name"], metadata["uid"], 1, has_finalizer=has_finalizer)
+        return Record(identity, parse_request(self.raw), self.memory)
 
-    def remember(self, memory: Memory, report: Report) -> None:
-        self.write(status=self._status(memory, report))
+    def remember(self, memory: Memory, report: RunReport) -> None:
+        self.write(status=self._build_status(memory, report))
 
-    def publish(self, memory: Memory, report: Report) -> None:
+    def publish(self, memory: Memory, report: RunReport) -> None:
         if memory == self.memory:  # the report is never read back
-            self.raw = self.raw | {"status": self._status(memory, report)}
+            self.raw = self.raw | {"status": self._build_status(memory, report)}
         else:
             self.remember(memory, report)
 
@@ -130,7 +130,7 @@ class FileRecords:
     def event(self, reason: str, message: str, *, warning: bool = False) -> None:
         """Do nothing: the command shows the status."""
 
-    def _status(self, memory: Memory, report: Report) -> Raw:
+    def _build_status(self, memory: Memory, report: RunReport) -> Raw:
         return self._model.of(memory, report, self.raw.get("status"), 1, datetime.now(UTC)).dump()
 
     def write(self, **changes: object) -> None:
@@ -141,14 +141,14 @@ class FileRecords:
                 json.dump(raw, file, indent=2)
                 file.flush()
                 os.fsync(file.fileno())
-            new.replace(self.folder / FILE)
-            _sync(self.folder)
+            new.replace(self.folder / RECORD_FILE)
+            _fsync_folder(self.folder)
         except OSError as error:
             raise Unavailable(f"{new} cannot be written: {error.strerror}", reason=NOT_WRITTEN) from error
         self.raw = raw
 
 
-class Begun(NamedTuple):
+class CommandRuns(NamedTuple):
     """The runs that a command has found or created."""
 
     own: Sequence[FileRecords]
@@ -177,37 +177,37 @@ class RunFolder:
 
     def all(self) -> list[FileRecords]:
         """Return all runs, without locking them."""
-        with self._all() as runs:
+        with self._lock_and_list() as runs:
             return runs
 
     def idle(self) -> list[FileRecords]:
         """Return the runs that no process works on, without locking them."""
-        with self._all() as runs:
+        with self._lock_and_list() as runs:
             return [run for run in runs if not run.is_busy]
 
     def take(self, is_wanted: Callable[[FileRecords], bool]) -> list[FileRecords]:
         """Lock and return the wanted runs, except those that a process works on."""
-        with self._all() as runs:
-            return [self._taken(run) for run in runs if not run.is_busy and is_wanted(run)]
+        with self._lock_and_list() as runs:
+            return [self._lock_run(run) for run in runs if not run.is_busy and is_wanted(run)]
 
     def begin(self, wanted: Sequence[tuple[Raw, Raw]]) -> list[FileRecords]:
         """Lock and return a run for each pair of requested spec and object. An unfinished run that matches either is
         reused. Create none if one is invalid (InvalidSpec), or if another process works on one (Conflict)."""
-        with self._all() as runs:
+        with self._lock_and_list() as runs:
             chosen = []
             for requested, body in wanted:
                 run = next((each for each in runs if each.serves(requested) or each.serves(body["spec"])), None)
                 if run is None:
-                    runs.append(run := self._new(requested, body))
+                    runs.append(run := self._new_run(requested, body))
                 if run.is_busy:
                     raise Conflict(f"another command on this machine is working on {run.name}", reason="AlreadyRunning")
                 chosen.append(run)
-            self._record(chosen)
+            self._lock_and_save(chosen)
             return chosen
 
-    def begin_backups(self, wanted: Sequence[tuple[Raw, Raw]], now: datetime) -> Begun:
+    def begin_backups(self, wanted: Sequence[tuple[Raw, Raw]], now: datetime) -> CommandRuns:
         """Lock a run for each backup like `begin`, but reuse only fresh runs, and skip those that are busy."""
-        with self._all() as runs:
+        with self._lock_and_list() as runs:
             own, outdated, busy = list[FileRecords](), list[FileRecords](), list[FileRecords]()
             for requested, body in wanted:
                 found = [each for each in runs if each.serves(requested) or each.serves(body["spec"])]
@@ -216,15 +216,15 @@ class RunFolder:
                     continue
                 run = next((each for each in found if each.is_fresh(now)), None)
                 if run is None:
-                    runs.append(run := self._new(requested, body))
+                    runs.append(run := self._new_run(requested, body))
                 own.append(run)
                 outdated += (each for each in found if each is not run)
-            self._record([*outdated, *own])
-            return Begun(own, outdated, busy)
+            self._lock_and_save([*outdated, *own])
+            return CommandRuns(own, outdated, busy)
 
     def retire(self, runs: Sequence[FileRecords]) -> None:
         """Delete the records of these locked runs. Keep one that may still have cloud resources, for clean-up only."""
-        with self._all():
+        with self._lock_and_list():
             for run in runs:
                 if run.has_ended and not intents.has_lost(run.memory):
                     shutil.rmtree(run.folder)
@@ -235,31 +235,31 @@ class RunFolder:
         while self._locks:
             os.close(self._locks.popitem()[1])
 
-    def _new(self, requested: Raw, body: Raw) -> FileRecords:
+    def _new_run(self, requested: Raw, body: Raw) -> FileRecords:
         uid = str(uuid.uuid4())
         metadata = body["metadata"] | {"name": body["metadata"]["generateName"] + uid[:5], "uid": uid}
         return FileRecords(self._path / uid, {**body, "metadata": metadata, "asked": requested, "status": QUEUED})
 
-    def _record(self, runs: Sequence[FileRecords]) -> None:
+    def _lock_and_save(self, runs: Sequence[FileRecords]) -> None:
         for run in runs:
             run.folder.mkdir(exist_ok=True)
-            self._taken(run).write()
-        _sync(self._path)
+            self._lock_run(run).write()
+        _fsync_folder(self._path)
 
-    def _taken(self, run: FileRecords) -> FileRecords:
+    def _lock_run(self, run: FileRecords) -> FileRecords:
         if run.folder not in self._locks:
-            _allow_open_files(len(self._locks) + OTHER_FILES)
+            _allow_open_files(len(self._locks) + MAX_OTHER_FILES)
             self._locks[run.folder] = os.open(run.folder, os.O_RDONLY)
             fcntl.flock(self._locks[run.folder], fcntl.LOCK_EX)
         return run
 
     @contextmanager
-    def _all(self) -> Iterator[list[FileRecords]]:
+    def _lock_and_list(self) -> Iterator[list[FileRecords]]:
         """Yield all runs. Meanwhile no other process adds, takes or deletes one."""
         self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with _opened(self._path) as lock:
+        with _open_folder(self._path) as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            yield [_read(path) for path in sorted(self._path.glob(f"*/{FILE}"))]
+            yield [_load_run(path) for path in sorted(self._path.glob(f"*/{RECORD_FILE}"))]
 
 
 def _allow_open_files(count: int) -> None:
@@ -271,7 +271,7 @@ def _allow_open_files(count: int) -> None:
         )
 
 
-def _read(path: Path) -> FileRecords:
+def _load_run(path: Path) -> FileRecords:
     is_busy = _is_locked(path.parent)  # first, because its owner may write until it is gone
     try:
         return FileRecords(path.parent, json.loads(path.read_bytes()), is_busy=is_busy)
@@ -282,7 +282,7 @@ def _read(path: Path) -> FileRecords:
 
 
 def _is_locked(folder: Path) -> bool:
-    with _opened(folder) as lock:
+    with _open_folder(folder) as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
@@ -290,13 +290,13 @@ def _is_locked(folder: Path) -> bool:
     return False
 
 
-def _sync(folder: Path) -> None:
-    with _opened(folder) as descriptor:
+def _fsync_folder(folder: Path) -> None:
+    with _open_folder(folder) as descriptor:
         os.fsync(descriptor)
 
 
 @contextmanager
-def _opened(folder: Path) -> Iterator[int]:
+def _open_folder(folder: Path) -> Iterator[int]:
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         yield descriptor

@@ -9,22 +9,22 @@ from cinderbank.api.view import VolumeBackup
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import VolumeId
 from cinderbank.local.records import FileRecords
-from cinderbank.policy.stuck_cleanup import need_of, without_room
+from cinderbank.policy.stuck_cleanup import quota_held_by, volumes_lacking_quota
 from cinderbank.ports.cloud import Cinder
-from cinderbank.runs.quota import Need
+from cinderbank.runs.quota import QuotaNeed
 
 
-def crowding(runs: Iterable[FileRecords], cinder: Cinder) -> list[FileRecords]:
+def find_blocking_backups(runs: Iterable[FileRecords], cinder: Cinder) -> list[FileRecords]:
     """Return the backups whose stuck clean-up blocks new backups of their volume. Call Cinder only if any is stuck."""
     stuck: list[tuple[VolumeId, FileRecords]] = []
-    leftovers: dict[VolumeId, list[Need]] = {}
+    leftovers: dict[VolumeId, list[QuotaNeed]] = {}
     for run in (each for each in runs if each.is_backup and each.is_over and not each.has_ended):
         kinds = {each.kind for each in VolumeBackup(run.raw).status.temporaries} & {"snapshot", "volume"}
         if kinds and (volume := run.memory.source) is not None:
             stuck.append((volume.id, run))
-            leftovers.setdefault(volume.id, []).append(need_of(volume, kinds))
+            leftovers.setdefault(volume.id, []).append(quota_held_by(volume, kinds))
     if stuck:
         with suppress(CinderbankError):  # the backups themselves report a cloud that does not respond
-            skipped = without_room(leftovers, cinder.quota_left())
+            skipped = volumes_lacking_quota(leftovers, cinder.quota_left())
             return [run for volume_id, run in stuck if volume_id in skipped]
     return []

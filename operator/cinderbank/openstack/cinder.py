@@ -15,8 +15,8 @@ from openstack.connection import Connection
 
 from cinderbank.errors import Conflict, Forbidden, SourceGone, Unsupported
 from cinderbank.facts import (
+    FreeQuota,
     ImageId,
-    QuotaLeft,
     SnapshotFacts,
     SnapshotId,
     UserMessage,
@@ -27,17 +27,17 @@ from cinderbank.facts import (
     VolumeTypeFacts,
 )
 from cinderbank.openstack.http import (
-    ENTRIES_LIMIT,
-    Body,
+    MAX_ENTRIES,
     Call,
+    JsonBody,
     is_uuid,
-    made,
-    mapped,
+    list_items,
     oldest_first,
-    pages,
+    parse_created,
+    protocol_error,
     read,
-    unexpected,
-    uuid,
+    require_uuid,
+    translate_errors,
     write,
 )
 from cinderbank.openstack.quota import QuotaReader
@@ -56,12 +56,12 @@ SNAPSHOTS_MICROVERSION = "3.22"
 MESSAGES_MICROVERSION = "3.5"
 """Messages exist since 3.3, their filters since 3.5."""
 
-KEPT_LIMIT_BYTES = 64 << 20
+MAX_METADATA_BYTES = 64 << 20
 """The maximum memory for the metadata of all volumes in one list."""
 
-TRANSFERS = "/os-volume-transfer"
-OWNER = "os-vol-tenant-attr:tenant_id"
-SNAPSHOT_OWNER = "os-extended-snapshot-attributes:project_id"
+TRANSFERS_PATH = "/os-volume-transfer"
+VOLUME_OWNER_KEY = "os-vol-tenant-attr:tenant_id"
+SNAPSHOT_OWNER_KEY = "os-extended-snapshot-attributes:project_id"
 
 
 class OpenStackCinder:
@@ -77,17 +77,17 @@ class OpenStackCinder:
     # --- reads ---------------------------------------------------------------------------------
 
     def find_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
-        return self._find("volume", volume_id, OWNER, read_volume)
+        return self._find("volume", volume_id, VOLUME_OWNER_KEY, read_volume)
 
     def find_snapshot(self, snapshot_id: SnapshotId) -> SnapshotFacts | None:
-        return self._find("snapshot", snapshot_id, SNAPSHOT_OWNER, read_snapshot)
+        return self._find("snapshot", snapshot_id, SNAPSHOT_OWNER_KEY, read_snapshot)
 
     def volumes_named(self, name: str) -> Sequence[VolumeFacts]:
-        found = self._volumes({"name": name}, Call("list", f"volumes named {name!r}"))
+        found = self._list_volumes({"name": name}, Call("list", f"volumes named {name!r}"))
         return [facts for facts in found if facts.name == name]
 
     def volumes(self) -> Sequence[VolumeFacts]:
-        return self._volumes({}, Call("list", "the volumes of the project"))
+        return self._list_volumes({}, Call("list", "the volumes of the project"))
 
     def volumes_tagged(self, key: str, value: str) -> Sequence[VolumeFacts]:
         """List the volumes with this metadata entry. Cinder parses the filter as a Python literal. If an administrator
@@ -96,23 +96,23 @@ class OpenStackCinder:
         call = Call("list", f"volumes with metadata {key}={value}")
 
         def list_by_tag(tag: dict[str, str]) -> list[tuple[str, VolumeFacts]]:
-            found = self._volumes(
+            found = self._list_volumes(
                 {"metadata": str(tag)}, call, lambda item: tag.items() <= _metadata(item, call).items()
             )
             return [(each.metadata.get(key, ""), each) for each in found]
 
-        return _tagged(self._lists.volumes, key, value, list_by_tag)
+        return _list_tagged(self._lists.volumes, key, value, list_by_tag)
 
     @property
     def url(self) -> str:
-        with mapped(Call("find", "the endpoint of Cinder")):
+        with translate_errors(Call("find", "the endpoint of Cinder")):
             return str(self._cinder.get_endpoint() or "")
 
     def snapshots_tagged(self, key: str, value: str) -> Sequence[SnapshotFacts]:
         call = Call("list", f"snapshots with metadata {key}={value}")
 
         def list_by_tag(tag: dict[str, str]) -> list[tuple[str, SnapshotFacts]]:
-            found = pages(
+            found = list_items(
                 self._cinder,
                 "/snapshots/detail",
                 call,
@@ -127,17 +127,17 @@ class OpenStackCinder:
                 if tag.items() <= (metadata := _metadata(item, call)).items()
             ]
 
-        return oldest_first(_tagged(self._lists.snapshots, key, value, list_by_tag))
+        return oldest_first(_list_tagged(self._lists.snapshots, key, value, list_by_tag))
 
     def messages(self, resource_id: str, *, since: datetime) -> Sequence[UserMessage]:
         call = Call("list", f"messages of {resource_id}")
         params = {"resource_uuid": resource_id, "sort": "created_at:desc", "limit": "100"}
-        body = self._read_if_offered("/messages", call, params, MESSAGES_MICROVERSION)
+        body = self._read_if_supported("/messages", call, params, MESSAGES_MICROVERSION)
         if body is None:
             return []
         items = body.get("messages")
         if not isinstance(items, list):
-            raise unexpected(call, "`messages` is not a list")
+            raise protocol_error(call, "`messages` is not a list")
         found = [read_message(item, call) for item in items[:100]]
         # Old clouds truncate the time to seconds, or ignore the filter.
         earliest = since.replace(microsecond=0)
@@ -146,22 +146,22 @@ class OpenStackCinder:
 
     def volume_types(self) -> Sequence[VolumeTypeFacts]:
         call = Call("list", "volume types")
-        found = pages(self._cinder, "/types", call, key="volume_types", params={})
+        found = list_items(self._cinder, "/types", call, key="volume_types", params={})
         return sorted((read_volume_type(item, call) for item in found), key=lambda it: it.name)
 
     def availability_zones(self) -> Sequence[str] | None:
         call = Call("list", "availability zones")
-        body = self._read_if_offered("/os-availability-zone", call)
+        body = self._read_if_supported("/os-availability-zone", call)
         return None if body is None else read_availability_zones(body, call)
 
-    def quota_left(self) -> QuotaLeft | None:
+    def quota_left(self) -> FreeQuota | None:
         return self._quota.left()
 
     def volume_encryption(self, volume_id: VolumeId) -> VolumeEncryption | None:
         """Return the volume's encryption, or None if it has none or is gone. Raises Forbidden if an administrator hides
         it from members (volume_extension:volume_encryption_metadata)."""
         call = Call("read", f"the encryption of volume {volume_id}")
-        path = f"/volumes/{uuid(volume_id, 'volume')}/encryption"
+        path = f"/volumes/{require_uuid(volume_id, 'volume')}/encryption"
         try:
             return read_volume_encryption(read(self._cinder, path, call), call)
         except SourceGone:
@@ -174,14 +174,14 @@ class OpenStackCinder:
     ) -> SnapshotFacts:
         call = Call("snapshot", f"volume {volume_id}", makes=True)
         snapshot = {
-            "volume_id": uuid(volume_id, "volume"),
+            "volume_id": require_uuid(volume_id, "volume"),
             "name": name,
             "description": description,
             "metadata": dict(metadata),
             "force": True,
         }
         response = write(self._cinder, "POST", "/snapshots", call, {"snapshot": snapshot}, SNAPSHOTS_MICROVERSION)
-        return made(response, call, lambda body: read_snapshot(body.get("snapshot"), call))
+        return parse_created(response, call, lambda body: read_snapshot(body.get("snapshot"), call))
 
     def create_volume_from_snapshot(
         self, snapshot: SnapshotFacts, *, name: str, description: str, metadata: Mapping[str, str]
@@ -189,7 +189,7 @@ class OpenStackCinder:
         call = Call("create", f"volume {name!r} from snapshot {snapshot.id}", makes=True)
         return self._create_volume(
             {
-                "snapshot_id": uuid(snapshot.id, "snapshot"),
+                "snapshot_id": require_uuid(snapshot.id, "snapshot"),
                 "size": snapshot.size_gib,
                 "name": name,
                 "description": description,
@@ -211,7 +211,7 @@ class OpenStackCinder:
     ) -> VolumeFacts:
         call = Call("create", f"volume {name!r}" + (f" from image {image_id}" if image_id else ""), makes=True)
         fields = {
-            "imageRef": None if image_id is None else uuid(image_id, "image"),
+            "imageRef": None if image_id is None else require_uuid(image_id, "image"),
             "size": size_gib,
             "name": name,
             "description": description,
@@ -239,32 +239,32 @@ class OpenStackCinder:
         }
         action = "os-volume_upload_image"
         self._token.freshen()
-        response = self._act(volume_id, action, upload, call, UPLOAD_MICROVERSION)
-        image_id = made(response, call, lambda it: Body(it, call).inner(action).id("image_id"))
+        response = self._post_action(volume_id, action, upload, call, UPLOAD_MICROVERSION)
+        image_id = parse_created(response, call, lambda it: JsonBody(it, call).inner(action).id("image_id"))
         return ImageId(image_id)
 
     # --- volume transfers ----------------------------------------------------------------------
 
     def offer_volume(self, volume_id: VolumeId) -> VolumeOffer:
         call = Call("offer", f"volume {volume_id} to another project", makes=True)
-        offer = {"volume_id": uuid(volume_id, "volume"), "name": f"cinderbank-{volume_id}"}
+        offer = {"volume_id": require_uuid(volume_id, "volume"), "name": f"cinderbank-{volume_id}"}
 
         def read_offer(content: object) -> VolumeOffer:
-            body = Body(content, call).inner("transfer")
+            body = JsonBody(content, call).inner("transfer")
             return VolumeOffer(body.id(), body.needed_text("auth_key"))
 
-        return made(write(self._cinder, "POST", TRANSFERS, call, {"transfer": offer}), call, read_offer)
+        return parse_created(write(self._cinder, "POST", TRANSFERS_PATH, call, {"transfer": offer}), call, read_offer)
 
     def accept_volume(self, offer: VolumeOffer) -> None:
         call = Call("accept", f"volume transfer {offer.id}", makes=True)
-        path = f"{TRANSFERS}/{uuid(offer.id, 'volume transfer')}/accept"
+        path = f"{TRANSFERS_PATH}/{require_uuid(offer.id, 'volume transfer')}/accept"
         write(self._cinder, "POST", path, call, {"accept": {"auth_key": offer.key}}, quotes_us=True)
 
     def withdraw_offer(self, volume_id: VolumeId) -> None:
         call = Call("list", f"the volume transfers of volume {volume_id}")
-        for item in pages(self._cinder, TRANSFERS, call, key="transfers", params={}):
-            if (offer := Body(item, call)).id("volume_id") == volume_id:
-                self._delete(f"{TRANSFERS}/{offer.id()}", f"volume transfer {offer.id()}")
+        for item in list_items(self._cinder, TRANSFERS_PATH, call, key="transfers", params={}):
+            if (offer := JsonBody(item, call)).id("volume_id") == volume_id:
+                self._delete(f"{TRANSFERS_PATH}/{offer.id()}", f"volume transfer {offer.id()}")
                 return
         raise Conflict(f"Cinder lists no volume transfer of volume {volume_id}")
 
@@ -272,30 +272,33 @@ class OpenStackCinder:
 
     def update_volume(self, volume_id: VolumeId, *, name: str, metadata: Mapping[str, str]) -> None:
         call, volume = Call("update", f"volume {volume_id}"), {"name": name, "metadata": dict(metadata)}
-        write(self._cinder, "PUT", f"/volumes/{uuid(volume_id, 'volume')}", call, {"volume": volume})
+        write(self._cinder, "PUT", f"/volumes/{require_uuid(volume_id, 'volume')}", call, {"volume": volume})
 
     def set_description(self, volume_id: VolumeId, description: str) -> None:
         call, volume = Call("update", f"volume {volume_id}"), {"description": description}
-        write(self._cinder, "PUT", f"/volumes/{uuid(volume_id, 'volume')}", call, {"volume": volume})
+        write(self._cinder, "PUT", f"/volumes/{require_uuid(volume_id, 'volume')}", call, {"volume": volume})
 
     def add_metadata(self, volume_id: VolumeId, metadata: Mapping[str, str]) -> None:
-        call, path = Call("set metadata of", f"volume {volume_id}"), f"/volumes/{uuid(volume_id, 'volume')}/metadata"
+        call, path = (
+            Call("set metadata of", f"volume {volume_id}"),
+            f"/volumes/{require_uuid(volume_id, 'volume')}/metadata",
+        )
         write(self._cinder, "POST", path, call, {"metadata": dict(metadata)})
 
     def extend_volume(self, volume_id: VolumeId, size_gib: int) -> None:
         call = Call("extend", f"volume {volume_id}", bad_request=Conflict)
-        self._act(volume_id, "os-extend", {"new_size": size_gib}, call)
+        self._post_action(volume_id, "os-extend", {"new_size": size_gib}, call)
 
     def set_bootable(self, volume_id: VolumeId, bootable: bool) -> None:
         call = Call("set bootable of", f"volume {volume_id}")
-        self._act(volume_id, "os-set_bootable", {"bootable": bootable}, call)
+        self._post_action(volume_id, "os-set_bootable", {"bootable": bootable}, call)
 
     def delete_image_metadata(self, volume_id: VolumeId, keys: Sequence[str]) -> None:
         """Delete the keys. A 404 can mean a missing key or a missing volume, so the volume is then read."""
         call = Call("delete image metadata of", f"volume {volume_id}")
         for key in keys:
             try:
-                self._act(volume_id, "os-unset_image_metadata", {"key": key}, call)
+                self._post_action(volume_id, "os-unset_image_metadata", {"key": key}, call)
             except SourceGone:
                 volume = self.find_volume(volume_id)
                 if volume is None:
@@ -306,15 +309,15 @@ class OpenStackCinder:
 
     def set_image_metadata(self, volume_id: VolumeId, metadata: Mapping[str, str]) -> None:
         call = Call("set image metadata of", f"volume {volume_id}")
-        self._act(volume_id, "os-set_image_metadata", {"metadata": dict(metadata)}, call)
+        self._post_action(volume_id, "os-set_image_metadata", {"metadata": dict(metadata)}, call)
 
     def delete_snapshot(self, snapshot_id: SnapshotId) -> None:
         """Request the deletion. On Ceph, a snapshot that has a clone may become `available` again."""
-        self._delete(f"/snapshots/{uuid(snapshot_id, 'snapshot')}", f"snapshot {snapshot_id}")
+        self._delete(f"/snapshots/{require_uuid(snapshot_id, 'snapshot')}", f"snapshot {snapshot_id}")
 
     def delete_volume(self, volume_id: VolumeId) -> None:
         """Request the deletion, without `cascade` or `force`."""
-        self._delete(f"/volumes/{uuid(volume_id, 'volume')}", f"volume {volume_id}")
+        self._delete(f"/volumes/{require_uuid(volume_id, 'volume')}", f"volume {volume_id}")
 
     # --- shared --------------------------------------------------------------------------------
 
@@ -329,10 +332,10 @@ class OpenStackCinder:
         except SourceGone:
             return None
         if not isinstance(body, dict):
-            raise unexpected(call, f"`{kind}` is missing")
-        return parse(body, call) if self._is_ours(body, owner_key) else None
+            raise protocol_error(call, f"`{kind}` is missing")
+        return parse(body, call) if self._is_in_project(body, owner_key) else None
 
-    def _read_if_offered(
+    def _read_if_supported(
         self, path: str, call: Call, params: Mapping[str, str] | None = None, microversion: str | None = None
     ) -> Mapping[str, Any] | None:
         """Send a GET. Return None if this cloud does not support the request, or does not allow it."""
@@ -341,31 +344,31 @@ class OpenStackCinder:
         except (SourceGone, Unsupported, Forbidden):
             return None
 
-    def _volumes(
+    def _list_volumes(
         self, params: Mapping[str, str], call: Call, matches: Callable[[Any], bool] = lambda item: True
     ) -> list[VolumeFacts]:
-        volumes, remaining_bytes = list[VolumeFacts](), KEPT_LIMIT_BYTES
-        for item in pages(self._cinder, "/volumes/detail", call, key="volumes", params=params):
-            if not self._is_ours(item) or not matches(item):
+        volumes, remaining_bytes = list[VolumeFacts](), MAX_METADATA_BYTES
+        for item in list_items(self._cinder, "/volumes/detail", call, key="volumes", params=params):
+            if not self._is_in_project(item) or not matches(item):
                 continue
             volume = read_volume(item, call)
             volumes.append(volume)
             texts = chain.from_iterable((*volume.metadata.items(), *volume.image_metadata.items()))
             remaining_bytes -= sum(map(getsizeof, texts))
             if remaining_bytes < 0:
-                raise unexpected(call, f"the metadata of all volumes takes more than {KEPT_LIMIT_BYTES} bytes")
+                raise protocol_error(call, f"the metadata of all volumes takes more than {MAX_METADATA_BYTES} bytes")
         return oldest_first(volumes)
 
-    def _is_ours(self, body: Any, owner_key: str = OWNER) -> bool:
-        with mapped(Call("read", "the project of these credentials")):
+    def _is_in_project(self, body: Any, owner_key: str = VOLUME_OWNER_KEY) -> bool:
+        with translate_errors(Call("read", "the project of these credentials")):
             project = self._session.get_project_id()
         return bool(body.get(owner_key, project) == project)
 
     def _create_volume(self, volume: Mapping[str, Any], call: Call) -> VolumeFacts:
         response = write(self._cinder, "POST", "/volumes", call, {"volume": volume})
-        return made(response, call, lambda body: read_volume(body.get("volume"), call))
+        return parse_created(response, call, lambda body: read_volume(body.get("volume"), call))
 
-    def _act(
+    def _post_action(
         self,
         volume_id: VolumeId,
         action: str,
@@ -373,7 +376,7 @@ class OpenStackCinder:
         call: Call,
         microversion: str | None = None,
     ) -> requests.Response:
-        path = f"/volumes/{uuid(volume_id, 'volume')}/action"
+        path = f"/volumes/{require_uuid(volume_id, 'volume')}/action"
         return write(self._cinder, "POST", path, call, {action: arguments}, microversion)
 
     def _delete(self, path: str, resource: str) -> None:
@@ -384,10 +387,10 @@ class OpenStackCinder:
 
 
 def _metadata(item: object, call: Call) -> dict[str, str]:
-    return Body(item, call).texts("metadata")
+    return JsonBody(item, call).texts("metadata")
 
 
-def _tagged(
+def _list_tagged(
     lists: SharedList[T], key: str, value: str, list_by_tag: Callable[[dict[str, str]], list[tuple[str, T]]]
 ) -> list[T]:
     """Return the resources with this tag. Backups that wait at the same time share one listing of all temporary
@@ -399,7 +402,7 @@ def _tagged(
 
 def read_volume(content: object, call: Call) -> VolumeFacts:
     """Parse the response to GET /v3/{project}/volumes/{id} or to a create, or an entry of the detailed list."""
-    body = Body(content, call)
+    body = JsonBody(content, call)
     snapshot_id = body.optional_id("snapshot_id")
     return VolumeFacts(
         id=VolumeId(body.id()),
@@ -424,7 +427,7 @@ def read_volume(content: object, call: Call) -> VolumeFacts:
 
 def read_volume_encryption(content: object, call: Call) -> VolumeEncryption | None:
     """Parse the response to GET /v3/{project}/volumes/{id}/encryption. Return None if the volume is not encrypted."""
-    body = Body(content, call)
+    body = JsonBody(content, call)
     if not body.text("provider"):
         return None
     return VolumeEncryption(
@@ -438,7 +441,7 @@ def read_volume_encryption(content: object, call: Call) -> VolumeEncryption | No
 
 def read_snapshot(content: object, call: Call) -> SnapshotFacts:
     """Parse the response to GET /v3/{project}/snapshots/{id} or to a create, or an entry of the detailed list."""
-    body = Body(content, call)
+    body = JsonBody(content, call)
     return SnapshotFacts(
         id=SnapshotId(body.id()),
         name=body.text("name"),
@@ -451,7 +454,7 @@ def read_snapshot(content: object, call: Call) -> SnapshotFacts:
 
 def read_volume_type(content: object, call: Call) -> VolumeTypeFacts:
     """Parse one entry of GET /v3/{project}/types. Users may see these extra specs."""
-    body = Body(content, call)
+    body = JsonBody(content, call)
     specs = body.texts("extra_specs")
     zones = specs.get("RESKEY:availability_zones", "")
     names = tuple(name for each in zones.split(",") if (name := each.strip()))
@@ -463,14 +466,14 @@ def read_volume_type(content: object, call: Call) -> VolumeTypeFacts:
 def read_availability_zones(content: Mapping[str, Any], call: Call) -> list[str]:
     """Parse GET /v3/{project}/os-availability-zone. Disabled zones are included, because Cinder accepts them."""
     zones = content.get("availabilityZoneInfo")
-    if not isinstance(zones, list) or len(zones) > ENTRIES_LIMIT:
-        raise unexpected(call, f"`availabilityZoneInfo` is not a list of at most {ENTRIES_LIMIT} entries")
-    return sorted(Body(each, call).needed_text("zoneName") for each in zones)
+    if not isinstance(zones, list) or len(zones) > MAX_ENTRIES:
+        raise protocol_error(call, f"`availabilityZoneInfo` is not a list of at most {MAX_ENTRIES} entries")
+    return sorted(JsonBody(each, call).needed_text("zoneName") for each in zones)
 
 
 def read_message(content: object, call: Call) -> UserMessage:
     """Parse one entry of GET /v3/{project}/messages."""
-    body = Body(content, call)
+    body = JsonBody(content, call)
     return UserMessage(
         event_id=body.needed_text("event_id"),
         text=body.text("user_message"),

@@ -21,15 +21,26 @@ from cinderbank.errors import (
 )
 from cinderbank.facts import ImageFacts, ImageId
 from cinderbank.openstack import http
-from cinderbank.openstack.http import Call, made, mapped, oldest_first, pages, read, refusal, unexpected, uuid, write
+from cinderbank.openstack.http import (
+    Call,
+    error_for_response,
+    list_items,
+    oldest_first,
+    parse_created,
+    protocol_error,
+    read,
+    require_uuid,
+    translate_errors,
+    write,
+)
 from cinderbank.openstack.rate_limit import ProjectLists
-from cinderbank.ports.cloud import Body
+from cinderbank.ports.cloud import ReplayableBody
 
 BLOCK_BYTES = 1 << 20
 CONNECT_SECONDS = 10.0
 READ_SECONDS = 120.0
 NEW_TOKEN_SECONDS = 60.0
-CONTINUATIONS = 16
+MAX_DOWNLOAD_RESUMES = 16
 
 COMMIT_SECONDS = 1800.0
 """After the last byte, Glance may take this long to store the object before it responds."""
@@ -49,21 +60,21 @@ class OpenStackGlance:
 
     def show(self, image_id: ImageId) -> ImageFacts:
         call = Call("show", f"image {image_id}")
-        found = read_image(read(self._image, f"/images/{uuid(image_id, 'image')}", call), call)
+        found = read_image(read(self._image, f"/images/{require_uuid(image_id, 'image')}", call), call)
         if found.id != image_id:
-            raise unexpected(call, "it is of another image")
+            raise protocol_error(call, "it is of another image")
         return found
 
     def images_named(self, name: str) -> Sequence[ImageFacts]:
         """List the project's own images with this name, except hidden ones (os_hidden). Glance interprets a name that
         begins with an operator (`in:`), so the names in the response are compared again."""
         call = Call("list", f"images named {name!r}")
-        with mapped(call):
+        with translate_errors(call):
             owner = self._session.get_project_id() or ""  # connect() has checked that there is one
 
         def read_named(names: Sequence[str]) -> list[tuple[str, ImageFacts]]:
             name_filter = name if len(names) == 1 else f"in:{','.join(names)}"
-            found = pages(self._image, "/images", call, key="images", params={"name": name_filter, "owner": owner})
+            found = list_items(self._image, "/images", call, key="images", params={"name": name_filter, "owner": owner})
             matching = [item for item in found if item.get("name") in names and item.get("owner") == owner]
             return [(image.name, image) for image in (read_image(item, call) for item in matching)]
 
@@ -76,15 +87,15 @@ class OpenStackGlance:
         json = {"name": name, "disk_format": disk_format, "container_format": "bare", "visibility": "private"}
         if encryption_key_id is not None:
             json |= {
-                "cinder_encryption_key_id": uuid(encryption_key_id, "secret"),
+                "cinder_encryption_key_id": require_uuid(encryption_key_id, "secret"),
                 "cinder_encryption_key_deletion_policy": "do_not_delete",
             }
         response = write(self._image, "POST", "/images", call, expected=(201,), json=json)
-        return made(response, call, lambda body: read_image(body, call))
+        return parse_created(response, call, lambda body: read_image(body, call))
 
     def delete_image(self, image_id: ImageId) -> None:
         call = Call("delete", f"image {image_id}")
-        path = f"/images/{uuid(image_id, 'image')}"
+        path = f"/images/{require_uuid(image_id, 'image')}"
         with suppress(SourceGone):
             write(self._image, "DELETE", path, call, expected=(204,))
 
@@ -95,11 +106,11 @@ class OpenStackGlance:
             if response.status_code == 204:
                 raise DataCorrupt(f"image {image_id} is active, but Glance has no data for it (204)")
             if response.status_code != 200:
-                raise refusal(response, call)
+                raise error_for_response(response, call)
             announced = response.headers.get("Content-Length")
             if announced is not None and announced != str(size_bytes):
                 raise DataCorrupt(f"image {image_id}: Glance announces {announced[:32]} bytes, expected {size_bytes}")
-            with closing(self._blocks(response, image_id, size_bytes, block_bytes, call)) as blocks:
+            with closing(self._read_with_resume(response, image_id, size_bytes, block_bytes, call)) as blocks:
                 yield blocks
 
     def _get_data(self, image_id: ImageId, start: int, call: Call) -> Any:
@@ -107,10 +118,10 @@ class OpenStackGlance:
         if start:
             headers["Range"] = f"bytes={start}-"
         path, timeout = f"/images/{image_id}/file", (CONNECT_SECONDS, READ_SECONDS)
-        with mapped(call):
+        with translate_errors(call):
             return self._image.get(path, headers=headers, stream=True, timeout=timeout)
 
-    def _blocks(
+    def _read_with_resume(
         self, response: Any, image_id: ImageId, size_bytes: int, block_bytes: int, call: Call
     ) -> Generator[bytes, None, None]:
         position = resumed_at = resumes = 0
@@ -120,7 +131,7 @@ class OpenStackGlance:
                 blocks = response.iter_content(block_bytes)
                 while True:
                     # Only reads are covered: an exception of the consumer between two blocks is not Glance's.
-                    with mapped(call):
+                    with translate_errors(call):
                         block = next(blocks, None)
                     if block is None:
                         break
@@ -134,15 +145,15 @@ class OpenStackGlance:
                 return  # the caller detects excess data
             # Give up if the last connection brought no data.
             resumed = None
-            if position != resumed_at and resumes < CONTINUATIONS:
-                resumed = self._rest(image_id, position, size_bytes, call)
+            if position != resumed_at and resumes < MAX_DOWNLOAD_RESUMES:
+                resumed = self._resume_download(image_id, position, size_bytes, call)
             if resumed is None:
                 if read_error is not None:
                     raise read_error
                 return
             response, resumed_at, resumes = resumed, position, resumes + 1
 
-    def _rest(self, image_id: ImageId, position: int, size_bytes: int, call: Call) -> Any:
+    def _resume_download(self, image_id: ImageId, position: int, size_bytes: int, call: Call) -> Any:
         """Return a response with the data from `position` on, or None. Old versions of Glance respond with 206 and all
         of the data, others with 400 or 200. So only a response with exactly the requested range is used."""
         try:
@@ -156,10 +167,10 @@ class OpenStackGlance:
         response.close()
         return None
 
-    def upload(self, image_id: ImageId, body: Body) -> None:
+    def upload(self, image_id: ImageId, body: ReplayableBody) -> None:
         call = Call("write", f"data of image {image_id}")
-        with mapped(call):
-            self._freshen_token()
+        with translate_errors(call):
+            self._renew_token_if_old()
             response = self._image.put(
                 f"/images/{image_id}/file",
                 data=body,
@@ -171,9 +182,9 @@ class OpenStackGlance:
                 timeout=(CONNECT_SECONDS, COMMIT_SECONDS),
             )
         if response.status_code != 204:
-            raise _upload_refused(refusal(response, call), image_id)
+            raise _upload_error(error_for_response(response, call), image_id)
 
-    def _freshen_token(self) -> None:
+    def _renew_token_if_old(self) -> None:
         """Log in again, because some stores of Glance use the token after the last byte of an upload. A login costs
         Keystone about 0.3 s (bcrypt), so a recent token is kept."""
         if self._monotonic() - self._token_since < NEW_TOKEN_SECONDS:
@@ -183,7 +194,7 @@ class OpenStackGlance:
         self._token_since = self._monotonic()
 
 
-def _upload_refused(error: CinderbankError, image_id: ImageId) -> CinderbankError:
+def _upload_error(error: CinderbankError, image_id: ImageId) -> CinderbankError:
     if error.status_code == 415:
         return Unsupported(
             f"{error.message}; the content of image {image_id} looks like a disk image that Glance does not "
@@ -200,7 +211,7 @@ def _upload_refused(error: CinderbankError, image_id: ImageId) -> CinderbankErro
 
 def read_image(content: object, call: Call) -> ImageFacts:
     """Parse GET /v2/images/{id}, or an entry of the list. A `queued` image may have neither formats nor sizes."""
-    body = http.Body(content, call)
+    body = http.JsonBody(content, call)
     return ImageFacts(
         id=ImageId(body.id()),
         name=body.text("name"),

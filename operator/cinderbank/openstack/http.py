@@ -35,10 +35,10 @@ from cinderbank.facts import ImageFacts, SnapshotFacts, VolumeFacts
 from cinderbank.logs import redact
 from cinderbank.runs.image_format import IMAGE_FORMAT_REFUSED
 
-TEXT_LIMIT = 400
+MAX_QUOTED_CHARS = 400
 """An error message quotes at most this many characters of a service's text."""
 
-_SCANNED = 16_384
+_MAX_SCANNED_CHARS = 16_384
 _HEADING = re.compile(r"(?is)<(title|h1)[^>]{0,200}>.{0,200}?</\1>")
 """Glance responds in HTML whatever format was requested, and repeats the status twice before the reason."""
 
@@ -46,15 +46,15 @@ _MARKUP = re.compile(r"<[^>]{0,200}>")
 _BLANKS = re.compile(r"\s+")
 
 
-def tidy(text: str) -> str:
+def sanitize(text: str) -> str:
     """Return the text as one line of at most `MAX_QUOTED_CHARS`, without mark-up, tokens and passwords."""
-    text = _MARKUP.sub(" ", _HEADING.sub(" ", text[:_SCANNED]))
+    text = _MARKUP.sub(" ", _HEADING.sub(" ", text[:_MAX_SCANNED_CHARS]))
     text = redact(_BLANKS.sub(" ", html.unescape(text)).strip())
     text = "".join(char for char in text if char.isprintable())
-    return text if len(text) <= TEXT_LIMIT else f"{text[: TEXT_LIMIT - 3]}..."
+    return text if len(text) <= MAX_QUOTED_CHARS else f"{text[: MAX_QUOTED_CHARS - 3]}..."
 
 
-def said(response: requests.Response) -> str:
+def error_text(response: requests.Response) -> str:
     """Return a response's error message: Cinder's {"badRequest": {"message"}}, Keystone's {"error": ...}, Glance's
     {"message"} or HTML, or the list of the API guidelines. Otherwise the start of the body.
 
@@ -62,17 +62,17 @@ def said(response: requests.Response) -> str:
     chooses the host, and a project must not be able to read the responses of other servers in the operator's network.
     """
     if request_id(response) is None:
-        return tidy(response.reason or "")
+        return sanitize(response.reason or "")
     try:
         content = response.content
     except (requests.exceptions.RequestException, RuntimeError):
         return response.reason or ""  # a streamed body that was interrupted or already read
     if "json" in response.headers.get("Content-Type", ""):
         try:
-            return tidy(_message_in(response.json()))
+            return sanitize(_message_in(response.json()))
         except (ValueError, RecursionError):
             pass
-    return tidy(content[:_SCANNED].decode("utf-8", "replace")) or tidy(response.reason or "")
+    return sanitize(content[:_MAX_SCANNED_CHARS].decode("utf-8", "replace")) or sanitize(response.reason or "")
 
 
 def _message_in(body: object) -> str:
@@ -85,7 +85,7 @@ def _message_in(body: object) -> str:
         for value in body.values():
             if isinstance(value, dict) and isinstance(value.get("message"), str):
                 return str(value["message"])
-    return str(body)[:_SCANNED]
+    return str(body)[:_MAX_SCANNED_CHARS]
 
 
 def request_id(response: requests.Response) -> str | None:
@@ -93,7 +93,7 @@ def request_id(response: requests.Response) -> str | None:
     for header in ("x-openstack-request-id", "x-compute-request-id"):
         value = response.headers.get(header)
         if value:
-            return tidy(value)[:100]
+            return sanitize(value)[:100]
     return None
 
 
@@ -166,7 +166,7 @@ class Call:
 
 
 @contextmanager
-def mapped(call: Call) -> Iterator[None]:
+def translate_errors(call: Call) -> Iterator[None]:
     """Translate every exception of openstacksdk, keystoneauth and requests into one of errors.py, also while a streamed
     body is read. The message never contains a token or a password, and its length is limited."""
     try:
@@ -177,52 +177,52 @@ def mapped(call: Call) -> Iterator[None]:
         requests.exceptions.RequestException,
         urllib3.exceptions.HTTPError,
     ) as exc:
-        raise translated(exc, call) from exc
+        raise error_for_exception(exc, call) from exc
 
 
-def translated(exc: Exception, call: Call) -> CinderbankError:
+def error_for_exception(exc: Exception, call: Call) -> CinderbankError:
     """Return the most specific error of errors.py for an exception of the SDK or of the libraries below it."""
     response = getattr(exc, "response", None)
     if isinstance(response, requests.Response):
-        return refusal(response, call)
+        return error_for_response(response, call)
     match exc:
         case keystone.MissingAuthMethods():
             return InvalidSpec(f"{call}: these credentials need a second factor; use an application credential")
         case keystone.Unauthorized() | keystone.AuthorizationFailure():
-            return AuthRefused(f"{call}: {tidy(str(exc))}", status_code=401)
+            return AuthRefused(f"{call}: {sanitize(str(exc))}", status_code=401)
         case keystone.EndpointNotFound() | sdk.ServiceDisabledException():
-            return InvalidSpec(f"{call}: the cloud's catalog does not have this service: {tidy(str(exc))}")
+            return InvalidSpec(f"{call}: the cloud's catalog does not have this service: {sanitize(str(exc))}")
         case keystone.AuthPluginException() | sdk.ConfigException():
-            return InvalidSpec(f"{call}: {tidy(str(exc))}")
+            return InvalidSpec(f"{call}: {sanitize(str(exc))}")
         case sdk.NotSupported():
-            return Unsupported(f"{call}: {tidy(str(exc))}")
+            return Unsupported(f"{call}: {sanitize(str(exc))}")
         case keystone.HttpError() | sdk.HttpException():
-            return Unavailable(f"{call}: {tidy(str(exc))}")
-    return _unanswered(exc, call)
+            return Unavailable(f"{call}: {sanitize(str(exc))}")
+    return _no_response_error(exc, call)
 
 
-def _unanswered(exc: Exception, call: Call) -> CinderbankError:
+def _no_response_error(exc: Exception, call: Call) -> CinderbankError:
     """Return OutcomeUnknown if a request that is not idempotent may have been sent, and otherwise Unavailable.
 
     keystoneauth reports a read timeout as ConnectTimeout, and a reset after the request as ConnectFailure. So its class
     does not tell them apart, but the exception that caused it does.
     """
-    chain = list(_chain(exc))
+    chain = list(_exception_chain(exc))
     if any(isinstance(link, ssl.SSLCertVerificationError) for link in chain):
         return Unavailable(
-            f"{call}: its certificate is not trusted; add the CA to the Secret under the key `cacert`: {tidy(str(exc))}",
+            f"{call}: its certificate is not trusted; add the CA to the Secret under the key `cacert`: {sanitize(str(exc))}",
             reason=TLS_NOT_TRUSTED,
         )
     # The text of the operating system, such as "Connection refused", without those of three libraries around it.
     cause = next((link.strerror for link in chain if isinstance(link, OSError) and isinstance(link.errno, int)), None)
     pool = next((link.pool for link in chain if isinstance(link, urllib3.exceptions.MaxRetryError)), None)
-    text = tidy(f"no connection to {pool.host}:{pool.port}: {cause}" if cause and pool else str(exc))
+    text = sanitize(f"no connection to {pool.host}:{pool.port}: {cause}" if cause and pool else str(exc))
     if call.makes and not any(isinstance(link, _NEVER_SENT) for link in chain):
         return OutcomeUnknown(f"{call}: the request was sent, but no response was received: {text}")
     return Unavailable(f"{call}: {text}")
 
 
-def _chain(exc: BaseException) -> Iterator[BaseException]:
+def _exception_chain(exc: BaseException) -> Iterator[BaseException]:
     """Yield the exception and all its causes, including those that urllib3 keeps in `reason` and `args`."""
     pending: list[object] = [exc]
     seen_ids: set[int] = set()
@@ -235,12 +235,12 @@ def _chain(exc: BaseException) -> Iterator[BaseException]:
         pending += [link.__cause__, link.__context__, getattr(link, "reason", None), *link.args]
 
 
-def refusal(response: requests.Response, call: Call, *, quotes_us: bool = False) -> CinderbankError:
+def error_for_response(response: requests.Response, call: Call, *, quotes_us: bool = False) -> CinderbankError:
     """Return the error for a response with an unexpected status. `quotes_us` omits the text of the response, because it
     may quote a secret of the request."""
     status = response.status_code
-    text = said(response)
-    error, reason = _kind(status, text, call, from_service=request_id(response) is not None)
+    text = error_text(response)
+    error, reason = _classify(status, text, call, from_service=request_id(response) is not None)
     if quotes_us:
         text = ""
     return error(
@@ -252,7 +252,7 @@ def refusal(response: requests.Response, call: Call, *, quotes_us: bool = False)
     )
 
 
-_KINDS: Mapping[int, type[CinderbankError]] = {
+_ERRORS_BY_STATUS: Mapping[int, type[CinderbankError]] = {
     401: AuthRefused,
     403: Forbidden,
     **dict.fromkeys((405, 406, 415, 501), Unsupported),
@@ -262,12 +262,12 @@ _KINDS: Mapping[int, type[CinderbankError]] = {
 }
 
 
-def _kind(status: int, text: str, call: Call, *, from_service: bool) -> tuple[type[CinderbankError], str | None]:
+def _classify(status: int, text: str, call: Call, *, from_service: bool) -> tuple[type[CinderbankError], str | None]:
     """Return the error class and reason for an HTTP status. `from_service` is false if a proxy may have sent it."""
     if status in (400, 403) and _PROTECTED_TEXTS.search(text):
         return Unsupported, "ImagePropertyProtected"
     if status == 400:
-        return _kind_of_bad_request(text, call)
+        return _classify_bad_request(text, call)
     if status == 404:
         if not from_service:
             # A proxy without a back end also returns 404. That a resource does not exist must be proven.
@@ -275,15 +275,15 @@ def _kind(status: int, text: str, call: Call, *, from_service: bool) -> tuple[ty
         return (InvalidSpec if _TYPE_GONE_TEXTS.search(text) else call.not_found), None
     if status == 415 and call.disk_format != "raw":
         return Unsupported, IMAGE_FORMAT_REFUSED
-    if status in _KINDS:
-        return _KINDS[status], None
+    if status in _ERRORS_BY_STATUS:
+        return _ERRORS_BY_STATUS[status], None
     if status >= 500:
         # Cinder may fail after it has created the resource, and a gateway may time out before Cinder responds.
         return (OutcomeUnknown if call.makes else Unavailable), None
     return (OutcomeUnknown if call.makes and status < 300 else Retryable), UNEXPECTED_ANSWER
 
 
-def _kind_of_bad_request(text: str, call: Call) -> tuple[type[CinderbankError], str | None]:
+def _classify_bad_request(text: str, call: Call) -> tuple[type[CinderbankError], str | None]:
     if _IMAGE_GONE_TEXTS.search(text):
         return SourceGone, None
     if call.bad_request is not None:
@@ -302,8 +302,8 @@ def _kind_of_bad_request(text: str, call: Call) -> tuple[type[CinderbankError], 
 
 Facts = TypeVar("Facts")
 
-PAGES_LIMIT = 500
-LISTING_LIMIT_BYTES = 96 << 20
+MAX_PAGES = 500
+MAX_LISTING_BYTES = 96 << 20
 """For all pages of a list together: about 30,000 volumes."""
 
 _UUID = re.compile(r"[0-9a-fA-F]{8}(-?[0-9a-fA-F]{4}){3}-?[0-9a-fA-F]{12}")
@@ -314,7 +314,7 @@ def is_uuid(text: str) -> bool:
     return _UUID.fullmatch(text) is not None
 
 
-def uuid(text: str, what: str) -> str:
+def require_uuid(text: str, what: str) -> str:
     """Return `text`, the id of a resource of the kind `what`. Raises InvalidSpec if it is not a UUID."""
     if not is_uuid(text):
         raise InvalidSpec(f"{what} id {text[:80]!r} is not a UUID")
@@ -335,14 +335,14 @@ def optional_service(connection: Connection, service_type: str) -> Proxy:
 
 def endpoint(proxy: Proxy, call: Call) -> str | None:
     """Return the URL of the service without a final slash, or None if the service catalog does not have it."""
-    with mapped(call), suppress(keystone.EndpointNotFound):
+    with translate_errors(call), suppress(keystone.EndpointNotFound):
         return (proxy.get_endpoint() or "").rstrip("/") or None
     return None
 
 
 def read(proxy: Proxy, path: str, call: Call, **options: Any) -> dict[str, Any]:
     """Send a GET and return its JSON object. `options` are `params` and `microversion`."""
-    return _body(_get(proxy, path, call, **options), call)
+    return _parse_json(_get(proxy, path, call, **options), call)
 
 
 def _get(proxy: Proxy, path: str, call: Call, **options: Any) -> requests.Response:
@@ -351,11 +351,11 @@ def _get(proxy: Proxy, path: str, call: Call, **options: Any) -> requests.Respon
     retries = {"connect_retries": 1, "connect_retry_delay": 0.2, "status_code_retries": 0}
     response = _request(proxy, "GET", path, call, **retries, **options)
     if response.status_code != 200 and not options.get("stream"):
-        raise refusal(response, call)
+        raise error_for_response(response, call)
     return response
 
 
-def pages(
+def list_items(
     proxy: Proxy, path: str, call: Call, *, key: str, params: Mapping[str, str], microversion: str | None = None
 ) -> Iterator[Mapping[str, Any]]:
     """Yield all items of a list, page by page.
@@ -366,25 +366,25 @@ def pages(
     """
     marker: str | None = None
     seen_markers: set[str] = set()
-    remaining_bytes = LISTING_LIMIT_BYTES
-    for _ in range(PAGES_LIMIT):
+    remaining_bytes = MAX_LISTING_BYTES
+    for _ in range(MAX_PAGES):
         query = dict(params) | ({"marker": marker} if marker else {})
         response = _get(proxy, path, call, params=query, microversion=microversion)
         remaining_bytes -= len(response.content)
         if remaining_bytes < 0:
-            raise unexpected(call, f"the list is longer than {LISTING_LIMIT_BYTES} bytes")
-        body = _body(response, call)
+            raise protocol_error(call, f"the list is longer than {MAX_LISTING_BYTES} bytes")
+        body = _parse_json(response, call)
         items = body.get(key)
         if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
-            raise unexpected(call, f"`{key}` is not a list of objects")
+            raise protocol_error(call, f"`{key}` is not a list of objects")
         yield from items
         if not items or not (body.get(f"{key}_links") or body.get("next")):
             return
         marker = items[-1].get("id")
         if not isinstance(marker, str) or marker in seen_markers:
-            raise unexpected(call, "the next page does not continue after this one")
+            raise protocol_error(call, "the next page does not continue after this one")
         seen_markers.add(marker)
-    raise unexpected(call, f"there are more than {PAGES_LIMIT} pages")
+    raise protocol_error(call, f"there are more than {MAX_PAGES} pages")
 
 
 def read_bytes(proxy: Proxy, path: str, call: Call, *, limit: int) -> bytes:
@@ -392,16 +392,16 @@ def read_bytes(proxy: Proxy, path: str, call: Call, *, limit: int) -> bytes:
     headers = {"Accept": "application/octet-stream", "Accept-Encoding": "identity"}
     response = _get(proxy, path, call, headers=headers, stream=True)
     body = bytearray()
-    with mapped(call), closing(response):
+    with translate_errors(call), closing(response):
         for block in response.iter_content(limit + 1):
             body += block
             if len(body) > limit:
                 break
     if response.status_code != 200:
         response._content = bytes(body)  # otherwise reading the error message would have no limit
-        raise refusal(response, call)
+        raise error_for_response(response, call)
     if len(body) > limit:
-        raise unexpected(call, f"it is longer than {limit} bytes")
+        raise protocol_error(call, f"it is longer than {limit} bytes")
     return bytes(body)
 
 
@@ -420,7 +420,7 @@ def write(
     secret: an error then has only the status of the response, not its text."""
     if call.makes:
         # Get a token first. Otherwise a Keystone timeout would look like a create whose response was lost.
-        with mapped(Call("log in to", f"the cloud to {call.verb} {call.resource}")):
+        with translate_errors(Call("log in to", f"the cloud to {call.verb} {call.resource}")):
             proxy.session.get_token()
     response = _request(
         proxy,
@@ -434,90 +434,90 @@ def write(
         status_code_retries=0,
     )
     if response.status_code not in expected:
-        raise refusal(response, call, quotes_us=quotes_us)
+        raise error_for_response(response, call, quotes_us=quotes_us)
     return response
 
 
-def made(response: requests.Response, call: Call, parse: Callable[[Any], Facts]) -> Facts:
+def parse_created(response: requests.Response, call: Call, parse: Callable[[Any], Facts]) -> Facts:
     """Parse the response to a create. Raises OutcomeUnknown if it is invalid, as the resource may exist anyway."""
     try:
-        return parse(_body(response, call))
+        return parse(_parse_json(response, call))
     except Unavailable as exc:
         raise OutcomeUnknown(exc.message, status_code=response.status_code) from exc
 
 
-def unexpected(call: Call, what: str) -> Unavailable:
+def protocol_error(call: Call, what: str) -> Unavailable:
     """Return the error for a valid HTTP response that does not match the API reference."""
     return Unavailable(f"{call}: unexpected response: {what}", reason=UNEXPECTED_ANSWER)
 
 
 def _request(proxy: Proxy, method: str, path: str, call: Call, **kwargs: Any) -> requests.Response:
-    with mapped(call):
+    with translate_errors(call):
         return proxy.request(path, method, raise_exc=False, **kwargs)
 
 
-def _body(response: requests.Response, call: Call) -> dict[str, Any]:
+def _parse_json(response: requests.Response, call: Call) -> dict[str, Any]:
     try:
         body = response.json()
     except (ValueError, RecursionError) as exc:
-        raise unexpected(call, "it is not JSON") from exc
+        raise protocol_error(call, "it is not JSON") from exc
     if not isinstance(body, dict):
-        raise unexpected(call, "it is not a JSON object")
+        raise protocol_error(call, "it is not a JSON object")
     return body
 
 
 # Reading JSON objects of Cinder and Glance. The cloud is not trusted.
 
-NAME_LIMIT = 1024
+MAX_NAME_CHARS = 1024
 """Cinder and Glance store 255 characters for a name, a type or a zone."""
 
-VALUE_LIMIT = 65_535
+MAX_VALUE_CHARS = 65_535
 """For a metadata value: volume_glance_metadata.value and image_properties.value are TEXT columns."""
 
-ENTRIES_LIMIT = 1024
+MAX_ENTRIES = 1024
 """For a list or a mapping. By default, Cinder and Glance allow 128 metadata entries."""
 
 
-class Body:
+class JsonBody:
     """Reads one JSON object key by key. Raises Unavailable (UnexpectedAnswer) for a value of the wrong type."""
 
     def __init__(self, content: object, call: Call) -> None:
         if not isinstance(content, dict):
-            raise unexpected(call, "an object is missing")
+            raise protocol_error(call, "an object is missing")
         self._content: Mapping[str, Any] = content
         self._call = call
 
-    def inner(self, key: str) -> Body:
-        return Body(self._content.get(key), self._call)
+    def inner(self, key: str) -> JsonBody:
+        return JsonBody(self._content.get(key), self._call)
 
     def names(self) -> list[str]:
         """Return the keys whose values are not empty."""
         return [key for key, value in self._content.items() if value]
 
-    def objects(self, key: str) -> list[Body]:
+    def objects(self, key: str) -> list[JsonBody]:
         """Return the list of objects under `key`; empty for null and for a missing key."""
         value = self._content.get(key) or []
-        if not isinstance(value, list) or len(value) > ENTRIES_LIMIT:
-            raise unexpected(self._call, f"`{key}` is not a list of at most {ENTRIES_LIMIT} entries")
-        return [Body(each, self._call) for each in value]
+        if not isinstance(value, list) or len(value) > MAX_ENTRIES:
+            raise protocol_error(self._call, f"`{key}` is not a list of at most {MAX_ENTRIES} entries")
+        return [JsonBody(each, self._call) for each in value]
 
     def id(self, key: str = "id") -> str:
         value = self._content.get(key)
         if not isinstance(value, str) or not is_uuid(value):
-            raise unexpected(self._call, f"`{key}` is not a UUID")
+            raise protocol_error(self._call, f"`{key}` is not a UUID")
         return value
 
     def optional_id(self, key: str) -> str | None:
         return self.id(key) if self._content.get(key) else None
 
-    def text(self, key: str, limit: int = NAME_LIMIT) -> str:
+    def text(self, key: str, limit: int = MAX_NAME_CHARS) -> str:
         """Return the string under `key`; empty for null and for a missing key."""
-        return self._checked(key, self._content.get(key), limit)
+        return self._check_text(key, self._content.get(key), limit)
 
     def needed_text(self, key: str) -> str:
         text = self.text(key)
         if not text:
-            raise unexpected(self._call, f"`{key}` is missing")
+            raise protocol_error(self._call, f"`{key}` is missing")
         return text
 
     def number(self, key: str) -> int | None:
@@ -525,13 +525,13 @@ class Body:
         if value is None:
             return None
         if not isinstance(value, int) or isinstance(value, bool) or not 0 <= value < 1 << 63:
-            raise unexpected(self._call, f"`{key}` is not a number that is zero or more")
+            raise protocol_error(self._call, f"`{key}` is not a number that is zero or more")
         return value
 
     def needed_number(self, key: str) -> int:
         value = self.number(key)
         if value is None:
-            raise unexpected(self._call, f"`{key}` is missing")
+            raise protocol_error(self._call, f"`{key}` is missing")
         return value
 
     def left(self, limit: str, used: str) -> int | None:
@@ -550,7 +550,7 @@ class Body:
             return bool(value)
         if value in ("true", "false"):
             return bool(value == "true")
-        raise unexpected(self._call, f"`{key}` is neither true nor false")
+        raise protocol_error(self._call, f"`{key}` is neither true nor false")
 
     def time(self, key: str) -> datetime | None:
         """Return the time under `key` in UTC, if any. Cinder sends UTC without a time zone, Glance with a Z."""
@@ -560,7 +560,7 @@ class Body:
         try:
             moment = datetime.fromisoformat(text)
         except ValueError:
-            raise unexpected(self._call, f"`{key}` is not a time") from None
+            raise protocol_error(self._call, f"`{key}` is not a time") from None
         return moment.replace(tzinfo=UTC) if moment.tzinfo is None else moment.astimezone(UTC)
 
     def texts(self, key: str) -> dict[str, str]:
@@ -568,27 +568,27 @@ class Body:
         value = self._content.get(key)
         if value is None:
             return {}
-        if not isinstance(value, dict) or len(value) > ENTRIES_LIMIT:
-            raise unexpected(self._call, f"`{key}` is not a mapping of at most {ENTRIES_LIMIT} entries")
+        if not isinstance(value, dict) or len(value) > MAX_ENTRIES:
+            raise protocol_error(self._call, f"`{key}` is not a mapping of at most {MAX_ENTRIES} entries")
         return {
-            self._checked(key, name, NAME_LIMIT): self._checked(f"{key}.{name[:60]}", entry, VALUE_LIMIT)
+            self._check_text(key, name, MAX_NAME_CHARS): self._check_text(f"{key}.{name[:60]}", entry, MAX_VALUE_CHARS)
             for name, entry in value.items()
         }
 
-    def _checked(self, key: str, value: object, limit: int) -> str:
+    def _check_text(self, key: str, value: object, limit: int) -> str:
         if value is None:
             return ""
         if not isinstance(value, str):
-            raise unexpected(self._call, f"`{key}` is not a string")
+            raise protocol_error(self._call, f"`{key}` is not a string")
         if len(value) > limit:
-            raise unexpected(self._call, f"`{key}` is longer than {limit} characters")
+            raise protocol_error(self._call, f"`{key}` is longer than {limit} characters")
         return value
 
 
-Born = TypeVar("Born", VolumeFacts, SnapshotFacts, ImageFacts)
+Timestamped = TypeVar("Timestamped", VolumeFacts, SnapshotFacts, ImageFacts)
 
 
-def oldest_first(things: list[Born]) -> list[Born]:
+def oldest_first(things: list[Timestamped]) -> list[Timestamped]:
     """Sort by creation time, then by id. Resources without a creation time come last."""
     latest = datetime.max.replace(tzinfo=UTC)
     return sorted(things, key=lambda each: (each.created_at or latest, each.id))

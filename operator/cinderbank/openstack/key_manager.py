@@ -11,24 +11,24 @@ from openstack.connection import Connection
 
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unsupported
 from cinderbank.openstack.http import (
-    Body,
     Call,
+    JsonBody,
     endpoint,
     is_uuid,
-    made,
     optional_service,
+    parse_created,
+    protocol_error,
     read,
     read_bytes,
-    unexpected,
     write,
 )
-from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, Secret
+from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, KeyManagerSecret
 
 SERVICE = "key-manager"
 READABLE_TYPES = frozenset({"symmetric", "passphrase", "opaque"})
 """Types of secrets that are plain bytes. Cinder's keys are symmetric."""
 
-MARKED_LIMIT = 100
+MAX_MARKED_SECRETS = 100
 
 
 class OpenStackKeyManager:
@@ -37,13 +37,13 @@ class OpenStackKeyManager:
     def __init__(self, connection: Connection) -> None:
         self._proxy = optional_service(connection, SERVICE)
 
-    def read_secret(self, secret_id: str) -> Secret:
+    def read_secret(self, secret_id: str) -> KeyManagerSecret:
         call = Call("read", f"secret {secret_id}")
         if not is_uuid(secret_id):
-            raise _gone(call)
+            raise _secret_not_found_error(call)
         path = self._url(f"/secrets/{secret_id}", call)
-        with _key_manager_errors(call):
-            metadata = Body(read(self._proxy, path, call), call)
+        with _explain_errors(call):
+            metadata = JsonBody(read(self._proxy, path, call), call)
             kind = metadata.text("secret_type")
             if kind not in READABLE_TYPES:
                 raise Unsupported(
@@ -52,24 +52,24 @@ class OpenStackKeyManager:
                 )
             payload = read_bytes(self._proxy, f"{path}/payload", call, limit=MAX_PAYLOAD_BYTES)
         if not payload:
-            raise unexpected(call, "its payload is empty")
+            raise protocol_error(call, "its payload is empty")
         algorithm, bits = metadata.text("algorithm"), metadata.number("bit_length")
-        return Secret(payload, kind, algorithm, bits or 0)
+        return KeyManagerSecret(payload, kind, algorithm, bits or 0)
 
     def marked_secrets(self, mark: str) -> Sequence[str]:
         """Return the ids of the secrets whose field `mode` is `mark`. Barbican stores that field and does not use it.
         castellan 5.8, with which Cinder copies a key, copies only name, algorithm and bit length."""
         call = Call("list", f"secrets marked {mark}")
-        params = {"mode": mark, "limit": f"{MARKED_LIMIT}", "sort": "created:asc"}
-        with _key_manager_errors(call):
+        params = {"mode": mark, "limit": f"{MAX_MARKED_SECRETS}", "sort": "created:asc"}
+        with _explain_errors(call):
             found = read(self._proxy, self._url("/secrets", call), call, params=params)
         items = found.get("secrets", [])
         if not isinstance(items, list):
-            raise unexpected(call, "`secrets` is not a list")
-        bodies = [Body(item, call) for item in items[:MARKED_LIMIT]]
+            raise protocol_error(call, "`secrets` is not a list")
+        bodies = [JsonBody(item, call) for item in items[:MAX_MARKED_SECRETS]]
         return [_secret_id(body, call) for body in bodies if body.text("mode") == mark]
 
-    def create_secret(self, mark: str, secret: Secret) -> str:
+    def create_secret(self, mark: str, secret: KeyManagerSecret) -> str:
         """Store the secret and return its id. Like Cinder's keys it has no name, as Cinder's copy would keep one."""
         call = Call("create", "the secret of a volume's key", makes=True, bad_request=InvalidSpec)
         json = {
@@ -83,15 +83,15 @@ class OpenStackKeyManager:
         }
         json = {key: value for key, value in json.items() if value is not None}
         url = self._url("/secrets", call)
-        with _key_manager_errors(call):
+        with _explain_errors(call):
             response = write(self._proxy, "POST", url, call, expected=(201,), json=json, quotes_us=True)
-        return made(response, call, lambda body: _secret_id(Body(body, call), call))
+        return parse_created(response, call, lambda body: _secret_id(JsonBody(body, call), call))
 
     def delete_secret(self, secret_id: str) -> None:
         call = Call("delete", f"secret {secret_id}")
         if not is_uuid(secret_id):
             return
-        with suppress(SourceGone), _key_manager_errors(call):
+        with suppress(SourceGone), _explain_errors(call):
             write(self._proxy, "DELETE", self._url(f"/secrets/{secret_id}", call), call, expected=(204,))
 
     def _url(self, path: str, call: Call) -> str:
@@ -106,16 +106,16 @@ class OpenStackKeyManager:
         return f"{root if root.endswith('/v1') else f'{root}/v1'}{path}"
 
 
-def _secret_id(body: Body, call: Call) -> str:
+def _secret_id(body: JsonBody, call: Call) -> str:
     """Return the id at the end of the URL `secret_ref`, which itself is never requested."""
     secret_id = body.needed_text("secret_ref").rstrip("/").rsplit("/", 1)[-1]
     if not is_uuid(secret_id):
-        raise unexpected(call, "`secret_ref` does not end in a UUID")
+        raise protocol_error(call, "`secret_ref` does not end in a UUID")
     return secret_id
 
 
 @contextmanager
-def _key_manager_errors(call: Call) -> Iterator[None]:
+def _explain_errors(call: Call) -> Iterator[None]:
     """Give Forbidden and SourceGone their own reasons, as the key manager has its own permissions and objects."""
     try:
         yield
@@ -129,8 +129,8 @@ def _key_manager_errors(call: Call) -> Iterator[None]:
             request_id=error.request_id,
         ) from error
     except SourceGone as error:
-        raise _gone(call) from error
+        raise _secret_not_found_error(call) from error
 
 
-def _gone(call: Call) -> SourceGone:
+def _secret_not_found_error(call: Call) -> SourceGone:
     return SourceGone(f"{call}: the key manager has no such secret in this project", reason="EncryptionKeyNotFound")

@@ -9,16 +9,24 @@ from contextlib import suppress
 
 from openstack.connection import Connection
 
-from cinderbank.backup.server_metadata import MOST_NAMES, MOST_PORTS, MOST_VOLUMES, AttachedVolume, Flavor, Port, Server
+from cinderbank.backup.server_metadata import (
+    MAX_LIST_ITEMS,
+    MAX_SERVER_PORTS,
+    MAX_SERVER_VOLUMES,
+    AttachedVolume,
+    Flavor,
+    Port,
+    ServerDescription,
+)
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
 from cinderbank.facts import Attachment, ServerFacts, VolumeId
 from cinderbank.openstack.cinder import OpenStackCinder
-from cinderbank.openstack.http import Body, Call, endpoint, is_uuid, optional_service, pages, read
+from cinderbank.openstack.http import Call, JsonBody, endpoint, is_uuid, list_items, optional_service, read
 from cinderbank.runs.intents import is_temporary
 
 log = logging.getLogger(__name__)
 
-ATTACHED = "os-extended-volumes:volumes_attached"
+ATTACHED_VOLUMES_KEY = "os-extended-volumes:volumes_attached"
 
 MICROVERSION = "2.47"
 """The first version in which a server shows the name and the size of its flavor."""
@@ -40,31 +48,34 @@ class OpenStackNova:
             response = read(self._proxy, self._url(f"/servers/{server_id}", call), call)
         except SourceGone:
             return None
-        return _facts(Body(response, call).inner("server"))
+        return _parse_server(JsonBody(response, call).inner("server"))
 
     def servers(self) -> Sequence[ServerFacts]:
         call = Call("list", "the servers of the project")
-        found = pages(self._proxy, self._url("/servers/detail", call), call, key="servers", params={})
-        return sorted((_facts(Body(each, call)) for each in found), key=lambda each: (each.name, each.id))
+        found = list_items(self._proxy, self._url("/servers/detail", call), call, key="servers", params={})
+        return sorted((_parse_server(JsonBody(each, call)) for each in found), key=lambda each: (each.name, each.id))
 
     def attachment(self, server_id: str, volume_id: VolumeId, set_id: str) -> Attachment | None:
         server = self.find_server(server_id)
         return None if server is None else self.describe(server, set_id).attachment_of(volume_id)
 
-    def describe(self, server: ServerFacts, set_id: str) -> Server:
+    def describe(self, server: ServerFacts, set_id: str) -> ServerDescription:
         """Return the server's current description, without the temporary volumes that we attach to a cluster node. If
         Nova fails, return only its id, name and volumes, because that must not stop a backup. Raises InvalidSpec if the
         server has too many volumes."""
-        if len(server.volume_ids) > MOST_VOLUMES:
+        if len(server.volume_ids) > MAX_SERVER_VOLUMES:
             raise InvalidSpec(
-                f"server {server.id} has more than {MOST_VOLUMES} volumes; select them as volumes instead"
+                f"server {server.id} has more than {MAX_SERVER_VOLUMES} volumes; select them as volumes instead"
             )
         try:
-            details, knows_root = self._described(server, set_id)
+            details, knows_root = self._read_details(server, set_id)
         except (CinderbankError, ValueError) as error:
             log.warning("%s; its volumes are backed up without its flavor, networks and devices", error)
             volumes = tuple(AttachedVolume(volume_id=each) for each in server.volume_ids)
-            details, knows_root = Server(id=server.id, name=server.name, set_id=set_id, volumes=volumes), False
+            details, knows_root = (
+                ServerDescription(id=server.id, name=server.name, set_id=set_id, volumes=volumes),
+                False,
+            )
         in_cinder = []
         with suppress(CinderbankError):  # in doubt a volume is backed up
             for each in details.volumes:
@@ -74,13 +85,13 @@ class OpenStackNova:
             details = details.with_boot_volume({each.id for each in in_cinder if not each.bootable})
         return details.excluding({each.id for each in in_cinder if is_temporary(each)})
 
-    def _described(self, facts: ServerFacts, set_id: str) -> tuple[Server, bool]:
+    def _read_details(self, facts: ServerFacts, set_id: str) -> tuple[ServerDescription, bool]:
         """Return the server's full description, and whether Nova reported the root device."""
         call = Call("describe", f"server {facts.id}")
 
-        def get(path: str) -> Body:
+        def get(path: str) -> JsonBody:
             url = self._url(f"/servers/{facts.id}{path}", call)
-            return Body(read(self._proxy, url, call, microversion=MICROVERSION), call)
+            return JsonBody(read(self._proxy, url, call, microversion=MICROVERSION), call)
 
         server = get("").inner("server")
         attachments = get("/os-volume_attachments").objects("volumeAttachments")
@@ -93,11 +104,11 @@ class OpenStackNova:
         root = server.text("OS-EXT-SRV-ATTR:root_device_name")
         has_image = "image" in server.names() and not (root and any(it.text("device") == root for it in attachments))
         groups = sorted({each.text("name") for each in server.objects("security_groups")})
-        details = Server(
+        details = ServerDescription(
             id=facts.id,
             name=server.text("name"),
             set_id=set_id,
-            volumes=_volumes(attachments, root, has_image=has_image),
+            volumes=_parse_attachments(attachments, root, has_image=has_image),
             flavor=Flavor(
                 name=flavor.text("original_name"),
                 vcpus=flavor.needed_number("vcpus"),
@@ -106,8 +117,8 @@ class OpenStackNova:
             image=self._image_name(server.inner("image").id()) if has_image else None,
             availability_zone=facts.availability_zone or None,
             key_name=server.text("key_name") or None,
-            security_groups=tuple(groups[:MOST_NAMES]),
-            ports=_ports(server.inner("addresses"), port_ids),
+            security_groups=tuple(groups[:MAX_LIST_ITEMS]),
+            ports=_parse_ports(server.inner("addresses"), port_ids),
         )
         return details, bool(root)
 
@@ -115,7 +126,7 @@ class OpenStackNova:
         """Return the image's name, which another site may know too, or its id if it has none or cannot be read."""
         call = Call("read", f"image {image_id}")
         with suppress(CinderbankError):
-            return Body(read(self._glance, f"/images/{image_id}", call), call).text("name") or image_id
+            return JsonBody(read(self._glance, f"/images/{image_id}", call), call).text("name") or image_id
         return image_id
 
     def _url(self, path: str, call: Call) -> str:
@@ -129,40 +140,40 @@ class OpenStackNova:
         return root + path
 
 
-def _volumes(attachments: list[Body], root_device: str, *, has_image: bool) -> tuple[AttachedVolume, ...]:
+def _parse_attachments(attachments: list[JsonBody], root_device: str, *, has_image: bool) -> tuple[AttachedVolume, ...]:
     """Return the volumes, root disk first. Nova shows no boot index, and the root device only to administrators.
     Without `root_device`, the first disk counts as the root."""
 
-    def position(attachment: Body) -> tuple[bool, bool, int, str]:
+    def position(attachment: JsonBody) -> tuple[bool, bool, int, str]:
         device = attachment.text("device")
         letters = re.sub("^/dev/(xv|[vsh])d", "", device)
         return not device, device != root_device, len(letters), letters
 
     return tuple(
         AttachedVolume(volume_id=each.id("volumeId"), device=each.text("device"), boot=number == 0 and not has_image)
-        for number, each in enumerate(sorted(attachments, key=position)[:MOST_VOLUMES])
+        for number, each in enumerate(sorted(attachments, key=position)[:MAX_SERVER_VOLUMES])
     )
 
 
-def _ports(addresses: Body, ids_by_mac: dict[str, str]) -> tuple[Port, ...]:
+def _parse_ports(addresses: JsonBody, ids_by_mac: dict[str, str]) -> tuple[Port, ...]:
     """Group the IP addresses, which Nova lists by network, into one port for each MAC address."""
     ports: dict[tuple[str, str], list[str]] = {}
     for network in addresses.names():
         for each in addresses.objects(network):
             ports.setdefault((network, each.text("OS-EXT-IPS-MAC:mac_addr")), []).append(each.text("addr"))
     return tuple(
-        Port(id=ids_by_mac.get(mac), network=network, mac_address=mac, addresses=tuple(ips[:MOST_NAMES]))
-        for (network, mac), ips in list(ports.items())[:MOST_PORTS]
+        Port(id=ids_by_mac.get(mac), network=network, mac_address=mac, addresses=tuple(ips[:MAX_LIST_ITEMS]))
+        for (network, mac), ips in list(ports.items())[:MAX_SERVER_PORTS]
     )
 
 
-def _facts(server: Body) -> ServerFacts:
+def _parse_server(server: JsonBody) -> ServerFacts:
     return ServerFacts(
         id=server.id(),
         name=server.text("name"),
         project_id=server.needed_text("tenant_id"),
         status=server.needed_text("status"),
         availability_zone=server.text("OS-EXT-AZ:availability_zone"),
-        volume_ids=tuple(VolumeId(each.id()) for each in server.objects(ATTACHED)),
+        volume_ids=tuple(VolumeId(each.id()) for each in server.objects(ATTACHED_VOLUMES_KEY)),
         metadata=server.texts("metadata"),
     )

@@ -19,36 +19,36 @@ from cinderbank.openstack.http import retry_after_seconds
 BURST_SECONDS = 1.0
 """After a pause, as many requests as are allowed in this time are sent at once. So a single backup hardly waits."""
 
-LEAST_SHARE = 0.25
+MIN_RATE_SHARE = 0.25
 """The rate never falls below this share of the allowed one."""
 
 RECOVERY_SECONDS = 60.0
 """How long the rate takes to rise from zero to the allowed one."""
 
-LONGEST_PAUSE_SECONDS = 60.0
+MAX_PAUSE_SECONDS = 60.0
 """Caps Retry-After, because a proxy may send any value. After this time a request is tried again."""
 
-MOST_PACES = 10_000
+MAX_THROTTLES = 10_000
 
-PATIENCE_SECONDS = 10.0
+LIST_WAIT_SECONDS = 10.0
 """How long a thread waits for another thread's list. If the cloud hangs, all of them must time out together."""
 
 
-class _Pace:
+class _Throttle:
     """Limits the rate of a group of requests. The next thread to send holds the lock."""
 
     def __init__(self) -> None:
         self.lock = threading.Lock()
         self.paused_until = float("-inf")
-        self.refused = "", float("-inf")
+        self.last_refusal = "", float("-inf")
         """The namespace whose request was refused last, and when."""
         self._next_at = float("-inf")
-        self._slowed = 1.0, float("-inf")
+        self._last_slowdown = 1.0, float("-inf")
         """The share of the allowed rate, and when it fell to that."""
 
-    def take(self, now: float, per_second: float) -> float:
+    def reserve(self, now: float, per_second: float) -> float:
         """Reserve a time for one request, and return the seconds until it may be sent."""
-        interval = 1 / (per_second * self._share(now))
+        interval = 1 / (per_second * self._rate_share(now))
         at = max(self._next_at, now - max(0.0, BURST_SECONDS - interval))
         self._next_at = at + interval
         return max(0.0, at - now)
@@ -56,12 +56,12 @@ class _Pace:
     def slow_down(self, now: float) -> None:
         """Halve the rate, at most once a second, because many requests may be refused together. The lock is not needed:
         two threads at once at worst halve it twice."""
-        if now - self._slowed[1] >= 1:
-            self._slowed = max(self._share(now) / 2, LEAST_SHARE), now
+        if now - self._last_slowdown[1] >= 1:
+            self._last_slowdown = max(self._rate_share(now) / 2, MIN_RATE_SHARE), now
             self._next_at = max(self._next_at, now)
 
-    def _share(self, now: float) -> float:
-        share, since = self._slowed
+    def _rate_share(self, now: float) -> float:
+        share, since = self._last_slowdown
         return min(1.0, share + (now - since) / RECOVERY_SECONDS)
 
 
@@ -83,13 +83,13 @@ class RateLimiter:
         self._per_second = per_second
         self._monotonic = monotonic
         self._sleep = sleep
-        self._paces: Cache[tuple[str, str], _Pace] = Cache(MOST_PACES)
+        self._throttles: Cache[tuple[str, str], _Throttle] = Cache(MAX_THROTTLES)
         self.count = count
 
     def send(self, namespace: str, url: str, send: Callable[[], requests.Response]) -> requests.Response:
         """Call `send` once the rate allows it. Raises Unavailable, without a request, during a Retry-After pause."""
         endpoint = urlsplit(url).netloc.lower()
-        own, shared = (self._paces.get((endpoint, scope), _Pace) for scope in (namespace, ""))
+        own, shared = (self._throttles.get((endpoint, scope), _Throttle) for scope in (namespace, ""))
         with own.lock:  # for fairness, only one request of each namespace waits for the shared throttle
             pause_seconds = own.paused_until - self._monotonic()
             if pause_seconds > 0:
@@ -98,9 +98,9 @@ class RateLimiter:
                     f"{endpoint} limits the number of requests; the next one is sent in {pause_seconds:.0f} s",
                     retry_after_seconds=pause_seconds,
                 )
-            self._sleep(own.take(self._monotonic(), self._per_second))
+            self._sleep(own.reserve(self._monotonic(), self._per_second))
             with shared.lock:
-                self._sleep(shared.take(self._monotonic(), self._per_second))
+                self._sleep(shared.reserve(self._monotonic(), self._per_second))
         response = send()
         retry_seconds = retry_after_seconds(response) or 0.0
         if response.ok or (response.status_code not in (429, 503) and not retry_seconds):
@@ -109,11 +109,11 @@ class RateLimiter:
         self.count("refused")
         now = self._monotonic()
         own.slow_down(now)
-        own.paused_until = now + min(retry_seconds, LONGEST_PAUSE_SECONDS)
-        last_namespace, refused_at = shared.refused
+        own.paused_until = now + min(retry_seconds, MAX_PAUSE_SECONDS)
+        last_namespace, refused_at = shared.last_refusal
         if last_namespace != namespace and now - refused_at < RECOVERY_SECONDS:
             shared.slow_down(now)
-        shared.refused = namespace, now
+        shared.last_refusal = namespace, now
         return response
 
 
@@ -121,10 +121,10 @@ T = TypeVar("T")
 
 
 @dataclass
-class _Round(Generic[T]):
-    wanted: list[str] = field(default_factory=list)
-    found: Sequence[tuple[str, T]] = ()
-    is_over: threading.Event = field(default_factory=threading.Event)
+class _ListBatch(Generic[T]):
+    tags: list[str] = field(default_factory=list)
+    results: Sequence[tuple[str, T]] = ()
+    is_done: threading.Event = field(default_factory=threading.Event)
 
 
 class SharedList(Generic[T]):
@@ -137,32 +137,32 @@ class SharedList(Generic[T]):
     def __init__(self, count: Callable[[str], None] = lambda outcome: None) -> None:
         self._count = count
         self._lock = threading.Lock()
-        self._turn = threading.Lock()
-        self._next: _Round[T] | None = None
+        self._request_lock = threading.Lock()
+        self._next: _ListBatch[T] | None = None
 
     def get(self, wanted: str, read: Callable[[Sequence[str]], Sequence[tuple[str, T]]]) -> list[T]:
         """Return the resources with the tag `wanted`. `read` takes the tags of all waiting callers, and returns pairs
         of tag and resource, possibly with other tags. Its errors are raised only from a request for this tag alone."""
         with self._lock:
             is_first = self._next is None
-            batch = self._next = self._next or _Round()
-            batch.wanted.append(wanted)
+            batch = self._next = self._next or _ListBatch()
+            batch.tags.append(wanted)
         if is_first:
-            has_request_lock = self._turn.acquire(timeout=PATIENCE_SECONDS)
+            has_request_lock = self._request_lock.acquire(timeout=LIST_WAIT_SECONDS)
             with self._lock:
                 self._next = None  # later callers need a newer response
             try:
-                batch.found = read(batch.wanted)
+                batch.results = read(batch.tags)
             except CinderbankError:
-                if len(batch.wanted) == 1:
+                if len(batch.tags) == 1:
                     raise
             finally:
-                batch.is_over.set()
+                batch.is_done.set()
                 if has_request_lock:
-                    self._turn.release()
-        batch.is_over.wait(2 * PATIENCE_SECONDS)
-        found = [each for tag, each in batch.found if tag == wanted]
-        if len(batch.wanted) == 1:
+                    self._request_lock.release()
+        batch.is_done.wait(2 * LIST_WAIT_SECONDS)
+        found = [each for tag, each in batch.results if tag == wanted]
+        if len(batch.tags) == 1:
             return found
         if not found:
             return [each for tag, each in read([wanted]) if tag == wanted]

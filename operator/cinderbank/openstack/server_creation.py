@@ -12,16 +12,16 @@ from openstack.connection import Connection
 
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.openstack.http import (
-    Body,
     Call,
+    JsonBody,
     endpoint,
     is_uuid,
-    made,
-    mapped,
+    list_items,
     optional_service,
-    pages,
+    parse_created,
     read,
-    tidy,
+    sanitize,
+    translate_errors,
     write,
 )
 
@@ -70,15 +70,17 @@ class ServerCreator:
 
     def resolve(self, server: NewServer) -> dict[str, Any]:
         """Return the request for Nova, without volumes. Raises InvalidSpec for a name that this cloud lacks."""
-        networks = [{"uuid": self._id("network", "network", "/v2.0", each)} for each in server.networks]
-        groups = [{"name": self._id("security-group", "network", "/v2.0", each)} for each in server.security_groups]
+        networks = [{"uuid": self._find_id("network", "network", "/v2.0", each)} for each in server.networks]
+        groups = [
+            {"name": self._find_id("security-group", "network", "/v2.0", each)} for each in server.security_groups
+        ]
         request = {
             "name": server.name,
-            "flavorRef": self._id("flavor", "compute", "", server.flavor),
-            "imageRef": server.image and self._id("image", "image", "/v2", server.image),
+            "flavorRef": self._find_id("flavor", "compute", "", server.flavor),
+            "imageRef": server.image and self._find_id("image", "image", "/v2", server.image),
             "networks": networks or "none",
             "security_groups": groups,
-            "key_name": server.key_name and self._key_name(server.key_name),
+            "key_name": server.key_name and self._require_key_pair(server.key_name),
         }
         return {key: value for key, value in request.items() if value}
 
@@ -94,32 +96,34 @@ class ServerCreator:
             disks.insert(0, {"uuid": request["imageRef"], "source_type": "image", "destination_type": "local"})
         disks[0]["boot_index"] = 0
         body = {"server": request | {"block_device_mapping_v2": disks}}
-        response = write(self._nova, "POST", f"{self._root('compute', call)}/servers", call, body, MICROVERSION)
-        return made(response, call, lambda found: Body(found, call).inner("server").id())
+        response = write(self._nova, "POST", f"{self._endpoint('compute', call)}/servers", call, body, MICROVERSION)
+        return parse_created(response, call, lambda found: JsonBody(found, call).inner("server").id())
 
     def status(self, server_id: str) -> str:
         """Return the server's status, followed by Nova's fault message if it has one."""
         call = Call("read", f"server {server_id}")
-        server = Body(read(self._nova, f"{self._root('compute', call)}/servers/{server_id}", call), call).inner(
+        server = JsonBody(read(self._nova, f"{self._endpoint('compute', call)}/servers/{server_id}", call), call).inner(
             "server"
         )
         fault = f": {server.inner('fault').text('message')}" if "fault" in server.names() else ""
-        return tidy(server.needed_text("status") + fault)
+        return sanitize(server.needed_text("status") + fault)
 
-    def _id(self, kind: str, service: str, version: str, name: str) -> str:
+    def _find_id(self, kind: str, service: str, version: str, name: str) -> str:
         """Return the id of the only resource with this name or id. The project's own are preferred, because an
         administrator sees those of all projects, and each has a security group `default`."""
         call = Call("find", f"{kind} {name!r}")
-        url = f"{self._root(service, call).removesuffix(version)}{version}/{kind}s"
+        url = f"{self._endpoint(service, call).removesuffix(version)}{version}/{kind}s"
         # The id of a flavor may be any text.
         params = {} if kind == "flavor" else {"id" if is_uuid(name) else "name": name}
 
         def list_ids(scope: dict[str, str]) -> list[str]:
-            listed = pages(self._services[service], url, call, key=f"{kind.replace('-', '_')}s", params=params | scope)
+            listed = list_items(
+                self._services[service], url, call, key=f"{kind.replace('-', '_')}s", params=params | scope
+            )
             matches = (it for it in listed if name in (it.get("id"), it.get("name")) and scope.items() <= it.items())
-            return [Body(each, call).needed_text("id") for each in matches]
+            return [JsonBody(each, call).needed_text("id") for each in matches]
 
-        with mapped(call):
+        with translate_errors(call):
             project = self._session.get_project_id() or ""
         found = (list_ids({OWNER_FIELDS[service]: project}) if service in OWNER_FIELDS else []) or list_ids({})
         if len(found) != 1:
@@ -127,15 +131,15 @@ class ServerCreator:
             raise InvalidSpec(f"this project has {amount} {kind} {name!r}; choose one with --{kind}")
         return found[0]
 
-    def _key_name(self, name: str) -> str:
+    def _require_key_pair(self, name: str) -> str:
         call = Call("find", f"key pair {name!r}")
         try:
-            read(self._nova, f"{self._root('compute', call)}/os-keypairs/{quote(name, safe='')}", call)
+            read(self._nova, f"{self._endpoint('compute', call)}/os-keypairs/{quote(name, safe='')}", call)
         except SourceGone:
             raise InvalidSpec(f"this user has no key pair {name!r}; choose one with --key-name") from None
         return name
 
-    def _root(self, service: str, call: Call) -> str:
+    def _endpoint(self, service: str, call: Call) -> str:
         root = endpoint(self._services[service], call)
         if root is None:
             raise InvalidSpec(f"{call}: the catalog of this cloud has no {service} service")

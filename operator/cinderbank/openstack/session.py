@@ -43,15 +43,15 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Fie
 from requests.exceptions import ContentDecodingError
 
 from cinderbank import user_yaml
-from cinderbank.address_filter import AddressDenied, checked
+from cinderbank.address_filter import AddressDenied, install_address_filter
 from cinderbank.cache import Cache
-from cinderbank.errors import AuthRefused, CinderbankError, InvalidSpec, Unavailable, naming
+from cinderbank.errors import AuthRefused, CinderbankError, InvalidSpec, Unavailable, prefix_errors
 from cinderbank.facts import MIB
-from cinderbank.openstack.http import Call, mapped, optional_service, read, tidy, translated
+from cinderbank.openstack.http import Call, error_for_exception, optional_service, read, sanitize, translate_errors
 from cinderbank.runs.retry import BackoffCurve
-from cinderbank.text_files import text_of
+from cinderbank.text_files import decode_text
 
-FILE_LIMIT_BYTES = 64 << 10
+MAX_CLOUDS_FILE_BYTES = 64 << 10
 
 AuthType = Literal["password", "v3password", "v3applicationcredential", "token", "v3token"]
 """Other types prompt (v3oidcdeviceauthz), run programs or read files of this machine (v3kerberos,
@@ -61,7 +61,7 @@ TOKEN_TYPES = ("token", "v3token")
 
 SECRET_KEYS = ("password", "application_credential_secret", "token")
 
-OVERRIDES = {
+ENDPOINT_OVERRIDES = {
     "block_storage_endpoint_override": "block-storage",
     "volume_endpoint_override": "block-storage",
     "volumev3_endpoint_override": "block-storage",
@@ -71,7 +71,7 @@ OVERRIDES = {
 }
 
 
-def _http_url(url: str) -> str:
+def _validate_url(url: str) -> str:
     try:
         parts = urlsplit(url)
         # After a `?` or `#`, the path that is appended would not be part of the path.
@@ -85,16 +85,16 @@ def _http_url(url: str) -> str:
     return url
 
 
-Url = Annotated[str, AfterValidator(_http_url)]
+Url = Annotated[str, AfterValidator(_validate_url)]
 
 
-def _interfaces(value: object) -> object:
+def _normalize_interfaces(value: object) -> object:
     values = value if isinstance(value, list) else [value]
     return [each.removesuffix("URL") if isinstance(each, str) else each for each in values]
 
 
-Interfaces = Annotated[list[Literal["public", "internal", "admin"]], BeforeValidator(_interfaces)]
-SYSTEM_AUTHORITIES = frozenset(
+Interfaces = Annotated[list[Literal["public", "internal", "admin"]], BeforeValidator(_normalize_interfaces)]
+SYSTEM_CA_FILES = frozenset(
     {
         "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
         "/etc/pki/tls/cert.pem",
@@ -108,7 +108,7 @@ SYSTEM_AUTHORITIES = frozenset(
 """Where Linux distributions keep the CAs that a system trusts. As `cacert` they mean the CAs of the operator's system."""
 
 
-class Cloud(BaseModel):
+class CloudEntry(BaseModel):
     """The keys of an entry in clouds.yaml that are used. `auth` contains secrets and is not in the repr."""
 
     model_config = ConfigDict(frozen=True, str_max_length=10_000)
@@ -127,7 +127,7 @@ class Cloud(BaseModel):
     """Service type to URL."""
 
 
-def parse_cloud(content: bytes, cloud_name: str) -> Cloud:
+def parse_cloud(content: bytes, cloud_name: str) -> CloudEntry:
     """Return the entry with this name in a clouds.yaml. Raises InvalidSpec, which names the key and what to do."""
     clouds = load_clouds(content).get("clouds")
     if not isinstance(clouds, dict) or not clouds:
@@ -139,17 +139,17 @@ def parse_cloud(content: bytes, cloud_name: str) -> Cloud:
     where = f"clouds.yaml, cloud {cloud_name!r}"
     if not isinstance(entry, dict):
         raise InvalidSpec(f"{where}: it is not a mapping")
-    return _cloud(cloud_name, entry, where)
+    return _parse_entry(cloud_name, entry, where)
 
 
 def load_clouds(content: bytes) -> dict[str, Any]:
     """Parse a clouds.yaml, keeping every value as text. Raises InvalidSpec."""
-    if len(content) > FILE_LIMIT_BYTES:
-        raise InvalidSpec(f"clouds.yaml is longer than {FILE_LIMIT_BYTES} bytes")
-    return clouds_of_text(text_of(content, "clouds.yaml is not YAML"), "clouds.yaml", ignores_tags=True)
+    if len(content) > MAX_CLOUDS_FILE_BYTES:
+        raise InvalidSpec(f"clouds.yaml is longer than {MAX_CLOUDS_FILE_BYTES} bytes")
+    return parse_clouds_text(decode_text(content, "clouds.yaml is not YAML"), "clouds.yaml", ignores_tags=True)
 
 
-def clouds_of_text(text: str, where: str, *, ignores_tags: bool = False) -> dict[str, Any]:
+def parse_clouds_text(text: str, where: str, *, ignores_tags: bool = False) -> dict[str, Any]:
     """Parse like `load_clouds`, but from text. `where` names the file in errors."""
     if text.lstrip().startswith(("#!", "export ", "unset ")) and "OS_AUTH_URL=" in text:
         raise InvalidSpec(f"{where}: this is an openrc, not a clouds.yaml; `source` it, and name no file")
@@ -163,19 +163,19 @@ def clouds_of_text(text: str, where: str, *, ignores_tags: bool = False) -> dict
     return loaded
 
 
-def known_in(keys: Iterable[str], known: Iterable[str]) -> list[str]:
+def recognized_keys(keys: Iterable[str], known: Iterable[str]) -> list[str]:
     """Return the keys that are known, or misspell a known one. Any other key may be a misplaced secret."""
     names = list(known)
     return sorted(key for key in keys if len(key) < 40 and get_close_matches(key, names, 1, 0.85))
 
 
-def _found_in(auth: Mapping[str, object]) -> str:
+def _found_keys_hint(auth: Mapping[str, object]) -> str:
     """Return the end of a message about a missing key, which lists the recognized keys that `auth` has."""
-    names = known_in(islice(auth, 50), auth_keys())
+    names = recognized_keys(islice(auth, 50), auth_keys())
     return f"; found: {', '.join(f'auth.{name}' + ' (empty)' * (not auth[name]) for name in names)}" if names else ""
 
 
-def _cloud(name: str, entry: Mapping[str, object], where: str) -> Cloud:
+def _parse_entry(name: str, entry: Mapping[str, object], where: str) -> CloudEntry:
     entry = {key.replace("-", "_"): value for key, value in entry.items() if value not in (None, "")}
     regions = entry.get("regions")
     entry = {
@@ -183,17 +183,19 @@ def _cloud(name: str, entry: Mapping[str, object], where: str) -> Cloud:
         "auth_type": entry.get("auth_plugin"),
         "region_name": regions[0] if regions and isinstance(regions, list) else None,
     } | entry
-    auth = _auth(entry, where)
+    auth = _parse_auth(entry, where)
     if not auth.get("auth_url"):
         hint = "; `profile` is not supported, so set the URL here" if "profile" in entry else ""
-        raise InvalidSpec(f"{where}: auth.auth_url is missing{hint or _found_in(auth)}")
+        raise InvalidSpec(f"{where}: auth.auth_url is missing{hint or _found_keys_hint(auth)}")
     for key in ("cert", "key"):
         if key in entry:
             raise InvalidSpec(f"{where}: `{key}` names a file; client certificates are not supported")
-    overrides = {service: entry[key] for key, service in OVERRIDES.items() if key in entry}
+    overrides = {service: entry[key] for key, service in ENDPOINT_OVERRIDES.items() if key in entry}
     derived = {"name": name, "auth": auth, "auth_url": auth["auth_url"], "endpoint_overrides": overrides}
     try:
-        return Cloud.model_validate(entry | {"auth_type": entry["auth_type"] or _implied_auth_type(auth)} | derived)
+        return CloudEntry.model_validate(
+            entry | {"auth_type": entry["auth_type"] or _implied_auth_type(auth)} | derived
+        )
     except ValidationError as exc:
         # Not the text of the exception, which repeats the value.
         error = exc.errors(include_url=False, include_context=False, include_input=False)[0]
@@ -211,7 +213,7 @@ def auth_keys() -> set[str]:
     return {each.dest for option in options for each in (option, *option.deprecated)}
 
 
-def _auth(entry: Mapping[str, object], where: str) -> dict[str, Any]:
+def _parse_auth(entry: Mapping[str, object], where: str) -> dict[str, Any]:
     """Return the section `auth`, completed as openstacksdk does it: its keys may also be outside of it, and one domain
     may be that of both user and project."""
     section = entry.get("auth", {})
@@ -243,7 +245,7 @@ def _implied_auth_type(auth: Mapping[str, str]) -> str:
     return "token" if "token" in auth and "password" not in auth else "password"
 
 
-def auth_plugin(cloud: Cloud) -> BaseAuthPlugin:
+def auth_plugin(cloud: CloudEntry) -> BaseAuthPlugin:
     """Return the keystoneauth plugin for this entry. Sends nothing. Raises InvalidSpec if keys are missing."""
     loader: BaseLoader[BaseAuthPlugin] = loading.get_plugin_loader(cloud.auth_type)
     values: dict[str, str] = {}
@@ -251,10 +253,10 @@ def auth_plugin(cloud: Cloud) -> BaseAuthPlugin:
         for name in (option, *option.deprecated):
             if cloud.auth.get(name.dest):
                 values.setdefault(option.dest, cloud.auth[name.dest])
-    for key in _needed(cloud):
+    for key in _required_auth_keys(cloud):
         if not any(values.get(name) for name in key.split("|")):
             missing = f"auth.{key.replace('|', ' or auth.')} is missing"
-            raise InvalidSpec(f"clouds.yaml, cloud {cloud.name!r}: {missing}{_found_in(cloud.auth)}")
+            raise InvalidSpec(f"clouds.yaml, cloud {cloud.name!r}: {missing}{_found_keys_hint(cloud.auth)}")
     try:
         plugin: BaseAuthPlugin = loader.load_from_options(**values)
     except (ClientException, TypeError, ValueError) as exc:
@@ -262,7 +264,7 @@ def auth_plugin(cloud: Cloud) -> BaseAuthPlugin:
     return plugin
 
 
-def _needed(cloud: Cloud) -> tuple[str, ...]:
+def _required_auth_keys(cloud: CloudEntry) -> tuple[str, ...]:
     """Return the keys that are needed to get a token that Cinder accepts. `|` separates alternatives."""
     if cloud.auth_type == "v3applicationcredential":
         return ("application_credential_id|application_credential_name", "application_credential_secret")
@@ -271,16 +273,16 @@ def _needed(cloud: Cloud) -> tuple[str, ...]:
     return ("username|user_id", "password", "project_id|project_name|trust_id")
 
 
-ANSWER_LIMIT_BYTES = 16 << 20
+MAX_RESPONSE_BYTES = 16 << 20
 """No response that is read into memory may be larger. A page of 1000 volumes has about 3 MiB."""
 
-PARSED_LIMIT_BYTES = 160 * MIB
+MAX_PARSED_BYTES = 160 * MIB
 """The most memory that one response may take as Python objects. 16 MiB of `"a":"b",` would take 400 MiB."""
 
-SMALL_BYTES = 48 * MIB
+SMALL_RESPONSE_BYTES = 48 * MIB
 """Responses up to this size are always accepted. A page of 1000 volumes is estimated at some 30 MiB."""
 
-LARGE_ANSWERS_BYTES = 256 * MIB
+MAX_TOTAL_PARSED_BYTES = 256 * MIB
 """The most memory that all larger responses may take at the same time, in the whole process."""
 
 ITEM_BYTES = 240
@@ -290,38 +292,38 @@ CONNECT_SECONDS = 10.0
 BODY_SECONDS = 120.0
 """The timeout for the entire body of a response. A socket's timeout starts again with every byte."""
 
-Paced = Callable[[str, Callable[[], requests.Response]], requests.Response]
+RateLimitedSend = Callable[[str, Callable[[], requests.Response]], requests.Response]
 """Takes a URL and the function that sends the request there, and calls that once the rate limit allows it."""
 
 SERVICES = {"block-storage": "block_storage", "image": "image"}
 API_VERSIONS = {"block-storage": "3", "image": "2"}
 
-REFUSALS = BackoffCurve(300, 3600)
+LOGIN_BACKOFF = BackoffCurve(300, 3600)
 """The wait between logins with credentials that Keystone refuses. It prevents five failures within 30 minutes, after
 which Keystone usually locks an account."""
 
 
 @dataclass
-class _Credentials:
+class _LoginState:
     """The failed logins of one set of credentials, which several Secrets may contain."""
 
     lock: threading.Lock = field(default_factory=threading.Lock)
-    refused: AuthRefused | None = None
+    last_error: AuthRefused | None = None
     refusals: int = 0
-    again_at: float = 0.0
+    retry_at: float = 0.0
     versions: dict[str, str] = field(default_factory=dict)
     """resourceVersion of each Secret with these credentials, by uid."""
 
 
-class LogIns:
+class LoginLimiter:
     """Limits logins with a wrong password, so that Keystone does not lock the account: one for each version of a Secret,
     then one after each wait of `LOGIN_BACKOFF`, for all users of the same credentials together. Thread-safe."""
 
     def __init__(self, size: int, monotonic: Callable[[], float] = time.monotonic) -> None:
-        self._known: Cache[bytes, _Credentials] = Cache(size)
+        self._states: Cache[bytes, _LoginState] = Cache(size)
         self._monotonic = monotonic
 
-    def watch(self, plugin: BaseAuthPlugin, cloud: Cloud, secret: str, uid: str, version: str) -> None:
+    def watch(self, plugin: BaseAuthPlugin, cloud: CloudEntry, secret: str, uid: str, version: str) -> None:
         """Make the plugin raise AuthRefused without a request while its credentials count as refused. `secret` names their
         Secret in every refusal."""
         digest = hashlib.sha256(repr((cloud.auth_url, sorted(cloud.auth.items()))).encode()).digest()
@@ -329,46 +331,46 @@ class LogIns:
         log_in = identity.get_auth_ref
 
         def limited_log_in(session: Any, **options: Any) -> Any:
-            state = self._known.get(digest, _Credentials)
-            with naming(secret), state.lock:
-                self._refuse(state, uid, version)
+            state = self._states.get(digest, _LoginState)
+            with prefix_errors(secret), state.lock:
+                self._raise_during_backoff(state, uid, version)
                 try:
                     access = log_in(session, **options)
                 except keystone_exceptions.Unauthorized as exc:
                     state.refusals += 1
-                    state.again_at = self._monotonic() + REFUSALS.seconds(state.refusals)
-                    error = translated(exc, _login_call(cloud))
-                    key = next(each for each in _needed(cloud) if each in SECRET_KEYS)
+                    state.retry_at = self._monotonic() + LOGIN_BACKOFF.seconds(state.refusals)
+                    error = error_for_exception(exc, _login_call(cloud))
+                    key = next(each for each in _required_auth_keys(cloud) if each in SECRET_KEYS)
                     message = f"{error.message} (with auth.{key} of clouds.yaml)"
-                    state.refused = AuthRefused(message, status_code=401, request_id=error.request_id)
+                    state.last_error = AuthRefused(message, status_code=401, request_id=error.request_id)
                     raise AuthRefused(message, status_code=401, request_id=error.request_id) from exc
-                state.refused, state.refusals = None, 0
+                state.last_error, state.refusals = None, 0
                 return access
 
         identity.get_auth_ref = limited_log_in
 
-    def _refuse(self, state: _Credentials, uid: str, version: str) -> None:
+    def _raise_during_backoff(self, state: _LoginState, uid: str, version: str) -> None:
         changed = state.versions.get(uid, version) != version
         state.versions[uid] = version
-        seconds = state.again_at - self._monotonic()
-        if state.refused is None or changed or seconds <= 0:
+        seconds = state.retry_at - self._monotonic()
+        if state.last_error is None or changed or seconds <= 0:
             return
         raise AuthRefused(
-            f"{state.refused.message}; the next login is in {seconds / 60:.0f} minutes, because failed logins can lock"
+            f"{state.last_error.message}; the next login is in {seconds / 60:.0f} minutes, because failed logins can lock"
             " the account, or when the Secret is changed",
             status_code=401,
-            request_id=state.refused.request_id,
+            request_id=state.last_error.request_id,
             retry_after_seconds=seconds,
         )
 
 
 def connect(
-    cloud: Cloud,
+    cloud: CloudEntry,
     *,
     cacert: Path | None,
     read_seconds: float = 60.0,
     watch: Callable[[BaseAuthPlugin], None] = lambda plugin: None,
-    paced: Paced = lambda url, send: send(),
+    paced: RateLimitedSend = lambda url, send: send(),
 ) -> Connection:
     """Log in. Returns a Connection with a token, and with its proxies block_storage and image.
 
@@ -381,7 +383,7 @@ def connect(
     `watch` is called with the plugin before it logs in: see `LoginLimiter`. `paced` sends each request: see
     RateLimiter. Raises InvalidSpec, AuthRefused, Forbidden, Unavailable.
     """
-    plugin, http, verify = auth_plugin(cloud), _bounded_http(paced), _trusted_authorities(cloud, cacert)
+    plugin, http, verify = auth_plugin(cloud), _bounded_http(paced), _tls_verify_option(cloud, cacert)
     session, anonymous = (
         keystone_session.Session(auth=auth, session=http, verify=verify, user_agent="cinderbank")
         for auth in (plugin, noauth.NoAuth())
@@ -392,21 +394,21 @@ def connect(
     watch(plugin)
     _keep_bodies_out_of_logs()
     # strict_proxies would need a version document at an endpoint override. Glance has none at /v2; Cinder redirects /v3.
-    connection = Connection(config=_region(cloud, session))
-    with mapped(_login_call(cloud)):
+    connection = Connection(config=_cloud_region(cloud, session))
+    with translate_errors(_login_call(cloud)):
         session.get_token()
-        _check_catalogue(cloud, session)
+        _check_catalog(cloud, session)
         for service in SERVICES:
             _discover(connection, service)
     return connection
 
 
-def _login_call(cloud: Cloud) -> Call:
+def _login_call(cloud: CloudEntry) -> Call:
     where = f"cloud {cloud.name} at {cloud.auth_url} (auth.auth_url of clouds.yaml)"
     return Call("log in to", where, bad_request=InvalidSpec, not_found=AuthRefused)
 
 
-def _log_in_through(anonymous: keystone_session.Session, plugin: Any, cloud: Cloud) -> None:
+def _log_in_through(anonymous: keystone_session.Session, plugin: Any, cloud: CloudEntry) -> None:
     """Make the plugin send every login through a session that cannot request a token from the plugin.
 
     The plugin holds its lock during a login. After a 401, keystoneauth repeats the version discovery with a token, for
@@ -441,7 +443,7 @@ def _discover(connection: Connection, service: str) -> None:
         return
     unversioned = optional_service(connection, service)
     url = unversioned.get_endpoint() or ""
-    call = Call("discover", f"the API version of the {service} service at {tidy(url)}")
+    call = Call("discover", f"the API version of the {service} service at {sanitize(url)}")
     try:
         read(unversioned, url, call)
     except CinderbankError as error:
@@ -450,7 +452,7 @@ def _discover(connection: Connection, service: str) -> None:
     raise Unavailable(f"{call}: it named no supported version; check this URL in the catalog or in clouds.yaml")
 
 
-def whereabouts(connection: Connection) -> str:
+def describe_connection(connection: Connection) -> str:
     """Return the cloud, project and region as text for users. Sends no request while the token is valid."""
     auth: Any = connection.session.auth
     access = auth.get_access(connection.session)
@@ -461,53 +463,55 @@ def whereabouts(connection: Connection) -> str:
     return f"{auth.auth_url}, project {project}, region {region}"[:1024]
 
 
-def parsed_bytes(body: bytes | bytearray) -> int:
+def estimate_parsed_bytes(body: bytes | bytearray) -> int:
     """Return an upper limit of the memory that this JSON takes as text and as Python objects."""
     # One character beyond Latin-1 makes all of its text two or four times as long.
     width = 1 if body.isascii() and b"\\u" not in body else 4
     return 2 * width * len(body) + ITEM_BYTES * sum(body.count(each) for each in (b"[", b"{", b","))
 
 
-class _LargeAnswers:
+class _ResponseBudget:
     """Limits the memory of all responses that are in use. Small ones are always accepted. Thread-safe."""
 
     def __init__(self) -> None:
-        self._taken_bytes = 0
+        self._reserved_bytes = 0
         self._lock = threading.RLock()  # the garbage collector can call `_release` inside `try_reserve`
 
-    def has_room(self, response: requests.Response, size_bytes: int) -> bool:
+    def try_reserve(self, response: requests.Response, size_bytes: int) -> bool:
         """Reserve the memory until the response is garbage-collected. Return False if that would exceed a limit."""
-        if size_bytes <= SMALL_BYTES:
+        if size_bytes <= SMALL_RESPONSE_BYTES:
             return True
         with self._lock:
-            if size_bytes > PARSED_LIMIT_BYTES or self._taken_bytes + size_bytes > LARGE_ANSWERS_BYTES:
+            if size_bytes > MAX_PARSED_BYTES or self._reserved_bytes + size_bytes > MAX_TOTAL_PARSED_BYTES:
                 return False
-            self._taken_bytes += size_bytes
-        weakref.finalize(response, self._give_back, size_bytes)
+            self._reserved_bytes += size_bytes
+        weakref.finalize(response, self._release, size_bytes)
         return True
 
-    def _give_back(self, size_bytes: int) -> None:
+    def _release(self, size_bytes: int) -> None:
         with self._lock:
-            self._taken_bytes -= size_bytes
+            self._reserved_bytes -= size_bytes
 
 
-_LARGE = _LargeAnswers()
+_RESPONSE_BUDGET = _ResponseBudget()
 
 
 class _BoundedAdapter(keystone_session.TCPKeepAliveAdapter):
     """Limits the size of responses that are read into memory, refuses redirects, and connects to no denied address."""
 
-    def __init__(self, rate_limited_send: Paced) -> None:
-        self._paced = rate_limited_send
+    def __init__(self, rate_limited_send: RateLimitedSend) -> None:
+        self._rate_limited_send = rate_limited_send
         super().__init__()
 
     def init_poolmanager(self, *args: Any, **kwargs: Any) -> None:
         super().init_poolmanager(*args, **kwargs)
-        checked(self.poolmanager)
+        install_address_filter(self.poolmanager)
 
     def send(self, request: Any, *args: Any, **kwargs: Any) -> requests.Response:
         try:
-            response = self._paced(request.url, lambda: super(_BoundedAdapter, self).send(request, *args, **kwargs))
+            response = self._rate_limited_send(
+                request.url, lambda: super(_BoundedAdapter, self).send(request, *args, **kwargs)
+            )
         except requests.exceptions.ConnectionError as error:
             # It wraps the error of urllib3.
             reason = getattr(error.args[0] if error.args else None, "reason", None)
@@ -518,23 +522,23 @@ class _BoundedAdapter(keystone_session.TCPKeepAliveAdapter):
         if kwargs.get("stream") or (args and args[0]):
             return response
         with response:
-            response._content = _limited_body(response)
+            response._content = _read_limited_body(response)
         return response
 
 
-def _limited_body(response: requests.Response) -> bytes:
+def _read_limited_body(response: requests.Response) -> bytes:
     """Read the body like `Response.content`, but with limits for length, time and memory."""
     body, deadline = bytearray(), time.monotonic() + BODY_SECONDS
     try:
         while block := response.raw.read1(1 << 16, decode_content=True):
             body += block
-            if len(body) > ANSWER_LIMIT_BYTES:
-                raise ContentDecodingError(f"the response is longer than {ANSWER_LIMIT_BYTES} bytes")
+            if len(body) > MAX_RESPONSE_BYTES:
+                raise ContentDecodingError(f"the response is longer than {MAX_RESPONSE_BYTES} bytes")
             if time.monotonic() > deadline:
                 raise ContentDecodingError(f"the response has not ended after {BODY_SECONDS:.0f} s")
     except urllib3.exceptions.HTTPError as error:
         raise requests.exceptions.ConnectionError(error) from error
-    if not _LARGE.has_room(response, parsed_bytes(body)):
+    if not _RESPONSE_BUDGET.try_reserve(response, estimate_parsed_bytes(body)):
         raise ContentDecodingError(
             "the response would take too much memory, alone or together with concurrent responses"
         )
@@ -555,7 +559,7 @@ def _refuse_redirect(response: requests.Response) -> None:
     )
 
 
-def _bounded_http(rate_limited_send: Paced) -> requests.Session:
+def _bounded_http(rate_limited_send: RateLimitedSend) -> requests.Session:
     http = requests.Session()
     http.cookies.set_policy(DefaultCookiePolicy(allowed_domains=()))
     for scheme in ("http://", "https://"):
@@ -563,12 +567,12 @@ def _bounded_http(rate_limited_send: Paced) -> requests.Session:
     return http
 
 
-def _trusted_authorities(cloud: Cloud, cacert: Path | None) -> bool | str:
+def _tls_verify_option(cloud: CloudEntry, cacert: Path | None) -> bool | str:
     """Return `verify` for requests: False, True (the system's CAs), or a file with CAs that replaces them."""
     if cloud.insecure or not cloud.verify:
         return False
     if cacert is None:
-        if cloud.cacert and cloud.cacert not in SYSTEM_AUTHORITIES:
+        if cloud.cacert and cloud.cacert not in SYSTEM_CA_FILES:
             raise InvalidSpec(
                 f"clouds.yaml, cloud {cloud.name!r}: `cacert` names a file, which the operator does not"
                 " have; add the certificate itself to the Secret under the key `cacert`, and remove this entry"
@@ -581,26 +585,26 @@ def _trusted_authorities(cloud: Cloud, cacert: Path | None) -> bool | str:
     return str(cacert)
 
 
-def _region(cloud: Cloud, session: keystone_session.Session) -> CloudRegion:
+def _cloud_region(cloud: CloudEntry, session: keystone_session.Session) -> CloudRegion:
     """Return the configuration for a Connection: the SDK's defaults without its automatic retries, because its
     image_status_code_retries of 5 would also repeat PUTs."""
     config: dict[str, Any] = {key: value for key, value in get_defaults().items() if not key.endswith("_retries")}
     config["interface"] = cloud.interface
     for service, url in cloud.endpoint_overrides.items():
         key = service.replace("-", "_")
-        config[f"{key}_endpoint_override"] = _versioned(url, API_VERSIONS.get(service))
+        config[f"{key}_endpoint_override"] = _with_api_version(url, API_VERSIONS.get(service))
         if service in API_VERSIONS:
             config[f"{key}_api_version"] = API_VERSIONS[service]
     return CloudRegion(name=cloud.name, region_name=cloud.region_name, config=config, session=session)
 
 
-def _versioned(url: str, version: str | None) -> str:
+def _with_api_version(url: str, version: str | None) -> str:
     """Add a missing version to an endpoint override, which the SDK uses as it is if version discovery fails."""
     is_complete = version is None or re.search(r"/v\d[\d.]*(/|$)", urlsplit(url).path)
     return url if is_complete else f"{url.rstrip('/')}/v{version}/"
 
 
-def _check_catalogue(cloud: Cloud, session: keystone_session.Session) -> None:
+def _check_catalog(cloud: CloudEntry, session: keystone_session.Session) -> None:
     """Require a token for a project, both Cinder and Glance, and a region name if there are several regions."""
     auth: Any = session.auth
     access = auth.get_access(session)

@@ -15,7 +15,7 @@ from typing import Any
 from keystoneauth1.session import Session
 
 from cinderbank.errors import CinderbankError
-from cinderbank.openstack.http import Call, mapped
+from cinderbank.openstack.http import Call, translate_errors
 
 log = logging.getLogger(__name__)
 
@@ -37,7 +37,7 @@ class Token:
             if _is_fresh(auth.auth_ref):
                 return
             try:
-                with mapped(Call("renew", "the token")):
+                with translate_errors(Call("renew", "the token")):
                     # Not `invalidate`, which would leave the other threads without a token if the login fails.
                     auth.auth_ref = auth.get_auth_ref(self._session)
             except CinderbankError as error:

@@ -26,9 +26,16 @@ from typing import Any
 from openstack.config import loader
 from openstack.exceptions import SDKException
 
-from cinderbank.errors import InvalidSpec, naming
+from cinderbank.errors import InvalidSpec, prefix_errors
 from cinderbank.logs import redact
-from cinderbank.openstack.session import FILE_LIMIT_BYTES, OVERRIDES, SECRET_KEYS, auth_keys, clouds_of_text, known_in
+from cinderbank.openstack.session import (
+    ENDPOINT_OVERRIDES,
+    MAX_CLOUDS_FILE_BYTES,
+    SECRET_KEYS,
+    auth_keys,
+    parse_clouds_text,
+    recognized_keys,
+)
 from cinderbank.process import secret_files
 from cinderbank.text_files import read_text
 
@@ -38,8 +45,18 @@ FOLDERS = (".", "~/.config/openstack", "/etc/openstack")
 """The most common folders in which OpenStack's clients look for clouds.yaml."""
 VARIABLES = "the OS_* variables"
 
-_SETTINGS = ("auth_type", "region_name", "interface", "verify", "insecure", "cacert", "cert", "key", *OVERRIDES)
-_RIVALS = (
+_SETTINGS = (
+    "auth_type",
+    "region_name",
+    "interface",
+    "verify",
+    "insecure",
+    "cacert",
+    "cert",
+    "key",
+    *ENDPOINT_OVERRIDES,
+)
+_ALTERNATIVE_KEYS = (
     ("project_id", "project_name", "tenant_id", "tenant_name"),
     ("user_id", "username"),
     ("project_domain_id", "project_domain_name"),
@@ -65,22 +82,24 @@ def find_cloud(path: Path | None, name: str | None) -> UserCloud:
     variables = {key: value for key, value in variables.items() if value}
     cloud_name = name or variables.get("cloud")
     if "auth_url" in variables and not (cloud_name or path):
-        with naming(VARIABLES):
-            return UserCloud("openrc", _combined("openrc", {}, variables), None)
-    file = path or _first("clouds", variables.get("client_config_file"))
+        with prefix_errors(VARIABLES):
+            return UserCloud("openrc", _apply_variables("openrc", {}, variables), None)
+    file = path or _find_config_file("clouds", variables.get("client_config_file"))
     if file is None:
         raise InvalidSpec(
             f"there is no clouds.yaml in any of the directories {' '.join(FOLDERS)}; name it with --clouds-file, or"
             " source an openrc" + (" and unset OS_CLOUD" if variables.get("cloud") else "")
         )
-    chosen, entry = _entry_in(file, cloud_name, variables.get("client_secure_file"), searches=path is None)
-    used, warning = _applicable(entry, variables, is_option=bool(name or path))
-    with naming(f"{file}, cloud {chosen!r}"):
-        combined = _combined(chosen, entry, used)
+    chosen, entry = _load_entry(file, cloud_name, variables.get("client_secure_file"), searches=path is None)
+    used, warning = _applicable_variables(entry, variables, is_option=bool(name or path))
+    with prefix_errors(f"{file}, cloud {chosen!r}"):
+        combined = _apply_variables(chosen, entry, used)
     return UserCloud(chosen, combined, file, warning and f"{warning}: the cloud is {chosen!r} of {file}")
 
 
-def _first(stem: str, explicit_path: str | None = None, folders: tuple[str, ...] | None = None) -> Path | None:
+def _find_config_file(
+    stem: str, explicit_path: str | None = None, folders: tuple[str, ...] | None = None
+) -> Path | None:
     if explicit_path:
         return Path(os.path.expanduser(explicit_path))
     # The first folder of the SDK is the one that was current when it was imported.
@@ -91,37 +110,39 @@ def _first(stem: str, explicit_path: str | None = None, folders: tuple[str, ...]
     return None
 
 
-def _entry_in(path: Path, name: str | None, secure_file: str | None, *, searches: bool) -> tuple[str, Entry]:
-    clouds = (content := _read(path)).get("clouds")
+def _load_entry(path: Path, name: str | None, secure_file: str | None, *, searches: bool) -> tuple[str, Entry]:
+    clouds = (content := _read_config_file(path)).get("clouds")
     if not isinstance(clouds, dict) or not clouds:
-        found = known_in(islice(content, 50), ("clouds", "auth", "apiVersion", "public-clouds", "endpoint"))
+        found = recognized_keys(islice(content, 50), ("clouds", "auth", "apiVersion", "public-clouds", "endpoint"))
         raise InvalidSpec(f"{path}: there is no entry under `clouds`" + f"; found: {', '.join(found)}" * bool(found))
     name = name or (next(iter(clouds)) if len(clouds) == 1 else None)
     if name is None or not isinstance(clouds.get(name), dict):
         problem = f"{path} has no cloud {name!r}" if name else f"{path} has {len(clouds)} clouds"
         raise InvalidSpec(f"{problem}; choose one with --os-cloud: {', '.join(clouds)}")
-    secure = _first("secure", secure_file, (str(path.parent),)) or (_first("secure") if searches else None)
-    secure_clouds = _read(secure).get("clouds") if secure else None
+    secure = _find_config_file("secure", secure_file, (str(path.parent),)) or (
+        _find_config_file("secure") if searches else None
+    )
+    secure_clouds = _read_config_file(secure).get("clouds") if secure else None
     secure_entry = secure_clouds.get(name) if isinstance(secure_clouds, dict) else None
-    return name, _merged(clouds[name], secure_entry if isinstance(secure_entry, dict) else {})
+    return name, _deep_merge(clouds[name], secure_entry if isinstance(secure_entry, dict) else {})
 
 
-def _read(path: Path) -> dict[str, Any]:
-    text = read_text(path, 2 * FILE_LIMIT_BYTES)
+def _read_config_file(path: Path) -> dict[str, Any]:
+    text = read_text(path, 2 * MAX_CLOUDS_FILE_BYTES)
     if path.suffix == ".json":
         with suppress(ValueError, RecursionError):  # YAML has no tabs; it reports the other faults with their line
             text = json.dumps(json.loads(text))
     is_blank = all(line.lstrip()[:1] in ("", "#") for line in text.split("\n"))
-    return {} if is_blank else _merged({}, clouds_of_text(text, str(path)))
+    return {} if is_blank else _deep_merge({}, parse_clouds_text(text, str(path)))
 
 
-def unusable_variables() -> str:
+def unusable_variables_hint() -> str:
     """Return the end of a message that names the empty or misspelled OS_* variables with credentials, if any."""
     variables = {key[3:].lower(): value for key, value in os.environ.items() if key.startswith("OS_")}
     known_keys = auth_keys()
     notes = [
         f"; OS_{key.upper()} is set, but {'is empty' if key in known_keys else 'is not a known variable'}"
-        for key in known_in(variables, ("auth_url", "username", "application_credential_id", *SECRET_KEYS))
+        for key in recognized_keys(variables, ("auth_url", "username", "application_credential_id", *SECRET_KEYS))
         if key not in known_keys or not variables[key].strip()
     ]
     if "auth_url" not in variables and (found := sorted(variables.keys() & {"username", "application_credential_id"})):
@@ -129,18 +150,18 @@ def unusable_variables() -> str:
     return "".join(notes)
 
 
-def _merged(old: Mapping[str, Any], new: Mapping[str, Any]) -> Entry:
+def _deep_merge(old: Mapping[str, Any], new: Mapping[str, Any]) -> Entry:
     """Return `old` updated recursively with `new`. None values are skipped, because the SDK fails on them."""
     merged = dict(old)
     for key, value in new.items():
         if isinstance(value, dict):
-            merged[key] = _merged(merged[key] if isinstance(merged.get(key), dict) else {}, value)
+            merged[key] = _deep_merge(merged[key] if isinstance(merged.get(key), dict) else {}, value)
         elif value is not None:
             merged[key] = value
     return merged
 
 
-def _applicable(entry: Entry, variables: Mapping[str, str], *, is_option: bool) -> tuple[dict[str, str], str]:
+def _applicable_variables(entry: Entry, variables: Mapping[str, str], *, is_option: bool) -> tuple[dict[str, str], str]:
     """Return the variables that apply to this entry, and a warning about the others."""
     own = entry | (entry["auth"] if isinstance(entry.get("auth"), dict) else {})
     missing = {key: value for key, value in variables.items() if key in (*SECRET_KEYS, "cacert") and key not in own}
@@ -149,7 +170,7 @@ def _applicable(entry: Entry, variables: Mapping[str, str], *, is_option: bool) 
     if own.keys() & {"password", "application_credential_id", "application_credential_name"}:
         missing.pop("token", None)
     if "auth_url" in variables and own.keys() & {"auth_url", "profile"}:
-        is_same = _site(variables["auth_url"]) == _site(str(own.get("auth_url")))
+        is_same = _unversioned_url(variables["auth_url"]) == _unversioned_url(str(own.get("auth_url")))
         return missing if is_same else {}, "OS_AUTH_URL and the other variables of the openrc are not used"
     if is_option and "auth_url" not in variables:
         region = variables.get("region_name")
@@ -159,17 +180,17 @@ def _applicable(entry: Entry, variables: Mapping[str, str], *, is_option: bool) 
     return {key: value for key, value in variables.items() if key not in SECRET_KEYS or key not in own}, ""
 
 
-def _site(url: str) -> str:
+def _unversioned_url(url: str) -> str:
     return url.rstrip("/").removesuffix("/v3")
 
 
-def _combined(name: str, entry: Entry, variables: Mapping[str, str]) -> Entry:
+def _apply_variables(name: str, entry: Entry, variables: Mapping[str, str]) -> Entry:
     """Return the entry combined with the variables, its profile and its region. Raises InvalidSpec."""
     if not isinstance(entry.get("auth", {}), dict):
         raise InvalidSpec("`auth` is not a mapping")
     known_keys = auth_keys()
     auth = {key: value for key, value in variables.items() if key in known_keys}
-    replaced = {key for group in _RIVALS if auth.keys() & set(group) for key in group}
+    replaced = {key for group in _ALTERNATIVE_KEYS if auth.keys() & set(group) for key in group}
     entry = {key: value for key, value in entry.items() if key not in replaced}
     entry["auth"] = {key: value for key, value in entry.get("auth", {}).items() if key not in replaced} | auth
     renamed = {"endpoint_type": "interface", "auth_plugin": "auth_type"}
@@ -179,7 +200,7 @@ def _combined(name: str, entry: Entry, variables: Mapping[str, str]) -> Entry:
     for mapping in (entry, overrides):
         if "insecure" in mapping:  # the SDK knows only `true`
             mapping["insecure"] = str(str(mapping["insecure"]).lower() in ("true", "yes", "on", "1"))
-    config = _resolved(name, entry, overrides)
+    config = _resolve_with_sdk(name, entry, overrides)
     cloud = {key: config[key] for key in _SETTINGS if config.get(key) not in (None, "", False)}
     cloud = {
         key: value for key, value in cloud.items() if (key, value) not in (("interface", "public"), ("verify", True))
@@ -194,9 +215,9 @@ def _combined(name: str, entry: Entry, variables: Mapping[str, str]) -> Entry:
     return cloud
 
 
-def _resolved(name: str, entry: Entry, overrides: Mapping[str, Any]) -> Entry:
-    public = _first("clouds-public") if entry.keys() & {"profile", "cloud"} else None
-    files = {"clouds.json": {"clouds": {name: entry}}, "public.json": _read(public) if public else {}}
+def _resolve_with_sdk(name: str, entry: Entry, overrides: Mapping[str, Any]) -> Entry:
+    public = _find_config_file("clouds-public") if entry.keys() & {"profile", "cloud"} else None
+    files = {"clouds.json": {"clouds": {name: entry}}, "public.json": _read_config_file(public) if public else {}}
     contents = {file: json.dumps(content).encode() for file, content in files.items()}
     try:
         with secret_files(contents) as folder, warnings.catch_warnings(action="ignore"):

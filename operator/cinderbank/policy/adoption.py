@@ -19,29 +19,29 @@ from zoneinfo import ZoneInfo
 
 from cinderbank.backup.steps import BackupRequest
 from cinderbank.facts import VolumeId
-from cinderbank.policy.retention import Retention, judge
+from cinderbank.policy.retention import RetentionRules, evaluate_retention
 from cinderbank.policy.schedule import RunRules
-from cinderbank.policy.volume_selection import Attempt, Child, ChildState, child_name, read_run_label
-from cinderbank.ports.bank import Made
+from cinderbank.policy.volume_selection import Child, ChildState, RetryAttempt, child_name, read_run_label
+from cinderbank.ports.bank import BackupProvenance
 
-_DATED = re.compile(r"(.+)-[0-9a-f]{8}-[0-9a-f]{4}-[0-9]{14}")
-_run_time = lru_cache(maxsize=4096)(read_run_label)
-_attempt = lru_cache(maxsize=4096)(Attempt.read)
+_CHILD_NAME = re.compile(r"(.+)-[0-9a-f]{8}-[0-9a-f]{4}-[0-9]{14}")
+_parse_run_time = lru_cache(maxsize=4096)(read_run_label)
+_parse_attempt = lru_cache(maxsize=4096)(RetryAttempt.read)
 """Cached: parsing is slow, each reconciliation parses all earlier backups, and those of a run share their labels."""
 
 
-def group_of(name: str) -> str:
+def name_prefix_of(name: str) -> str:
     """Return a VolumeBackup's name without its volume and run suffix. All backups of a policy share this prefix."""
-    match = _DATED.fullmatch(name)
+    match = _CHILD_NAME.fullmatch(name)
     return match[1] if match else name
 
 
-def group_of_policy(policy: str) -> str:
-    return group_of(child_name(policy, VolumeId("00000000-0000"), datetime.fromisoformat("2000-01-01T00:00Z")))
+def name_prefix_of_policy(policy: str) -> str:
+    return name_prefix_of(child_name(policy, VolumeId("00000000-0000"), datetime.fromisoformat("2000-01-01T00:00Z")))
 
 
 @dataclass(frozen=True, slots=True)
-class Owner:
+class PolicyIdentity:
     """The properties by which a policy's backups are recognized in a bank."""
 
     namespace: str
@@ -55,17 +55,17 @@ class Owner:
     sources: Collection[str] = ()
     """The part of `volumes` that is known only as the source of a restore, which may have been a clone."""
 
-    def has_volume_of(self, made: Made) -> bool:
+    def has_volume_of(self, made: BackupProvenance) -> bool:
         is_clone = made.volume_id in self.sources and self.is_next_door(made)
         return made.volume_id in self.volumes and made.volume_id not in self.contested and not is_clone
 
-    def is_next_door(self, made: Made) -> bool:
+    def is_next_door(self, made: BackupProvenance) -> bool:
         """Return True if the backup is of a PVC in another namespace."""
         return made.claim.partition("/")[0] not in ("", self.namespace)
 
 
 @dataclass(frozen=True, slots=True)
-class Left:
+class OrphanedBackups:
     """The backups of a policy that have no VolumeBackup."""
 
     ours: Sequence[Child] = ()
@@ -73,33 +73,39 @@ class Left:
     unproven: int = 0
 
 
-def left_of(owner: Owner, site: str, found: Iterable[Made]) -> Left:
+def find_orphaned_backups(owner: PolicyIdentity, site: str, found: Iterable[BackupProvenance]) -> OrphanedBackups:
     """Return the backups in `found` that provably belong to the policy, and count the doubtful ones."""
     ours, unproven = list[Child](), 0
     for backup in found:
-        run_at, volume_id = _run_time(backup.name[-14:]), backup.volume_id
+        run_at, volume_id = _parse_run_time(backup.name[-14:]), backup.volume_id
         if backup.namespace not in ("", owner.namespace) or (backup.is_tagged and not backup.run):
             continue
         if run_at is None or backup.name != child_name(owner.name, volume_id, run_at):
             unproven += not backup.is_tagged and backup.name in ("", owner.backup_name) and volume_id in owner.volumes
         elif backup.namespace or owner.has_volume_of(backup):
             fields = backup.name, backup.backup_id, volume_id, run_at, ChildState.GOOD, max(run_at, backup.snapshot_at)
-            ours.append(Child(*fields, stored=(site, backup.backup_id), attempt=_attempt(backup.run), is_adopted=True))
+            ours.append(
+                Child(*fields, stored=(site, backup.backup_id), attempt=_parse_attempt(backup.run), is_adopted=True)
+            )
         else:
             is_theirs = volume_id in owner.contested or owner.is_next_door(backup)
             unproven += volume_id in owner.volumes or not is_theirs
-    return Left(ours, unproven)
+    return OrphanedBackups(ours, unproven)
 
 
-def outlived(retention: Retention, left: Sequence[Child], children: Iterable[Child], zone: ZoneInfo) -> set[str]:
+def find_probably_held(
+    retention: RetentionRules, left: Sequence[Child], children: Iterable[Child], zone: ZoneInfo
+) -> set[str]:
     """Return the names of the orphaned backups (`left`) that retention would have deleted before their VolumeBackups
     were lost. Something has kept them, probably a hold."""
     before = [*left, *(each for each in children if each.is_adopted)]
     rules = replace(retention, max_deletes_per_run=len(before), prunes_adopted=True, expired=frozenset())
-    return {each.child.name for each in judge(rules, before, zone) if not each.kept} & {each.name for each in left}
+    return {each.child.name for each in evaluate_retention(rules, before, zone) if not each.kept} & {
+        each.name for each in left
+    }
 
 
-def silent_at(rules: RunRules, backups: Iterable[Child]) -> datetime | None:
+def previous_owner_deadline(rules: RunRules, backups: Iterable[Child]) -> datetime | None:
     """Return the time by which the writer of the adopted backups has missed a full run, unless it writes a newer one.
     Until then it may be a live cluster that relies on them. None if no backup is adopted."""
     last = max((each.run_at for each in backups if each.is_adopted), default=None)
@@ -107,33 +113,35 @@ def silent_at(rules: RunRules, backups: Iterable[Child]) -> datetime | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Home:
+class NamespaceIdentity:
     """The namespace of a VolumeBackup. The UID distinguishes it from an earlier namespace with the same name."""
 
     name: str
     uid: str
     created_at: datetime
 
-    def has_made(self, made: Made) -> bool:
+    def has_made(self, made: BackupProvenance) -> bool:
         return made.namespace_uid == self.uid if made.namespace_uid else made.begun_at >= self.created_at
 
-    def lives_beside(self, backup: Made) -> bool:
+    def has_concurrent_writer(self, backup: BackupProvenance) -> bool:
         """Return True if another namespace made the backup while this one existed, and so is not its predecessor."""
         return not self.has_made(backup) and backup.begun_at >= self.created_at
 
 
 @dataclass(frozen=True, slots=True)
 class Predecessor:
-    made: Made
+    made: BackupProvenance
     is_certain: bool
     """True if the backup records the namespace and name of the VolumeBackup, and has the same source."""
 
 
-def predecessor(home: Home, name: str, request: BackupRequest, found: Iterable[Made]) -> Predecessor | None:
+def find_predecessor(
+    home: NamespaceIdentity, name: str, request: BackupRequest, found: Iterable[BackupProvenance]
+) -> Predecessor | None:
     """Return the last backup that a VolumeBackup of this name made before its namespace (`home`) was recreated. Return
     None if this namespace has made one since: a user who deletes and reapplies the object wants a new backup."""
 
-    def is_of_source(backup: Made) -> bool:
+    def is_of_source(backup: BackupProvenance) -> bool:
         if request.claim_name is not None:
             return backup.claim == f"{home.name}/{request.claim_name}"
         return backup.volume_id == request.volume_id or backup.volume_name == request.volume_name

@@ -7,15 +7,15 @@ from datetime import timedelta
 
 from cinderbank.durations import read_duration
 from cinderbank.errors import InvalidSpec
-from cinderbank.model import shown
+from cinderbank.model import short_repr
 
-AGE_FORM = "^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$"
+AGE_PATTERN = "^([1-9][0-9]{0,3}(h|d|w|mo|y)){1,5}$"
 AGE_ADVICE = "must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 1y6mo"
 
 
 def parse_age(text: str, field: str) -> timedelta:
     """Parse an age such as `90d`. Raise InvalidSpec, naming `field` and the value, if it is malformed."""
-    found = read_duration(text) if re.fullmatch(AGE_FORM, text) else None
+    found = read_duration(text) if re.fullmatch(AGE_PATTERN, text) else None
     if found is None:
-        raise InvalidSpec(f"{field} is {shown(text)}: {AGE_ADVICE}")
+        raise InvalidSpec(f"{field} is {short_repr(text)}: {AGE_ADVICE}")
     return found

@@ -24,13 +24,13 @@ from enum import IntEnum, auto
 
 from cinderbank.bank.catalog.membership import Membership
 from cinderbank.facts import VolumeId
-from cinderbank.policy.volume_selection import Child, ChildState, newest_good
+from cinderbank.policy.volume_selection import Child, ChildState, newest_good_backups
 
-Lines = Mapping[VolumeId, VolumeId]
+Lineages = Mapping[VolumeId, VolumeId]
 """Maps a volume to the volume whose history includes its backups: itself, or the restored volume that replaced it."""
 
 
-class Kind(IntEnum):
+class GroupKind(IntEnum):
     SERVER = auto()
     HOOKS = auto()
     FROZEN = auto()
@@ -40,7 +40,7 @@ class Kind(IntEnum):
     RESTORE = auto()
 
 
-BOUND = (Kind.SERVER, Kind.HOOKS)
+INTERDEPENDENT_KINDS = (GroupKind.SERVER, GroupKind.HOOKS)
 """The members of these groups are of little use without each other."""
 
 
@@ -48,35 +48,35 @@ BOUND = (Kind.SERVER, Kind.HOOKS)
 class ConsistencyGroup:
     """Good backups of one run, of which none is missing."""
 
-    kind: Kind
+    kind: GroupKind
     members: Sequence[Child]
     head: Child
     """The representative for retention: a member with a hold if there is one, else the one with the last snapshot."""
 
 
-def complete_groups(children: Iterable[Child], lines: Lines) -> list[ConsistencyGroup]:
+def complete_groups(children: Iterable[Child], lines: Lineages) -> list[ConsistencyGroup]:
     """Return the complete groups of every kind that occurs, the newest run first."""
     runs: dict[datetime, list[Child]] = defaultdict(list)
     for child in children:
         runs[child.run_at].append(child)
     groups: list[ConsistencyGroup] = []
-    kinds = _kinds_of([child for run in runs.values() for child in run])
+    kinds = _applicable_kinds([child for run in runs.values() for child in run])
     expected: set[VolumeId] = set()  # only an earlier run shows that a run has skipped a volume
     for _, run in sorted(runs.items()):
         present = {lines[each.volume_id] for each in run if each.volume_id in lines}
         expected |= present
-        for kind, members in _of_run(run, has_skipped=len(present) < len(expected)):
+        for kind, members in _groups_of_run(run, has_skipped=len(present) < len(expected)):
             if kind in kinds:
-                groups.append(_group(kind, members))
-    groups += _restorable(child for _, run in sorted(runs.items()) for child in run)
+                groups.append(_make_group(kind, members))
+    groups += _restorable_runs(child for _, run in sorted(runs.items()) for child in run)
     return sorted(groups, key=lambda each: each.head.run_at)[::-1]
 
 
-def _group(kind: Kind, members: Sequence[Child]) -> ConsistencyGroup:
+def _make_group(kind: GroupKind, members: Sequence[Child]) -> ConsistencyGroup:
     return ConsistencyGroup(kind, members, max(members, key=lambda each: (each.hold, each.point_at, each.name)))
 
 
-def _restorable(children: Iterable[Child]) -> Iterator[ConsistencyGroup]:
+def _restorable_runs(children: Iterable[Child]) -> Iterator[ConsistencyGroup]:
     """Yield the runs that a restore treats as complete. Other kinds cover servers and runs without a recorded size."""
     units: dict[object, dict[Membership, Child]] = defaultdict(dict)
     for each in children:
@@ -86,45 +86,47 @@ def _restorable(children: Iterable[Child]) -> Iterator[ConsistencyGroup]:
             units[member.unit][member] = each
     for unit in units.values():
         if next(iter(unit)).is_complete(unit):
-            yield _group(Kind.RESTORE, [*{each.volume_id: each for each in unit.values()}.values()])
+            yield _make_group(GroupKind.RESTORE, [*{each.volume_id: each for each in unit.values()}.values()])
 
 
-def _kinds_of(children: Sequence[Child]) -> set[Kind]:
-    found = {Kind.SET, Kind.RUN}
+def _applicable_kinds(children: Sequence[Child]) -> set[GroupKind]:
+    found = {GroupKind.SET, GroupKind.RUN}
     if any(each.server_volumes for each in children):
-        found.add(Kind.SERVER)
+        found.add(GroupKind.SERVER)
     if any(each.has_hooks for each in children):
-        found |= {Kind.HOOKS, Kind.FROZEN, Kind.CONSISTENT}
+        found |= {GroupKind.HOOKS, GroupKind.FROZEN, GroupKind.CONSISTENT}
     return found
 
 
-def _of_run(run: Sequence[Child], *, has_skipped: bool) -> Iterator[tuple[Kind, Sequence[Child]]]:
+def _groups_of_run(run: Sequence[Child], *, has_skipped: bool) -> Iterator[tuple[GroupKind, Sequence[Child]]]:
     good = {each.volume_id: each for each in run if each.state is ChildState.GOOD}
     sets: dict[str, list[Child]] = defaultdict(list)
     for child in good.values():
         sets[child.set_name or child.name].append(child)
         if not child.server_volumes:
-            yield Kind.SERVER, (child,)
+            yield GroupKind.SERVER, (child,)
         if not child.has_hooks:
-            yield from ((kind, (child,)) for kind in (Kind.HOOKS, Kind.FROZEN))
+            yield from ((kind, (child,)) for kind in (GroupKind.HOOKS, GroupKind.FROZEN))
         if child.is_consistent or not child.has_hooks:
-            yield Kind.CONSISTENT, (child,)
+            yield GroupKind.CONSISTENT, (child,)
     for volumes in dict.fromkeys(each.server_volumes for each in good.values()):
         if volumes and all(each in good for each in volumes):
-            yield Kind.SERVER, [good[each] for each in volumes]
+            yield GroupKind.SERVER, [good[each] for each in volumes]
     full_sets = [members for members in sets.values() if len(members) >= max(each.set_size for each in members)]
-    yield from ((Kind.SET, members) for members in full_sets)
+    yield from ((GroupKind.SET, members) for members in full_sets)
     if not has_skipped and sum(map(len, full_sets)) == len(run):
-        yield Kind.RUN, run
+        yield GroupKind.RUN, run
         if any(each.has_hooks for each in run):
-            yield Kind.HOOKS, run
+            yield GroupKind.HOOKS, run
         if all(each.is_consistent and not each.is_apart for each in run):
-            yield Kind.FROZEN, run
+            yield GroupKind.FROZEN, run
 
 
-def histories(groups: Iterable[ConsistencyGroup], lines: Lines) -> dict[tuple[Kind, VolumeId], list[ConsistencyGroup]]:
+def group_histories(
+    groups: Iterable[ConsistencyGroup], lines: Lineages
+) -> dict[tuple[GroupKind, VolumeId], list[ConsistencyGroup]]:
     """Return the groups of each kind and lineage (`lines`): one per run, in the given order."""
-    found: dict[tuple[Kind, VolumeId], list[ConsistencyGroup]] = defaultdict(list)
+    found: dict[tuple[GroupKind, VolumeId], list[ConsistencyGroup]] = defaultdict(list)
     for group in groups:
         for member in group.members:
             if member.volume_id in lines:
@@ -134,31 +136,33 @@ def histories(groups: Iterable[ConsistencyGroup], lines: Lines) -> dict[tuple[Ki
     return found
 
 
-def server_histories(groups: Iterable[ConsistencyGroup], lines: Lines) -> list[list[ConsistencyGroup]]:
+def server_histories(groups: Iterable[ConsistencyGroup], lines: Lineages) -> list[list[ConsistencyGroup]]:
     """Return the groups of each server, one per run, in the given order. A group is omitted only when restored volumes
     have replaced all its volumes in their lineages (`lines`), not when another server has the volumes."""
     found: dict[str, dict[datetime, ConsistencyGroup]] = defaultdict(dict)
     for group in groups:
         is_replaced = all(lines.get(each.volume_id, each.volume_id) != each.volume_id for each in group.members)
-        if group.kind is Kind.SERVER and not is_replaced:
+        if group.kind is GroupKind.SERVER and not is_replaced:
             for server_id in {each.server_id for each in group.members} - {""}:
                 found[server_id].setdefault(group.head.run_at, group)
     return [list(runs.values()) for runs in found.values()]
 
 
-def relied_on(children: Iterable[Child], lines: Lines, volumes: Collection[VolumeId]) -> list[Child]:
+def newest_group_members(children: Iterable[Child], lines: Lineages, volumes: Collection[VolumeId]) -> list[Child]:
     """Return the backups in the newest complete groups of `volumes`. Retention relies on them to delete older ones."""
     wanted = {lines.get(each) for each in volumes}
-    found = histories(complete_groups(children, lines), lines)
+    found = group_histories(complete_groups(children, lines), lines)
     newest = dict.fromkeys(history[0] for (_, lineage), history in found.items() if lineage in wanted)
     return list({each.name: each for group in newest for each in group.members}.values())
 
 
-def recovery_points(children: Iterable[Child], lines: Lines) -> dict[VolumeId, Child]:
+def recovery_points(children: Iterable[Child], lines: Lineages) -> dict[VolumeId, Child]:
     """Return each volume's newest good backup whose server group and hook group are complete."""
     backups = list(children)
-    complete: dict[Kind, set[str]] = {kind: set() for kind in _kinds_of(backups) if kind in BOUND}
+    complete: dict[GroupKind, set[str]] = {
+        kind: set() for kind in _applicable_kinds(backups) if kind in INTERDEPENDENT_KINDS
+    }
     for group in complete_groups(backups, lines) if complete else ():
         if group.kind in complete:
             complete[group.kind].update(each.name for each in group.members)
-    return newest_good(each for each in backups if all(each.name in names for names in complete.values()))
+    return newest_good_backups(each for each in backups if all(each.name in names for names in complete.values()))

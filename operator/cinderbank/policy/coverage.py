@@ -20,13 +20,13 @@ from datetime import datetime
 
 from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.lineage import ORIGIN, RESTORE_UID, RESTORED_FROM
-from cinderbank.policy.consistency_groups import Lines
-from cinderbank.policy.volume_selection import Child, Identity, Selection, identity_of, protectable
+from cinderbank.policy.consistency_groups import Lineages
+from cinderbank.policy.volume_selection import Child, Selection, VolumeIdentity, identity_of, protectable_ids
 
 
 @dataclass(frozen=True, slots=True)
 class Coverage:
-    lines: Lines = field(default_factory=dict)
+    lines: Lineages = field(default_factory=dict)
     """The lineages of the volumes to which retention applies."""
     lost: tuple[VolumeFacts, ...] = ()
     released: frozenset[VolumeId] = frozenset()
@@ -35,12 +35,12 @@ class Coverage:
     """The PVC of each bound volume, as namespace/name."""
 
     @property
-    def watched(self) -> Lines:
+    def watched(self) -> Lineages:
         """Return the lineages including the lost volumes, whose last groups must stay complete."""
         return {**self.lines, **{each.id: each.id for each in self.lost}}
 
 
-def judge_coverage(
+def evaluate_coverage(
     volumes: Sequence[VolumeFacts],
     selection: Selection,
     children: Sequence[Child],
@@ -52,9 +52,9 @@ def judge_coverage(
 ) -> Coverage:
     """Classify the volumes that the policy no longer selects as lost (they still need backups) or released. `listed`
     are the volumes that the status names as selected or lost; they may have no backup."""
-    usable, selected = protectable(volumes), {each.id for each in selection.volumes}
+    usable, selected = protectable_ids(volumes), {each.id for each in selection.volumes}
     present = {each.id: each for each in volumes if each.id in usable}
-    identities, last_run = _known(children, listed, present, claims)
+    identities, last_run = _identities_and_last_runs(children, listed, present, claims)
     first_run = {each.volume_id: each.run_at for each in sorted(children, key=lambda c: c.run_at, reverse=True)}
     bound = {pvc: volume_id for volume_id, pvc in claims.items()}
     restored: dict[str, list[VolumeFacts]] = defaultdict(list)
@@ -77,7 +77,9 @@ def judge_coverage(
         related = {each.id: each for source in (identity.origin, volume_id) for each in restored.get(source, ())}
         # A volume that is still bound to a PVC is in use, even if it has restored copies.
         copies = [] if volume_id in claims else [each for each in related.values() if each.id != volume_id]
-        new_ids = [each.id for each in copies if each.id in selected and identity.is_called(_identity(each, claims))]
+        new_ids = [
+            each.id for each in copies if each.id in selected and identity.is_called(_current_identity(each, claims))
+        ]
         is_idle = volume_id not in present or present[volume_id].status == "available"
         at, new_id = (
             last_run.get(volume_id),
@@ -101,7 +103,7 @@ def judge_coverage(
         same_name = {
             each.id
             for each in candidates
-            if _is_namesake(identity, _identity(each, claims)) and (each.id in later or not identity.claim)
+            if _has_same_name(identity, _current_identity(each, claims)) and (each.id in later or not identity.claim)
         }
         if not same_name & selected:
             wanted |= same_name
@@ -112,26 +114,26 @@ def judge_coverage(
     return Coverage(lineages, tuple(present[each] for each in sorted(lost)), now_released, claims)
 
 
-def _is_namesake(one: Identity, other: Identity) -> bool:
+def _has_same_name(one: VolumeIdentity, other: VolumeIdentity) -> bool:
     """Return True if both have the same PVC or name, or both have neither, like the volumes that Nova creates."""
     return one.is_called(other) or not any((one.name, one.claim, other.name, other.claim))
 
 
-def _known(
+def _identities_and_last_runs(
     children: Iterable[Child],
     listed: Collection[VolumeId],
     present: Mapping[VolumeId, VolumeFacts],
     pvcs: Mapping[VolumeId, str],
-) -> tuple[dict[VolumeId, Identity], dict[VolumeId, datetime]]:
+) -> tuple[dict[VolumeId, VolumeIdentity], dict[VolumeId, datetime]]:
     oldest_first = sorted(children, key=lambda each: each.run_at)
     last_run = {each.volume_id: each.run_at for each in oldest_first}
     recorded = {each.volume_id: each.identity for each in oldest_first if each.identity is not None}
     identities = {}
     for each in (*last_run, *listed):
-        current = _identity(present[each], pvcs) if each in present else Identity(each)
+        current = _current_identity(present[each], pvcs) if each in present else VolumeIdentity(each)
         identities[each] = current if each in pvcs else recorded.get(each, current)
     return identities, last_run
 
 
-def _identity(volume: VolumeFacts, pvcs: Mapping[VolumeId, str]) -> Identity:
+def _current_identity(volume: VolumeFacts, pvcs: Mapping[VolumeId, str]) -> VolumeIdentity:
     return identity_of(volume.id, volume.name, volume.metadata, pvcs.get(volume.id, ""))

@@ -16,9 +16,9 @@ from itertools import islice
 from cinderbank.errors import format_names
 from cinderbank.facts import Condition, VolumeId
 from cinderbank.policy.schedule import CronSchedule
-from cinderbank.policy.volume_selection import Child, ChildState, last_by_volume, newest_good
+from cinderbank.policy.volume_selection import Child, ChildState, last_by_volume, newest_good_backups
 
-BATCH = 20
+MAX_DRILL_BATCH = 20
 """Maximum number of drills to create, and of old ones to delete, per reconciliation."""
 
 
@@ -33,7 +33,7 @@ class DrillPlan:
 
 
 @dataclass(frozen=True, slots=True)
-class Runs:
+class RunInterval:
     """A distance between two backups of a volume, counted in runs."""
 
     count: int
@@ -57,17 +57,17 @@ class DrillHistory:
     failed: int = 0
 
 
-ONLY_THE_LAST = DrillHistory()
+KEEP_LAST_DRILL = DrillHistory()
 
 
 def plan_drills(
-    interval: timedelta | Runs,
+    interval: timedelta | RunInterval,
     most_at_once: int,
     children: Iterable[Child],
     drills: Sequence[Child],
     selected: Collection[VolumeId],
     now: datetime,
-    history: DrillHistory = ONLY_THE_LAST,
+    history: DrillHistory = KEEP_LAST_DRILL,
 ) -> DrillPlan:
     """Decide which drills to create and to delete. With `most_at_once` 0, none is created."""
     # Ignore objects from the future, which were created while the clock was wrong.
@@ -77,9 +77,9 @@ def plan_drills(
     for child in children:
         per_volume[child.volume_id].append(child)
     due = []
-    for volume_id, child in newest_good(children).items():
+    for volume_id, child in newest_good_backups(children).items():
         drill = last.get(volume_id)
-        if isinstance(interval, Runs):
+        if isinstance(interval, RunInterval):
             is_due = drill is None or interval.lie_between(drill, child, per_volume[volume_id])
         else:
             is_due = drill is None or child.run_at - drill.run_at >= interval
@@ -88,7 +88,7 @@ def plan_drills(
     working = sum(each.state is ChildState.WORKING for each in drills)
     busy = {volume_id for volume_id, drill in last.items() if drill.state is ChildState.WORKING}
     startable = [child for _, volume_id, child in sorted(due) if volume_id not in busy]
-    start = tuple(startable[: max(0, min(BATCH, most_at_once - working))])
+    start = tuple(startable[: max(0, min(MAX_DRILL_BATCH, most_at_once - working))])
     ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
     kept = {each.name for each in last_by_volume(ended).values()}
     counts: Counter[tuple[VolumeId, ChildState]] = Counter()
@@ -96,24 +96,26 @@ def plan_drills(
         counts[each.volume_id, each.state] += 1
         if counts[each.volume_id, each.state] <= (history.passed if each.state is ChildState.GOOD else history.failed):
             kept.add(each.name)
-    return DrillPlan(start, len(due) - len(start), tuple(each for each in ended if each.name not in kept)[:BATCH])
+    return DrillPlan(
+        start, len(due) - len(start), tuple(each for each in ended if each.name not in kept)[:MAX_DRILL_BATCH]
+    )
 
 
-def drilled(drills: Sequence[Child], selected: Collection[VolumeId], waiting: int) -> Condition:
+def drilled_condition(drills: Sequence[Child], selected: Collection[VolumeId], waiting: int) -> Condition:
     """Return the Drilled condition, from each selected volume's last drill and all drills that found a difference."""
     different = [each for each in drills if each.state is ChildState.DIFFERENT]
     ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
     last = [each for each in last_by_volume(ended).values() if each.volume_id in selected]
     if different:
-        message = f"{_named(different)} restored data that differs from the backup"
+        message = f"{_format_drills(different)} restored data that differs from the backup"
         return Condition("Drilled", "False", "DrillFoundDifference", message)
     failed = [each for each in last if each.state is ChildState.FAILED]
     if failed:
-        message = f"{_named(failed)} could not run ({failed[0].reason}); later drills are still created"
+        message = f"{_format_drills(failed)} could not run ({failed[0].reason}); later drills are still created"
         return Condition("Drilled", "False", "DrillFailed", message)
     stuck = [each for each in drills if each.state is ChildState.WORKING and each.reason]
     if stuck and waiting:
-        message = f"{_named(stuck)} cannot continue ({stuck[0].reason}), and {waiting} more drills wait for it"
+        message = f"{_format_drills(stuck)} cannot continue ({stuck[0].reason}), and {waiting} more drills wait for it"
         return Condition("Drilled", "False", "DrillWaits", message)
     if not last:
         return Condition("Drilled", "Unknown", "NoDrillYet", "no drill has finished yet")
@@ -126,5 +128,5 @@ def drilled(drills: Sequence[Child], selected: Collection[VolumeId], waiting: in
     return Condition("Drilled", "True", "DrillsPassed", message)
 
 
-def _named(drills: Sequence[Child]) -> str:
+def _format_drills(drills: Sequence[Child]) -> str:
     return f"VolumeRestore {format_names(sorted(each.name for each in drills), most=3)}"

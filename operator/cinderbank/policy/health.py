@@ -9,22 +9,22 @@ from datetime import datetime
 from cinderbank.errors import format_names
 from cinderbank.facts import Condition, VolumeId
 from cinderbank.policy.coverage import Coverage
-from cinderbank.policy.volume_selection import Child, ChildState, Selection, last_by_volume, newest_good
+from cinderbank.policy.volume_selection import Child, ChildState, Selection, last_by_volume, newest_good_backups
 
-MOST_NAMED = 3
+MAX_NAMES_SHOWN = 3
 
 
-def not_covered(selection: Selection, coverage: Coverage) -> tuple[str, str] | None:
+def coverage_problem(selection: Selection, coverage: Coverage) -> tuple[str, str] | None:
     """Return reason and message if the policy does not back up a volume that it should."""
     if selection.unseen:
-        names = _some(f"{pvc} ({volume_id})" for volume_id, pvc in selection.unseen.items())
+        names = _format_list(f"{pvc} ({volume_id})" for volume_id, pvc in selection.unseen.items())
         return "ClaimsNotInProject", (
             f"selected PVCs are not backed up, because the project does not have their volumes: {names}. Use"
             " credentials of their project in spec.template.spec.cloudCredentialsRef, or add them to"
             " spec.selector.exclude"
         )
     if coverage.lost:
-        names = _some(f"{each.id} ({coverage.claims.get(each.id, each.name[:100])})" for each in coverage.lost)
+        names = _format_list(f"{each.id} ({coverage.claims.get(each.id, each.name[:100])})" for each in coverage.lost)
         return "VolumesLost", (
             f"volumes still exist, but spec.selector no longer matches them: {names}. Restore their labels, name or"
             " server, or select them; if they need no backups, add them to spec.selector.exclude.volumeIDs"
@@ -32,13 +32,15 @@ def not_covered(selection: Selection, coverage: Coverage) -> tuple[str, str] | N
     return None
 
 
-def backups_succeeded(
+def backups_succeeded_condition(
     children: Iterable[Child], selected: Collection[VolumeId], repeat_at: datetime | None
 ) -> tuple[Condition, bool]:
     """Return the BackupsSucceeded condition, and whether a user must act: a backup is Stalled or has failed again."""
     backups = sorted((each for each in children if each.volume_id in selected), key=lambda each: each.run_at)
     if stuck := [each for each in backups if each.state is ChildState.WORKING and each.reason]:
-        message = f"VolumeBackups cannot continue: {_named(stuck)}; their Stalled condition explains what to do"
+        message = (
+            f"VolumeBackups cannot continue: {_format_backups(stuck)}; their Stalled condition explains what to do"
+        )
         return Condition("BackupsSucceeded", "False", "BackupsStalled", message), True
     ended: dict[VolumeId, list[Child]] = defaultdict(list)
     for each in backups:
@@ -47,29 +49,31 @@ def backups_succeeded(
     if failed := [runs for runs in ended.values() if runs[-1].state is ChildState.FAILED]:
         recurs = any(runs[-1].attempt or (len(runs) > 1 and runs[-2].state is ChildState.FAILED) for runs in failed)
         advice = "a new spec.trigger runs the policy now" if repeat_at is None else f"next retry at {repeat_at:%FT%TZ}"
-        message = f"the last backup of {len(failed)} volumes failed: {_named(runs[-1] for runs in failed)}; {advice}"
+        message = (
+            f"the last backup of {len(failed)} volumes failed: {_format_backups(runs[-1] for runs in failed)}; {advice}"
+        )
         return Condition("BackupsSucceeded", "False", "BackupsFailed", message), recurs
     if lost := [runs[-1] for runs in ended.values() if runs[-1].state is ChildState.LOST]:
         message = (
             f"the last backup of {len(lost)} volumes is missing from the bank, damaged, or not readable with its keys:"
-            f" {_named(lost)}; a new spec.trigger runs the policy now"
+            f" {_format_backups(lost)}; a new spec.trigger runs the policy now"
         )
         return Condition("BackupsSucceeded", "False", "BackupLost", message), False
     if canceled := [each for each in last_by_volume(backups).values() if each.is_canceled]:
-        return Condition("BackupsSucceeded", "Unknown", "Canceled", f"canceled: {_named(canceled)}"), False
+        return Condition("BackupsSucceeded", "Unknown", "Canceled", f"canceled: {_format_backups(canceled)}"), False
     if not ended or len(ended) < len(selected):
         return Condition("BackupsSucceeded", "Unknown", "NoBackupYet", "not every volume has a backup yet"), False
     return Condition("BackupsSucceeded", "True", "Completed", "the last backup of every volume is good"), False
 
 
-def consistent(children: Iterable[Child], selected: Collection[VolumeId]) -> Condition:
+def consistent_condition(children: Iterable[Child], selected: Collection[VolumeId]) -> Condition:
     """Return the condition Consistent of a policy with hooks. Runs that have not ended do not count."""
     backups = [each for each in children if each.volume_id in selected]
     running = {each.run_at for each in backups if each.state is ChildState.WORKING}
-    ended = newest_good(each for each in backups if each.run_at not in running)
+    ended = newest_good_backups(each for each in backups if each.run_at not in running)
     newest = [each for each in ended.values() if each.has_hooks]
     if failed := [each for each in newest if not each.is_consistent]:
-        message = f"the hooks failed for {_named(failed)}; their Consistent condition explains why"
+        message = f"the hooks failed for {_format_backups(failed)}; their Consistent condition explains why"
         return Condition("Consistent", "False", "HooksFailed", message)
     if len({(each.run_at, each.set_name) for each in newest}) > 1 or any(each.is_apart for each in newest):
         message = (
@@ -81,9 +85,9 @@ def consistent(children: Iterable[Child], selected: Collection[VolumeId]) -> Con
     return Condition("Consistent", "True", "HooksHeld", "the newest backups of all volumes are from the same freeze")
 
 
-def _named(children: Iterable[Child]) -> str:
-    return _some(f"{each.name} ({each.reason[:64]})" if each.reason else each.name for each in children)
+def _format_backups(children: Iterable[Child]) -> str:
+    return _format_list(f"{each.name} ({each.reason[:64]})" if each.reason else each.name for each in children)
 
 
-def _some(texts: Iterable[str]) -> str:
-    return format_names(sorted(texts), most=MOST_NAMED)
+def _format_list(texts: Iterable[str]) -> str:
+    return format_names(sorted(texts), most=MAX_NAMES_SHOWN)

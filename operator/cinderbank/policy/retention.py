@@ -33,13 +33,20 @@ from math import inf
 from zoneinfo import ZoneInfo
 
 from cinderbank.facts import VolumeId
-from cinderbank.policy.consistency_groups import BOUND, Kind, Lines, complete_groups, histories, server_histories
+from cinderbank.policy.consistency_groups import (
+    INTERDEPENDENT_KINDS,
+    GroupKind,
+    Lineages,
+    complete_groups,
+    group_histories,
+    server_histories,
+)
 from cinderbank.policy.volume_selection import Child, ChildState
 
-LEAST_DELETES_PER_RUN = 10
+MIN_DELETES_PER_RUN = 10
 
 
-class Why(StrEnum):
+class RetentionReason(StrEnum):
     HELD = "Held"
     MIN_GOOD = "MinGood"
     LAST = "Last"
@@ -65,25 +72,29 @@ class Why(StrEnum):
     VOLUME_GONE = "VolumeGone"
 
 
-PERIODS: Mapping[Why, str] = {
-    Why.HOURLY: "%Y%m%d%H%z",
-    Why.DAILY: "%Y%m%d",
-    Why.WEEKLY: "%G%V",
-    Why.MONTHLY: "%Y%m",
-    Why.YEARLY: "%Y",
+PERIOD_FORMATS: Mapping[RetentionReason, str] = {
+    RetentionReason.HOURLY: "%Y%m%d%H%z",
+    RetentionReason.DAILY: "%Y%m%d",
+    RetentionReason.WEEKLY: "%G%V",
+    RetentionReason.MONTHLY: "%Y%m",
+    RetentionReason.YEARLY: "%Y",
 }
 """Formats that give the period of a time in the policy's time zone. The UTC offset distinguishes the two hours that a
 clock shows twice."""
 
-OTHERS = {ChildState.WORKING: Why.WORKING, ChildState.LOST: Why.LOST}
-OF_KIND = {Kind.SERVER: Why.WHOLE_SERVER, Kind.FROZEN: Why.CONSISTENT, Kind.CONSISTENT: Why.CONSISTENT}
+STATE_REASONS = {ChildState.WORKING: RetentionReason.WORKING, ChildState.LOST: RetentionReason.LOST}
+GROUP_REASONS = {
+    GroupKind.SERVER: RetentionReason.WHOLE_SERVER,
+    GroupKind.FROZEN: RetentionReason.CONSISTENT,
+    GroupKind.CONSISTENT: RetentionReason.CONSISTENT,
+}
 
 
 @dataclass(frozen=True, slots=True)
-class Retention:
+class RetentionRules:
     """The retention rules of a policy. If no keep rule is set, or all are 0, nothing is deleted."""
 
-    keep: Mapping[Why, int]
+    keep: Mapping[RetentionReason, int]
     """The keep rules that are set, for LAST and the periods."""
     min_good: int = 1
     failed_last: int = 3
@@ -100,20 +111,20 @@ class Retention:
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class RetentionVerdict:
     child: Child
     kept: bool
-    why: tuple[Why, ...]
+    why: tuple[RetentionReason, ...]
 
 
-def judge(
-    retention: Retention,
+def evaluate_retention(
+    retention: RetentionRules,
     children: Iterable[Child],
     zone: ZoneInfo,
     deleted_in_run: int = 0,
-    needed: Mapping[str, Why] | Collection[str] = (),
-    lines: Lines | None = None,
-) -> tuple[Verdict, ...]:
+    needed: Mapping[str, RetentionReason] | Collection[str] = (),
+    lines: Lineages | None = None,
+) -> tuple[RetentionVerdict, ...]:
     """Decide about each backup. Returns those to delete, oldest first, then those to keep, newest first.
 
     Backups that are already being deleted are not returned. `deleted_in_run` is the number that was deleted since the
@@ -124,26 +135,31 @@ def judge(
     for child in children:
         per_volume[(lines or {}).get(child.volume_id, child.volume_id)].append(child)
     verdicts = [
-        Verdict(v.child, True, (Why.ADOPTED,))
+        RetentionVerdict(v.child, True, (RetentionReason.ADOPTED,))
         if not v.kept and v.child.is_adopted and not retention.prunes_adopted
         else v
         for lineage, backups in per_volume.items()
-        for v in (_of_expired(backups) if lineage in retention.expired else _of_volume(retention, backups, zone))
+        for v in (
+            _evaluate_expired(backups) if lineage in retention.expired else _evaluate_volume(retention, backups, zone)
+        )
     ]
-    together = needed if isinstance(needed, Mapping) else dict.fromkeys(needed, Why.WHOLE_SERVER)
-    keep = {**dict.fromkeys(retention.not_owned, Why.NOT_OWNER), **together}
+    together = needed if isinstance(needed, Mapping) else dict.fromkeys(needed, RetentionReason.WHOLE_SERVER)
+    keep = {**dict.fromkeys(retention.not_owned, RetentionReason.NOT_OWNER), **together}
     verdicts = [
-        Verdict(v.child, True, (keep[v.child.name],)) if not v.kept and v.child.name in keep else v for v in verdicts
+        RetentionVerdict(v.child, True, (keep[v.child.name],)) if not v.kept and v.child.name in keep else v
+        for v in verdicts
     ]
-    max_deletes = limit_of(retention, len(per_volume)).max_deletes_per_run or 0
-    deleted = sorted((v for v in verdicts if not v.kept), key=_failed_first)
+    max_deletes = with_delete_limit(retention, len(per_volume)).max_deletes_per_run or 0
+    deleted = sorted((v for v in verdicts if not v.kept), key=_deletion_order)
     allowed = max(0, max_deletes - deleted_in_run)
-    deferred = [Verdict(v.child, True, (Why.DELETES_LIMITED,)) for v in deleted[allowed:]]
-    kept = sorted([v for v in verdicts if v.kept] + deferred, key=_age, reverse=True)
+    deferred = [RetentionVerdict(v.child, True, (RetentionReason.DELETES_LIMITED,)) for v in deleted[allowed:]]
+    kept = sorted([v for v in verdicts if v.kept] + deferred, key=_age_order, reverse=True)
     return (*deleted[:allowed], *kept)
 
 
-def needed_together(retention: Retention, children: Iterable[Child], zone: ZoneInfo, lines: Lines) -> dict[str, Why]:
+def backups_in_kept_groups(
+    retention: RetentionRules, children: Iterable[Child], zone: ZoneInfo, lines: Lineages
+) -> dict[str, RetentionReason]:
     """Return the reason to keep each backup, by name, that a complete group needs. The kept groups are each volume's
     newest of every kind, and the server and hook groups that the rules keep.
 
@@ -151,90 +167,97 @@ def needed_together(retention: Retention, children: Iterable[Child], zone: ZoneI
     runs.
     """
     groups = complete_groups(children, lines)
-    by_volume = histories(groups, lines)
-    bound = [runs for (kind, _), runs in by_volume.items() if kind in BOUND and any(len(it.members) > 1 for it in runs)]
+    by_volume = group_histories(groups, lines)
+    bound = [
+        runs
+        for (kind, _), runs in by_volume.items()
+        if kind in INTERDEPENDENT_KINDS and any(len(it.members) > 1 for it in runs)
+    ]
     kept = {history[0] for history in by_volume.values()}
     unexpired = (each for each in groups if not all(it.volume_id in retention.expired for it in each.members))
     for history in (*bound, *server_histories(unexpired, lines)):
         reasons = _keep_reasons(retention, [each.head for each in history], zone)
         kept.update(each for each in history if reasons[each.head.name])
     return {
-        member.name: OF_KIND.get(group.kind, Why.WHOLE_SET)
+        member.name: GROUP_REASONS.get(group.kind, RetentionReason.WHOLE_SET)
         for group in sorted(kept, key=lambda each: each.kind, reverse=True)
         for member in group.members
         if len(group.members) > 1
-        or (group.kind is Kind.SERVER and member.server_id)
-        or (group.kind is Kind.CONSISTENT and member.is_consistent)
+        or (group.kind is GroupKind.SERVER and member.server_id)
+        or (group.kind is GroupKind.CONSISTENT and member.is_consistent)
     }
 
 
-def limit_of(retention: Retention, volumes: int) -> Retention:
+def with_delete_limit(retention: RetentionRules, volumes: int) -> RetentionRules:
     """Return the rules with max_deletes_per_run set; its default depends on the number of volumes."""
     if retention.max_deletes_per_run is not None:
         return retention
-    return replace(retention, max_deletes_per_run=max(LEAST_DELETES_PER_RUN, 2 * volumes))
+    return replace(retention, max_deletes_per_run=max(MIN_DELETES_PER_RUN, 2 * volumes))
 
 
-def _failed_first(verdict: Verdict) -> tuple[bool, datetime, str]:
+def _deletion_order(verdict: RetentionVerdict) -> tuple[bool, datetime, str]:
     """Return a sort key that puts failed backups first, as they have no data in the bank, and then the oldest."""
-    return verdict.child.state is not ChildState.FAILED, *_age(verdict)
+    return verdict.child.state is not ChildState.FAILED, *_age_order(verdict)
 
 
-def _age(verdict: Verdict) -> tuple[datetime, str]:
+def _age_order(verdict: RetentionVerdict) -> tuple[datetime, str]:
     return verdict.child.point_at, verdict.child.name
 
 
-def _of_expired(children: list[Child]) -> list[Verdict]:
+def _evaluate_expired(children: list[Child]) -> list[RetentionVerdict]:
     ended = (each for each in children if each.state in (ChildState.GOOD, ChildState.FAILED))
     return [
-        *(Verdict(c, True, (OTHERS[c.state],)) for c in children if c.state in OTHERS),
-        *(Verdict(c, c.hold, (Why.HELD if c.hold else Why.VOLUME_GONE,)) for c in ended),
+        *(RetentionVerdict(c, True, (STATE_REASONS[c.state],)) for c in children if c.state in STATE_REASONS),
+        *(
+            RetentionVerdict(c, c.hold, (RetentionReason.HELD if c.hold else RetentionReason.VOLUME_GONE,))
+            for c in ended
+        ),
     ]
 
 
-def _of_volume(retention: Retention, children: list[Child], zone: ZoneInfo) -> list[Verdict]:
+def _evaluate_volume(retention: RetentionRules, children: list[Child], zone: ZoneInfo) -> list[RetentionVerdict]:
     newest_first = sorted(children, key=lambda c: (c.point_at, c.name), reverse=True)
     good = [c for c in newest_first if c.state is ChildState.GOOD]
     failed = [c for c in newest_first if c.state is ChildState.FAILED]
     bad = [c for c in newest_first if c.state in (ChildState.FAILED, ChildState.LOST)]
-    verdicts = [Verdict(c, True, (OTHERS[c.state],)) for c in newest_first if c.state in OTHERS]
+    verdicts = [RetentionVerdict(c, True, (STATE_REASONS[c.state],)) for c in newest_first if c.state in STATE_REASONS]
     newest_failed = bool(bad) and (not good or bad[0].point_at > good[0].point_at)
     reasons = _keep_reasons(retention, good, zone)
     for child in good:
         kept_for = reasons[child.name]
         if not kept_for and newest_failed:
-            kept_for = [Why.NEWEST_FAILED]
-        verdicts.append(Verdict(child, bool(kept_for), tuple(kept_for) or (Why.NO_RULE_KEEPS_IT,)))
+            kept_for = [RetentionReason.NEWEST_FAILED]
+        verdicts.append(RetentionVerdict(child, bool(kept_for), tuple(kept_for) or (RetentionReason.NO_RULE_KEEPS_IT,)))
     for number, child in enumerate(failed):
-        reason = Why.FAILED_LAST if number < retention.failed_last else Why.OLD_FAILURE
+        reason = RetentionReason.FAILED_LAST if number < retention.failed_last else RetentionReason.OLD_FAILURE
         if child.hold:
-            reason = Why.HELD
-        elif reason is Why.OLD_FAILURE and number == 0 and newest_failed:
-            reason = Why.NEWEST_FAILED  # it shows why the older backups stay
-        verdicts.append(Verdict(child, reason is not Why.OLD_FAILURE, (reason,)))
+            reason = RetentionReason.HELD
+        elif reason is RetentionReason.OLD_FAILURE and number == 0 and newest_failed:
+            reason = RetentionReason.NEWEST_FAILED  # it shows why the older backups stay
+        verdicts.append(RetentionVerdict(child, reason is not RetentionReason.OLD_FAILURE, (reason,)))
     return verdicts
 
 
-def _keep_reasons(retention: Retention, good: list[Child], zone: ZoneInfo) -> dict[str, list[Why]]:
+def _keep_reasons(retention: RetentionRules, good: list[Child], zone: ZoneInfo) -> dict[str, list[RetentionReason]]:
     """Return the rules that keep each backup, by its name. `good` must be sorted newest first."""
-    reasons: dict[str, list[Why]] = {child.name: [] for child in good}
+    reasons: dict[str, list[RetentionReason]] = {child.name: [] for child in good}
     runs: set[tuple[VolumeId, datetime]] = set()
     for child in good:
         # A run counts once, however often it was retried.
         rank = inf if (child.volume_id, child.first_run_at) in runs else len(runs)
         runs.add((child.volume_id, child.first_run_at))
         if child.hold:
-            reasons[child.name].append(Why.HELD)
+            reasons[child.name].append(RetentionReason.HELD)
         if not any(retention.keep.values()) and retention.within is None:
-            reasons[child.name].append(Why.NO_RULE)
+            reasons[child.name].append(RetentionReason.NO_RULE)
         elif rank < retention.min_good:
-            reasons[child.name].append(Why.MIN_GOOD)
-        if rank < retention.keep.get(Why.LAST, 0):
-            reasons[child.name].append(Why.LAST)
+            reasons[child.name].append(RetentionReason.MIN_GOOD)
+        if rank < retention.keep.get(RetentionReason.LAST, 0):
+            reasons[child.name].append(RetentionReason.LAST)
         newest_at = min(good[0].point_at, retention.now or good[0].point_at)
         if retention.within is not None and newest_at - child.point_at <= retention.within:
-            reasons[child.name].append(Why.WITHIN)
-    for period, time_format in PERIODS.items():
+            reasons[child.name].append(RetentionReason.WITHIN)
+    for period, time_format in PERIOD_FORMATS.items():
         buckets: set[str] = set()
         for child in good:
             if len(buckets) >= retention.keep.get(period, 0):
@@ -247,10 +270,10 @@ def _keep_reasons(retention: Retention, good: list[Child], zone: ZoneInfo) -> di
     return reasons
 
 
-def _keep_consistent_attempts(good: list[Child], reasons: dict[str, list[Why]]) -> None:
+def _keep_consistent_attempts(good: list[Child], reasons: dict[str, list[RetentionReason]]) -> None:
     """Also keep the consistent attempt of each kept run, so that a retry with failed hooks cannot displace it."""
     consistent = {(each.volume_id, each.first_run_at): each for each in reversed(good) if each.is_consistent}
     for child in good:
         best = consistent.get((child.volume_id, child.first_run_at))
         if best and reasons[child.name] and not reasons[best.name]:
-            reasons[best.name].append(Why.CONSISTENT)
+            reasons[best.name].append(RetentionReason.CONSISTENT)

@@ -11,30 +11,30 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from cinderbank.facts import VolumeId
-from cinderbank.policy.schedule import Judged, Run, RunRules
-from cinderbank.policy.volume_selection import Attempt, Child, ChildState, last_by_volume, newest_good
+from cinderbank.policy.schedule import Run, RunDecision, RunRules
+from cinderbank.policy.volume_selection import Child, ChildState, RetryAttempt, last_by_volume, newest_good_backups
 
-GROWTH = 4
-LEAST_GAP = timedelta(minutes=1)
+BACKOFF_FACTOR = 4
+MIN_RETRY_GAP = timedelta(minutes=1)
 """The time from a retry to the next retry or run, in which the watch must report the retry's backups."""
 
 
 @dataclass(frozen=True, slots=True)
-class Repeat:
+class PendingRetry:
     volumes: Sequence[VolumeId]
-    attempt: Attempt
+    attempt: RetryAttempt
     due_at: datetime
     lasts: timedelta
     """How long the last good backups of these volumes took."""
 
 
-def pending_repeats(
+def pending_retries(
     limit: int, delay: timedelta, units: Iterable[Sequence[VolumeId]], children: Sequence[Child]
-) -> list[Repeat]:
+) -> list[PendingRetry]:
     """Return a retry for each unit (volumes that need each other) whose last backups have all ended and include a
     failed one, up to `limit` retries. A backup that was canceled or is being deleted prevents the retry."""
     last = last_by_volume(children)
-    good, retries = newest_good(children), []
+    good, retries = newest_good_backups(children), []
     for volumes in units:
         members = [last[each] for each in volumes if each in last]
         if not any(each.state is ChildState.FAILED for each in members):
@@ -46,21 +46,25 @@ def pending_repeats(
         if done < limit:
             ended_at = max(newest.run_at, *(each.ended_at or each.run_at for each in members))
             durations = [c.ended_at - c.point_at for each in volumes if (c := good.get(each)) and c.ended_at]
-            attempt = Attempt(newest.first_run_at, done + 1)
-            retries.append(Repeat(volumes, attempt, ended_at + delay * GROWTH**done, max([LEAST_GAP, *durations])))
+            attempt = RetryAttempt(newest.first_run_at, done + 1)
+            retries.append(
+                PendingRetry(
+                    volumes, attempt, ended_at + delay * BACKOFF_FACTOR**done, max([MIN_RETRY_GAP, *durations])
+                )
+            )
     return retries
 
 
-def due_in(run: Run, repeats: Iterable[Repeat], rules: RunRules) -> dict[VolumeId, Attempt]:
+def attempts_due_in(run: Run, repeats: Iterable[PendingRetry], rules: RunRules) -> dict[VolumeId, RetryAttempt]:
     """Return the attempt of each volume whose retry is due in `run` and can end before the next scheduled run."""
     scheduled_at = rules.timetable.next_after(run.at)
     due = (each for each in repeats if each.due_at <= run.at <= scheduled_at - each.lasts)
     return {volume_id: each.attempt for each in due for volume_id in each.volumes}
 
 
-def with_repeat(
-    judged: Judged, rules: RunRules, repeats: Iterable[Repeat], children: Iterable[Child], now: datetime
-) -> tuple[Judged, datetime | None]:
+def with_due_retry(
+    judged: RunDecision, rules: RunRules, repeats: Iterable[PendingRetry], children: Iterable[Child], now: datetime
+) -> tuple[RunDecision, datetime | None]:
     """Start a retry run in the decision if one is due and no run is active. Else also return when the next is due."""
     memory, earliest = judged.memory, now.replace(microsecond=0)
     if memory.run is not None or rules.suspend:
@@ -68,7 +72,7 @@ def with_repeat(
     if (last := memory.last_repeat_at) is not None:
         if all(each.run_at != last for each in children):
             return judged, None  # its backups were refused, or are not reported yet: no label counts that attempt
-        earliest = max(earliest, last + LEAST_GAP)
+        earliest = max(earliest, last + MIN_RETRY_GAP)
     # The next run would skip the volumes of a retry that is still running.
     scheduled_at = judged.next_at - rules.jitter
     times = [at for each in repeats if (at := max(earliest, each.due_at)) <= scheduled_at - each.lasts]

@@ -23,16 +23,16 @@ class RpoVerdict:
     """When the next volume becomes late without a new backup; None if all are late already."""
 
 
-def counted_from(volume: VolumeFacts, newest: Child | None, since: datetime) -> datetime:
+def rpo_start_time(volume: VolumeFacts, newest: Child | None, since: datetime) -> datetime:
     return newest.point_at if newest is not None else max(since, volume.created_at or since)
 
 
-def judge_rpo(
+def evaluate_rpo(
     rpo: timedelta, volumes: Iterable[VolumeFacts], newest: Mapping[VolumeId, Child], now: datetime, since: datetime
 ) -> RpoVerdict | None:
     """Check each volume against the RPO; return None if there are no volumes. Without a backup, a volume is late only
     once `rpo` has passed since both the policy (`since`) and the volume were created."""
-    starts = [(counted_from(each, newest.get(each.id), since), each) for each in volumes]
+    starts = [(rpo_start_time(each, newest.get(each.id), since), each) for each in volumes]
     if not starts:
         return None
     deadlines = [at + rpo for at, _ in starts if now - at <= rpo]

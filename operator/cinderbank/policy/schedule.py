@@ -45,13 +45,13 @@ ALIASES = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
 }
-LONGEST_CRON = 128
-MOST_MISSED = 1000
+MAX_CRON_LENGTH = 128
+MAX_MISSED_RUNS = 1000
 """Maximum number of missed runs that are counted at once; a schedule of every minute misses 43,200 in a month."""
 
 _FIELDS = re.compile(r"[0-9A-Za-z*,/#-]+( +[0-9A-Za-z*,/#-]+){4}")
 _ZONE = re.compile(r"[A-Za-z0-9_+-]{1,32}(/[A-Za-z0-9_+-]{1,32}){0,3}")
-_WINDOWS = tuple(timedelta(hours=hours) for hours in (1, 25, 24 * 32, 24 * 367, 24 * 366 * 9))
+_SEARCH_WINDOWS = tuple(timedelta(hours=hours) for hours in (1, 25, 24 * 32, 24 * 367, 24 * 366 * 9))
 _LATEST = datetime.max.replace(tzinfo=UTC) - timedelta(days=366 * 60)
 _EARLIEST = datetime(1970, 1, 2, tzinfo=UTC)
 
@@ -70,12 +70,12 @@ class CronSchedule:
         """Yield all times later than `after`, in order and without end."""
         after = min(max(after, _EARLIEST), _LATEST).astimezone(UTC)
         if self.cron.split()[1] == "*":
-            return self._every_hour(after)
-        return self._named_hours(after)
+            return self._times_in_every_hour(after)
+        return self._times_at_named_hours(after)
 
     def latest(self, after: datetime, until: datetime) -> datetime | None:
         """Return the last scheduled time in (after, until], or None. A long interval takes no longer to search."""
-        for window in _WINDOWS:
+        for window in _SEARCH_WINDOWS:
             start = max(after, until - window)
             found = None
             for at in self.times_after(start):
@@ -86,67 +86,67 @@ class CronSchedule:
                 return found
         return None
 
-    def _named_hours(self, after: datetime) -> Iterator[datetime]:
+    def _times_at_named_hours(self, after: datetime) -> Iterator[datetime]:
         last = after
-        for wall in CronSim(self.cron, self._wall(after)):
-            at = self._instant(wall)
+        for wall in CronSim(self.cron, self._to_wall_time(after)):
+            at = self._to_utc(wall)
             if at > last:  # two skipped times give the same result, and a day's second 2:30 is later than its first
                 last = at
                 yield at
 
-    def _every_hour(self, after: datetime) -> Iterator[datetime]:
+    def _times_in_every_hour(self, after: datetime) -> Iterator[datetime]:
         """Yield every matching time, one UTC offset after the other."""
-        offset = self._offset(after)
+        offset = self._utc_offset(after)
         while True:
             for wall in CronSim(self.cron, (after + offset).replace(tzinfo=None)):
                 at = (wall - offset).replace(tzinfo=UTC)
-                if (found := self._offset(at)) != offset:
+                if (found := self._utc_offset(at)) != offset:
                     # the offset changes in between: continue there, including that second
-                    after, offset = self._jump(after, at) - timedelta(seconds=1), found
+                    after, offset = self._find_offset_change(after, at) - timedelta(seconds=1), found
                     break
                 yield at
                 after = at
 
-    def _instant(self, wall: datetime) -> datetime:
+    def _to_utc(self, wall: datetime) -> datetime:
         """Return the first time at which the clock shows `wall`, or the end of the gap that skips it."""
         at = wall.replace(tzinfo=self.zone, fold=0).astimezone(UTC)
-        if self._wall(at) == wall:
+        if self._to_wall_time(at) == wall:
             return at
         earlier = wall.replace(tzinfo=self.zone, fold=1).astimezone(UTC)
-        return self._jump(min(at, earlier), max(at, earlier))
+        return self._find_offset_change(min(at, earlier), max(at, earlier))
 
-    def _jump(self, before: datetime, after: datetime) -> datetime:
+    def _find_offset_change(self, before: datetime, after: datetime) -> datetime:
         """Return the first second in (before, after] with the same offset as `after`."""
         low, high = int(before.timestamp()), int(after.timestamp())
-        offset = self._offset(after)
+        offset = self._utc_offset(after)
         while high - low > 1:
             middle = (low + high) // 2
-            if self._offset(datetime.fromtimestamp(middle, UTC)) == offset:
+            if self._utc_offset(datetime.fromtimestamp(middle, UTC)) == offset:
                 high = middle
             else:
                 low = middle
         return datetime.fromtimestamp(high, UTC)
 
-    def _wall(self, at: datetime) -> datetime:
+    def _to_wall_time(self, at: datetime) -> datetime:
         return at.astimezone(self.zone).replace(tzinfo=None, fold=0)
 
-    def _offset(self, at: datetime) -> timedelta:
+    def _utc_offset(self, at: datetime) -> timedelta:
         return at.astimezone(self.zone).utcoffset() or timedelta()
 
 
 @lru_cache(maxsize=1024)
-def read_timetable(cron: str, zone_name: str, field: str = "spec.schedule") -> CronSchedule:
+def parse_schedule(cron: str, zone_name: str, field: str = "spec.schedule") -> CronSchedule:
     """Parse a cron expression. Raise InvalidSpec if it is malformed or never matches, or the time zone is unknown."""
     zone = _read_zone(zone_name)
     expression = ALIASES.get(cron.strip().lower(), " ".join(cron.split()))
-    if len(cron) > LONGEST_CRON or not _FIELDS.fullmatch(expression):
-        raise _wrong(field, cron, "it does not have five fields")
+    if len(cron) > MAX_CRON_LENGTH or not _FIELDS.fullmatch(expression):
+        raise _schedule_error(field, cron, "it does not have five fields")
     try:
         found = next(CronSim(expression, datetime(2024, 1, 1)), None)  # noqa: DTZ001 - of a wall clock
     except (CronSimError, ValueError, TypeError) as error:
-        raise _wrong(field, cron, str(error)) from None
+        raise _schedule_error(field, cron, str(error)) from None
     if found is None:
-        raise _wrong(field, cron, "this date does not exist")
+        raise _schedule_error(field, cron, "this date does not exist")
     return CronSchedule(expression, zone)
 
 
@@ -163,9 +163,9 @@ def _read_zone(name: str) -> ZoneInfo:
     )
 
 
-def _wrong(field: str, cron: str, problem: str) -> InvalidSpec:
+def _schedule_error(field: str, cron: str, problem: str) -> InvalidSpec:
     return InvalidSpec(
-        f"{field} is {cron[:LONGEST_CRON]!r}: {problem}; write minute, hour, day of month, month and"
+        f"{field} is {cron[:MAX_CRON_LENGTH]!r}: {problem}; write minute, hour, day of month, month and"
         " day of week, such as '30 2 * * *', or one of @hourly, @daily, @weekly, @monthly",
         reason="InvalidSchedule",
     )
@@ -181,7 +181,7 @@ def jitter_of(uid: str, most: timedelta) -> timedelta:
 
 
 @dataclass(frozen=True, slots=True)
-class Due:
+class ScheduleResult:
     at: datetime | None
     """The scheduled time to run now; None if no run is due."""
     missed: int
@@ -192,7 +192,7 @@ class Due:
     """The next scheduled time, without jitter."""
 
 
-def due(
+def evaluate_schedule(
     timetable: CronSchedule,
     judged_until: datetime,
     now: datetime,
@@ -200,21 +200,21 @@ def due(
     jitter: timedelta = timedelta(),
     deadline: timedelta | None = None,
     suspended: bool = False,
-) -> Due:
+) -> ScheduleResult:
     """Return the run that is due since the last evaluation (`judged_until`), and the number of missed runs. Of several
     past times only the last is run, as all would back up the same data. It is missed too if it is overdue by more than
     `deadline`. Times during a suspension are neither run nor missed."""
     last = timetable.latest(judged_until, now - jitter)
     if last is None:
-        return Due(None, 0, judged_until, timetable.next_after(judged_until))
+        return ScheduleResult(None, 0, judged_until, timetable.next_after(judged_until))
     following = timetable.next_after(last)
     if suspended:
-        return Due(None, 0, last, following)
+        return ScheduleResult(None, 0, last, following)
     passed = takewhile(lambda at: at < last, timetable.times_after(judged_until))
-    missed = sum(1 for _ in islice(passed, MOST_MISSED))
+    missed = sum(1 for _ in islice(passed, MAX_MISSED_RUNS))
     if deadline is not None and now - jitter - last > deadline:
-        return Due(None, missed + 1, last, following)
-    return Due(last, missed, last, following)
+        return ScheduleResult(None, missed + 1, last, following)
+    return ScheduleResult(last, missed, last, following)
 
 
 # Runs of a policy: decides when one starts, which backups it still has to create, and when it is done.
@@ -222,7 +222,7 @@ def due(
 # A run is written to the status before its first VolumeBackup is created, and the name of a VolumeBackup follows from
 # policy, volume and run. So after a restart the missing ones are created, and none twice.
 
-CLOCK_SLACK = timedelta(hours=1)
+MAX_CLOCK_SKEW = timedelta(hours=1)
 """If the status records an evaluation of the schedule further in the future than this, the clock was wrong then."""
 
 
@@ -265,7 +265,7 @@ class RunMemory:
 
 
 @dataclass(frozen=True, slots=True)
-class Judged:
+class RunDecision:
     memory: RunMemory
     began: bool
     """True if `memory` has a new run, which must be stored before anything is created."""
@@ -277,7 +277,7 @@ class Judged:
     """Set if the schedule had been evaluated up to this time, far in the future. Evaluation restarts from now."""
 
 
-def judge_runs(
+def decide_run(
     rules: RunRules,
     memory: RunMemory,
     children: Sequence[Child],
@@ -285,14 +285,14 @@ def judge_runs(
     now: datetime,
     *,
     selected: bool = True,
-) -> Judged:
+) -> RunDecision:
     """Decide whether a run starts now. While a run is active no other one starts, and the schedule is evaluated again
     when it is done. If no volume is `selected` none starts: a scheduled run is missed, and a trigger waits until there
     is a volume."""
-    memory = _restored(rules, memory, children, created_at, now)
+    memory = _recover_state(rules, memory, children, created_at, now)
     until, ahead_until = memory.judged_until, None
     assert until is not None
-    if until > now + CLOCK_SLACK:
+    if until > now + MAX_CLOCK_SKEW:
         # a time that is reached again creates nothing twice, as backups are named after their run
         until, ahead_until = now, until
         memory = replace(memory, judged_until=until)
@@ -303,8 +303,8 @@ def judge_runs(
         memory = replace(memory, run=None)
     if memory.run is not None:
         following = rules.timetable.next_after(until)
-        return Judged(memory, False, 0, following + rules.jitter, ahead_until)
-    verdict = due(
+        return RunDecision(memory, False, 0, following + rules.jitter, ahead_until)
+    verdict = evaluate_schedule(
         rules.timetable, until, now, jitter=rules.jitter, deadline=rules.starting_deadline, suspended=rules.suspend
     )
     memory = replace(memory, judged_until=verdict.judged_until)
@@ -313,17 +313,17 @@ def judge_runs(
     if missed:
         memory = replace(memory, missed=memory.missed + missed, last_missed_at=verdict.judged_until)
     if not selected:
-        return Judged(memory, False, missed, next_at, ahead_until)
+        return RunDecision(memory, False, missed, next_at, ahead_until)
     run = None if verdict.at is None else Run(verdict.at)
     if rules.trigger and rules.trigger != memory.last_trigger:
         # One run serves both the trigger and a due schedule, and keeps the scheduled time and name.
         run = Run(now.replace(microsecond=0) if run is None else run.at, rules.trigger)
     if run is not None:
         memory = replace(memory, run=run, last_run_at=run.at, deleted_in_run=0, last_repeat_at=None)
-    return Judged(memory, run is not None, missed, next_at, ahead_until)
+    return RunDecision(memory, run is not None, missed, next_at, ahead_until)
 
 
-def _restored(
+def _recover_state(
     rules: RunRules, memory: RunMemory, children: Sequence[Child], created_at: datetime, now: datetime
 ) -> RunMemory:
     """Return `memory` with missing values derived from the existing VolumeBackups, after the status was lost or the
@@ -354,7 +354,7 @@ class Concurrency(StrEnum):
     REPLACE = "Replace"
 
 
-MOST_AT_WORK = 10
+MAX_RUNNING_BACKUPS = 10
 """Maximum number of running backups of one volume, if there may be several."""
 
 
@@ -363,13 +363,13 @@ def plan_run(
 ) -> RunPlan:
     created = {child.volume_id for child in children if child.run_at == run.at}
     working = Counter(child.volume_id for child in children if child.state is ChildState.WORKING)
-    limit = 1 if concurrency is Concurrency.FORBID else MOST_AT_WORK
+    limit = 1 if concurrency is Concurrency.FORBID else MAX_RUNNING_BACKUPS
     busy = {volume_id for volume_id, count in working.items() if count >= limit}
     todo = [volume_id for volume_id in selected if volume_id not in created]
     return RunPlan(tuple(each for each in todo if each not in busy), tuple(each for each in todo if each in busy))
 
 
-def ended(memory: RunMemory) -> RunMemory:
+def with_run_ended(memory: RunMemory) -> RunMemory:
     """Return the persisted state after the current run has created all its backups."""
     trigger = None if memory.run is None else memory.run.trigger
     return replace(memory, run=None, last_trigger=trigger or memory.last_trigger)

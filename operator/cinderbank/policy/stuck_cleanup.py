@@ -8,33 +8,35 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Mapping, Sequence
 
-from cinderbank.facts import QuotaLeft, VolumeFacts, VolumeId
+from cinderbank.facts import FreeQuota, VolumeFacts, VolumeId
 from cinderbank.policy.volume_selection import Child
-from cinderbank.runs.quota import Need, Part, shortage
+from cinderbank.runs.quota import Allocation, QuotaNeed, find_shortage
 
 
-def leftovers_of(volumes: Iterable[VolumeFacts], children: Iterable[Child]) -> dict[VolumeId, list[Need]]:
+def leftovers_by_volume(volumes: Iterable[VolumeFacts], children: Iterable[Child]) -> dict[VolumeId, list[QuotaNeed]]:
     """Return the quota of the resources that each volume's backups have failed to delete, oldest backup first."""
-    by_id, found = {each.id: each for each in volumes}, dict[VolumeId, list[Need]]()
-    for child in sorted((each for each in children if each.left_kinds), key=lambda each: each.run_at):
+    by_id, found = {each.id: each for each in volumes}, dict[VolumeId, list[QuotaNeed]]()
+    for child in sorted((each for each in children if each.leftover_kinds), key=lambda each: each.run_at):
         if (volume := by_id.get(child.volume_id)) is not None:
-            found.setdefault(volume.id, []).append(need_of(volume, child.left_kinds))
+            found.setdefault(volume.id, []).append(quota_held_by(volume, child.leftover_kinds))
     return found
 
 
-def need_of(volume: VolumeFacts, left_kinds: Container[str]) -> Need:
+def quota_held_by(volume: VolumeFacts, left_kinds: Container[str]) -> QuotaNeed:
     """Return the quota that one backup of this volume holds with its leftover resources (`left_kinds`)."""
-    snapshot, clone = (Part.WANTED if kind in left_kinds else Part.NONE for kind in ("snapshot", "volume"))
-    return Need(volume.size_gib, volume.volume_type, snapshot, clone)
+    snapshot, clone = (Allocation.WANTED if kind in left_kinds else Allocation.NONE for kind in ("snapshot", "volume"))
+    return QuotaNeed(volume.size_gib, volume.volume_type, snapshot, clone)
 
 
-def without_room(leftovers: Mapping[VolumeId, Sequence[Need]], quota: QuotaLeft | None) -> frozenset[VolumeId]:
+def volumes_lacking_quota(
+    leftovers: Mapping[VolumeId, Sequence[QuotaNeed]], quota: FreeQuota | None
+) -> frozenset[VolumeId]:
     """Return the volumes whose leftovers make a run skip them. Volumes with the fewest leftovers get quota first."""
     needed, skipped = [need for needs in leftovers.values() for need in needs], set()
     for volume_id in sorted(leftovers, key=lambda each: (len(leftovers[each]), each)):
         # The new backup counts twice: for the quota that it takes, and for the quota that must stay free.
         total = [*needed, leftovers[volume_id][-1], leftovers[volume_id][-1]]
-        if shortage(quota, total) is None:
+        if find_shortage(quota, total) is None:
             needed = total
         else:
             skipped.add(volume_id)

@@ -12,7 +12,7 @@ from fnmatch import fnmatchcase
 from hashlib import blake2b
 
 from cinderbank.facts import BackupId, ServerFacts, VolumeFacts, VolumeId
-from cinderbank.lineage import claim_of, origin_of
+from cinderbank.lineage import origin_volume_id, source_pvc
 from cinderbank.runs.intents import is_temporary
 
 # Selection of volumes.
@@ -20,10 +20,10 @@ from cinderbank.runs.intents import is_temporary
 # A volume is selected if any part of the selector matches it and no part of `exclude` does. Temporary volumes of our
 # backups and drills are never selected, nor are volumes that are being created or deleted.
 
-MOST_CLAIMS = 5000
+MAX_SELECTED_PVCS = 5000
 """If a selector matches more PVCs, the first by name are used and the status reports it."""
 
-PASSING_STATUSES = frozenset({"creating", "deleting", "error_deleting"})
+TRANSIENT_STATUSES = frozenset({"creating", "deleting", "error_deleting"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +46,7 @@ class Pattern:
 
 
 @dataclass(frozen=True, slots=True)
-class Claimed:
+class PvcVolumes:
     volumes: frozenset[VolumeId] = frozenset()
     cut: bool = False
     """True if more than `MAX_SELECTED_PVCS` PVCs match, so that `volumes` is truncated."""
@@ -73,7 +73,7 @@ class Selection:
         return next((each for each in self.servers if volume_id in each.volume_ids), None)
 
 
-def select(
+def select_volumes(
     volumes: Iterable[VolumeFacts], include: Pattern, exclude: Pattern, *, claims_cut: bool = False
 ) -> Selection:
     present: set[VolumeId] = set()
@@ -82,7 +82,7 @@ def select(
         present.add(volume.id)
         if is_temporary(volume) or exclude.matches(volume):
             excluded.append(volume.id)
-        elif volume.status not in PASSING_STATUSES and include.matches(volume):
+        elif volume.status not in TRANSIENT_STATUSES and include.matches(volume):
             chosen.append(volume)
     return Selection(
         tuple(sorted(chosen, key=lambda each: each.id)),
@@ -92,17 +92,17 @@ def select(
     )
 
 
-def within(volumes: Iterable[VolumeFacts], most: int, known: Collection[VolumeId]) -> tuple[VolumeId, ...]:
+def limit_volumes(volumes: Iterable[VolumeFacts], most: int, known: Collection[VolumeId]) -> tuple[VolumeId, ...]:
     """Return the ids of at most `most` volumes. `known` volumes, which have backups already, come first, so that new
     volumes never displace them; then the first by id."""
     ids = sorted((each.id for each in volumes), key=lambda each: (each not in known, each))
     return tuple(sorted(ids[:most]))
 
 
-def protectable(volumes: Iterable[VolumeFacts]) -> frozenset[VolumeId]:
+def protectable_ids(volumes: Iterable[VolumeFacts]) -> frozenset[VolumeId]:
     """Return all volumes that a policy could select; the report of unprotected volumes is based on them."""
     return frozenset(
-        volume.id for volume in volumes if not is_temporary(volume) and volume.status not in PASSING_STATUSES
+        volume.id for volume in volumes if not is_temporary(volume) and volume.status not in TRANSIENT_STATUSES
     )
 
 
@@ -122,11 +122,11 @@ SELECTOR_LABEL = "cinderbank.io/selector"
 REPEAT_LABEL = "cinderbank.io/repeat"
 """`RUN-NUMBER`: the run that this backup retries, and the number of the retry."""
 
-LONGEST_NAME = 63
+MAX_NAME_LENGTH = 63
 DRILL_SUFFIX = "-drill"
-_RUN_FORM = "%Y%m%d%H%M%S"
+_RUN_FORMAT = "%Y%m%d%H%M%S"
 _LABEL = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?")
-_VOLUME_PART = 13
+_VOLUME_ID_CHARS = 13
 """Number of characters of the volume's UUID in a name: 48 bits, enough to distinguish the volumes of a project."""
 
 
@@ -145,7 +145,7 @@ class ChildState(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
+class VolumeIdentity:
     """What identifies a volume across restores: the first volume of its lineage, its name and its PVC."""
 
     origin: str
@@ -153,18 +153,18 @@ class Identity:
     claim: str = ""
     """namespace/name"""
 
-    def is_called(self, other: Identity) -> bool:
+    def is_called(self, other: VolumeIdentity) -> bool:
         """Return True if both have the same PVC or, without PVCs, the same name."""
         return self.claim == other.claim and bool(self.claim or (self.name and self.name == other.name))
 
 
-def identity_of(volume_id: str, name: str, metadata: Mapping[str, str], claim: str = "") -> Identity:
-    claim = claim or "/".join(claim_of({}, metadata) or ())
-    return Identity(*map(sys.intern, (origin_of(volume_id, metadata), name, claim)))
+def identity_of(volume_id: str, name: str, metadata: Mapping[str, str], claim: str = "") -> VolumeIdentity:
+    claim = claim or "/".join(source_pvc({}, metadata) or ())
+    return VolumeIdentity(*map(sys.intern, (origin_volume_id(volume_id, metadata), name, claim)))
 
 
 @dataclass(frozen=True, slots=True)
-class Attempt:
+class RetryAttempt:
     """The value of REPEAT_LABEL."""
 
     run_at: datetime
@@ -174,7 +174,7 @@ class Attempt:
         return f"{run_label(self.run_at)}-{self.number}"
 
     @classmethod
-    def read(cls, label: str) -> Attempt | None:
+    def read(cls, label: str) -> RetryAttempt | None:
         run, _, number = label.partition("-")
         run_at = read_run_label(run)
         return cls(run_at, int(number)) if run_at is not None and number.isdecimal() else None
@@ -216,8 +216,8 @@ class Child:
     is_apart: bool = False
     """True if the members of its set did not all take their snapshots together."""
     is_canceled: bool = False
-    attempt: Attempt | None = None
-    identity: Identity | None = None
+    attempt: RetryAttempt | None = None
+    identity: VolumeIdentity | None = None
     """None until it has found its volume."""
     selector: str = ""
     """Value of SELECTOR_LABEL; empty for a backup of an earlier release."""
@@ -225,7 +225,7 @@ class Child:
     """True if the VolumeBackup was created for a backup that already existed in the bank."""
     project: str = ""
     """The OpenStack project in which it found its volume; empty if that is not known."""
-    left_kinds: tuple[str, ...] = field(default=(), kw_only=True)
+    leftover_kinds: tuple[str, ...] = field(default=(), kw_only=True)
     """The kinds of resources (`snapshot`, `volume`) that its clean-up keeps failing to delete."""
     created_at: datetime | None = field(default=None, compare=False)
     run_size: int = field(default=0, kw_only=True)
@@ -251,22 +251,22 @@ def run_number(children: Collection[Child], run_at: datetime) -> int:
 
 
 def run_label(at: datetime) -> str:
-    return at.astimezone(UTC).strftime(_RUN_FORM)
+    return at.astimezone(UTC).strftime(_RUN_FORMAT)
 
 
 def read_run_label(text: str) -> datetime | None:
     if not re.fullmatch("[0-9]{14}", text):
         return None
     try:
-        return datetime.strptime(text, _RUN_FORM).replace(tzinfo=UTC)
+        return datetime.strptime(text, _RUN_FORMAT).replace(tzinfo=UTC)
     except ValueError:
         return None
 
 
 def child_name(policy: str, volume_id: VolumeId, run_at: datetime) -> str:
     """Return the name of a child: a DNS label of at most 63 characters, different for each policy, volume and run."""
-    suffix = f"-{volume_id[:_VOLUME_PART].lower()}-{run_label(run_at)}"
-    max_length = LONGEST_NAME - len(suffix)
+    suffix = f"-{volume_id[:_VOLUME_ID_CHARS].lower()}-{run_label(run_at)}"
+    max_length = MAX_NAME_LENGTH - len(suffix)
     if len(policy) <= max_length and _LABEL.fullmatch(policy):
         return policy + suffix
     digest = blake2b(policy.encode(), digest_size=5).hexdigest()
@@ -276,7 +276,7 @@ def child_name(policy: str, volume_id: VolumeId, run_at: datetime) -> str:
 
 def drill_name(backup: str) -> str:
     """Return the name of the drill of a VolumeBackup: at most 63 characters, and different for each backup."""
-    max_length = LONGEST_NAME - len(DRILL_SUFFIX)
+    max_length = MAX_NAME_LENGTH - len(DRILL_SUFFIX)
     if len(backup) <= max_length:
         return backup + DRILL_SUFFIX
     digest = blake2b(backup.encode(), digest_size=5).hexdigest()
@@ -288,7 +288,7 @@ def trigger_digest(trigger: str) -> str:
     return blake2b(trigger.encode(), digest_size=8).hexdigest()
 
 
-def labels_of(policy: str, volume_id: VolumeId, run_at: datetime) -> dict[str, str]:
+def child_labels(policy: str, volume_id: VolumeId, run_at: datetime) -> dict[str, str]:
     """Return the labels that prove, together with its name, whose child an object is."""
     return {POLICY_LABEL: policy, VOLUME_LABEL: volume_id.lower(), RUN_LABEL: run_label(run_at)}
 
@@ -303,20 +303,20 @@ def is_child(name: str, labels: Mapping[str, str], *, drill: bool = False) -> bo
     return name == (drill_name(backup) if drill else backup)
 
 
-FOREIGN = ("argocd.argoproj.io/", "app.kubernetes.io/instance", "cinderbank.io/")
+RESERVED_LABEL_PREFIXES = ("argocd.argoproj.io/", "app.kubernetes.io/instance", "cinderbank.io/")
 _FLUX = re.compile(r"[a-z.]*\.toolkit\.fluxcd\.io/.*")
 
 
-def is_foreign_label(key: str) -> bool:
+def is_reserved_label(key: str) -> bool:
     """Return True for labels that a template must not set: ours, and those by which Argo CD and Flux prune objects."""
-    return key.startswith(FOREIGN) or _FLUX.fullmatch(key) is not None
+    return key.startswith(RESERVED_LABEL_PREFIXES) or _FLUX.fullmatch(key) is not None
 
 
 def last_by_volume(children: Iterable[Child]) -> dict[VolumeId, Child]:
     return {each.volume_id: each for each in sorted(children, key=lambda each: each.run_at)}
 
 
-def newest_good(children: Iterable[Child]) -> dict[VolumeId, Child]:
+def newest_good_backups(children: Iterable[Child]) -> dict[VolumeId, Child]:
     """Return the good backup of each volume with the newest recovery point."""
     found: dict[VolumeId, Child] = {}
     for child in children:

@@ -10,7 +10,7 @@ from cinderbank.facts import (
     BackupId,
     BackupSelector,
     BankFacts,
-    ChunksFound,
+    ChunkPresence,
     PointKey,
     Selection,
     VolumeEncryption,
@@ -18,7 +18,7 @@ from cinderbank.facts import (
     VolumeId,
     size_gib,
 )
-from cinderbank.ports.cloud import Secret
+from cinderbank.ports.cloud import KeyManagerSecret
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +59,7 @@ class BackupDescription:
     """The server that had the volume: the JSON text of a backup.server_metadata.Server."""
 
 
-def source_of(found: BackupDescription) -> VolumeFacts:
+def source_volume_facts(found: BackupDescription) -> VolumeFacts:
     """Return the backed-up volume as it was at the time of the backup, with an empty status."""
     return VolumeFacts(
         id=found.volume_id,
@@ -78,7 +78,7 @@ def source_of(found: BackupDescription) -> VolumeFacts:
 
 
 @dataclass(frozen=True, slots=True)
-class Made:
+class BackupProvenance:
     """A backup of this site, with its untrusted record of the VolumeBackup that created it."""
 
     backup_id: BackupId
@@ -118,7 +118,7 @@ class Bank(Protocol):
     def keeps_secrets(self) -> bool:
         """Return whether the bank encrypts what it stores, so that it may hold the key of a volume."""
 
-    def escrowed_key(self, site: str, backup_id: BackupId) -> Secret:
+    def escrowed_key(self, site: str, backup_id: BackupId) -> KeyManagerSecret:
         """Return the volume's encryption key that is stored with this committed backup. Read-only. Raise SourceGone
         (BackupNotFound, or EncryptionKeyNotFound if the backup has no key)."""
 
@@ -170,7 +170,7 @@ class Bank(Protocol):
     def damaged_backups(self) -> frozenset[tuple[str, BackupId]]:
         """Return the site and ID of each backup that is reported as damaged. Raise if a report cannot be read."""
 
-    def find_chunks(self, site: str, backup_id: BackupId) -> ChunksFound:
+    def find_chunks(self, site: str, backup_id: BackupId) -> ChunkPresence:
         """Check whether the chunks of this backup exist, with one LIST request per thousand, up to a limit. Read-only.
         Raise SourceGone (BackupNotFound) if the backup does not exist."""
 
@@ -198,7 +198,7 @@ class Bank(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Choice:
+class CatalogFilter:
     """Which backups to list. An empty set means all."""
 
     limit: int
@@ -210,7 +210,7 @@ class Choice:
 
 
 @dataclass(frozen=True, slots=True)
-class Newest:
+class NewestBackups:
     """The newest backups of a bank."""
 
     keys: tuple[PointKey, ...]
@@ -224,7 +224,7 @@ class Newest:
 
 
 @dataclass(frozen=True, slots=True)
-class Described:
+class ReadableBackup:
     """A readable backup. Its texts were written by others and must not be trusted."""
 
     about: BackupDescription
@@ -235,7 +235,7 @@ class Described:
 
 
 @dataclass(frozen=True, slots=True)
-class Unreadable:
+class UnreadableBackup:
     """A committed backup that cannot be read here."""
 
     reason: str

@@ -13,6 +13,6 @@ class Clock(Protocol):
         """Return the current time in UTC, with a time zone."""
 
 
-class Identities(Protocol):
+class BackupIdSource(Protocol):
     def mint_backup_id(self) -> BackupId:
         """Return a new ULID."""

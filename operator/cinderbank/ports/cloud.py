@@ -11,9 +11,9 @@ from typing import Any, Protocol
 from cinderbank.facts import (
     Attachment,
     DeviceFacts,
+    FreeQuota,
     ImageFacts,
     ImageId,
-    QuotaLeft,
     ServerFacts,
     SnapshotFacts,
     SnapshotId,
@@ -139,7 +139,7 @@ class Cinder(Protocol):
     def availability_zones(self) -> Sequence[str] | None:
         """Return the sorted names of the availability zones for volumes, or None if the cloud does not list them."""
 
-    def quota_left(self) -> QuotaLeft | None:
+    def quota_left(self) -> FreeQuota | None:
         """Return the project's free volume quota, or None if the cloud does not report it."""
 
 
@@ -186,7 +186,7 @@ class Glance(Protocol):
         """Delete an image. 404 counts as success. 409 (a volume is a clone of the image) raises Conflict."""
 
 
-class Body(Protocol):
+class ReplayableBody(Protocol):
     """A request body that can be sent more than once.
 
     keystoneauth handles a 401 by sending the same object again. A generator would be exhausted by then, and Glance
@@ -214,7 +214,7 @@ class ImageData(Protocol):
         range). Otherwise the error is raised. Raises DataCorrupt if Glance announces another length or has no data (204).
         """
 
-    def upload(self, image_id: ImageId, body: Body) -> None:
+    def upload(self, image_id: ImageId, body: ReplayableBody) -> None:
         """Send the data of a `queued` image. Returns when Glance has stored it. Not idempotent: Glance refuses data for an
         image that is not queued. The body is sent a second time only after a 401, with a new token."""
 
@@ -240,7 +240,7 @@ MAX_PAYLOAD_BYTES = 20_000
 
 
 @dataclass(frozen=True, slots=True)
-class Secret:
+class KeyManagerSecret:
     """A key, with its attributes in the key manager."""
 
     payload: bytes = field(repr=False)
@@ -259,7 +259,7 @@ class KeyManager(Protocol):
     message repeats a payload, or a response that may quote one.
     """
 
-    def read_secret(self, secret_id: str) -> Secret:
+    def read_secret(self, secret_id: str) -> KeyManagerSecret:
         """Return the secret with its payload. Idempotent. Also raises SourceGone (EncryptionKeyNotFound), Forbidden
         (EncryptionKeyForbidden), and Unsupported (EncryptionKeyUnsupported) for a secret of another type."""
 
@@ -267,7 +267,7 @@ class KeyManager(Protocol):
         """Return the IDs of this project's secrets that `create_secret` created with this mark, oldest first. When
         Cinder copies a secret, the copy does not carry the mark."""
 
-    def create_secret(self, mark: str, secret: Secret) -> str:
+    def create_secret(self, mark: str, secret: KeyManagerSecret) -> str:
         """Store the secret with a mark by which `marked_secrets` finds it, and return its ID. Not idempotent. Raise
         OutcomeUnknown if the response was lost, and Forbidden (EncryptionKeyForbidden)."""
 

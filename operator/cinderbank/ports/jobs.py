@@ -116,15 +116,15 @@ class CopyTransfer:
 Transfer = BackupTransfer | RestoreTransfer | UpdateTransfer | CompareTransfer | CopyTransfer
 
 
-def volume_in(request: object) -> Device | RbdVolume | None:
+def job_volume(request: object) -> Device | RbdVolume | None:
     """Return the volume that a job accesses directly, or None. Such a job needs no cloud credentials."""
     found = getattr(request, "image" if isinstance(request, BackupTransfer) else "target", None)
     return found if isinstance(found, Device | RbdVolume) else None
 
 
-def device_in(request: object) -> Device | None:
+def job_device(request: object) -> Device | None:
     """Return the block device that a job works on, or None."""
-    found = volume_in(request)
+    found = job_volume(request)
     return found if isinstance(found, Device) else None
 
 
@@ -190,7 +190,7 @@ CheckFacts = JobAbsent | JobRunning[CheckProgress] | CheckEnded | JobFailed
 
 
 @dataclass(frozen=True, slots=True)
-class CollectionRequest:
+class GcRequest:
     """Delete the data in a bank that no backup needs."""
 
     max_delete_percent: int
@@ -199,7 +199,7 @@ class CollectionRequest:
 
 
 @dataclass(frozen=True, slots=True)
-class CollectionEnded:
+class GcEnded:
     """The result of a garbage collection that read the whole bank. A failed one also leaves the bank consistent."""
 
     freed_objects: int
@@ -214,7 +214,7 @@ class CollectionEnded:
     """Why the first of the `kept_volumes` was skipped, and what to do about it."""
 
 
-CollectionFacts = JobAbsent | JobRunning[None] | CollectionEnded | JobFailed
+GcFacts = JobAbsent | JobRunning[None] | GcEnded | JobFailed
 
 Request = TypeVar("Request", contravariant=True)
 Facts = TypeVar("Facts", covariant=True)
@@ -241,4 +241,4 @@ class Jobs(Protocol[Request, Facts]):
 
 Transfers = Jobs[Transfer, TransferFacts]
 Checks = Jobs[CheckRequest, CheckFacts]
-Collections = Jobs[CollectionRequest, CollectionFacts]
+GcJobs = Jobs[GcRequest, GcFacts]

@@ -15,17 +15,17 @@ from cinderbank.errors import CinderbankError, DataCorrupt, Retryable
 from cinderbank.facts import GIB, Device, ImageId, LostRanges, TransferSucceeded, size_gib
 from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.jobs import CompareTransfer
-from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved, id_of
+from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved, target_id
 from cinderbank.runs import intents
-from cinderbank.runs.cleanup import if_readable
-from cinderbank.runs.image_format import fallback
+from cinderbank.runs.cleanup import try_observe
+from cinderbank.runs.image_format import raw_fallback
 from cinderbank.runs.intents import DRILL_TAG, RESTORE_TAG, drill_volume_name
-from cinderbank.runs.state import Outcome, Phase, Transport, known
-from cinderbank.runs.steps import Conclude, Effect, FallBack, Step, TickContext
+from cinderbank.runs.state import Phase, RunOutcome, Transport, required
+from cinderbank.runs.steps import Conclude, Effect, FallBack, ReconcileContext, Step
 from cinderbank.runs.transport.traits import traits_of
 
 NOT_REPORTED = "DifferenceNotReported"
-MOST_TRIES = 100
+MAX_REPORT_TRIES = 100
 """These tries take some hours, in which a user can grant a role or correct the bank."""
 
 
@@ -37,14 +37,14 @@ class StartComparison(Effect):
     disk_bytes: int | None = None
     """The size of the disk in the image."""
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        memory = intents.answered(memory, self.intent, id_of(self.target))
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        memory = intents.record_id(memory, self.intent, target_id(self.target))
         context.transfers.start(
             CompareTransfer(
-                site=known(memory.site),
-                backup_id=known(memory.backup_id),
+                site=required(memory.site),
+                backup_id=required(memory.backup_id),
                 target=self.target,
-                size_bytes=known(memory.size_bytes),
+                size_bytes=required(memory.size_bytes),
                 volume_bytes=self.disk_bytes or scratch_bytes(memory),
             )
         )
@@ -55,10 +55,10 @@ class StartComparison(Effect):
 class Compared(Step):
     """Record the result of the comparison, which is the outcome of the drill."""
 
-    outcome: Outcome
+    outcome: RunOutcome
     different: LostRanges | None
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         return replace(Conclude(self.outcome).perform(o, context, memory), different=self.different)
 
 
@@ -68,32 +68,32 @@ class ReportDifference(Effect):
 
     intent = intents.REPORT
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         try:
             if not context.bank.report_difference(
-                known(memory.site), o.backup_id, known(memory.source).id, o.identity.uid
+                required(memory.site), o.backup_id, required(memory.source).id, o.identity.uid
             ):
                 note = "the bank is ReadOnly here, so the difference is not recorded in it"
                 context.records.event(NOT_REPORTED, note)
         except CinderbankError as error:
             # Retry during an outage, which ends eventually and would also block the unpin. Any other error must not
             # block this drill, and the next one of its policy, forever.
-            if isinstance(error, Retryable) or intents.tries(memory, self.intent) < MOST_TRIES:
+            if isinstance(error, Retryable) or intents.count_tries(memory, self.intent) < MAX_REPORT_TRIES:
                 raise
             context.records.event(NOT_REPORTED, error.message, warning=True)
             # The status still shows the difference. Its reader has to know that other sites do not learn of it.
-            outcome = known(memory.outcome)
+            outcome = required(memory.outcome)
             message = f"{outcome.message}. The difference could not be reported in the bank: {error.message}"
             memory = replace(memory, outcome=replace(outcome, message=message))
-        return intents.done(memory, self.intent)
+        return intents.mark_done(memory, self.intent)
 
 
 def scratch_bytes(memory: RestoreMemory) -> int:
     """Return the size of the scratch volume: that of the backup, rounded up to a multiple of 1 GiB."""
-    return size_gib(known(memory.size_bytes)) * GIB
+    return size_gib(required(memory.size_bytes)) * GIB
 
 
-def with_drill_images(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def with_drill_images(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the drill's images, and excludes volumes that are not its scratch volume. A scratch volume has our name in
     addition to our tags: the copy of a volume may inherit its metadata, and must not be deleted."""
     uid = seen.identity.uid
@@ -105,10 +105,10 @@ def with_drill_images(seen: RestoreObserved, context: TickContext) -> RestoreObs
     seen, name = replace(seen, volumes=volumes), intents.drill_image_name(uid)
     if traits_of(seen.memory.transport).opens_storage and intents.find(seen.memory, intents.DRILL_IMAGE) is None:
         return seen
-    return if_readable(seen, lambda o: replace(o, drill_images=context.glance.images_named(name)), "image")
+    return try_observe(seen, lambda o: replace(o, drill_images=context.glance.images_named(name)), "image")
 
 
-def scratch(o: RestoreObserved, volume: CreateVolume) -> CreateVolume:
+def as_scratch_volume(o: RestoreObserved, volume: CreateVolume) -> CreateVolume:
     """Return the creation step with the name, description and metadata of a scratch volume."""
     identity = o.identity
     return replace(
@@ -120,20 +120,20 @@ def scratch(o: RestoreObserved, volume: CreateVolume) -> CreateVolume:
     )
 
 
-def read_back_as(memory: RestoreMemory) -> Transport:
+def read_back_format(memory: RestoreMemory) -> Transport:
     """Return the image format in which a drill reads its scratch volume: VDI, which contains only used data, or raw if
     it was restored raw or its content looks like a disk image, which Cinder would unpack."""
     return Transport.RAW if memory.transport is Transport.RAW or memory.content_format else Transport.VDI
 
 
-def report(o: RestoreObserved) -> ReportDifference | None:
+def next_step_for_report(o: RestoreObserved) -> ReportDifference | None:
     """Return the step that reports a difference in the bank, if one is pending. It follows the cloud clean-up."""
     if o.memory.different is None or intents.is_done(o.memory, intents.REPORT):
         return None
     return ReportDifference()
 
 
-def believed(o: RestoreObserved, ended: TransferSucceeded) -> Step:
+def step_after_comparison(o: RestoreObserved, ended: TransferSucceeded) -> Step:
     """Return the step that records the comparison's result, or that rechecks a difference with a raw image."""
     if ended.content_hash != o.memory.content_hash:
         message = (
@@ -142,25 +142,25 @@ def believed(o: RestoreObserved, ended: TransferSucceeded) -> Step:
         )
         raise DataCorrupt(message, reason="ContentHashMismatch")
     if ended.different is not None and not o.memory.is_direct:
-        image_format = read_back_as(o.memory)
+        image_format = read_back_format(o.memory)
         cause = f"a {image_format} image of the volume differs; checking with a raw one"
-        if choice := fallback(Transport.AUTO, image_format, "DifferenceSeen", cause):
+        if choice := raw_fallback(Transport.AUTO, image_format, "DifferenceSeen", cause):
             return FallBack(choice)
-    return Compared(_outcome(o, ended.different), ended.different)
+    return Compared(_drill_outcome(o, ended.different), ended.different)
 
 
-def _outcome(o: RestoreObserved, different: LostRanges | None) -> Outcome:
+def _drill_outcome(o: RestoreObserved, different: LostRanges | None) -> RunOutcome:
     backup = f"backup {o.backup_id} (site {o.memory.site})"
     if different is None:
         message = (
             f"{backup} was restored into a scratch volume, and all {o.memory.size_bytes} bytes match the backup; the"
             " volume is deleted"
         )
-        return Outcome(Phase.COMPLETED, "Verified", message, o.now)
+        return RunOutcome(Phase.COMPLETED, "Verified", message, o.now)
     ranges = ", ".join(f"{first}-{last}" for first, last in different.ranges[:3])
     message = (
         f"{backup} was restored into a scratch volume that differs from it. The chunks that differ have"
         f" {different.lost_bytes} bytes in {different.count} ranges, the first: {ranges}; status.different lists them."
         " The backup counts as damaged until a full check finds it intact. docs/verification.md explains what to do"
     )
-    return Outcome(Phase.FAILED, "DrillFoundDifference", message, o.now)
+    return RunOutcome(Phase.FAILED, "DrillFoundDifference", message, o.now)

@@ -12,18 +12,18 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from cinderbank.backup.encryption import MOST_HEADER_BYTES
+from cinderbank.backup.encryption import MAX_LUKS_HEADER_BYTES
 from cinderbank.errors import CinderbankError, InvalidSpec, ResourceFailed, Unsupported
-from cinderbank.facts import ENCRYPTION_TAG, GIB, VolumeEncryption, VolumeFacts, VolumeId, Warned
+from cinderbank.facts import ENCRYPTION_TAG, GIB, RunWarning, VolumeEncryption, VolumeFacts, VolumeId
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.restore.placement import Placement, Why
-from cinderbank.restore.steps import BEING_MADE, RestoreMemory, RestoreObserved, RestoreRequest
+from cinderbank.restore.placement import PlacementReason, VolumePlacement
+from cinderbank.restore.steps import CREATING_STATUSES, RestoreMemory, RestoreObserved, RestoreRequest
 from cinderbank.runs import intents
 from cinderbank.runs.image_format import ENCRYPTED_AS_RAW
-from cinderbank.runs.rules import before_fresh_try, paced, remove_failed, settling, still_there
-from cinderbank.runs.state import Transport, TransportChoice, known
-from cinderbank.runs.steps import BackOff, DeleteImage, DeleteSecret, Effect, Step, TickContext
-from cinderbank.runs.transport.device import why_no_device
+from cinderbank.runs.rules import existing_images, remove_failed, throttle_delete, wait_before_retry, wait_for_create
+from cinderbank.runs.state import Transport, TransportChoice, required
+from cinderbank.runs.steps import BackOff, DeleteImage, DeleteSecret, Effect, ReconcileContext, Step
+from cinderbank.runs.transport.device import no_device_cause
 from cinderbank.runs.transport.traits import traits_of
 
 
@@ -34,24 +34,24 @@ class CreateSecret(Effect):
     intent = intents.SECRET
     durable = True
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        key = context.bank.escrowed_key(known(memory.site), known(memory.backup_id))
-        secret_id = context.key_manager.create_secret(mark_of(o.identity.uid), key)
-        return intents.answered(memory, self.intent, secret_id)
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        key = context.bank.escrowed_key(required(memory.site), required(memory.backup_id))
+        secret_id = context.key_manager.create_secret(secret_mark(o.identity.uid), key)
+        return intents.record_id(memory, self.intent, secret_id)
 
 
-def with_secrets(seen: RestoreObserved, context: TickContext, *, cleaning: bool) -> RestoreObserved:
+def with_secrets(seen: RestoreObserved, context: ReconcileContext, *, cleaning: bool) -> RestoreObserved:
     """Add our secret and the encryption of the new volumes, if the backup is of an encrypted volume."""
     source = seen.memory.source
     if seen.memory.required_encryption and not cleaning:
-        return replace(seen, encryptions=_encryptions(seen, context))
+        return replace(seen, encryptions=_read_encryptions(seen, context))
     if intents.find(seen.memory, intents.SECRET) is None and (cleaning or source is None or source.encryption is None):
         return seen  # a missing key manager must not block the clean-up
     try:
         return replace(
             seen,
-            secrets=context.key_manager.marked_secrets(mark_of(seen.identity.uid)),
-            encryptions=_encryptions(seen, context),
+            secrets=context.key_manager.marked_secrets(secret_mark(seen.identity.uid)),
+            encryptions=_read_encryptions(seen, context),
         )
     except CinderbankError as error:
         if not cleaning:
@@ -59,8 +59,8 @@ def with_secrets(seen: RestoreObserved, context: TickContext, *, cleaning: bool)
         return replace(seen, secrets_error=error)
 
 
-def _encryptions(o: RestoreObserved, context: TickContext) -> dict[VolumeId, VolumeEncryption | None]:
-    volume_ids = (each.id for each in o.volumes if each.status not in BEING_MADE)
+def _read_encryptions(o: RestoreObserved, context: ReconcileContext) -> dict[VolumeId, VolumeEncryption | None]:
+    volume_ids = (each.id for each in o.volumes if each.status not in CREATING_STATUSES)
     return {each: context.cinder.volume_encryption(each) for each in volume_ids}
 
 
@@ -68,7 +68,7 @@ def is_encrypted(o: RestoreObserved) -> bool:
     return o.memory.source is not None and o.memory.source.encryption is not None
 
 
-def encryption_lost(o: RestoreObserved) -> None:
+def require_encryption_status(o: RestoreObserved) -> None:
     """Raise ResourceFailed if the status no longer records how the backed-up volume was encrypted."""
     source = o.memory.source
     if source is None or not source.encrypted or source.encryption is not None:
@@ -81,20 +81,20 @@ def encryption_lost(o: RestoreObserved) -> None:
     raise ResourceFailed(message, reason="StatusLost")
 
 
-def secret_stage(o: RestoreObserved) -> Step | None:
+def next_step_for_secret(o: RestoreObserved) -> Step | None:
     """Return the next step to create the secret that the image will name. None if it exists or is not needed."""
     if not is_encrypted(o) or o.secrets:
         return None
     error = ResourceFailed("the temporary secret disappeared", reason="EncryptionKeyLost")
-    return settling(o, intents.SECRET) or before_fresh_try(o, intents.SECRET, error) or CreateSecret()
+    return wait_for_create(o, intents.SECRET) or wait_before_retry(o, intents.SECRET, error) or CreateSecret()
 
 
-def wrong_image(o: RestoreObserved) -> Step | None:
+def delete_wrong_key_image(o: RestoreObserved) -> Step | None:
     """Return the step that deletes an image that does not name our secret, or None. Cinder would create a volume from
     it that is encrypted twice, or that nobody can decrypt."""
     if not is_encrypted(o):
         return None
-    for image in still_there(o.images):
+    for image in existing_images(o.images):
         if image.encryption_key_id not in o.secrets:
             message = f"image {image.id} names a key that does not exist any more"
             error = ResourceFailed(message, reason="EncryptionKeyLost")
@@ -102,22 +102,25 @@ def wrong_image(o: RestoreObserved) -> Step | None:
     return None
 
 
-def secret_cleanup(o: RestoreObserved) -> Step | None:
+def delete_unused_secret(o: RestoreObserved) -> Step | None:
     """Return the step that deletes our secret, unless a volume uses it. Call this once no image names the secret."""
     if o.secrets_error is not None:
         return BackOff(o.secrets_error)
     used = {each.key_id for each in o.encryptions.values() if each is not None}
     for secret in o.secrets:
         if secret not in used:
-            return paced(o, DeleteSecret(secret))
+            return throttle_delete(o, DeleteSecret(secret))
     return None
 
 
-def refuse_volume(o: RestoreObserved, volume: VolumeFacts) -> None:
+def check_volume_encryption(o: RestoreObserved, volume: VolumeFacts) -> None:
     """Raise InvalidSpec if the new volume is encrypted differently from the backed-up one, or may be truncated."""
     if volume.encrypted and not (is_encrypted(o) or o.request.drill or o.memory.is_direct):
-        require_room_for_header(volume.size_gib, known(o.memory.size_bytes))
-    expected, actual = known(o.memory.source).encryption or o.memory.required_encryption, o.encryptions.get(volume.id)
+        require_header_space(volume.size_gib, required(o.memory.size_bytes))
+    expected, actual = (
+        required(o.memory.source).encryption or o.memory.required_encryption,
+        o.encryptions.get(volume.id),
+    )
     if expected is None:
         return
     if actual is None or not volume.encrypted:
@@ -136,13 +139,13 @@ def refuse_volume(o: RestoreObserved, volume: VolumeFacts) -> None:
     )
 
 
-def require_room_for_header(volume_gib: int, size_bytes: int) -> None:
+def require_header_space(volume_gib: int, size_bytes: int) -> None:
     """Raise InvalidSpec unless Cinder can encrypt a plain image of this size into the volume.
 
     Its Ceph driver writes header and data, and then cuts the result to the volume's size. The volume becomes `available`
     without its last 2 MiB (measured, cinder 29).
     """
-    if volume_gib * GIB < size_bytes + MOST_HEADER_BYTES:
+    if volume_gib * GIB < size_bytes + MAX_LUKS_HEADER_BYTES:
         raise InvalidSpec(
             f"the new volume is encrypted and has {volume_gib} GiB. When Cinder creates it from an image, the"
             f" encryption header may leave no space for the last bytes; set spec.target.sizeGiB: {volume_gib + 1} in a"
@@ -151,7 +154,7 @@ def require_room_for_header(volume_gib: int, size_bytes: int) -> None:
         )
 
 
-def mark_of(restore_uid: str) -> str:
+def secret_mark(restore_uid: str) -> str:
     """Return the mark by which a restore finds its own secret. Cinder copies the name of a secret, but not the mark, so
     searching by name could find the key of the restored volume."""
     return f"cinderbank-restore-{restore_uid}"
@@ -185,14 +188,14 @@ def plain_text_transport(o: RestoreObserved, volume_gib: int, size_bytes: int) -
         )
         raise Unsupported(
             "the backup contains the plaintext of an encrypted volume, so it needs a device:"
-            f" {why_no_device(o).message}. {'' if o.request.drill else advice}".rstrip(),
+            f" {no_device_cause(o).message}. {'' if o.request.drill else advice}".rstrip(),
             reason="EncryptedVolume",
         )
-    require_room_for_header(volume_gib, size_bytes)
+    require_header_space(volume_gib, size_bytes)
     return ENCRYPTED_AS_RAW
 
 
-def not_read_back(volume: VolumeFacts) -> Unsupported:
+def encrypted_scratch_error(volume: VolumeFacts) -> Unsupported:
     """Return the error for an encrypted scratch volume: its image would have ciphertext and a copy of its key."""
     return Unsupported(
         f'the scratch volume {volume.id} is of type "{volume.volume_type[:255]}", which Cinder encrypts, so'
@@ -203,10 +206,10 @@ def not_read_back(volume: VolumeFacts) -> Unsupported:
     )
 
 
-def placed(placement: Placement, found: BackupDescription, size_gib: int) -> Placement:
+def encrypted_placement(placement: VolumePlacement, found: BackupDescription, size_gib: int) -> VolumePlacement:
     """Return the placement for an encrypted volume, with a warning if the volume gets larger. Raise InvalidSpec if the
     type would be the cloud's default, which is rarely encrypted."""
-    if placement.volume_type_why is Why.DEFAULT:
+    if placement.volume_type_why is PlacementReason.DEFAULT:
         raise InvalidSpec(
             f'the backup is of an encrypted volume of type "{found.volume_type[:255]}", which this site '
             f"does not have. Set spec.target.volumeType or spec.mappings.volumeType to a type with "
@@ -220,5 +223,5 @@ def placed(placement: Placement, found: BackupDescription, size_gib: int) -> Pla
         f"with its encryption header, the volume is {header_bytes} bytes larger than a whole number of GiB, so the new"
         f" volume has {size_gib} GiB"
     )
-    warning = Warned("EncryptedVolumeGrows", message)
+    warning = RunWarning("EncryptedVolumeGrows", message)
     return replace(placement, warnings=(*placement.warnings, warning))

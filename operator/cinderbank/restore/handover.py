@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved, UnpinReader
-from cinderbank.restore.unfinished import unfinished
+from cinderbank.restore.unfinished import unfinished_volumes
 from cinderbank.runs import intents
-from cinderbank.runs.rules import USELESS_VOLUME, delete_images, end_transfer
-from cinderbank.runs.state import Outcome, Phase
+from cinderbank.runs.rules import UNUSABLE_VOLUME, delete_images, end_transfer
+from cinderbank.runs.state import Phase, RunOutcome
 from cinderbank.runs.steps import DeleteImage, Step
 from cinderbank.runs.transport.device import ATTACHED
 from cinderbank.runs.volume_properties import NOT_BACKED_UP, NOT_RESTORED
-from cinderbank.runs.wait_limits import PATIENCE_SECONDS
+from cinderbank.runs.wait_limits import BASE_LIMIT_SECONDS
 
 
-def has_left_bank(memory: RestoreMemory) -> bool:
+def is_data_transferred(memory: RestoreMemory) -> bool:
     """Return True once the new volume has its data, or gets it from a verified image. Never for a drill."""
     if memory.standby is not None and memory.standby.is_active:
         return intents.find(memory, intents.WRITTEN) is not None
@@ -38,41 +38,41 @@ def may_be_in_use(o: RestoreObserved) -> bool:
     if o.is_offline:
         from_image = memory.image_proven is not None and intents.find(memory, intents.VOLUME) is not None
         return from_image or intents.is_done(memory, intents.WRITTEN)
-    if has_left_bank(memory) and any(each.status not in USELESS_VOLUME for each in o.volumes):
+    if is_data_transferred(memory) and any(each.status not in UNUSABLE_VOLUME for each in o.volumes):
         return True
     is_bound = o.claim is not None and o.claim.phase == "Bound" and not o.claim.deleting
-    return is_bound or any(each.status in ATTACHED and each not in unfinished(o) for each in o.volumes)
+    return is_bound or any(each.status in ATTACHED and each not in unfinished_volumes(o) for each in o.volumes)
 
 
-def give_image_back(o: RestoreObserved) -> Step | None:
+def delete_overdue_image(o: RestoreObserved) -> Step | None:
     """Return the step that deletes the image of a finished volume whose handover takes hours. The volume stays."""
     delay = o.memory.delay
-    return None if delay is None or delay.held_seconds < PATIENCE_SECONDS else _delete_image(o)
+    return None if delay is None or delay.held_seconds < BASE_LIMIT_SECONDS else _delete_image(o)
 
 
-def give_all_back(o: RestoreObserved) -> Step | None:
+def release_transfer_resources(o: RestoreObserved) -> Step | None:
     """Return the next step to end the transfer, delete the image and unpin the backup: a reservation may last days."""
     if o.memory.failures or intents.is_done(o.memory, intents.UNPIN):
         return None  # the clean-up does the rest
     return end_transfer(o) or _delete_image(o) or (UnpinReader() if intents.find(o.memory, intents.PIN) else None)
 
 
-def restored_outcome(o: RestoreObserved, reason: str, message: str) -> Outcome:
+def restored_outcome(o: RestoreObserved, reason: str, message: str) -> RunOutcome:
     """Return the outcome Completed, and add to its message what the volume lacks and the warnings about its backup."""
     lost, warnings = o.memory.lost, "".join(f"; {each.message}" for each in o.warnings)
     recorded = () if o.memory.placement is None else o.memory.placement.warnings
     message += "".join(f", but {each.message}" for each in recorded if each.reason in (NOT_BACKED_UP, NOT_RESTORED))
     if lost is None:
-        return Outcome(Phase.COMPLETED, reason, message + warnings, o.now)
+        return RunOutcome(Phase.COMPLETED, reason, message + warnings, o.now)
     message += (
         f", but {lost.lost_bytes} bytes in {lost.count} ranges are missing in the bank and were replaced by "
         "zeros; status.lost lists them"
     )
-    return Outcome(Phase.COMPLETED, "Salvaged", message + warnings, o.now)
+    return RunOutcome(Phase.COMPLETED, "Salvaged", message + warnings, o.now)
 
 
 def _delete_image(o: RestoreObserved) -> Step | None:
     step = delete_images(o, o.images)
     # A few tries only, and no wait: Glance keeps an image that has a clone, which must not hold up the hand-over.
-    is_allowed = intents.tries(o.memory, DeleteImage.intent) <= o.request.retry_limit
+    is_allowed = intents.count_tries(o.memory, DeleteImage.intent) <= o.request.retry_limit
     return step if isinstance(step, DeleteImage) and is_allowed else None

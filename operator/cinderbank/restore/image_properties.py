@@ -15,15 +15,15 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, OverQuota, Retryable, Unsupported
-from cinderbank.facts import VolumeFacts, VolumeId, Warned
+from cinderbank.facts import RunWarning, VolumeFacts, VolumeId
 from cinderbank.ports.cloud import Cinder
-from cinderbank.restore.placement import MOST_WARNINGS
+from cinderbank.restore.placement import MAX_WARNINGS
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.intents import without_tags
-from cinderbank.runs.state import known
-from cinderbank.runs.steps import Effect, Step, TickContext
-from cinderbank.runs.volume_properties import NOT_RESTORED, is_put_back, named
+from cinderbank.runs.state import required
+from cinderbank.runs.steps import Effect, ReconcileContext, Step
+from cinderbank.runs.volume_properties import NOT_RESTORED, format_keys, is_restored_property
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class PutBack(Effect):
 
     volume_id: VolumeId
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         try:
             self.change(context.cinder)
         except (InvalidSpec, Unsupported, Forbidden) as error:
@@ -60,7 +60,7 @@ class DeleteImageMetadata(PutBack):
     keys: tuple[str, ...]
 
     def change(self, cinder: Cinder) -> None:
-        _as_many_as_accepted(self.keys, lambda keys: cinder.delete_image_metadata(self.volume_id, keys))
+        _apply_accepted_keys(self.keys, lambda keys: cinder.delete_image_metadata(self.volume_id, keys))
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +72,7 @@ class SetImageMetadata(PutBack):
         def add(keys: Sequence[str]) -> None:
             cinder.set_image_metadata(self.volume_id, {key: self.metadata[key] for key in keys})
 
-        _as_many_as_accepted(tuple(self.metadata), add)
+        _apply_accepted_keys(tuple(self.metadata), add)
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,27 +84,27 @@ class SetMetadata(PutBack):
     metadata: Mapping[str, str]
 
     def change(self, cinder: Cinder) -> None:
-        current = {key: value for key, value in self.volume.metadata.items() if key not in CINDERS_OWN}
+        current = {key: value for key, value in self.volume.metadata.items() if key not in ATTACHMENT_KEYS}
 
         def add(keys: Sequence[str]) -> None:
             added = {key: self.metadata[key] for key in keys}
             cinder.update_volume(self.volume_id, name=self.volume.name, metadata=current | added)
             current.update(added)
 
-        _as_many_as_accepted(tuple(self.metadata), add)
+        _apply_accepted_keys(tuple(self.metadata), add)
 
 
-def _as_many_as_accepted(keys: Sequence[str], change: Callable[[Sequence[str]], None]) -> None:
+def _apply_accepted_keys(keys: Sequence[str], change: Callable[[Sequence[str]], None]) -> None:
     """Apply `change` to all keys at once, or else to each: Cinder refuses an entire request for one bad key. Ignore
     keys that are invalid or over quota. Raise other errors, at once if no key can be their cause."""
-    error = _refusal(keys, change)
-    errors = [_refusal([key], change) for key in keys] if error is not None and len(keys) > 1 else [error]
+    error = _try_change(keys, change)
+    errors = [_try_change([key], change) for key in keys] if error is not None and len(keys) > 1 else [error]
     for each in errors:
         if each is not None and not isinstance(each, InvalidSpec | OverQuota):
             raise each
 
 
-def _refusal(keys: Sequence[str], change: Callable[[Sequence[str]], None]) -> CinderbankError | None:
+def _try_change(keys: Sequence[str], change: Callable[[Sequence[str]], None]) -> CinderbankError | None:
     """Apply `change`. Return an error that one of the keys may have caused, and raise any other."""
     try:
         change(keys)
@@ -123,23 +123,23 @@ class NoteLosses(Step):
     message: str
     """Empty if it lacks nothing any more."""
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        placement = known(memory.placement)
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        placement = required(memory.placement)
         warnings = tuple(each for each in placement.warnings if each.reason != NOT_RESTORED)
         if self.message:
             context.records.event(NOT_RESTORED, self.message, warning=True)
-            warnings = (*warnings[: MOST_WARNINGS - 1], Warned(NOT_RESTORED, self.message))
+            warnings = (*warnings[: MAX_WARNINGS - 1], RunWarning(NOT_RESTORED, self.message))
         return replace(memory, placement=replace(placement, warnings=warnings))
 
 
-CINDERS_OWN = frozenset({"attached_mode", "readonly"})
+ATTACHMENT_KEYS = frozenset({"attached_mode", "readonly"})
 """Attachment state that Cinder shows as volume metadata (`cinder.api.api_utils.add_visible_admin_metadata`)."""
 
-OF_A_CLUSTER = ("cinder.csi.openstack.org/", "csi.storage.k8s.io/")
+CSI_KEY_PREFIXES = ("cinder.csi.openstack.org/", "csi.storage.k8s.io/")
 """Metadata of the Cinder CSI driver: the cluster, PVC and PersistentVolume of a volume. Tools that delete a cluster's
 volumes select by it, so a restored volume must not inherit it."""
 
-OF_A_DRIVER = (
+DRIVER_KEY_PATTERNS = (
     ("LUNIndex|LUNNAA", "LunName"),  # QNAP
     ("array_volume_name", "array_name"),  # Pure Storage
     ("huawei_(lun_id|lun_wwn|sn)", "hypermetro_id|remote_lun_id"),
@@ -161,33 +161,39 @@ OF_A_DRIVER = (
 """Metadata in which storage drivers record a volume's location; Cinder mixes it with user metadata. Each row has the
 keys that identify a driver, and keys that count only together with them, since a user may choose such names too."""
 
-_VERIFIED = "signature_verified"
+_SIGNATURE_KEY = "signature_verified"
 """Not an image property: Cinder sets it on every volume that it creates from an image."""
 
 
-def kept_metadata(metadata: Mapping[str, str]) -> dict[str, str]:
+def restorable_metadata(metadata: Mapping[str, str]) -> dict[str, str]:
     """Return the metadata without the keys of cinderbank, Cinder, the CSI driver and the storage driver."""
-    drivers = [f"{own}|{other}" for own, other in OF_A_DRIVER if any(re.fullmatch(own, key) for key in metadata)]
+    drivers = [
+        f"{own}|{other}" for own, other in DRIVER_KEY_PATTERNS if any(re.fullmatch(own, key) for key in metadata)
+    ]
     return {
         key: value
         for key, value in without_tags(metadata).items()
-        if key not in CINDERS_OWN and not key.startswith(OF_A_CLUSTER) and not re.fullmatch("|".join(drivers), key)
+        if key not in ATTACHMENT_KEYS
+        and not key.startswith(CSI_KEY_PREFIXES)
+        and not re.fullmatch("|".join(drivers), key)
     }
 
 
-def put_back(o: RestoreObserved, volume: VolumeFacts, metadata: Mapping[str, str] | None = None) -> Step | None:
+def next_step_for_properties(
+    o: RestoreObserved, volume: VolumeFacts, metadata: Mapping[str, str] | None = None
+) -> Step | None:
     """Return the step that corrects the next differing property that has tries remaining, then the step that records
     the losses, then None. `metadata` is what the volume should have."""
-    corrections = list(differences(o, volume, metadata))
+    corrections = list(property_differences(o, volume, metadata))
     for step, _ in corrections:
-        if intents.tries(o.memory, step.intent) <= o.request.retry_limit:
+        if intents.count_tries(o.memory, step.intent) <= o.request.retry_limit:
             return step
-    lost = "; ".join([*(message for _, message in corrections), *_left_out(o, volume)])
-    is_noted = any(each.reason == NOT_RESTORED for each in known(o.memory.placement).warnings)
+    lost = "; ".join([*(message for _, message in corrections), *_describe_omitted(o, volume)])
+    is_noted = any(each.reason == NOT_RESTORED for each in required(o.memory.placement).warnings)
     return None if is_noted == bool(lost) else NoteLosses(lost)
 
 
-def differences(
+def property_differences(
     o: RestoreObserved, volume: VolumeFacts, metadata: Mapping[str, str] | None = None
 ) -> Iterator[tuple[PutBack, str]]:
     """Yield a correcting step and a failure message for each property that differs from the backed-up volume's."""
@@ -197,18 +203,18 @@ def differences(
     if bootable is not None and volume.bootable != bootable:
         yield SetBootable(volume.id, bootable), f"bootable could not be set to {str(bootable).lower()}"
     original, current = {} if source is None else source.image_metadata, volume.image_metadata
-    kept = {key: value for key, value in original.items() if is_put_back(key)}
+    kept = {key: value for key, value in original.items() if is_restored_property(key)}
     if foreign := tuple(sorted(key for key in current if key not in kept and current[key] != original.get(key))):
-        yield DeleteImageMetadata(volume.id, foreign), f"image metadata could not be deleted ({named(foreign)})"
+        yield DeleteImageMetadata(volume.id, foreign), f"image metadata could not be deleted ({format_keys(foreign)})"
     if missing := {key: value for key, value in kept.items() if current.get(key) != value}:
-        yield SetImageMetadata(volume.id, missing), f"image metadata could not be restored ({named(missing)})"
+        yield SetImageMetadata(volume.id, missing), f"image metadata could not be restored ({format_keys(missing)})"
     # A key with a different value was set by the storage driver, and stays.
-    present = volume.metadata.keys() | CINDERS_OWN
+    present = volume.metadata.keys() | ATTACHMENT_KEYS
     if absent := {key: value for key, value in without_tags(metadata or {}).items() if key not in present}:
-        yield SetMetadata(volume.id, volume, absent), f"metadata could not be restored ({named(absent)})"
+        yield SetMetadata(volume.id, volume, absent), f"metadata could not be restored ({format_keys(absent)})"
 
 
-def _left_out(o: RestoreObserved, volume: VolumeFacts) -> Iterator[str]:
-    original = known(o.memory.source).image_metadata.keys() - {_VERIFIED}
-    if keys := [key for key in original if not is_put_back(key) and key not in volume.image_metadata]:
-        yield f"image metadata that belongs to the old site, or has an invalid key, is omitted ({named(keys)})"
+def _describe_omitted(o: RestoreObserved, volume: VolumeFacts) -> Iterator[str]:
+    original = required(o.memory.source).image_metadata.keys() - {_SIGNATURE_KEY}
+    if keys := [key for key in original if not is_restored_property(key) and key not in volume.image_metadata]:
+        yield f"image metadata that belongs to the old site, or has an invalid key, is omitted ({format_keys(keys)})"

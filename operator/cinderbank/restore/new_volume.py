@@ -4,31 +4,31 @@ from __future__ import annotations
 
 from cinderbank.errors import ResourceFailed
 from cinderbank.facts import ImageId, size_gib
-from cinderbank.restore.drill import scratch
+from cinderbank.restore.drill import as_scratch_volume
 from cinderbank.restore.pvc.binding import source_metadata, volume_name
 from cinderbank.restore.steps import CreateVolume, RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.intents import RESTORE_TAG, without_tags
-from cinderbank.runs.rules import before_fresh_try
-from cinderbank.runs.state import known
+from cinderbank.runs.rules import wait_before_retry
+from cinderbank.runs.state import required
 from cinderbank.runs.steps import Step
 
 
-def wanted_volume(o: RestoreObserved, image_id: ImageId | None) -> CreateVolume:
-    source, placement = known(o.memory.source), known(o.memory.placement)
+def build_volume_request(o: RestoreObserved, image_id: ImageId | None) -> CreateVolume:
+    source, placement = required(o.memory.source), required(o.memory.placement)
     description = o.request.description
     create = CreateVolume(
         image_id=image_id,
         name=volume_name(o, source),
         description=source.description if description is None else description,
-        size_gib=o.memory.target_gib or o.request.size_gib or size_gib(known(o.memory.size_bytes)),
+        size_gib=o.memory.target_gib or o.request.size_gib or size_gib(required(o.memory.size_bytes)),
         volume_type=placement.volume_type,
         availability_zone=placement.availability_zone,
         metadata={**source_metadata(o, source), **without_tags(o.request.metadata), RESTORE_TAG: o.identity.uid},
     )
-    return scratch(o, create) if o.request.drill else create
+    return as_scratch_volume(o, create) if o.request.drill else create
 
 
 def create_volume(o: RestoreObserved, create: CreateVolume) -> Step:
     error = ResourceFailed("the new volume failed or disappeared", reason="VolumeFailed")
-    return before_fresh_try(o, intents.VOLUME, error) or create
+    return wait_before_retry(o, intents.VOLUME, error) or create

@@ -6,12 +6,12 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 
-MOST_MEMBERS = 256
-MOST_CAUSE_CHARACTERS = 1500
-SWAP_BLOCKED = "SwapBlocked"
+MAX_SET_MEMBERS = 256
+MAX_CAUSE_CHARACTERS = 1500
+ROLLBACK_BLOCKED = "SwapBlocked"
 
 
-class ClaimMode(StrEnum):
+class PvcMode(StrEnum):
     """How the PVC gets the new volume."""
 
     CREATE = "Create"
@@ -19,7 +19,7 @@ class ClaimMode(StrEnum):
     REPLACE = "Replace"
 
 
-class SwapStage(StrEnum):
+class RollbackStage(StrEnum):
     """The stages in their order. With Reserve there is only the first."""
 
     RESERVED = "Reserved"
@@ -27,12 +27,12 @@ class SwapStage(StrEnum):
     CLOSED = "Closed"
     STOPPED = "Stopped"
 
-    def has_reached(self, other: SwapStage) -> bool:
-        order = list(SwapStage)
+    def has_reached(self, other: RollbackStage) -> bool:
+        order = list(RollbackStage)
         return order.index(self) >= order.index(other)
 
 
-class Decision(StrEnum):
+class RollbackDecision(StrEnum):
     """Whether a committed rollback keeps its new volume. `restore.pvc.rollback_revert` has the transitions."""
 
     BOUND = "Bound"
@@ -42,11 +42,11 @@ class Decision(StrEnum):
     REVERTING = "Reverting"
 
 
-PUTTING_BACK = (Decision.WITHDRAWING, Decision.WITHDRAWN, Decision.REVERTING)
+REVERT_DECISIONS = (RollbackDecision.WITHDRAWING, RollbackDecision.WITHDRAWN, RollbackDecision.REVERTING)
 
 
 @dataclass(frozen=True, slots=True)
-class SwapSet:
+class RollbackSet:
     """Restores that replace the volumes of their PVCs together, in one restart of the application."""
 
     name: str
@@ -54,10 +54,10 @@ class SwapSet:
 
 
 @dataclass(frozen=True, slots=True)
-class Swap:
+class RollbackState:
     """The state of a rollback or reservation (`status.swap`). Fields of the old volume are empty if there was none."""
 
-    stage: SwapStage
+    stage: RollbackStage
     at: datetime
     """When this stage began."""
     old_volume: str = ""
@@ -65,11 +65,11 @@ class Swap:
     old_volume_id: str = ""
     claim_uid: str = ""
     claim_fields: str = ""
-    """`ClaimFacts.fields` of the old PVC."""
+    """`PvcFacts.fields` of the old PVC."""
     stateful_set: str = ""
     """The StatefulSet whose Pod used the old PVC, until it was woken."""
     restarts_pods: bool = False
-    decision: Decision | None = None
+    decision: RollbackDecision | None = None
     cause: str = ""
     """Why a revert was begun."""
     changed_at: datetime | None = None
@@ -77,7 +77,7 @@ class Swap:
 
 
 @dataclass(frozen=True, slots=True)
-class Peer:
+class PeerRestore:
     """A VolumeRestore of this namespace with a PVC as its target. Never a dry run."""
 
     name: str
@@ -85,21 +85,21 @@ class Peer:
     created: str
     """Its creationTimestamp."""
     claim: str
-    mode: ClaimMode = ClaimMode.CREATE
-    set: SwapSet | None = None
-    stage: SwapStage | None = None
+    mode: PvcMode = PvcMode.CREATE
+    set: RollbackSet | None = None
+    stage: RollbackStage | None = None
     outcome: str = ""
     """Completed, Failed or Canceled, once that is decided."""
     is_final: bool = False
-    decision: Decision | None = None
+    decision: RollbackDecision | None = None
 
     @property
-    def gives_up(self) -> bool:
-        return self.decision in PUTTING_BACK or self.outcome in ("Failed", "Canceled")
+    def has_given_up(self) -> bool:
+        return self.decision in REVERT_DECISIONS or self.outcome in ("Failed", "Canceled")
 
 
 @dataclass(frozen=True, slots=True)
-class Undone:
+class UndoSource:
     """The VolumeRestore that `spec.source.undoRef` names. All but its name is empty until it was read."""
 
     name: str

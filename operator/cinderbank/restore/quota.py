@@ -6,35 +6,43 @@ from datetime import datetime
 
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved, RestoreRequest, target_gib
 from cinderbank.runs import intents
-from cinderbank.runs.quota import Need, Part, Standing
-from cinderbank.runs.quota_steps import by_project, part_of, standing_of, with_quota, with_quota_of_nodes
-from cinderbank.runs.steps import Step, TickContext
+from cinderbank.runs.quota import Allocation, QuotaNeed, QuotaState
+from cinderbank.runs.quota_steps import (
+    allocation_of,
+    quota_state_of,
+    reserve_nodes_quota,
+    reserve_quota,
+    states_by_project,
+)
+from cinderbank.runs.steps import ReconcileContext, Step
 
 
-def restore_standing(request: RestoreRequest, memory: RestoreMemory, now: datetime) -> Standing:
-    need = Need(
+def restore_quota_demand(request: RestoreRequest, memory: RestoreMemory, now: datetime) -> QuotaState:
+    need = QuotaNeed(
         size_gib=target_gib(request, memory),
         volume_type="" if memory.placement is None else memory.placement.volume_type or "",
-        snapshot=Part.NONE,
-        volume=part_of(memory, intents.VOLUME, Part.WANTED if intents.has_created(memory) else Part.LATER),
+        snapshot=Allocation.NONE,
+        volume=allocation_of(
+            memory, intents.VOLUME, Allocation.WANTED if intents.has_created(memory) else Allocation.LATER
+        ),
         stays=not request.drill,
     )
-    return standing_of(need, memory, now)
+    return quota_state_of(need, memory, now)
 
 
-def restore_standings(
+def restore_quota_demands(
     request: RestoreRequest, memory: RestoreMemory, now: datetime, project: str
-) -> dict[str, Standing]:
+) -> dict[str, QuotaState]:
     """Return the restore's quota demand by project. It is empty before the backup is found, and after the end."""
     if memory.source is None or request.dry_run or memory.is_final:
         return {}
-    return by_project(restore_standing(request, memory, now), memory, project)
+    return states_by_project(restore_quota_demand(request, memory, now), memory, project)
 
 
-def with_quota_to_begin(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    return with_quota(seen, context, restore_standing(seen.request, seen.memory, seen.now))
+def with_quota_to_begin(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
+    return reserve_quota(seen, context, restore_quota_demand(seen.request, seen.memory, seen.now))
 
 
-def with_quota_for(step: Step, seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def with_quota_for(step: Step, seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Request the quota that this step would use in the project of the nodes, and add the result to the observation."""
-    return with_quota_of_nodes(seen, context, restore_standing(seen.request, seen.memory, seen.now), step)
+    return reserve_nodes_quota(seen, context, restore_quota_demand(seen.request, seen.memory, seen.now), step)

@@ -7,28 +7,28 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 
 from cinderbank.errors import CinderbankError, Unavailable
-from cinderbank.facts import ChunksFound, Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
+from cinderbank.facts import ChunkPresence, Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
 from cinderbank.restore.compat.flattening import with_snapshots
 from cinderbank.restore.drill import with_drill_images
-from cinderbank.restore.encryption import mark_of, with_secrets
-from cinderbank.restore.handover import has_left_bank, keeps_volume, may_be_in_use
-from cinderbank.restore.placement import Offered, Survey
+from cinderbank.restore.encryption import secret_mark, with_secrets
+from cinderbank.restore.handover import is_data_transferred, keeps_volume, may_be_in_use
+from cinderbank.restore.placement import PlacementOptions, PreflightFacts
 from cinderbank.restore.pvc.binding import (
-    claim_temporaries,
-    proposed_claim,
-    with_claim,
-    with_claim_to_bind,
+    proposed_pvc,
+    pvc_temporaries,
     with_planned_class,
     with_pods,
+    with_pvc,
+    with_pvc_to_bind,
 )
-from cinderbank.restore.pvc.checks import with_nodes
-from cinderbank.restore.pvc.swap import leaves_volume, needs_checks
-from cinderbank.restore.pvc.swap_binding import is_taken
-from cinderbank.restore.pvc.swap_checks import with_checks
-from cinderbank.restore.pvc.swap_revert import FAILURES, turns_back
-from cinderbank.restore.pvc.swap_set import with_peers
-from cinderbank.restore.pvc.without_backup import observe_empty, observe_undo, with_doubt, with_kept
-from cinderbank.restore.pvc_state import ClaimMode, SwapStage
+from cinderbank.restore.pvc.checks import with_node_zones
+from cinderbank.restore.pvc.rollback import must_leave_volume, needs_checks
+from cinderbank.restore.pvc.rollback_binding import was_volume_bound
+from cinderbank.restore.pvc.rollback_checks import with_rollback_checks
+from cinderbank.restore.pvc.rollback_revert import MIN_FAILURES_TO_REVERT, should_revert
+from cinderbank.restore.pvc.rollback_set import with_peers
+from cinderbank.restore.pvc.without_backup import observe_empty, observe_undo, with_absence_check, with_retained_volume
+from cinderbank.restore.pvc_state import PvcMode, RollbackStage
 from cinderbank.restore.quota import with_quota_for, with_quota_to_begin
 from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.standby.observe import with_leased_volume, with_offer, with_offers
@@ -39,23 +39,23 @@ from cinderbank.restore.transport import ceph
 from cinderbank.restore.transport.registry import TRANSPORTS
 from cinderbank.restore.unfinished import with_own_volumes
 from cinderbank.runs import intents
-from cinderbank.runs.cleanup import if_readable
-from cinderbank.runs.conditions import Situation, accepted, cleaned_up, kstatus
-from cinderbank.runs.image_format import is_shortcut
-from cinderbank.runs.pvc.interface import REPLACE_FORBIDDEN, SwapChecks
-from cinderbank.runs.quota_steps import with_turn
-from cinderbank.runs.reconcile import Kind
-from cinderbank.runs.retry import PERMANENT_FAILURES, messages_about
-from cinderbank.runs.rules import still_there
-from cinderbank.runs.state import Phase, Temporary, known
-from cinderbank.runs.steps import TickContext
+from cinderbank.runs.cleanup import try_observe
+from cinderbank.runs.conditions import ConditionInputs, accepted_condition, cleaned_up_condition, kstatus_conditions
+from cinderbank.runs.image_format import is_glance_shortcut
+from cinderbank.runs.pvc.interface import REPLACE_FORBIDDEN, RollbackChecks
+from cinderbank.runs.quota_steps import request_admission
+from cinderbank.runs.reconcile import RunKind
+from cinderbank.runs.retry import PERMANENT_FAILURES, fetch_messages
+from cinderbank.runs.rules import existing_images
+from cinderbank.runs.state import Phase, TempResource, required
+from cinderbank.runs.steps import ReconcileContext
 from cinderbank.runs.transport.device import device_temporaries, with_device
 from cinderbank.runs.transport.glance import failed_uploads, may_have_image
 
-_UNCHECKED = ChunksFound(0, 0, 0)
+_UNCHECKED = ChunkPresence(0, 0, 0)
 
 
-def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def observe(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add everything that the restore's current state needs to the observation. Errors of the ports propagate."""
     identity, request, memory = seen.identity, seen.request, seen.memory
     if identity.deleting and not identity.has_finalizer:
@@ -65,10 +65,10 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     cleaning = seen.is_ending
     seen = with_peers(seen, context)
     if memory.swap is not None and memory.outcome is None:
-        with _never_for_good():
-            return _observe_swap(seen, context, memory.swap.stage)
+        with _retry_permanent_errors():
+            return _observe_rollback(seen, context, memory.swap.stage)
     if cleaning and memory.source is None:
-        return seen if memory.claim is None else with_claim(_with_new_volume(seen, context), context)
+        return seen if memory.claim is None else with_pvc(_with_new_volume(seen, context), context)
     if request.undoes is not None:
         return observe_undo(seen, context)
     if memory.is_empty:
@@ -78,14 +78,14 @@ def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     if seen.uses_standby:
         return _observe_standby(seen, context, cleaning=cleaning)
     if not cleaning and intents.is_done(memory, intents.PIN) and not intents.has_created(memory):
-        seen = with_turn(seen, context, with_quota_to_begin)
+        seen = request_admission(seen, context, with_quota_to_begin)
         if seen.no_room or seen.shortage:
             context.bank.heartbeat(identity.uid)
             return seen
     return _observe_work(seen, context, cleaning=cleaning)
 
 
-def _observe_ended(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def _observe_ended(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     identity, request, memory, uid = seen.identity, seen.request, seen.memory, seen.identity.uid
     deletes = identity.deleting and request.on_delete is OnDelete.DELETE
     if deletes or intents.has_lost(memory):
@@ -93,10 +93,10 @@ def _observe_ended(seen: RestoreObserved, context: TickContext) -> RestoreObserv
     if intents.has_lost(memory):
         seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(uid)))
         seen = with_drill_images(seen, context) if request.drill else seen
-    return with_claim(seen, context) if deletes else seen
+    return with_pvc(seen, context) if deletes else seen
 
 
-def _observe_standby(seen: RestoreObserved, context: TickContext, *, cleaning: bool) -> RestoreObserved:
+def _observe_standby(seen: RestoreObserved, context: ReconcileContext, *, cleaning: bool) -> RestoreObserved:
     if not cleaning:
         seen = with_offer(seen, context)
         needs_job = any(each.lease and not may_need_no_job(seen, each) for each in seen.offers)
@@ -111,7 +111,7 @@ def _observe_standby(seen: RestoreObserved, context: TickContext, *, cleaning: b
 
 
 @contextmanager
-def _never_for_good() -> Iterator[None]:
+def _retry_permanent_errors() -> Iterator[None]:
     """Make permanent errors retryable: a begun rollback must continue, even after a 404 from a proxy."""
     try:
         yield
@@ -119,54 +119,60 @@ def _never_for_good() -> Iterator[None]:
         raise Unavailable(error.message, reason=error.reason, request_id=error.request_id) from error
 
 
-def _with_new_volume(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def _with_new_volume(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     if seen.request.undoes is not None:
         return seen
     return with_own_volumes(replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag)))
 
 
-def _observe_swap(seen: RestoreObserved, context: TickContext, stage: SwapStage) -> RestoreObserved:
+def _observe_rollback(seen: RestoreObserved, context: ReconcileContext, stage: RollbackStage) -> RestoreObserved:
     """Observe a restore whose volume is reserved. Read little: an application may be down, or the wait may be long."""
     memory = seen.memory
-    if stage is SwapStage.RESERVED and intents.find(memory, intents.PIN) and not intents.is_done(memory, intents.UNPIN):
+    if (
+        stage is RollbackStage.RESERVED
+        and intents.find(memory, intents.PIN)
+        and not intents.is_done(memory, intents.UNPIN)
+    ):
         seen = replace(seen, transfer=context.transfers.observe())
         if not memory.is_direct:
             seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(seen.identity.uid)))
-    if seen.request.mode is ClaimMode.RESERVE:
-        seen = with_claim(seen, context)
-        return _with_new_volume(seen, context) if is_taken(seen) else seen
-    needs_pods = stage.has_reached(SwapStage.COMMITTED) or needs_checks(seen)
-    seen = _from_cloud(_with_new_volume, with_pods(seen, context) if needs_pods else seen, context)
-    seen = with_claim_to_bind(seen, context) if seen.volumes else with_claim(seen, context)
-    seen = seen if seen.request.undoes is None else _from_cloud(with_kept, seen, context)
+    if seen.request.mode is PvcMode.RESERVE:
+        seen = with_pvc(seen, context)
+        return _with_new_volume(seen, context) if was_volume_bound(seen) else seen
+    needs_pods = stage.has_reached(RollbackStage.COMMITTED) or needs_checks(seen)
+    seen = _read_unless_reverting(_with_new_volume, with_pods(seen, context) if needs_pods else seen, context)
+    seen = with_pvc_to_bind(seen, context) if seen.volumes else with_pvc(seen, context)
+    seen = seen if seen.request.undoes is None else _read_unless_reverting(with_retained_volume, seen, context)
     if seen.persistent_volume is None or not needs_checks(seen):
         return seen
     try:
-        return with_checks(seen, context, known(memory.claim), seen.persistent_volume.size_gib)
+        return with_rollback_checks(seen, context, required(memory.claim), seen.persistent_volume.size_gib)
     except CinderbankError as error:  # a webhook that is down must not prevent a cancel or a revert
         # An earlier release's RBAC also means that the admission guard is not installed.
-        return replace(seen, checks=SwapChecks(refusal="" if error.reason == REPLACE_FORBIDDEN else error.message))
+        return replace(seen, checks=RollbackChecks(refusal="" if error.reason == REPLACE_FORBIDDEN else error.message))
 
 
-def _from_cloud(
-    read: Callable[[RestoreObserved, TickContext], RestoreObserved], seen: RestoreObserved, context: TickContext
+def _read_unless_reverting(
+    read: Callable[[RestoreObserved, ReconcileContext], RestoreObserved],
+    seen: RestoreObserved,
+    context: ReconcileContext,
 ) -> RestoreObserved:
     """Call `read` unless the rollback is being reverted, and record repeated failures as a cause to revert. A revert
     needs no cloud access: the CSI driver attaches the old volumes with its own credentials."""
-    if turns_back(seen):
+    if should_revert(seen):
         return seen
     try:
         return read(seen, context)
     except CinderbankError as error:
         failed = replace(seen, cloud_failure=f"the new volume cannot be read: {error.message}")
-        if seen.memory.failures < FAILURES or not turns_back(failed):
+        if seen.memory.failures < MIN_FAILURES_TO_REVERT or not should_revert(failed):
             raise
         return failed
 
 
-def _observe_plan(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def _observe_plan(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Observe everything that is checked before the backup is pinned."""
-    seen = _with_claim_plan(with_claim(_observe_backup(seen, context), context), context)
+    seen = _with_pvc_plan(with_pvc(_observe_backup(seen, context), context), context)
     if seen.found is None or seen.survey is None or seen.survey.chunks is not _UNCHECKED:
         return seen
     step, ready = next_step(seen), {each.name for each in seen.offers if has_backup(seen, each)}
@@ -175,64 +181,64 @@ def _observe_plan(seen: RestoreObserved, context: TickContext) -> RestoreObserve
     return replace(seen, survey=replace(seen.survey, chunks=context.bank.find_chunks(seen.found.site, seen.backup_id)))
 
 
-def _with_claim_plan(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def _with_pvc_plan(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     if seen.request.claim is None or seen.offered is None:
         return seen
-    if seen.request.mode is ClaimMode.REPLACE:
+    if seen.request.mode is PvcMode.REPLACE:
         context.claims.check_replacing(seen.claim, seen.old_volume)
-        gib = seen.request.size_gib or size_gib(known(seen.found).size_bytes)
-        seen = with_checks(with_pods(seen, context), context, proposed_claim(seen), gib)
-    return with_nodes(with_planned_class(seen, context), context)
+        gib = seen.request.size_gib or size_gib(required(seen.found).size_bytes)
+        seen = with_rollback_checks(with_pods(seen, context), context, proposed_pvc(seen), gib)
+    return with_node_zones(with_planned_class(seen, context), context)
 
 
-def _observe_work(seen: RestoreObserved, context: TickContext, *, cleaning: bool) -> RestoreObserved:
+def _observe_work(seen: RestoreObserved, context: ReconcileContext, *, cleaning: bool) -> RestoreObserved:
     """Add the transfer and what the restore has created."""
     request, memory, uid = seen.request, seen.memory, seen.identity.uid
-    seen = if_readable(seen, lambda o: replace(o, transfer=context.transfers.observe()))
+    seen = try_observe(seen, lambda o: replace(o, transfer=context.transfers.observe()))
     # A resource cannot exist before its intent is recorded, so it is not listed until then.
     if cleaning or intents.find(memory, intents.VOLUME) or memory.is_direct:
         tag = (intents.RESTORE_TAG, uid)
-        seen = if_readable(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)), "volume")
-        seen = with_own_volumes(if_readable(seen, lambda o: with_device(o, context, *tag), "volume"))
-    needs_glance = not memory.is_direct and not is_shortcut(memory)
+        seen = try_observe(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)), "volume")
+        seen = with_own_volumes(try_observe(seen, lambda o: with_device(o, context, *tag), "volume"))
+    needs_glance = not memory.is_direct and not is_glance_shortcut(memory)
     if needs_glance or intents.find(memory, intents.IMAGE) or (cleaning and may_have_image(memory)):
         name = intents.restore_image_name(uid)
-        seen = if_readable(seen, lambda o: replace(o, images=context.glance.images_named(name)), "image")
+        seen = try_observe(seen, lambda o: replace(o, images=context.glance.images_named(name)), "image")
     if request.drill:
         seen = with_drill_images(seen, context)
-    seen = if_readable(seen, lambda o: with_snapshots(o, context))
+    seen = try_observe(seen, lambda o: with_snapshots(o, context))
     seen = with_secrets(seen, context, cleaning=cleaning)
     if seen.uses_standby:
-        seen = if_readable(seen, lambda o: with_leased_volume(o, context))
+        seen = try_observe(seen, lambda o: with_leased_volume(o, context))
     if cleaning:
-        has_begun = intents.find(memory, intents.PERSISTENT_VOLUME) or request.mode is ClaimMode.REPLACE
-        return with_claim(seen, context) if has_begun else seen
+        has_begun = intents.find(memory, intents.PERSISTENT_VOLUME) or request.mode is PvcMode.REPLACE
+        return with_pvc(seen, context) if has_begun else seen
     if memory.transport is None:
         seen = replace(seen, found=context.bank.find(seen.backup_id, memory.site))
         for transport in TRANSPORTS if seen.found and memory.no_ceph else ():
             seen = transport.observe(seen, context)
     if memory.transport is ceph.NAME:
         seen = ceph.observe_for_job(seen, context)
-    seen = with_claim_to_bind(seen, context)
+    seen = with_pvc_to_bind(seen, context)
     try:
         if intents.is_done(memory, intents.PIN):
             context.bank.heartbeat(uid)
     except CinderbankError:
-        if not has_left_bank(memory):
+        if not is_data_transferred(memory):
             raise
     failed = [(volume, intents.VOLUME) for volume in seen.volumes if "error" in volume.status]
     failed += failed_uploads(seen, intents.DRILL_IMAGE, seen.drill_images)
-    seen = replace(seen, messages=messages_about(failed, memory, context.cinder))
+    seen = replace(seen, messages=fetch_messages(failed, memory, context.cinder))
     return with_quota_for(next_step(with_updated_memory(seen)), seen, context) if seen.memory.nodes_project else seen
 
 
-def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def _observe_backup(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the backup and the facts for planning its restore. A selector runs only once: its result is persisted."""
     request, resolved = seen.request, seen.memory.resolved
     if request.claim is not None:
         context.claims.check_allowed()  # before anything is created
     if request.selector is not None and resolved is None:
-        return with_doubt(replace(seen, selected=context.bank.select(request.selector)), context)
+        return with_absence_check(replace(seen, selected=context.bank.select(request.selector)), context)
     site = request.site if resolved is None else resolved.site
     description = context.bank.find(seen.backup_id, site, request.volume_id)
     if description is None:
@@ -245,33 +251,33 @@ def _observe_backup(seen: RestoreObserved, context: TickContext) -> RestoreObser
     cinder = context.cinder
     if description.encryption is not None:
         # Check that there is a usable key manager before anything is created.
-        context.key_manager.marked_secrets(mark_of(seen.identity.uid))
-    seen = replace(seen, offered=Offered(cinder.volume_types(), cinder.availability_zones()))
+        context.key_manager.marked_secrets(secret_mark(seen.identity.uid))
+    seen = replace(seen, offered=PlacementOptions(cinder.volume_types(), cinder.availability_zones()))
     seen = with_offers(seen, context)
     if request.needs_standby:
-        return replace(seen, survey=Survey(None, _UNCHECKED))
+        return replace(seen, survey=PreflightFacts(None, _UNCHECKED))
     if (request.salvage or request.drill) and not request.dry_run:
         return seen  # they read the backup even if it is known to be damaged
     chunks = _UNCHECKED if seen.offers else context.bank.find_chunks(description.site, description.backup_id)
     if not chunks.is_whole and context.bank.find(seen.backup_id, site, request.volume_id) is None:
         return replace(seen, found=None)  # it is not damaged: it was deleted in the meantime
     if not request.dry_run:
-        return replace(seen, survey=Survey(None, chunks))
+        return replace(seen, survey=PreflightFacts(None, chunks))
     name = request.volume_name or ("" if request.claim else description.volume_name)
-    return replace(seen, survey=Survey(cinder.quota_left(), chunks, cinder.volumes_named(name) if name else ()))
+    return replace(seen, survey=PreflightFacts(cinder.quota_left(), chunks, cinder.volumes_named(name) if name else ()))
 
 
-def temporaries(o: RestoreObserved) -> tuple[Temporary, ...]:
+def temporaries(o: RestoreObserved) -> tuple[TempResource, ...]:
     outcome = o.memory.outcome
     handed_over = outcome is not None and outcome.phase is Phase.COMPLETED and not o.request.drill
-    handed_over = handed_over or (outcome is not None and (leaves_volume(o) or keeps_volume(o)))
+    handed_over = handed_over or (outcome is not None and (must_leave_volume(o) or keeps_volume(o)))
     volumes = () if handed_over else o.volumes
     return (
-        *(Temporary("volume", each.id, each.name) for each in volumes),
-        *(Temporary("image", each.id, each.name) for each in still_there([*o.images, *o.drill_images])),
-        *(Temporary("secret", each, "") for each in o.secrets),
+        *(TempResource("volume", each.id, each.name) for each in volumes),
+        *(TempResource("image", each.id, each.name) for each in existing_images([*o.images, *o.drill_images])),
+        *(TempResource("secret", each, "") for each in o.secrets),
         *device_temporaries(o),
-        *(() if handed_over else claim_temporaries(o)),
+        *(() if handed_over else pvc_temporaries(o)),
     )
 
 
@@ -284,12 +290,12 @@ def progress(o: RestoreObserved, memory: RestoreMemory) -> TransferProgress | No
     return TransferProgress(bytes_total=memory.size_bytes, bytes_processed=memory.size_bytes)
 
 
-def restore_conditions(s: Situation, request: RestoreRequest) -> tuple[Condition, ...]:
-    shared = (*kstatus(s), accepted(s), cleaned_up(s))
-    return (*shared, _verified(s.memory)) if request.drill else shared
+def restore_conditions(s: ConditionInputs, request: RestoreRequest) -> tuple[Condition, ...]:
+    shared = (*kstatus_conditions(s), accepted_condition(s), cleaned_up_condition(s))
+    return (*shared, _verified_condition(s.memory)) if request.drill else shared
 
 
-def _verified(memory: RestoreMemory) -> Condition:
+def _verified_condition(memory: RestoreMemory) -> Condition:
     """Return the Verified condition of a drill. A drill that could not run says nothing about the backup."""
     outcome = memory.outcome
     if outcome is not None and memory.different is not None:
@@ -300,7 +306,7 @@ def _verified(memory: RestoreMemory) -> Condition:
     return Condition("Verified", "Unknown", reason, "this drill has not compared the backup")
 
 
-RESTORE = Kind(
+RESTORE = RunKind(
     observation=RestoreObserved,
     observe=observe,
     with_updated_memory=with_updated_memory,

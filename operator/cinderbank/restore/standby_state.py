@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import Protocol
 
 from cinderbank import lineage
-from cinderbank.facts import BackupId, Updated, Warned
+from cinderbank.facts import BackupId, RunWarning, StandbyUpdateResult
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs.intents import STANDBY_TAG
 from cinderbank.runs.state import Transport
@@ -46,7 +46,7 @@ class StandbyStage(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class StandbyMemory:
-    """The restore's side of the lease. `StandbyUse` in api/volume_restore.py describes the fields."""
+    """The restore's side of the lease. `StandbyUseStatus` in api/volume_restore.py describes the fields."""
 
     name: str
     source: str
@@ -59,7 +59,7 @@ class StandbyMemory:
     has_started: bool = False
     has_base: bool = False
     is_untouched: bool = False
-    result: Updated | None = None
+    result: StandbyUpdateResult | None = None
 
     @property
     def is_active(self) -> bool:
@@ -97,7 +97,7 @@ class StandbyOffer:
     """True once the restore may keep the volume."""
     refusal: str
     message: str
-    warnings: tuple[Warned, ...] = ()
+    warnings: tuple[RunWarning, ...] = ()
     skips_verification: bool = False
     busy_until: datetime | None = None
     """Set while a released volume still has a snapshot: the end of the wait for its deletion."""
@@ -121,4 +121,4 @@ class Standbys(Protocol):
 
 def source_name(found: BackupDescription) -> str:
     """NAMESPACE/NAME of the PVC, which may get another volume over time; without a PVC, the volume's id."""
-    return "/".join(lineage.claim_of(found.tags, found.volume_metadata) or [found.volume_id])[:320]
+    return "/".join(lineage.source_pvc(found.tags, found.volume_metadata) or [found.volume_id])[:320]

@@ -13,43 +13,43 @@ from cinderbank.facts import (
     ENCRYPTION_TAG,
     BackupId,
     BackupSelector,
-    Chosen,
     Device,
     ImageFacts,
     ImageId,
     LostRanges,
-    Resolved,
+    ResolvedBackup,
+    RunWarning,
+    SelectedBackup,
     Selection,
     SnapshotFacts,
     TransferSucceeded,
     VolumeEncryption,
     VolumeFacts,
     VolumeId,
-    Warned,
     size_gib,
 )
-from cinderbank.ports.bank import BackupDescription, source_of
+from cinderbank.ports.bank import BackupDescription, source_volume_facts
 from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.cloud import Cinder
 from cinderbank.ports.jobs import RestoreTransfer
-from cinderbank.restore.placement import Offered, Placement, Plan, Survey, Wanted
-from cinderbank.restore.pvc_state import ClaimMode, Peer, Swap, SwapSet, Undone
+from cinderbank.restore.placement import DryRunPlan, PlacementOptions, PlacementRequest, PreflightFacts, VolumePlacement
+from cinderbank.restore.pvc_state import PeerRestore, PvcMode, RollbackSet, RollbackState, UndoSource
 from cinderbank.restore.standby_state import StandbyMemory, StandbyMode, StandbyOffer, Standbys, StandbyStage
 from cinderbank.runs import intents
-from cinderbank.runs.cleanup import is_hopeless
+from cinderbank.runs.cleanup import should_give_up
 from cinderbank.runs.image_format import with_choice
 from cinderbank.runs.pvc.interface import (
-    ClaimedVolume,
-    ClaimFacts,
     PersistentVolumeFacts,
     PodFacts,
+    PvcFacts,
+    PvcVolume,
     ReclaimPolicy,
-    SwapChecks,
+    RollbackChecks,
     VolumeMode,
 )
-from cinderbank.runs.pvc.storage_class import ClassFacts
-from cinderbank.runs.state import Memory, Observed, Request, TransportChoice, known
-from cinderbank.runs.steps import Effect, Step, TickContext, refused_format
+from cinderbank.runs.pvc.storage_class import StorageClassFacts
+from cinderbank.runs.state import Memory, Request, RunObserved, TransportChoice, required
+from cinderbank.runs.steps import Effect, ReconcileContext, Step, handle_refused_format
 
 
 class OnDelete(StrEnum):
@@ -60,7 +60,7 @@ class OnDelete(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class ClaimRequest:
+class PvcRequest:
     """`spec.target.persistentVolumeClaim`. Unset values default to those of the backed-up PVC."""
 
     name: str
@@ -69,9 +69,9 @@ class ClaimRequest:
     volume_mode: VolumeMode | None = None
     fs_type: str | None = None
     reclaim_policy: ReclaimPolicy = ReclaimPolicy.RETAIN
-    mode: ClaimMode = ClaimMode.CREATE
+    mode: PvcMode = PvcMode.CREATE
     old_volume: str = ""
-    set: SwapSet | None = None
+    set: RollbackSet | None = None
     storage_classes: Mapping[str, str] = field(default_factory=dict)
     """`spec.mappings.storageClass`."""
 
@@ -85,7 +85,7 @@ class RestoreRequest(Request):
     volume_name: str
     """Name of the new volume. Empty for the name of the backed-up volume."""
     description: str | None = None
-    wanted: Wanted = field(default_factory=Wanted)
+    wanted: PlacementRequest = field(default_factory=PlacementRequest)
     size_gib: int | None = None
     metadata: Mapping[str, str] = field(default_factory=dict)
     bootable: bool | None = None
@@ -100,11 +100,11 @@ class RestoreRequest(Request):
     """True for a drill: the new volume is a scratch volume that is compared with the backup and always deleted."""
     salvage: bool = False
     """True to replace missing data by zeros, listed in `RestoreMemory.lost`."""
-    claim: ClaimRequest | None = None
+    claim: PvcRequest | None = None
     on_delete: OnDelete = OnDelete.DETACH
-    warnings: tuple[Warned, ...] = ()
+    warnings: tuple[RunWarning, ...] = ()
     """The warnings of the plan that chose `backup_id`."""
-    undoes: Undone | None = None
+    undoes: UndoSource | None = None
     empty_in_bank: str | None = None
     """The id of the bank that may prove that the PVC has no backup. It then gets an empty volume."""
     standby: StandbyMode = field(default=StandbyMode.AUTO, kw_only=True)
@@ -115,8 +115,8 @@ class RestoreRequest(Request):
         return self.standby in (StandbyMode.AS_IS, StandbyMode.UPDATE)
 
     @property
-    def mode(self) -> ClaimMode:
-        return ClaimMode.CREATE if self.claim is None else self.claim.mode
+    def mode(self) -> PvcMode:
+        return PvcMode.CREATE if self.claim is None else self.claim.mode
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,16 +126,16 @@ class RestoreMemory(Memory):
     created_volume_id: VolumeId | None = None
     lost: LostRanges | None = None
     """Data that was missing in the bank and is replaced by zeros."""
-    resolved: Resolved | None = None
+    resolved: ResolvedBackup | None = None
     """The backup to restore. It is determined before anything else is done."""
-    placement: Placement | None = None
+    placement: VolumePlacement | None = None
     """Type and zone of the new volume, chosen when the backup is pinned."""
-    plan: Plan | None = None
+    plan: DryRunPlan | None = None
     different: LostRanges | None = None
     """For a drill: the chunks of the scratch volume that differ from the backup."""
     required_encryption: str | None = None
     """How the new volume must be encrypted, if the backup has the plain text of an encrypted volume."""
-    swap: Swap | None = None
+    swap: RollbackState | None = None
     target_gib: int | None = None
     """Size of the new volume, if its PVC needs more than was requested."""
     is_empty: bool | None = None
@@ -153,25 +153,25 @@ def target_gib(request: RestoreRequest, memory: RestoreMemory) -> int:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RestoreContext(TickContext):
+class RestoreContext(ReconcileContext):
     standbys: Standbys | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SwapContext(RestoreContext):
+class RollbackContext(RestoreContext):
     """The reconciliation context of any restore into a PVC."""
 
-    peers: Callable[[], Sequence[Peer]]
+    peers: Callable[[], Sequence[PeerRestore]]
     """The restores with the same PVC or set, this one included."""
-    find_undone: Callable[[str], Undone | None]
+    find_undone: Callable[[str], UndoSource | None]
     """Reads the VolumeRestore of this name. None unless it has ended."""
 
 
 @dataclass(frozen=True, slots=True)
-class Surroundings:
+class ClusterFacts:
     """The StorageClass and the node zones that apply to a PVC."""
 
-    storage_class: ClassFacts | None = None
+    storage_class: StorageClassFacts | None = None
     is_class_hidden: bool = False
     """True if the operator may not read the StorageClass."""
     node_zones: frozenset[str] | None = None
@@ -181,16 +181,16 @@ class Surroundings:
 
 
 @dataclass(frozen=True, slots=True)
-class RestoreObserved(Observed):
+class RestoreObserved(RunObserved):
     request: RestoreRequest
     memory: RestoreMemory
     selected: Selection | None = None
     """Result of spec.source.bank.selector. Observed only until it is in memory."""
     found: BackupDescription | None = None
     """The description of the backup. Observed only until a transport is chosen."""
-    offered: Offered | None = None
+    offered: PlacementOptions | None = None
     """Volume types and zones of this cloud. Observed once, just before the backup is pinned."""
-    survey: Survey | None = None
+    survey: PreflightFacts | None = None
     """Observed together with `offered`."""
     drill_images: Sequence[ImageFacts] = ()
     """For a drill: the images through which its scratch volume is read back."""
@@ -202,29 +202,29 @@ class RestoreObserved(Observed):
     """How the new volumes are encrypted."""
     secrets_error: CinderbankError | None = None
     """Why secrets and encryptions could not be read. The clean-up continues without them as far as possible."""
-    claim: ClaimFacts | None = None
+    claim: PvcFacts | None = None
     """The requested PVC. Like the PersistentVolume for it, observed only if a PVC was requested."""
     persistent_volume: PersistentVolumeFacts | None = None
     has_nodes_in_zone: bool = False
     """True if the CSI driver has a node in the volume's zone. Observed just before the PersistentVolume is created."""
-    around: Surroundings = Surroundings()
+    around: ClusterFacts = ClusterFacts()
     old_volume: PersistentVolumeFacts | None = None
     """With the mode Replace: the volume that spec names as the old one, if it is of this PVC."""
     pods: Sequence[PodFacts] = ()
     """With the mode Replace: the PVC's Pods. Observed for the plan, and once the set is ready to commit."""
-    peers: Sequence[Peer] = ()
-    undone: Undone | None = None
+    peers: Sequence[PeerRestore] = ()
+    undone: UndoSource | None = None
     kept_volume: VolumeFacts | None = None
     """For an undo: the Cinder volume of `persistent_volume`. It is not among `volumes`, which a clean-up deletes."""
     doubt: str | None = None
     """Why the bank may have a backup of the PVC; empty if it has none. None if that was not checked."""
-    checks: SwapChecks | None = None
+    checks: RollbackChecks | None = None
     """With the mode Replace. Observed for the plan, and before the PVC is deleted."""
     cloud_failure: str = ""
     """Why a committed rollback has not been able to read its new volume for minutes."""
     offers: Sequence[StandbyOffer] = field(default=(), kw_only=True)
     """For the plan: the standby volumes of the source. Later only the chosen one."""
-    leased: VolumeFacts | None = field(default=None, kw_only=True)
+    leased_volume: VolumeFacts | None = field(default=None, kw_only=True)
     """The standby volume that this restore may write. It is not among `volumes`."""
 
     @property
@@ -250,27 +250,27 @@ class RestoreObserved(Observed):
         return self.memory.backup_id or self.request.backup_id
 
     @property
-    def warnings(self) -> tuple[Warned, ...]:
+    def warnings(self) -> tuple[RunWarning, ...]:
         """The warnings about the choice of the backup."""
         return self.memory.resolved.warnings if self.memory.resolved else self.request.warnings
 
 
-BEING_MADE = frozenset({"creating", "downloading"})
+CREATING_STATUSES = frozenset({"creating", "downloading"})
 """Any other status means that the volume exists. A user may attach it as soon as it is available."""
 
 NEWEST_THAT_FITS = "NewestThatFits"
 
 
-def id_of(target: ImageId | Device | RbdVolume) -> str:
+def target_id(target: ImageId | Device | RbdVolume) -> str:
     return target.volume_id if isinstance(target, Device | RbdVolume) else target
 
 
-def is_about_metadata(error: CinderbankError) -> bool:
+def is_metadata_error(error: CinderbankError) -> bool:
     """Return True if Cinder refused a request for its metadata. `image_properties` then sets each entry alone."""
     return error.status_code in (400, 413) and "metadata" in error.message.lower()
 
 
-def require_backup(o: RestoreObserved, ended: TransferSucceeded) -> None:
+def require_backup_content(o: RestoreObserved, ended: TransferSucceeded) -> None:
     """Raise DataCorrupt unless the transfer has moved the content of the pinned backup."""
     if ended.content_hash != o.memory.content_hash:
         raise DataCorrupt(
@@ -286,12 +286,12 @@ def require_backup(o: RestoreObserved, ended: TransferSucceeded) -> None:
 class Resolve(Step):
     """Record which backup the selector found."""
 
-    chosen: Chosen
+    chosen: SelectedBackup
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         chosen, bank_name = self.chosen, o.request.bank_name
         context.records.event(NEWEST_THAT_FITS, chosen.message)
-        resolved = Resolved(
+        resolved = ResolvedBackup(
             chosen.backup_id,
             bank_name,
             chosen.site,
@@ -310,17 +310,17 @@ class PinBackup(Step):
 
     found: BackupDescription
     choice: TransportChoice
-    placement: Placement
-    claim: ClaimedVolume | None = None
-    plan: Plan | None = None
+    placement: VolumePlacement
+    claim: PvcVolume | None = None
+    plan: DryRunPlan | None = None
     target_gib: int | None = None
     standby: StandbyMemory | None = field(default=None, kw_only=True)
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         found, bank_name = self.found, o.request.bank_name
         context.records.event(self.choice.reason, self.choice.message)
         message = "spec.source names this backup"
-        resolved = memory.resolved or Resolved(
+        resolved = memory.resolved or ResolvedBackup(
             found.backup_id, bank_name, found.site, found.snapshot_at, "Named", message, o.request.warnings
         )
         for warning in (*resolved.warnings, *self.placement.warnings):
@@ -329,7 +329,7 @@ class PinBackup(Step):
             with_choice(memory, self.choice),
             backup_id=found.backup_id,
             site=found.site,
-            source=source_of(found),
+            source=source_volume_facts(found),
             size_bytes=found.size_bytes,
             content_hash=found.content_hash,
             content_format=found.content_format,
@@ -353,9 +353,9 @@ class PinReader(Effect):
     durable = True
     ends_when_gone = True
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        context.bank.pin(known(memory.site), known(memory.backup_id), o.identity.uid)
-        return intents.done(memory, self.intent)
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        context.bank.pin(required(memory.site), required(memory.backup_id), o.identity.uid)
+        return intents.mark_done(memory, self.intent)
 
 
 @dataclass(frozen=True, slots=True)
@@ -366,13 +366,13 @@ class UnpinReader(Effect):
     is_optional: bool = False
     """True if the pin may be left to garbage collection when the bank keeps failing."""
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         try:
             context.bank.unpin(o.identity.uid)
         except CinderbankError as error:
-            if not (self.is_optional and is_hopeless(error, memory)):
+            if not (self.is_optional and should_give_up(error, memory)):
                 raise
-        return intents.done(memory, self.intent)
+        return intents.mark_done(memory, self.intent)
 
 
 @dataclass(frozen=True, slots=True)
@@ -382,7 +382,7 @@ class CreateImage(Effect):
     disk_format: str
     encryption_key_id: str | None = None
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         try:
             image = context.glance.create_image(
                 name=intents.restore_image_name(o.identity.uid),
@@ -390,8 +390,8 @@ class CreateImage(Effect):
                 encryption_key_id=self.encryption_key_id,
             )
         except Unsupported as error:
-            return refused_format(error, o.request.transport, memory.transport).perform(o, context, memory)
-        return intents.answered(memory, self.intent, image.id)
+            return handle_refused_format(error, o.request.transport, memory.transport).perform(o, context, memory)
+        return intents.record_id(memory, self.intent, image.id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -401,15 +401,15 @@ class StartTransfer(Effect):
     target: ImageId | Device | RbdVolume
     salvage: bool
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        memory = intents.answered(memory, self.intent, id_of(self.target))
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        memory = intents.record_id(memory, self.intent, target_id(self.target))
         context.transfers.start(
             RestoreTransfer(
-                site=known(memory.site),
-                backup_id=known(memory.backup_id),
+                site=required(memory.site),
+                backup_id=required(memory.backup_id),
                 attempt=memory.transfer_attempt,
                 target=self.target,
-                size_bytes=known(memory.size_bytes),
+                size_bytes=required(memory.size_bytes),
                 salvage=self.salvage,
             )
         )
@@ -423,7 +423,7 @@ class ProveImage(Step):
     image_id: ImageId
     lost: LostRanges | None = None
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         return replace(memory, image_proven=self.image_id, lost=self.lost)
 
 
@@ -440,8 +440,8 @@ class CreateVolume(Effect):
     availability_zone: str | None
     metadata: Mapping[str, str] = field(hash=False)
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        return intents.answered(memory, self.intent, self.send(context.cinder).id)
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        return intents.record_id(memory, self.intent, self.send(context.cinder).id)
 
     def send(self, cinder: Cinder) -> VolumeFacts:
         create = partial(
@@ -456,7 +456,7 @@ class CreateVolume(Effect):
         try:
             volume = create(metadata=self.metadata)
         except CinderbankError as error:
-            if self.image_id is None or not is_about_metadata(error):  # an empty volume has no backed-up metadata
+            if self.image_id is None or not is_metadata_error(error):  # an empty volume has no backed-up metadata
                 raise
             volume = create(metadata=intents.only_tags(self.metadata))
         return volume

@@ -24,7 +24,7 @@ def _unfinished_name(o: RestoreObserved) -> str:
     return f"cinderbank-restore-{o.identity.uid}-unfinished"
 
 
-def unfinished(o: RestoreObserved) -> list[VolumeFacts]:
+def unfinished_volumes(o: RestoreObserved) -> list[VolumeFacts]:
     """Return the volumes with the unfinished tag or name. Either is enough, because others may change them."""
     return [each for each in o.volumes if UNFINISHED in each.metadata or each.name == _unfinished_name(o)]
 
@@ -35,5 +35,5 @@ def with_own_volumes(o: RestoreObserved) -> RestoreObserved:
     if not o.memory.is_direct or o.request.drill:
         return o
     written = intents.find(o.memory, intents.WRITTEN)
-    own = {*(each.id for each in unfinished(o)), None if written is None else written.resource_id}
+    own = {*(each.id for each in unfinished_volumes(o)), None if written is None else written.resource_id}
     return replace(o, volumes=[each for each in o.volumes if each.id in own])

@@ -9,9 +9,9 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from cinderbank.runs import intents
-from cinderbank.runs.image_format import is_shortcut, with_choice
-from cinderbank.runs.state import M, Memory, Observed, Transport, TransportChoice
-from cinderbank.runs.steps import Step, TickContext
+from cinderbank.runs.image_format import is_glance_shortcut, with_choice
+from cinderbank.runs.state import M, Memory, RunObserved, Transport, TransportChoice
+from cinderbank.runs.steps import ReconcileContext, Step
 
 GLANCE_FAILED = "GlanceFailed"
 LEAVING = "leave-glance"
@@ -19,7 +19,7 @@ LEAVING = "leave-glance"
 
 
 def is_leaving(memory: Memory) -> bool:
-    return is_shortcut(memory) and intents.find(memory, LEAVING) is not None
+    return is_glance_shortcut(memory) and intents.find(memory, LEAVING) is not None
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +28,7 @@ class ReturnToDevice(Step):
 
     undone: tuple[str, ...]
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         reason, why = "DeviceAvailable", "transport Auto now attaches a volume whenever it can"
         if is_leaving(memory):
             cause = "" if memory.last_error is None else f": {memory.last_error.message}"

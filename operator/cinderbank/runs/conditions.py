@@ -26,11 +26,11 @@ from typing import Any
 from cinderbank.errors import CinderbankError, Retryable, needs_human
 from cinderbank.facts import Condition
 from cinderbank.runs import intents
-from cinderbank.runs.cleanup import IN_ORDER_SECONDS
+from cinderbank.runs.cleanup import ORDERED_CLEANUP_SECONDS
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
-from cinderbank.runs.rules import HELD, is_stubborn
-from cinderbank.runs.state import Memory, Outcome, Phase, Temporary
-from cinderbank.runs.wait_limits import cause_of, is_lasting
+from cinderbank.runs.rules import HELD, is_cleanup_failing
+from cinderbank.runs.state import Memory, Phase, RunOutcome, TempResource
+from cinderbank.runs.wait_limits import current_delay, is_long_delayed
 
 PHASE_MESSAGES = {
     Phase.PENDING: "checking what the spec refers to",
@@ -48,13 +48,13 @@ PHASE_MESSAGES = {
 
 
 @dataclass(frozen=True, slots=True)
-class Situation:
+class ConditionInputs:
     memory: Any
     deleting: bool
     working_reason: str
     """What the operator waits for, or the phase. CamelCase."""
     working_message: str
-    temporaries: Sequence[Temporary] = ()
+    temporaries: Sequence[TempResource] = ()
     is_observed: bool = True
     """False if the cloud could not be read. `temporaries` then come from the persisted state, and may be deleted."""
 
@@ -81,39 +81,43 @@ def phase_message(memory: Memory, phase: Phase) -> str:
     return PHASE_MESSAGES.get(phase, "")
 
 
-def kstatus(s: Situation) -> tuple[Condition, ...]:
+def kstatus_conditions(s: ConditionInputs) -> tuple[Condition, ...]:
     outcome, error = s.memory.outcome, s.memory.current_error
     if s.working_reason == HELD:
-        return stalled(HELD, s.working_message)
+        return stalled_conditions(HELD, s.working_message)
     if s.deleting and error is not None:
-        return stalled(error.reason, error.message)
-    cause = cause_of(s.memory)
-    if s.deleting and cause is not None and is_lasting(s.memory):
-        return stalled(cause.reason, cause.message)
+        return stalled_conditions(error.reason, error.message)
+    cause = current_delay(s.memory)
+    if s.deleting and cause is not None and is_long_delayed(s.memory):
+        return stalled_conditions(cause.reason, cause.message)
     if outcome is not None:
-        return _after(s, outcome)
+        return _outcome_conditions(s, outcome)
     needs_person = error is not None and needs_human(error.reason, retryable=error.retryable)
-    is_stalled = needs_person or (cause is not None and (cause.needs_person or is_lasting(s.memory)))
-    return (stalled if is_stalled else reconciling)(*_doing(s))
+    is_stalled = needs_person or (cause is not None and (cause.needs_person or is_long_delayed(s.memory)))
+    return (stalled_conditions if is_stalled else reconciling_conditions)(*_current_activity(s))
 
 
-def _after(s: Situation, outcome: Outcome) -> tuple[Condition, ...]:
-    is_completed, (_, activity) = outcome.phase is Phase.COMPLETED, _doing(s)
+def _outcome_conditions(s: ConditionInputs, outcome: RunOutcome) -> tuple[Condition, ...]:
+    is_completed, (_, activity) = outcome.phase is Phase.COMPLETED, _current_activity(s)
     if outcome.final:
-        return (ready if is_completed else stalled)(outcome.reason, outcome.message)
-    if is_completed and (is_stubborn(s.memory) or is_lasting(s.memory)):
-        return ready(outcome.reason, f"{outcome.message}; the clean-up still fails")
+        return (ready_conditions if is_completed else stalled_conditions)(outcome.reason, outcome.message)
+    if is_completed and (is_cleanup_failing(s.memory) or is_long_delayed(s.memory)):
+        return ready_conditions(outcome.reason, f"{outcome.message}; the clean-up still fails")
     message = outcome.message if activity in outcome.message else f"{outcome.message}; {activity}"
-    return stalled(outcome.reason, message) if is_lasting(s.memory) else reconciling("CleaningUp", message)
+    return (
+        stalled_conditions(outcome.reason, message)
+        if is_long_delayed(s.memory)
+        else reconciling_conditions("CleaningUp", message)
+    )
 
 
-def _doing(s: Situation) -> tuple[str, str]:
+def _current_activity(s: ConditionInputs) -> tuple[str, str]:
     """Return the reason and message of whatever delays the run, or else of its current work."""
-    found = s.memory.current_error or cause_of(s.memory)
+    found = s.memory.current_error or current_delay(s.memory)
     return (s.working_reason, s.working_message) if found is None else (found.reason, found.message)
 
 
-def ready(reason: str, message: str) -> tuple[Condition, ...]:
+def ready_conditions(reason: str, message: str) -> tuple[Condition, ...]:
     return (
         Condition("Ready", "True", reason, message),
         Condition("Reconciling", "False", reason, ""),
@@ -121,7 +125,7 @@ def ready(reason: str, message: str) -> tuple[Condition, ...]:
     )
 
 
-def reconciling(reason: str, message: str) -> tuple[Condition, ...]:
+def reconciling_conditions(reason: str, message: str) -> tuple[Condition, ...]:
     return (
         Condition("Ready", "False", reason, message),
         Condition("Reconciling", "True", reason, message),
@@ -129,7 +133,7 @@ def reconciling(reason: str, message: str) -> tuple[Condition, ...]:
     )
 
 
-def stalled(reason: str, message: str) -> tuple[Condition, ...]:
+def stalled_conditions(reason: str, message: str) -> tuple[Condition, ...]:
     return (
         Condition("Ready", "False", reason, message),
         Condition("Reconciling", "False", reason, ""),
@@ -137,19 +141,19 @@ def stalled(reason: str, message: str) -> tuple[Condition, ...]:
     )
 
 
-def retrying(error: CinderbankError) -> tuple[Condition, ...]:
-    is_ready, _, is_stalled = reconciling(error.reason, error.message)
+def retrying_conditions(error: CinderbankError) -> tuple[Condition, ...]:
+    is_ready, _, is_stalled = reconciling_conditions(error.reason, error.message)
     return (is_ready, Condition("Reconciling", "True", "Retrying", "It is retried automatically"), is_stalled)
 
 
-def blocked(error: CinderbankError) -> tuple[Condition, ...]:
+def error_conditions(error: CinderbankError) -> tuple[Condition, ...]:
     """Return the conditions for an error: Stalled if someone has to correct something, else Reconciling."""
     if needs_human(error.reason, retryable=isinstance(error, Retryable)):
-        return stalled(error.reason, error.message)
-    return retrying(error)
+        return stalled_conditions(error.reason, error.message)
+    return retrying_conditions(error)
 
 
-def accepted(s: Situation) -> Condition:
+def accepted_condition(s: ConditionInputs) -> Condition:
     if s.memory.source is not None or s.memory.claim is not None:
         return Condition("Accepted", "True", "Accepted", "everything that the spec refers to was found")
     outcome, error = s.memory.outcome, s.memory.current_error
@@ -160,7 +164,7 @@ def accepted(s: Situation) -> Condition:
     return Condition("Accepted", "Unknown", "Pending", "not checked yet")
 
 
-def cleaned_up(s: Situation) -> Condition:
+def cleaned_up_condition(s: ConditionInputs) -> Condition:
     outcome, remaining = s.memory.outcome, ", ".join(f"{t.kind} {t.id}" for t in s.temporaries)
     if s.memory.is_final and intents.has_lost(s.memory):
         message = "the cloud did not answer a request. If it still takes effect within an hour, its result is deleted"
@@ -178,7 +182,11 @@ def cleaned_up(s: Situation) -> Condition:
             return Condition("CleanedUp", "True", "NothingTemporary", "there are no temporary resources")
         return Condition("CleanedUp", "False", "InUse", f"in use: {remaining}")
     delay = s.memory.delay  # if the run timed out, its delay predates the clean-up
-    is_late = delay is not None and (delay.at - outcome.at).total_seconds() >= IN_ORDER_SECONDS and is_lasting(s.memory)
-    reason = "CleanUpFailing" if is_stubborn(s.memory) or is_late else "CleaningUp"
-    parts = (f"remaining: {remaining}" if remaining else "", _doing(s)[1])
+    is_late = (
+        delay is not None
+        and (delay.at - outcome.at).total_seconds() >= ORDERED_CLEANUP_SECONDS
+        and is_long_delayed(s.memory)
+    )
+    reason = "CleanUpFailing" if is_cleanup_failing(s.memory) or is_late else "CleaningUp"
+    parts = (f"remaining: {remaining}" if remaining else "", _current_activity(s)[1])
     return Condition("CleanedUp", "False", reason, "; ".join(part for part in parts if part))

@@ -35,20 +35,20 @@ IMAGE_FORMAT_REFUSED = "ImageFormatRefused"
 """Reason of the error if the cloud refuses to create or upload an image because of its disk_format."""
 
 GLANCE_IS_FASTER = "GlanceIsFaster"
-WITH_RAW = "; continuing with a raw image"
+RAW_FALLBACK_SUFFIX = "; continuing with a raw image"
 
 REFUSED_AS_RAW = frozenset({"qcow2", "vmdk", "vhd", "vpc", "vhdx", "vdi", "qed"})
 """Cinder creates no volume from a raw image with such content (measured, cinder 29). It copies LUKS unchanged."""
 
-MOSTLY_USED = 0.9
+MOSTLY_USED_FRACTION = 0.9
 """If more of the volume is used, the conversion costs more time than it saves. Measured, upload and download of 2 GiB:
 half full raw 22 s, vdi 11 s; full raw 21 s, vdi 26 s (docs/adr/0008-vdi-for-backups.md)."""
 
 
-def for_backup(asked: Transport, previous: BackupDescription | None) -> TransportChoice:
+def choose_backup_format(asked: Transport, previous: BackupDescription | None) -> TransportChoice:
     """Choose the image format for a backup, from spec.transport (`asked`) and the volume's previous backup."""
     if not asked.allows_any_format:
-        return _requested(asked)
+        return _requested_choice(asked)
     if previous is None or previous.data_bytes is None:
         message = "it is not known yet how much of the volume is used; Cinder creates a VDI image"
         return TransportChoice(Transport.VDI, "FirstBackup", message)
@@ -60,12 +60,12 @@ def for_backup(asked: Transport, previous: BackupDescription | None) -> Transpor
         return TransportChoice(Transport.RAW, "ContentIsImage", message)
     used = previous.data_bytes / max(previous.size_bytes, 1)
     message = f"{used:.0%} of the volume was used in its last backup"
-    if used >= MOSTLY_USED:
+    if used >= MOSTLY_USED_FRACTION:
         return TransportChoice(Transport.RAW, "MostlyUsed", message)
     return TransportChoice(Transport.VDI, "MostlyEmpty", message)
 
 
-def for_restore(
+def choose_restore_format(
     asked: Transport, *, size_bytes: int, data_bytes: int | None, content_format: str | None, target_gib: int
 ) -> TransportChoice:
     """Choose the image format for a restore whose spec.transport is `asked`. Unknown `data_bytes` count as a full
@@ -84,7 +84,7 @@ def for_restore(
             reason="ContentIsImage",
         )
     if asked is Transport.RAW or (asked is Transport.QCOW2 and fits):
-        return _requested(asked)
+        return _requested_choice(asked)
     if size_bytes % SECTOR_BYTES and asked is not Transport.QCOW2:
         message = f"the backup has {size_bytes} bytes, and the size of a qcow2 image is a multiple of {SECTOR_BYTES}"
         return TransportChoice(Transport.RAW, "SizeNotInSectors", message)
@@ -101,21 +101,21 @@ def for_restore(
     return TransportChoice(Transport.RAW, "NearlyFull", problem)
 
 
-def _requested(requested: Transport) -> TransportChoice:
+def _requested_choice(requested: Transport) -> TransportChoice:
     return TransportChoice(requested, "Requested", f"spec.transport is {requested}")
 
 
-def fallback(asked: Transport, chosen: Transport | None, reason: str, what: str) -> TransportChoice | None:
+def raw_fallback(asked: Transport, chosen: Transport | None, reason: str, what: str) -> TransportChoice | None:
     """Return Raw in place of the format that Auto chose, or None if the user requested the format or it is Raw."""
     if not asked.allows_any_format or chosen is None or not chosen.is_sparse:
         return None
-    return TransportChoice(Transport.RAW, reason, what + WITH_RAW)
+    return TransportChoice(Transport.RAW, reason, what + RAW_FALLBACK_SUFFIX)
 
 
-def fallen_back(memory: M, choice: TransportChoice) -> M:
+def with_fallback(memory: M, choice: TransportChoice) -> M:
     """Return the state that continues with `choice`. Failures with the earlier transport no longer count."""
     for step in (intents.IMAGE, intents.VOLUME, intents.DRILL_IMAGE):
-        memory = intents.tries_reset(memory, step)
+        memory = intents.reset_tries(memory, step)
     return with_choice(memory, choice)
 
 
@@ -124,12 +124,12 @@ def with_choice(memory: M, choice: TransportChoice) -> M:
     return replace(memory, transport=choice.transport, transport_reason=choice.reason, no_device=no_device)
 
 
-def is_shortcut(memory: Memory) -> bool:
+def is_glance_shortcut(memory: Memory) -> bool:
     """Return True if version 0.3.0 chose Glance although a device was possible (runs/compat.py)."""
     return memory.no_device is not None and memory.no_device.reason == GLANCE_IS_FASTER
 
 
-def with_way_out(message: str, asked: Transport) -> str:
+def with_transport_advice(message: str, asked: Transport) -> str:
     """Return the error message, with advice to use another transport if the user requested a sparse format."""
     if asked.is_sparse:
         return f"{message}. spec.transport is {asked}: create a new object with transport Raw or Auto"

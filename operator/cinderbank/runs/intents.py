@@ -16,7 +16,7 @@ from datetime import datetime
 from typing import Any
 
 from cinderbank.facts import BackupId, VolumeFacts
-from cinderbank.runs.state import Intent, M, Memory
+from cinderbank.runs.state import M, Memory, StepIntent
 
 SETTLE_SECONDS = 30.0
 """Longer than the lag of a read replica, counted from the moment when a request was given up."""
@@ -31,7 +31,7 @@ SNAPSHOT = "snapshot"
 VOLUME = "volume"
 IMAGE = "image"
 SESSION = "session"
-SEAL = "seal"
+COMMIT = "seal"
 TRANSFER = "transfer"
 PIN = "pin"
 BUSY = "busy"
@@ -44,12 +44,12 @@ TRANSFER_OUTAGES = "transfer-outages"
 """Not an effect: `tries` counts the transfers in a row that an outage ended. It only lengthens the back-off."""
 
 DISCARD = "discard"
-FREE = "free"
+DELETE_BACKUP = "free"
 UNPIN = "unpin"
 BOOTABLE = "bootable"
 SECRET = "secret"  # noqa: S105  the name of a step
 PERSISTENT_VOLUME = "persistent-volume"
-CLAIM = "claim"
+PVC = "claim"
 IMAGE_METADATA = "image-metadata"
 SET_IMAGE_METADATA = "set-image-metadata"
 SET_METADATA = "set-metadata"
@@ -64,11 +64,11 @@ WRITTEN = "written"
 _OUTSIDE_CLOUD = (BUSY, SESSION, DISCARD, PIN, UNPIN)
 
 
-def find(memory: Memory, step: str) -> Intent | None:
+def find(memory: Memory, step: str) -> StepIntent | None:
     return next((intent for intent in memory.intents if intent.step == step), None)
 
 
-def put(memory: M, intent: Intent) -> M:
+def put(memory: M, intent: StepIntent) -> M:
     """Return the state with `intent` added or replaced. Keep the order, so that an unchanged status stays equal."""
     old = find(memory, intent.step)
     if old is None:
@@ -80,7 +80,7 @@ def drop(memory: M, step: str) -> M:
     return replace(memory, intents=tuple(i for i in memory.intents if i.step != step))
 
 
-def begun(memory: M, step: str, now: datetime, *, creates: bool) -> M:
+def mark_begun(memory: M, step: str, now: datetime, *, creates: bool) -> M:
     """Return the state with a new intent for `step`. A repeated create counts as another try only if the previous one
     is known to have created something: a request that never arrived cost nothing and proves nothing about the cloud."""
     old = find(memory, step)
@@ -89,30 +89,30 @@ def begun(memory: M, step: str, now: datetime, *, creates: bool) -> M:
         made_something = old.seen or bool(old.resource_id) or not creates
         tries = old.tries + (1 if made_something else 0)
     if creates and step in MADE_IN_CLOUD:
-        memory = _with_lost(memory, step, 1, now)
-    return put(memory, Intent(step=step, at=now, tries=tries))
+        memory = _count_lost(memory, step, 1, now)
+    return put(memory, StepIntent(step=step, at=now, tries=tries))
 
 
 def track_since(memory: M, step: str, now: datetime, *, holds: bool) -> M:
     """Return the state in which the intent `step` records since when a condition `holds`. Drop it when that ends."""
     if not holds:
         return drop(memory, step)
-    return memory if find(memory, step) else begun(memory, step, now, creates=False)
+    return memory if find(memory, step) else mark_begun(memory, step, now, creates=False)
 
 
-def ended(memory: M, step: str, now: datetime, *, is_known: bool) -> M:
+def mark_ended(memory: M, step: str, now: datetime, *, is_known: bool) -> M:
     """Record the end of the request of `step`. Unless its result `is_known`, it stays lost, and settles from `now`."""
-    return _with_lost(memory, step, -1) if is_known else _changed(memory, step, at=now)
+    return _count_lost(memory, step, -1) if is_known else _update(memory, step, at=now)
 
 
-def _with_lost(memory: M, step: str, delta: int, now: datetime | None = None) -> M:
+def _count_lost(memory: M, step: str, delta: int, now: datetime | None = None) -> M:
     """Return the state with `delta` added to the number of unanswered create requests of `step`."""
     old = find(memory, LOST + step)
     count = delta if old is None else old.tries + delta
     if count <= 0:
         return drop(memory, LOST + step)
     at = now or (None if old is None else old.at)
-    return memory if at is None else put(memory, Intent(LOST + step, at, count))
+    return memory if at is None else put(memory, StepIntent(LOST + step, at, count))
 
 
 def has_lost(memory: Memory) -> bool:
@@ -120,26 +120,26 @@ def has_lost(memory: Memory) -> bool:
     return any(each.step.startswith(LOST) for each in memory.intents)
 
 
-def lost(memory: Memory, now: datetime) -> tuple[Intent, ...]:
+def lost_requests(memory: Memory, now: datetime) -> tuple[StepIntent, ...]:
     """Return the intents of unanswered requests that may still take effect."""
     return tuple(
         each for each in memory.intents if each.step.startswith(LOST) and age_seconds(each, now) < LATE_SECONDS
     )
 
 
-def _changed(memory: M, step: str, **changes: Any) -> M:
+def _update(memory: M, step: str, **changes: Any) -> M:
     intent = find(memory, step)
     return memory if intent is None else put(memory, replace(intent, **changes))
 
 
-def answered(memory: M, step: str, resource_id: str) -> M:
+def record_id(memory: M, step: str, resource_id: str) -> M:
     """Return the state with the ID that the cloud returned. It is saved before anything waits for the resource."""
-    return _changed(memory, step, resource_id=resource_id)
+    return _update(memory, step, resource_id=resource_id)
 
 
-def done(memory: M, step: str) -> M:
+def mark_done(memory: M, step: str) -> M:
     """Return the state in which the effect of `step` is confirmed."""
-    return _changed(memory, step, seen=True)
+    return _update(memory, step, seen=True)
 
 
 def is_for(memory: Memory, step: str, resource_id: str | None) -> bool:
@@ -153,7 +153,7 @@ def is_done(memory: Memory, step: str) -> bool:
     return intent is not None and intent.seen
 
 
-def listed(memory: M, step: str, ids: Iterable[str]) -> M:
+def record_listing(memory: M, step: str, ids: Iterable[str]) -> M:
     """Confirm the intent of `step` if a listing shows its resource. `ids` are the listed resources, oldest first."""
     found = list(ids)
     intent = find(memory, step)
@@ -162,7 +162,7 @@ def listed(memory: M, step: str, ids: Iterable[str]) -> M:
     if intent.resource_id and intent.resource_id not in found:
         return memory  # these are from earlier tries; the latest resource has not appeared yet
     if not intent.resource_id:
-        memory = _with_lost(memory, step, -1)
+        memory = _count_lost(memory, step, -1)
     return put(memory, replace(intent, resource_id=intent.resource_id or found[-1], seen=True))
 
 
@@ -174,12 +174,12 @@ def unsettled_seconds(memory: Memory, step: str, now: datetime) -> float:
     return max(0.0, SETTLE_SECONDS - age_seconds(intent, now))
 
 
-def age_seconds(intent: Intent, now: datetime) -> float:
+def age_seconds(intent: StepIntent, now: datetime) -> float:
     """Return the age of the intent, but at least 0: a clock that was set back must not cause an endless wait."""
     return max(0.0, (now - intent.at).total_seconds())
 
 
-def without_future(memory: M, now: datetime) -> M:
+def clamp_future_times(memory: M, now: datetime) -> M:
     """Return the state with future times, which a wrong clock wrote, set to `now`. A back-off from then is ended."""
     error, begun_at = memory.last_error, memory.started_at
     if error is not None and error.at > now:
@@ -191,7 +191,7 @@ def without_future(memory: M, now: datetime) -> M:
     return replace(memory, intents=tuple(replace(each, at=min(each.at, now)) for each in memory.intents))
 
 
-def tries(memory: Memory, step: str) -> int:
+def count_tries(memory: Memory, step: str) -> int:
     intent = find(memory, step)
     return 0 if intent is None else intent.tries
 
@@ -218,14 +218,14 @@ def has_nothing_in_cloud(memory: Memory) -> bool:
     )
 
 
-def tries_reset(memory: M, step: str) -> M:
-    return _changed(memory, step, tries=0)
+def reset_tries(memory: M, step: str) -> M:
+    return _update(memory, step, tries=0)
 
 
-def delete_begun(memory: M, step: str, resource_id: str, now: datetime) -> M:
+def mark_delete_begun(memory: M, step: str, resource_id: str, now: datetime) -> M:
     """Return the state with an intent to delete this resource. Repeated deletes of the same resource are counted."""
-    repeats = tries(memory, step) if is_for(memory, step, resource_id) else 0
-    return put(memory, Intent(step=step, at=now, tries=repeats + 1, resource_id=resource_id))
+    repeats = count_tries(memory, step) if is_for(memory, step, resource_id) else 0
+    return put(memory, StepIntent(step=step, at=now, tries=repeats + 1, resource_id=resource_id))
 
 
 # The names and tags of cloud resources depend only on the backup's ID or the restore's UID. They identify a resource

@@ -16,7 +16,7 @@ def qcow2_cluster_bytes(chunk_bytes: int) -> int:
     return max(SECTOR_BYTES, min(CLUSTER_BYTES, chunk_bytes // 64))
 
 
-def tables_of(size_bytes: int, cluster_bytes: int = CLUSTER_BYTES) -> int:
+def max_l2_tables(size_bytes: int, cluster_bytes: int = CLUSTER_BYTES) -> int:
     return -(-size_bytes // (cluster_bytes * (cluster_bytes // 8)))
 
 
@@ -34,7 +34,7 @@ def refcount_clusters(other_clusters: int, cluster_bytes: int = CLUSTER_BYTES) -
 
 def qcow2_length_bytes(size_bytes: int, data_clusters: int, tables: int, cluster_bytes: int = CLUSTER_BYTES) -> int:
     """Return the exact size of an image with `data_clusters` clusters in `tables` L2 tables."""
-    l1_clusters = -(-tables_of(size_bytes, cluster_bytes) * 8 // cluster_bytes)
+    l1_clusters = -(-max_l2_tables(size_bytes, cluster_bytes) * 8 // cluster_bytes)
     other = 1 + l1_clusters + tables + data_clusters
     return (other + sum(refcount_clusters(other, cluster_bytes))) * cluster_bytes
 
@@ -45,7 +45,7 @@ def max_qcow2_length_bytes(size_bytes: int, data_bytes: int) -> int:
 
     def max_length_bytes(cluster: int) -> int:
         clusters = -(-min(data_bytes, size_bytes) // cluster)
-        tables = min(tables_of(size_bytes, cluster), clusters)
+        tables = min(max_l2_tables(size_bytes, cluster), clusters)
         return qcow2_length_bytes(size_bytes, clusters, tables, cluster)
 
     return max(max_length_bytes(cluster) for cluster in CLUSTER_CHOICES)

@@ -20,18 +20,18 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum, auto
 
-from cinderbank.facts import QuotaLeft
+from cinderbank.facts import FreeQuota
 
 PER_VOLUME = "per_volume_gigabytes"
-UNKNOWN = QuotaLeft(None, None)
-SHARED_READING = timedelta(seconds=30)
+UNKNOWN_QUOTA = FreeQuota(None, None)
+QUOTA_CACHE_TTL = timedelta(seconds=30)
 """How long the runs for which the quota is too small share one reading of it."""
 
 Amounts = Counter[str]
 """Amounts by Cinder's quota name."""
 
 
-class Part(Enum):
+class Allocation(Enum):
     """The state of a run's snapshot, or of its volume."""
 
     NONE = auto()
@@ -47,20 +47,20 @@ class Part(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Need:
+class QuotaNeed:
     """The quota that one run uses in one project. The defaults describe a backup that has not begun."""
 
     size_gib: int
     volume_type: str = ""
     """Name or id. Empty for the default type."""
-    snapshot: Part = Part.WANTED
-    volume: Part = Part.WANTED
+    snapshot: Allocation = Allocation.WANTED
+    volume: Allocation = Allocation.WANTED
     stays: bool = False
     """True for the volume of a restore, which keeps using quota after the run."""
 
-    def with_volume(self, state: Part) -> Need:
+    def with_volume(self, state: Allocation) -> QuotaNeed:
         """Return the need with its volume in this state, unless it needs no volume."""
-        return self if self.volume is Part.NONE else replace(self, volume=state)
+        return self if self.volume is Allocation.NONE else replace(self, volume=state)
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,10 +73,10 @@ class Shortage:
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class QuotaState:
     """A run's quota use in one project, from its persisted state. A future volume that needs a grant is `LATER`."""
 
-    need: Need
+    need: QuotaNeed
     has_begun: bool = False
     has_error: bool = False
     is_stuck: bool = False
@@ -88,51 +88,51 @@ class Standing:
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class QuotaRequest:
     """A run's request for the quota that it still needs."""
 
     project: str
-    standing: Standing
+    standing: QuotaState
     now: datetime
-    read: Callable[[], QuotaLeft | None]
-    members: Sequence[Need] = ()
+    read: Callable[[], FreeQuota | None]
+    members: Sequence[QuotaNeed] = ()
     """The needs of all members, if the run requests quota for the set that it leads."""
     may_try: bool = False
     was_too_small: bool = False
 
     @property
-    def asked(self) -> Sequence[Need]:
-        return self.members or [self.standing.need.with_volume(Part.WANTED)]
+    def asked(self) -> Sequence[QuotaNeed]:
+        return self.members or [self.standing.need.with_volume(Allocation.WANTED)]
 
 
 @dataclass(frozen=True, slots=True)
-class Behind(Shortage):
+class QueuedShortage(Shortage):
     """An earlier run waits for the same quota. This run is woken when it reaches the head of the queue."""
 
 
-def ask_alone(question: Question) -> Shortage | None:
+def check_quota_alone(question: QuotaRequest) -> Shortage | None:
     """Return the shortage for a quota request, or None, without regard to other runs."""
-    return shortage(question.read(), question.asked, may_try=question.may_try and not question.standing.has_begun)
+    return find_shortage(question.read(), question.asked, may_try=question.may_try and not question.standing.has_begun)
 
 
-def limited(quota: QuotaLeft) -> dict[str, int]:
+def free_amounts(quota: FreeQuota) -> dict[str, int]:
     """Return the free amount of each quota that has a limit and that new resources use up."""
     totals = {"volumes": quota.volumes, "snapshots": quota.snapshots, "gigabytes": quota.gib}
     return {**{name: free for name, free in totals.items() if free is not None}, **quota.of_types}
 
 
-def reserved(needs: Sequence[Need], quota: QuotaLeft = UNKNOWN) -> Amounts:
+def needed_amounts(needs: Sequence[QuotaNeed], quota: FreeQuota = UNKNOWN_QUOTA) -> Amounts:
     """Return how much of each quota must be free for all these runs to finish."""
     largest = Amounts()
-    for need in {each for each in needs if each.volume is Part.LATER}:
-        largest |= _total([need], quota, Part.LATER)
-    return _total(needs, quota, Part.WANTED) + largest
+    for need in {each for each in needs if each.volume is Allocation.LATER}:
+        largest |= _sum_amounts([need], quota, Allocation.LATER)
+    return _sum_amounts(needs, quota, Allocation.WANTED) + largest
 
 
-def shortage(
-    quota: QuotaLeft | None,
-    asked: Sequence[Need],
-    running: Sequence[Need] = (),
+def find_shortage(
+    quota: FreeQuota | None,
+    asked: Sequence[QuotaNeed],
+    running: Sequence[QuotaNeed] = (),
     *,
     may_try: bool = False,
     was_too_small: bool = False,
@@ -145,30 +145,30 @@ def shortage(
     """
     if quota is None:
         return None
-    largest_gib = max((each.size_gib for each in asked if each.volume is not Part.NONE), default=0)
+    largest_gib = max((each.size_gib for each in asked if each.volume is not Allocation.NONE), default=0)
     if quota.per_volume_gib is not None and largest_gib > quota.per_volume_gib:
         message = f"quota {PER_VOLUME} allows {quota.per_volume_gib} GiB, and a volume of {largest_gib} GiB is needed"
         return Shortage(frozenset({PER_VOLUME}), message, passes=False)
-    remaining, own, total = limited(quota), reserved(asked, quota), reserved([*asked, *running], quota)
+    remaining, own, total = free_amounts(quota), needed_amounts(asked, quota), needed_amounts([*asked, *running], quota)
     short = [name for name in remaining if own[name] and total[name] > remaining[name]]
     if not short:
         return None
-    states = (Part.HELD,) if was_too_small else (Part.WANTED, Part.HELD, Part.LEAVING)
-    change = _total((each for each in running if not each.stays), quota, *states)
-    change.subtract(_total((each for each in running if each.stays), quota, Part.WANTED))
+    states = (Allocation.HELD,) if was_too_small else (Allocation.WANTED, Allocation.HELD, Allocation.LEAVING)
+    change = _sum_amounts((each for each in running if not each.stays), quota, *states)
+    change.subtract(_sum_amounts((each for each in running if each.stays), quota, Allocation.WANTED))
     at_best = {name: max(0, remaining[name] + change[name]) for name in short}
     is_optimistic = may_try and quota.snapshots_take_gib is None
-    minimum = reserved(asked, replace(quota, snapshots_take_gib=False)) if is_optimistic else own
+    minimum = needed_amounts(asked, replace(quota, snapshots_take_gib=False)) if is_optimistic else own
     if too_small := [name for name in short if minimum[name] > at_best[name]]:
-        return Shortage(frozenset(too_small), _figures(too_small, own, at_best), passes=False)
+        return Shortage(frozenset(too_small), _format_shortage(too_small, own, at_best), passes=False)
     if all(each.stays for each in running):
         return None  # only `may_try` leads here
     free = {name: max(0, remaining[name] - total[name] + own[name]) for name in short}
-    message = f"waiting for other backups or restores of the project to finish: {_figures(short, own, free)}"
+    message = f"waiting for other backups or restores of the project to finish: {_format_shortage(short, own, free)}"
     return Shortage(frozenset(short), message, passes=True)
 
 
-def _total(needs: Iterable[Need], quota: QuotaLeft, *states: Part) -> Amounts:
+def _sum_amounts(needs: Iterable[QuotaNeed], quota: FreeQuota, *states: Allocation) -> Amounts:
     """Return the total quota use of the snapshots and volumes that are in one of these states."""
     total = Amounts()
     for need in needs:
@@ -182,5 +182,5 @@ def _total(needs: Iterable[Need], quota: QuotaLeft, *states: Part) -> Amounts:
     return total
 
 
-def _figures(names: Sequence[str], needed: Amounts, free: Mapping[str, int]) -> str:
+def _format_shortage(names: Sequence[str], needed: Amounts, free: Mapping[str, int]) -> str:
     return "; ".join(f"quota {name} has {free[name]} free of the {needed[name]} needed" for name in names)

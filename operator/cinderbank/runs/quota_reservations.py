@@ -14,77 +14,77 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Generic, TypeVar
 
-from cinderbank.facts import QuotaLeft
+from cinderbank.facts import FreeQuota
 from cinderbank.runs.quota import (
-    SHARED_READING,
-    UNKNOWN,
-    Behind,
-    Need,
-    Part,
-    Question,
+    QUOTA_CACHE_TTL,
+    UNKNOWN_QUOTA,
+    Allocation,
+    QueuedShortage,
+    QuotaNeed,
+    QuotaRequest,
+    QuotaState,
     Shortage,
-    Standing,
-    reserved,
-    shortage,
+    find_shortage,
+    needed_amounts,
 )
 
 K = TypeVar("K", bound=Hashable)
 
-SILENT_WAITER = timedelta(minutes=15)
+WAITER_TIMEOUT = timedelta(minutes=15)
 """A run that has not repeated its request for this long loses its place in the queue."""
 RELEASE_LAG = timedelta(seconds=10)
 """Cinder frees quota a moment after the resource has disappeared."""
 
 
 @dataclass(slots=True, eq=False)
-class _Entry:
-    standing: Standing
+class _RunEntry:
+    state: QuotaState
     age: tuple[str, int]
     is_granted: bool = False
     """True if its volume is reserved."""
-    told: tuple[Need | None, bool] = (None, False)
+    last_state: tuple[QuotaNeed | None, bool] = (None, False)
     """Its need, and whether it waited, after its last reconciliation. Within one, both may change and change back."""
 
     @property
-    def need(self) -> Need:
-        need = self.standing.need
-        return replace(need, volume=Part.WANTED) if self.is_granted and need.volume is Part.LATER else need
+    def need(self) -> QuotaNeed:
+        need = self.state.need
+        return replace(need, volume=Allocation.WANTED) if self.is_granted and need.volume is Allocation.LATER else need
 
     @property
-    def runs(self) -> bool:
-        return (self.is_granted or self.standing.has_begun) and not self.standing.is_stuck
+    def is_active(self) -> bool:
+        return (self.is_granted or self.state.has_begun) and not self.state.is_stuck
 
     @property
     def order(self) -> tuple[bool, bool, tuple[str, int]]:
-        return not self.standing.has_begun, not self.standing.need.stays, self.age
+        return not self.state.has_begun, not self.state.need.stays, self.age
 
 
 @dataclass(frozen=True, slots=True)
-class _Waiter:
+class _QuotaWaiter:
     wants: frozenset[str]
     lacks: frozenset[str]
-    asked_at: datetime
+    requested_at: datetime
 
 
 @dataclass(slots=True)
-class _Project(Generic[K]):
-    entries: dict[K, _Entry] = field(default_factory=dict)
-    waiters: dict[K, _Waiter] = field(default_factory=dict)
-    ended: list[tuple[datetime, Need]] = field(default_factory=list)
-    reading: tuple[datetime, QuotaLeft | None] | None = None
+class _ProjectQuota(Generic[K]):
+    entries: dict[K, _RunEntry] = field(default_factory=dict)
+    waiters: dict[K, _QuotaWaiter] = field(default_factory=dict)
+    ended: list[tuple[datetime, QuotaNeed]] = field(default_factory=list)
+    reading: tuple[datetime, FreeQuota | None] | None = None
 
-    def running(self, excluded: K, members: Sequence[str]) -> dict[K, Need]:
+    def active_needs(self, excluded: K, members: Sequence[str]) -> dict[K, QuotaNeed]:
         """Return the needs of the begun runs, except `excluded` and `members`. A set begins with its leader."""
-        led_ids = {member for each in self.entries.values() for member in each.standing.leads}
+        led_ids = {member for each in self.entries.values() for member in each.state.leads}
         return {
-            key: each.need.with_volume(Part.LATER) if key in self.waiters else each.need
+            key: each.need.with_volume(Allocation.LATER) if key in self.waiters else each.need
             for key, each in self.entries.items()
-            if (each.runs or (each.standing.backup_id in led_ids and not each.standing.is_stuck))
+            if (each.is_active or (each.state.backup_id in led_ids and not each.state.is_stuck))
             and key != excluded
-            and each.standing.backup_id not in members
+            and each.state.backup_id not in members
         }
 
-    def line(self) -> Iterator[tuple[K, frozenset[str]]]:
+    def iter_waiters(self) -> Iterator[tuple[K, frozenset[str]]]:
         """Yield the waiting runs in order, each with those of its quotas that an earlier run waits for."""
         lacking = frozenset[str]()
         for key in sorted(self.waiters, key=lambda key: self.entries[key].order):
@@ -97,7 +97,7 @@ class Reservations(Generic[K]):
 
     def __init__(self, wake: Callable[[K], None]) -> None:
         self._wake = wake
-        self._projects: dict[str, _Project[K]] = {}
+        self._projects: dict[str, _ProjectQuota[K]] = {}
         self._ages: dict[K, tuple[str, int]] = {}
         self._arrivals = itertools.count()
         self._lock = threading.Lock()
@@ -110,9 +110,9 @@ class Reservations(Generic[K]):
         with self._lock:
             return any(key in each.waiters for each in self._projects.values())
 
-    def see(self, key: K, standings: Mapping[str, Standing], now: datetime, created: str = "") -> None:
+    def see(self, key: K, standings: Mapping[str, QuotaState], now: datetime, created: str = "") -> None:
         """Store a run's quota state in each project, after each reconciliation. `created` sorts runs by age."""
-        by_name = {_name_of(project): state for project, state in standings.items()}
+        by_name = {_project_key(project): state for project, state in standings.items()}
         with self._lock:
             self._ages.setdefault(key, (created, next(self._arrivals)))
             for name in [name for name, each in self._projects.items() if key in each.entries and name not in by_name]:
@@ -120,8 +120,8 @@ class Reservations(Generic[K]):
             for name, state in by_name.items():
                 project = self._store(key, name, state)
                 entry = project.entries[key]
-                before, entry.told = entry.told, (entry.need if entry.runs else None, key in project.waiters)
-                if before != entry.told:
+                before, entry.last_state = entry.last_state, (entry.need if entry.is_active else None, key in project.waiters)
+                if before != entry.last_state:
                     self._wake_first(project)
 
     def forget(self, key: K, now: datetime) -> None:
@@ -129,65 +129,67 @@ class Reservations(Generic[K]):
         with self._lock:
             self._ages.pop(key, None)
 
-    def ask(self, key: K, question: Question) -> Shortage | None:
+    def ask(self, key: K, question: QuotaRequest) -> Shortage | None:
         """Reserve the requested quota for the run and return None, or return the shortage that prevents it."""
         state, now, needs = question.standing, question.now, question.asked
         with self._lock:
             self._ages.setdefault(key, ("", next(self._arrivals)))
-            project = self._store(key, _name_of(question.project), replace(state, leads=()))
+            project = self._store(key, _project_key(question.project), replace(state, leads=()))
             entry, last = project.entries[key], project.reading
             if entry.is_granted and not state.has_begun:
                 return None
-            wants = frozenset(reserved(needs, (last and last[1]) or UNKNOWN))
-            if not question.was_too_small and (blocked := self._line_up(project, key, question, wants)):
+            wants = frozenset(needed_amounts(needs, (last and last[1]) or UNKNOWN_QUOTA))
+            if not question.was_too_small and (blocked := self._enqueue(project, key, question, wants)):
                 return blocked
-            before = project.running(key, state.leads)
-            if question.was_too_small and last is not None and abs(now - last[0]) < SHARED_READING:
-                found = _shortage(project, entry, question, last[1], needs, before)
+            before = project.active_needs(key, state.leads)
+            if question.was_too_small and last is not None and abs(now - last[0]) < QUOTA_CACHE_TTL:
+                found = _shortage_for(project, entry, question, last[1], needs, before)
                 if found is not None and not found.passes:
                     return found
         quota = question.read()
         with self._lock:
             project.reading = now, quota
-            running = {**project.running(key, state.leads), **_with_grants(project, before)}
-            found = _shortage(project, entry, question, quota, needs, running)
+            running = {**project.active_needs(key, state.leads), **_with_grants(project, before)}
+            found = _shortage_for(project, entry, question, quota, needs, running)
             entry.is_granted = found is None and not question.members
             if found is None:
-                entry.standing = state
+                entry.state = state
             old = project.waiters.pop(key, None)
             if found is not None and found.passes:
-                project.waiters[key] = _Waiter(wants | found.quotas, found.quotas, now)
+                project.waiters[key] = _QuotaWaiter(wants | found.quotas, found.quotas, now)
             if old is not None and old.lacks - (found.quotas if found is not None and found.passes else frozenset()):
                 self._wake_first(project)
             return found
 
-    def _line_up(self, project: _Project[K], key: K, request: Question, wants: frozenset[str]) -> Behind | None:
+    def _enqueue(
+        self, project: _ProjectQuota[K], key: K, request: QuotaRequest, wants: frozenset[str]
+    ) -> QueuedShortage | None:
         """Queue the run and return a shortage if an earlier run waits for the same quota. Drop stale waiters."""
         if project.entries[key].is_granted:
             return None
         lacks, order = set[str](), project.entries[key].order
         for other, waiter in [*project.waiters.items()]:
             entry = project.entries[other]
-            was_leader = entry.standing.backup_id in request.standing.leads
-            if other != key and (was_leader or abs(request.now - waiter.asked_at) > SILENT_WAITER):
+            was_leader = entry.state.backup_id in request.standing.leads
+            if other != key and (was_leader or abs(request.now - waiter.requested_at) > WAITER_TIMEOUT):
                 del project.waiters[other]
             elif entry.order < order:
                 lacks |= waiter.lacks & wants
         if not lacks:
             return None
-        project.waiters[key] = _Waiter(wants, frozenset(lacks), request.now)
+        project.waiters[key] = _QuotaWaiter(wants, frozenset(lacks), request.now)
         message = f"an earlier backup or restore of the project waits for quota {', '.join(sorted(lacks))}"
         if request.standing.has_begun:  # runs/wait_limits.py sees by the message that the queue moves
             message += f" ({sum(project.entries[each].order < order for each in project.waiters)} ahead)"
-        return Behind(frozenset(lacks), message, passes=True)
+        return QueuedShortage(frozenset(lacks), message, passes=True)
 
-    def _store(self, key: K, name: str, state: Standing) -> _Project[K]:
-        project = self._projects.setdefault(name, _Project())
-        entry = project.entries.setdefault(key, _Entry(state, self._ages[key]))
-        if entry.standing.need.volume is Part.NONE and state.need.volume is not Part.NONE:
+    def _store(self, key: K, name: str, state: QuotaState) -> _ProjectQuota[K]:
+        project = self._projects.setdefault(name, _ProjectQuota())
+        entry = project.entries.setdefault(key, _RunEntry(state, self._ages[key]))
+        if entry.state.need.volume is Allocation.NONE and state.need.volume is not Allocation.NONE:
             entry.is_granted = False  # the backup has given up Ceph, and only its snapshot was reserved
-        entry.standing = state
-        is_ending = Part.LEAVING in (state.need.snapshot, state.need.volume)
+        entry.state = state
+        is_ending = Allocation.LEAVING in (state.need.snapshot, state.need.volume)
         if is_ending or state.is_stuck or ((state.has_error or state.is_queued) and not state.has_begun):
             entry.is_granted = False
         if is_ending or state.has_error:
@@ -197,50 +199,50 @@ class Reservations(Generic[K]):
     def _remove(self, key: K, name: str, now: datetime) -> None:
         project = self._projects[name]
         entry, waiter = project.entries.pop(key), project.waiters.pop(key, None)
-        if entry.runs and not entry.need.stays and Part.LEAVING in (entry.need.snapshot, entry.need.volume):
+        if entry.is_active and not entry.need.stays and Allocation.LEAVING in (entry.need.snapshot, entry.need.volume):
             project.ended = [*(each for each in project.ended if abs(now - each[0]) < RELEASE_LAG), (now, entry.need)]
-        if entry.runs or waiter is not None:
+        if entry.is_active or waiter is not None:
             self._wake_first(project)
         if not project.entries:
             del self._projects[name]
 
-    def _wake_first(self, project: _Project[K]) -> None:
-        for key, blocked in project.line():
+    def _wake_first(self, project: _ProjectQuota[K]) -> None:
+        for key, blocked in project.iter_waiters():
             if not blocked:
                 self._wake(key)
 
 
-def _with_grants(project: _Project[K], before: Mapping[K, Need]) -> dict[K, Need]:
+def _with_grants(project: _ProjectQuota[K], before: Mapping[K, QuotaNeed]) -> dict[K, QuotaNeed]:
     """Return the needs from before the quota was read, with the volumes that other threads were granted since."""
     granted = {key for key in before if key in project.entries and project.entries[key].is_granted}
     return {
-        key: replace(need, volume=Part.WANTED) if key in granted and need.volume is Part.LATER else need
+        key: replace(need, volume=Allocation.WANTED) if key in granted and need.volume is Allocation.LATER else need
         for key, need in before.items()
     }
 
 
-def _shortage(
-    project: _Project[K],
-    entry: _Entry,
-    request: Question,
-    quota: QuotaLeft | None,
-    needs: Sequence[Need],
-    running: Mapping[K, Need],
+def _shortage_for(
+    project: _ProjectQuota[K],
+    entry: _RunEntry,
+    request: QuotaRequest,
+    quota: FreeQuota | None,
+    needs: Sequence[QuotaNeed],
+    running: Mapping[K, QuotaNeed],
 ) -> Shortage | None:
     others = [*running.values(), *(need for at, need in project.ended if abs(request.now - at) < RELEASE_LAG)]
     if not request.standing.has_begun:
-        return shortage(quota, needs, others, may_try=request.may_try, was_too_small=request.was_too_small)
-    if entry.is_granted and shortage(quota, needs) is None:
+        return find_shortage(quota, needs, others, may_try=request.may_try, was_too_small=request.was_too_small)
+    if entry.is_granted and find_shortage(quota, needs) is None:
         return None
     # The run requests the shared volume quota. Others that wait for it free nothing first, but may take a snapshot.
     others = [
-        replace(each, volume=Part.NONE) if each.volume is Part.LATER else each
+        replace(each, volume=Allocation.NONE) if each.volume is Allocation.LATER else each
         for each in others
-        if each.volume is not Part.LATER or each.snapshot is Part.WANTED
+        if each.volume is not Allocation.LATER or each.snapshot is Allocation.WANTED
     ]
-    return shortage(quota, needs, others)
+    return find_shortage(quota, needs, others)
 
 
-def _name_of(project: str) -> str:
+def _project_key(project: str) -> str:
     """Normalize the Keystone URL, which Secrets may spell differently. Keep it: any Keystone can report any ID."""
     return project.lower().rstrip("/").removesuffix("/v3")

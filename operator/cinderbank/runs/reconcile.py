@@ -27,40 +27,40 @@ from cinderbank.errors import (
 )
 from cinderbank.facts import Condition, TransferProgress
 from cinderbank.runs import intents
-from cinderbank.runs.cleanup import ends_empty_handed
-from cinderbank.runs.conditions import Situation, phase_message, phase_of
-from cinderbank.runs.retry import NO_TRANSFER_SLOT, as_cinderbank_error, recovered, with_error
-from cinderbank.runs.rules import L, as_shown
-from cinderbank.runs.state import Identity, M, Memory, Observed, Phase, Record, Report, Temporary
+from cinderbank.runs.cleanup import is_canceled_early
+from cinderbank.runs.conditions import ConditionInputs, phase_message, phase_of
+from cinderbank.runs.retry import NO_TRANSFER_SLOT, as_cinderbank_error, reset_backoff, with_error
+from cinderbank.runs.rules import L, progress_for_status
+from cinderbank.runs.state import M, Memory, Phase, Record, RunIdentity, RunObserved, RunReport, TempResource
 from cinderbank.runs.steps import (
     BackOff,
     Conclude,
     Effect,
     Idle,
-    Offline,
+    OfflineContext,
+    ReconcileContext,
     Records,
     RemoveFinalizer,
     Step,
-    TickContext,
     Wait,
 )
-from cinderbank.runs.wait_limits import WORK_FACTOR, cause_of, is_lasting, overdue, with_delay
+from cinderbank.runs.wait_limits import WORK_FACTOR, current_delay, is_long_delayed, timeout_outcome, with_delay
 
 
 @dataclass(frozen=True, slots=True)
-class Kind(Generic[L]):
+class RunKind(Generic[L]):
     """The functions that differ between VolumeBackups and VolumeRestores."""
 
     observation: Callable[..., L]
     """Creates an observation that is still empty."""
-    observe: Callable[[L, TickContext], L]
+    observe: Callable[[L, ReconcileContext], L]
     """Observes everything that the present state needs. Raises what the ports raise."""
     with_updated_memory: Callable[[L], L]
     next_step: Callable[[L], Step]
     phases: Sequence[tuple[str, Phase]]
     """The phase that begins with each step, from the last one back."""
-    conditions: Callable[[Situation, Any], tuple[Condition, ...]]
-    temporaries: Callable[[L], tuple[Temporary, ...]]
+    conditions: Callable[[ConditionInputs, Any], tuple[Condition, ...]]
+    temporaries: Callable[[L], tuple[TempResource, ...]]
     progress: Callable[[L, Any], TransferProgress | None]
     may_be_in_use: Callable[[L], bool] = lambda o: False
     """Returns True if somebody may be using what the run has created. Then the run never times out."""
@@ -74,29 +74,29 @@ AFTER_EFFECT_SECONDS = 0.05
 """The wait after an effect, because the cloud responds before it acts. Later waits use `poll_seconds`. A backup has a
 dozen effects: with one second after each, a small backup took 18 s, 12 of them waiting."""
 
-LEAST_WAIT_SECONDS = 0.1
+MIN_WAIT_SECONDS = 0.1
 """A remaining wait that is rounded to zero would never end, because clocks count in microseconds."""
 
-POLLS_OF_THE_CLOUD = frozenset({"Cloning", "Imaging", "CreatingVolume", "CleaningUp"})
+CLOUD_POLL_REASONS = frozenset({"Cloning", "Imaging", "CreatingVolume", "CleaningUp"})
 """Waits whose polls slow down with the number of runs. Snapshots are exempt: an application may be frozen."""
-SPACING_SECONDS, WIDEST_SPACING_SECONDS = 0.125, 2.0
+SPACING_SECONDS, MAX_SPACING_SECONDS = 0.125, 2.0
 """Such a wait takes at least SPACING_SECONDS for each run that works at once. Otherwise the polls of eight runs use up the
 requests that a cloud allows, and every effect queues behind them."""
 
-MADE_OF_TEMPORARIES = (intents.VOLUME, intents.IMAGE, intents.DRILL_IMAGE)
+STEPS_WITH_TEMPORARIES = (intents.VOLUME, intents.IMAGE, intents.DRILL_IMAGE)
 """Steps that begin when a temporary snapshot, volume or image already exists."""
 
-REFUSED_TRIES = 12
+MAX_REFUSALS = 12
 """Allows about an hour to grant a role, or two to raise a quota. Others may need the run's resources, so refusals end
 it sooner than runs/wait_limits.py would, unless it has already worked for long."""
 
 
 @dataclass(frozen=True, slots=True)
-class TickResult:
+class ReconcileResult:
     """What a reconciliation did, for logs, metrics and the queue. The state and the report are already written."""
 
     memory: Memory
-    report: Report
+    report: RunReport
     requeue_after_seconds: float | None
     """None means: nothing to do until the object changes."""
     step: str
@@ -104,14 +104,16 @@ class TickResult:
     error: CinderbankError | None = None
 
 
-def tick(kind: Kind[L], record: Record, context: TickContext) -> TickResult:
+def reconcile_run(kind: RunKind[L], record: Record, context: ReconcileContext) -> ReconcileResult:
     """Observe one backup or restore, take its next step, and write its status. Never raise an Exception."""
     now = context.clock.now()
-    memory = intents.without_future(record.memory, now)
-    return _run(kind, kind.observation(record.identity, record.request, memory, now), context)
+    memory = intents.clamp_future_times(record.memory, now)
+    return _take_step(kind, kind.observation(record.identity, record.request, memory, now), context)
 
 
-def tick_blocked(kind: Kind[L], record: Record, offline: Offline, error: CinderbankError) -> TickResult:
+def reconcile_blocked(
+    kind: RunKind[L], record: Record, offline: OfflineContext, error: CinderbankError
+) -> ReconcileResult:
     """Record the error that prevents a reconciliation, such as a missing Secret or an unreachable bank.
 
     A Secret or a BackupBank can be corrected in place, so the run retries with back-off. It fails only if it holds
@@ -119,15 +121,15 @@ def tick_blocked(kind: Kind[L], record: Record, offline: Offline, error: Cinderb
     object that has ended, or that has created nothing, can be canceled and deleted.
     """
     identity, request, now = record.identity, record.request, offline.clock.now()
-    memory = intents.without_future(record.memory, now)
+    memory = intents.clamp_future_times(record.memory, now)
     initial = kind.observation(identity, request, memory, now, is_offline=True)
-    if (memory.is_final or ends_empty_handed(initial)) and not isinstance(kind.next_step(initial), Effect | BackOff):
-        return _run(kind, initial, offline)
+    if (memory.is_final or is_canceled_early(initial)) and not isinstance(kind.next_step(initial), Effect | BackOff):
+        return _take_step(kind, initial, offline)
     memory = with_error(memory, error, now=now, seed=identity.uid, performing=False, may_end=False)
     return _publish(kind, initial, offline, memory, None, None, error)
 
 
-def _run(kind: Kind[L], initial: L, context: Offline) -> TickResult:
+def _take_step(kind: RunKind[L], initial: L, context: OfflineContext) -> ReconcileResult:
     """Observe, decide, record the intent, perform the step and publish. `initial` is the empty observation."""
     memory, now = initial.memory, initial.now
     observed: L | None = None
@@ -135,30 +137,32 @@ def _run(kind: Kind[L], initial: L, context: Offline) -> TickResult:
     error: CinderbankError | None = None
     try:
         observed = (
-            kind.with_updated_memory(kind.observe(initial, context)) if isinstance(context, TickContext) else initial
+            kind.with_updated_memory(kind.observe(initial, context))
+            if isinstance(context, ReconcileContext)
+            else initial
         )
         memory = observed.memory
         step = kind.next_step(observed)
         memory = step.begun(memory, now)
         if step.durable:
             try:
-                context.records.remember(memory, _report(kind, initial, memory, observed, None))
+                context.records.remember(memory, _build_report(kind, initial, memory, observed, None))
             except CinderbankError as write_error:
-                return _not_stored(kind, initial, context, step, write_error)
-        memory = recovered(_perform(step, observed, context, memory), now)
+                return _unsaved_result(kind, initial, context, step, write_error)
+        memory = reset_backoff(_perform(step, observed, context, memory), now)
         if step.durable:
-            memory = intents.ended(memory, step.intent, now, is_known=True)
+            memory = intents.mark_ended(memory, step.intent, now, is_known=True)
     except Exception as raised:  # noqa: BLE001  an error of one object must not stop the others
         error = as_cinderbank_error(raised)
         if step is not None and step.durable:
             is_known = not isinstance(error, OutcomeUnknown | BrokenInvariant)
-            memory = intents.ended(memory, step.intent, context.clock.now(), is_known=is_known)
+            memory = intents.mark_ended(memory, step.intent, context.clock.now(), is_known=is_known)
         seed = initial.identity.uid
         memory = with_error(memory, error, now=now, seed=seed, performing=observed is not None)
     return _publish(kind, initial, context, memory, observed, step, error)
 
 
-def _perform(step: Step, observed: Observed, context: Offline, memory: M) -> M:
+def _perform(step: Step, observed: RunObserved, context: OfflineContext, memory: M) -> M:
     """Perform the step. Make a vanished resource a retryable error, and too many refusals a permanent one."""
     try:
         performed: M = step.perform(observed, context, memory)
@@ -170,10 +174,10 @@ def _perform(step: Step, observed: Observed, context: Offline, memory: M) -> M:
         raise Conflict(error.message, request_id=error.request_id) from error
     except (Forbidden, OverQuota) as error:
         last = observed.memory.last_error
-        is_repeated = observed.memory.failures >= REFUSED_TRIES and last is not None and last.reason == error.reason
+        is_repeated = observed.memory.failures >= MAX_REFUSALS and last is not None and last.reason == error.reason
         delay = observed.memory.delay
         is_worth_waiting = delay is not None and delay.held_seconds < WORK_FACTOR * delay.worked_seconds
-        if step.intent not in MADE_OF_TEMPORARIES or not is_repeated or is_worth_waiting:
+        if step.intent not in STEPS_WITH_TEMPORARIES or not is_repeated or is_worth_waiting:
             raise
         message = (
             f"{error.message}. It was refused {observed.memory.failures} times, so the temporary resources are deleted"
@@ -181,13 +185,17 @@ def _perform(step: Step, observed: Observed, context: Offline, memory: M) -> M:
         raise ResourceFailed(message, reason=error.reason, request_id=error.request_id) from error
 
 
-def _report(kind: Kind[L], initial: L, memory: Memory, observed: L | None, waiting: Wait | None) -> Report:
+def _build_report(kind: RunKind[L], initial: L, memory: Memory, observed: L | None, waiting: Wait | None) -> RunReport:
     phase = phase_of(memory, initial.identity.deleting, kind.phases)
-    resources = _remembered(memory) if observed is None else kind.temporaries(replace(observed, memory=memory))
+    resources = (
+        _recorded_temporaries(memory) if observed is None else kind.temporaries(replace(observed, memory=memory))
+    )
     if observed is not None and observed.unread is not None:
         listed = {each.id for each in resources}
-        resources += tuple(t for t in _remembered(memory) if t.kind in observed.unread_kinds and t.id not in listed)
-    inputs = Situation(
+        resources += tuple(
+            t for t in _recorded_temporaries(memory) if t.kind in observed.unread_kinds and t.id not in listed
+        )
+    inputs = ConditionInputs(
         memory=memory,
         deleting=initial.identity.deleting,
         working_reason=waiting.reason if waiting else str(phase),
@@ -197,69 +205,73 @@ def _report(kind: Kind[L], initial: L, memory: Memory, observed: L | None, waiti
     )
     progress = None if observed is None else kind.progress(observed, memory)
     if observed is not None and progress is not None:
-        progress = as_shown(progress, observed)
-    return Report(phase, kind.conditions(inputs, initial.request), progress, resources)
+        progress = progress_for_status(progress, observed)
+    return RunReport(phase, kind.conditions(inputs, initial.request), progress, resources)
 
 
-def _remembered(memory: Memory) -> tuple[Temporary, ...]:
+def _recorded_temporaries(memory: Memory) -> tuple[TempResource, ...]:
     """Return the temporary resources that the intents name, for use when the cloud cannot be read."""
     is_restored = memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
     restored_id = getattr(memory, "created_volume_id", None) if is_restored else None
     begun = [(step, intents.find(memory, step)) for step in intents.MADE_IN_CLOUD]
     return tuple(
-        Temporary("image" if step == intents.DRILL_IMAGE else step, intent.resource_id, "")
+        TempResource("image" if step == intents.DRILL_IMAGE else step, intent.resource_id, "")
         for step, intent in begun
         if intent is not None and intent.resource_id and intent.resource_id != restored_id
     )
 
 
 def _publish(
-    kind: Kind[L],
+    kind: RunKind[L],
     initial: L,
-    context: Offline,
+    context: OfflineContext,
     memory: Memory,
     observed: L | None,
     step: Step | None,
     error: CinderbankError | None,
-) -> TickResult:
+) -> ReconcileResult:
     """Apply the wait limits, write the status and the Events, and return the result with the requeue delay."""
     waiting = step if isinstance(step, Wait) else None
     name = "" if step is None else type(step).__name__
     o = observed or replace(initial, is_offline=True)
     memory = with_delay(memory, o, step, error)
-    if (outcome := overdue(memory, o.now)) and not kind.may_be_in_use(o):
+    if (outcome := timeout_outcome(memory, o.now)) and not kind.may_be_in_use(o):
         memory = Conclude(outcome).perform(o, context, memory)
     try:
-        report = _report(kind, initial, memory, observed, waiting)
-        if not _is_leaving(initial.identity, step, error):
+        report = _build_report(kind, initial, memory, observed, waiting)
+        if not _is_object_gone(initial.identity, step, error):
             context.records.publish(memory, report)
         _emit_events(kind, initial, context.records, memory)
     except CinderbankError as write_error:
-        return _not_stored(kind, initial, context, step, write_error)
+        return _unsaved_result(kind, initial, context, step, write_error)
     if seconds := _requeue_seconds(memory, step, error, initial.now):
-        if waiting is not None and waiting.reason in POLLS_OF_THE_CLOUD and isinstance(context, TickContext):
-            seconds = max(seconds, min(context.count_runs() * SPACING_SECONDS, WIDEST_SPACING_SECONDS))
+        if waiting is not None and waiting.reason in CLOUD_POLL_REASONS and isinstance(context, ReconcileContext):
+            seconds = max(seconds, min(context.count_runs() * SPACING_SECONDS, MAX_SPACING_SECONDS))
         seconds = min(seconds, kind.longest_wait_seconds(memory, initial.now))
-    return TickResult(memory, report, seconds, name, error)
+    return ReconcileResult(memory, report, seconds, name, error)
 
 
-def _not_stored(kind: Kind[L], initial: L, context: Offline, step: Step | None, error: CinderbankError) -> TickResult:
+def _unsaved_result(
+    kind: RunKind[L], initial: L, context: OfflineContext, step: Step | None, error: CinderbankError
+) -> ReconcileResult:
     """Return the result after a failed status write: keep the old state, and observe everything again soon."""
     if isinstance(error, BrokenInvariant):  # StatusWriter reports refusals of the API server
         context.records.event(error.reason, error.message, warning=True)
     seconds = error.retry_after_seconds or (1.0 if isinstance(error, Conflict) else 5.0)
     name = "" if step is None else type(step).__name__
-    return TickResult(initial.memory, _report(kind, initial, initial.memory, None, None), seconds, name, error)
+    return ReconcileResult(
+        initial.memory, _build_report(kind, initial, initial.memory, None, None), seconds, name, error
+    )
 
 
-def _emit_events(kind: Kind[L], initial: L, records: Records, memory: Memory) -> None:
+def _emit_events(kind: RunKind[L], initial: L, records: Records, memory: Memory) -> None:
     """Create Events: one for each phase, each kind of error and each delay that lasts, but not for each retry."""
     before, deleting = initial.memory, initial.identity.deleting
     phase, outcome = phase_of(memory, deleting, kind.phases), memory.outcome
     if phase is not phase_of(before, deleting, kind.phases):
         message = phase_message(memory, phase) if outcome is None else outcome.message
         records.event(str(phase), message, warning=phase is Phase.FAILED)
-    if outcome is None and is_lasting(memory) and not is_lasting(before) and (cause := cause_of(memory)):
+    if outcome is None and is_long_delayed(memory) and not is_long_delayed(before) and (cause := current_delay(memory)):
         records.event(cause.reason, cause.message, warning=True)
     error = memory.last_error
     if error is None or error == before.last_error:
@@ -268,7 +280,7 @@ def _emit_events(kind: Kind[L], initial: L, records: Records, memory: Memory) ->
         records.event(error.reason, error.message, warning=error.reason != NO_TRANSFER_SLOT)
 
 
-def _is_leaving(identity: Identity, step: Step | None, error: CinderbankError | None) -> bool:
+def _is_object_gone(identity: RunIdentity, step: Step | None, error: CinderbankError | None) -> bool:
     """Return True if the object is gone, or disappears with its finalizer, so that it needs no status."""
     return identity.deleting and error is None and isinstance(step, (Idle, RemoveFinalizer))
 
@@ -279,7 +291,7 @@ def _requeue_seconds(memory: Memory, step: Step | None, error: CinderbankError |
             return 0.0  # the error has ended the run, so clean up at once
         return max(0.0, (memory.next_try_at - now).total_seconds())
     if isinstance(step, Wait):
-        return max(step.seconds, LEAST_WAIT_SECONDS)
+        return max(step.seconds, MIN_WAIT_SECONDS)
     if isinstance(step, Idle):
         return None
     return AFTER_EFFECT_SECONDS if isinstance(step, Effect) else 0.0

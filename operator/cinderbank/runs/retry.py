@@ -40,7 +40,7 @@ from cinderbank.errors import (
 from cinderbank.facts import SnapshotFacts, UserMessage, VolumeFacts
 from cinderbank.ports.cloud import Cinder
 from cinderbank.runs import intents
-from cinderbank.runs.state import LastError, M, Memory, Observed, Outcome, Phase
+from cinderbank.runs.state import M, Memory, Phase, RecordedError, RunObserved, RunOutcome
 
 PERMANENT_FAILURES = (SourceGone, Unsupported, ResourceFailed, DataCorrupt)
 NO_TRANSFER_SLOT = "NoTransferSlot"
@@ -50,8 +50,8 @@ LONG_RUN_SECONDS = 600.0
 """If a transfer ran this long before an outage ended it, the back-off starts again from its shortest wait."""
 
 
-def last_error(error: CinderbankError, now: datetime, *, retryable: bool) -> LastError:
-    return LastError(error.reason, error.message, now, retryable, error.request_id or "")
+def to_recorded_error(error: CinderbankError, now: datetime, *, retryable: bool) -> RecordedError:
+    return RecordedError(error.reason, error.message, now, retryable, error.request_id or "")
 
 
 def as_cinderbank_error(error: Exception) -> CinderbankError:
@@ -78,35 +78,35 @@ def with_error(
         is_same = last.message == error.message  # the message contains the queue position
     if is_same and memory.next_try_at is not None and memory.next_try_at > now:
         return memory
-    recorded = last_error(error, now, retryable=not isinstance(error, Permanent))
+    recorded = to_recorded_error(error, now, retryable=not isinstance(error, Permanent))
     is_fatal = isinstance(error, PERMANENT_FAILURES) or (performing and isinstance(error, InvalidSpec))
     if may_end and is_fatal and memory.outcome is None:
-        outcome = Outcome(phase=Phase.FAILED, reason=error.reason, message=error.message, at=now)
-        return concluded(replace(memory, last_error=recorded), outcome)
+        outcome = RunOutcome(phase=Phase.FAILED, reason=error.reason, message=error.message, at=now)
+        return with_outcome(replace(memory, last_error=recorded), outcome)
     is_first_refusal = isinstance(error, Forbidden | OverQuota) and not is_same  # counted anew: too many end the run
     failures = 1 if is_first_refusal or error.reason == NO_TRANSFER_SLOT else memory.failures + 1
     wait = timedelta(seconds=delay_seconds(error, failures, seed))
     return replace(memory, failures=failures, last_error=recorded, next_try_at=now + wait)
 
 
-def transfer_ended(memory: M, error: CinderbankError, *, counts: bool, now: datetime, seed: str) -> M:
+def with_failed_transfer(memory: M, error: CinderbankError, *, counts: bool, now: datetime, seed: str) -> M:
     """Return the state after a failed transfer, with a growing back-off. `counts` charges it to `retry_limit`."""
     step = intents.TRANSFER_ERRORS if counts else intents.TRANSFER_OUTAGES
     started = intents.find(memory, intents.TRANSFER)
     ran_seconds = 0.0 if started is None else intents.age_seconds(started, now)
     if not counts and ran_seconds > LONG_RUN_SECONDS:
         memory = intents.drop(memory, step)  # the system had recovered: this is a new outage
-    memory = intents.begun(memory, step, now, creates=False)
-    memory = replace(memory, failures=intents.tries(memory, step) - 1, next_try_at=None)
+    memory = intents.mark_begun(memory, step, now, creates=False)
+    memory = replace(memory, failures=intents.count_tries(memory, step) - 1, next_try_at=None)
     return with_error(memory, error, now=now, seed=seed, performing=False, may_end=False)
 
 
-def concluded(memory: M, outcome: Outcome) -> M:
+def with_outcome(memory: M, outcome: RunOutcome) -> M:
     """Return the state with the run's outcome decided. The clean-up that follows starts with no failures."""
     return replace(memory, outcome=outcome, failures=0, next_try_at=None)
 
 
-def recovered(memory: M, now: datetime) -> M:
+def reset_backoff(memory: M, now: datetime) -> M:
     """Clear the failures after a reconciliation without an error. Keep a back-off that is still running, unless it was
     for a transfer slot: the object was then woken because it has one."""
     has_waited = memory.last_error is not None and memory.last_error.reason == NO_TRANSFER_SLOT
@@ -127,7 +127,7 @@ class BackoffCurve:
         return min(self.first_seconds * 2.0**doublings, self.cap_seconds)
 
 
-CURVES: tuple[tuple[type[BaseException], BackoffCurve], ...] = (
+BACKOFF_CURVES: tuple[tuple[type[BaseException], BackoffCurve], ...] = (
     (Conflict, BackoffCurve(2, 60)),
     (OverQuota, BackoffCurve(60, 600)),  # people or retention free quota, which takes longer than seconds
     (AuthRefused, BackoffCurve(30, 300)),  # too many attempts lock the account in Keystone
@@ -138,14 +138,14 @@ CURVES: tuple[tuple[type[BaseException], BackoffCurve], ...] = (
 )
 """The first match applies. Any other exception counts as Retryable."""
 
-AGAIN = BackoffCurve(5, 600)
+REPEAT_BACKOFF = BackoffCurve(5, 600)
 """The wait before a failed resource is created again, and between repeated deletes."""
 
 JITTER = 0.2
 """Up to this fraction is added to each wait."""
 
 
-def jittered(seconds: float, seed: str) -> float:
+def with_jitter(seconds: float, seed: str) -> float:
     """Return `seconds` plus up to `JITTER` of it. The same seed gives the same result."""
     share = int.from_bytes(hashlib.sha256(seed.encode()).digest()[:4], "big") / 2**32
     return seconds * (1 + JITTER * share)
@@ -153,17 +153,17 @@ def jittered(seconds: float, seed: str) -> float:
 
 def delay_seconds(error: BaseException, failures: int, seed: str) -> float:
     """Return the back-off after this many failures in a row. A Retry-After header counts up to 10 minutes."""
-    curve = next((curve for kind, curve in CURVES if isinstance(error, kind)), BackoffCurve(5, 300))
+    curve = next((curve for kind, curve in BACKOFF_CURVES if isinstance(error, kind)), BackoffCurve(5, 300))
     seconds = curve.seconds(failures)
     retry_after = getattr(error, "retry_after_seconds", None)
     if retry_after:
         seconds = max(seconds, min(float(retry_after), 600.0))
-    return jittered(seconds, f"{seed}:{failures}")
+    return with_jitter(seconds, f"{seed}:{failures}")
 
 
-def again_seconds(tries: int, seed: str) -> float:
+def repeat_delay_seconds(tries: int, seed: str) -> float:
     """Return the wait before a create or delete is repeated after this many tries."""
-    return jittered(AGAIN.seconds(tries), f"{seed}:{tries}")
+    return with_jitter(REPEAT_BACKOFF.seconds(tries), f"{seed}:{tries}")
 
 
 def poll_seconds(age_seconds: float) -> float:
@@ -185,7 +185,7 @@ IMAGE_TOO_LARGE = (
     "administrator can raise it; otherwise free some of the project's image quota."
 )
 
-WAYS_OUT = {
+ADVICE_BY_CODE = {
     "003": "No back end matched or had enough space; ask the cloud's administrator about capacity.",
     "004": (
         f"{IMAGE_TOO_LARGE} Glance also refuses a volume whose content looks like a disk image that it considers"
@@ -197,30 +197,30 @@ WAYS_OUT = {
 }
 """By detail code: what the user can do, in addition to Cinder's own text."""
 
-WAYS_OUT_OF_UPLOADS = {**WAYS_OUT, "006": IMAGE_TOO_LARGE}
+UPLOAD_ADVICE_BY_CODE = {**ADVICE_BY_CODE, "006": IMAGE_TOO_LARGE}
 """Cinder 29 reports Glance's 413 for an image above its size limit as a quota message (measured)."""
 
 
-def cinder_failure(o: Observed, what: str, reason: str, resource_id: str, *actions: str) -> ResourceFailed:
+def cinder_failure(o: RunObserved, what: str, reason: str, resource_id: str, *actions: str) -> ResourceFailed:
     """Return the error for a failed resource: `what`, plus Cinder's user message, preferably about one of `actions`."""
     ours = [message for message in o.messages if message.resource_id == resource_id]
-    matching = [message for message in ours if _codes(message)[0] in actions]
+    matching = [message for message in ours if _action_and_detail(message)[0] in actions]
     message = next(iter(matching or ours), None)
     if message is None:
         return ResourceFailed(f"{what}; Cinder gave no reason", reason=reason)
-    action, detail = _codes(message)
-    advice_by_code = WAYS_OUT_OF_UPLOADS if action == UPLOAD_TO_IMAGE else WAYS_OUT
+    action, detail = _action_and_detail(message)
+    advice_by_code = UPLOAD_ADVICE_BY_CODE if action == UPLOAD_TO_IMAGE else ADVICE_BY_CODE
     advice = advice_by_code.get(detail, "")
     text = f'{what}; Cinder says: "{message.text}". {advice}'.rstrip()
     return ResourceFailed(text, reason=reason, request_id=message.request_id or None)
 
 
-def has_message_about(o: Observed, resource_id: str, action: str) -> bool:
+def has_message_about(o: RunObserved, resource_id: str, action: str) -> bool:
     """Return True if Cinder has a message that `action` failed for this resource."""
-    return any(m.resource_id == resource_id and _codes(m)[0] == action for m in o.messages)
+    return any(m.resource_id == resource_id and _action_and_detail(m)[0] == action for m in o.messages)
 
 
-def _codes(message: UserMessage) -> tuple[str, str]:
+def _action_and_detail(message: UserMessage) -> tuple[str, str]:
     parts = message.event_id.split("_")
     return (parts[-2], parts[-1]) if len(parts) >= 2 else ("", "")
 
@@ -229,7 +229,7 @@ CLOCK_SKEW = timedelta(minutes=1)
 """Cinder's clock may differ from ours by this much."""
 
 
-def messages_about(
+def fetch_messages(
     suspects: Iterable[tuple[SnapshotFacts | VolumeFacts, str]], memory: Memory, cinder: Cinder
 ) -> tuple[UserMessage, ...]:
     """Return Cinder's user messages about each resource since its step began. Skip those that cannot be read."""

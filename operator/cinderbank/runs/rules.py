@@ -62,8 +62,8 @@ from cinderbank.facts import (
     VolumeFacts,
 )
 from cinderbank.runs import intents
-from cinderbank.runs.retry import NO_TRANSFER_SLOT, again_seconds, poll_seconds
-from cinderbank.runs.state import Memory, Observed, Outcome, Phase
+from cinderbank.runs.retry import NO_TRANSFER_SLOT, poll_seconds, repeat_delay_seconds
+from cinderbank.runs.state import Memory, Phase, RunObserved, RunOutcome
 from cinderbank.runs.steps import (
     AddFinalizer,
     BackOff,
@@ -81,20 +81,20 @@ from cinderbank.runs.steps import (
     Wait,
 )
 
-L = TypeVar("L", bound=Observed)
+L = TypeVar("L", bound=RunObserved)
 D = TypeVar("D", bound=Delete)
 R = TypeVar("R", SnapshotFacts, VolumeFacts, ImageFacts)
 
 
-def first_answer(rules: Iterable[Callable[[L], Step | None]], o: L) -> Step:
+def apply_rules(rules: Iterable[Callable[[L], Step | None]], o: L) -> Step:
     """Return the step of the first rule that applies. If a rule raises, return a step that ends the run as Failed."""
     try:
         return next(step for rule in rules if (step := rule(o)) is not None)
     except CinderbankError as error:
-        return Conclude(Outcome(Phase.FAILED, error.reason, error.message, o.now))
+        return Conclude(RunOutcome(Phase.FAILED, error.reason, error.message, o.now))
 
 
-def held_back(o: Observed, step: Step) -> Step:
+def apply_backoff(o: RunObserved, step: Step) -> Step:
     """Return the step, or a wait until the end of the back-off if this step has to respect it."""
     memory = o.memory
     if not isinstance(step, Effect | BackOff) or isinstance(step, ForgetTransfer):
@@ -113,9 +113,9 @@ def held_back(o: Observed, step: Step) -> Step:
 
 # Waiting, and repeated tries.
 
-USELESS_VOLUME = frozenset({"error", "error_deleting", "deleting"})
-USELESS_SNAPSHOT = frozenset({"error", "error_deleting", "deleting"})
-USELESS_IMAGE = frozenset({"killed", "deactivated"})
+UNUSABLE_VOLUME = frozenset({"error", "error_deleting", "deleting"})
+UNUSABLE_SNAPSHOT = frozenset({"error", "error_deleting", "deleting"})
+UNUSABLE_IMAGE = frozenset({"killed", "deactivated"})
 
 
 def first_usable(resources: Sequence[R], useless: frozenset[str]) -> R | None:
@@ -124,17 +124,17 @@ def first_usable(resources: Sequence[R], useless: frozenset[str]) -> R | None:
     return next(iter(usable or resources), None)
 
 
-def queued(o: Observed) -> Step | None:
+def wait_in_queue(o: RunObserved) -> Step | None:
     return None if o.no_room is None else BackOff(o.no_room)
 
 
-def age_seconds(o: Observed, step: str) -> float:
+def age_seconds(o: RunObserved, step: str) -> float:
     """Return the seconds since `step` began, or 0 if it never did."""
     intent = intents.find(o.memory, step)
     return 0.0 if intent is None else intents.age_seconds(intent, o.now)
 
 
-def settling(o: Observed, step: str) -> Wait | None:
+def wait_for_create(o: RunObserved, step: str) -> Wait | None:
     """Return a wait while the resource that `step` requested may still appear, else None."""
     seconds = intents.unsettled_seconds(o.memory, step, o.now)
     if seconds <= 0:
@@ -142,36 +142,36 @@ def settling(o: Observed, step: str) -> Wait | None:
     return Wait(min(seconds, 5.0), "Settling", f"waiting for the requested {step} to appear")
 
 
-def remove_failed(o: Observed, step: str, delete: Delete, error: CinderbankError) -> Step:
+def remove_failed(o: RunObserved, step: str, delete: Delete, error: CinderbankError) -> Step:
     """Return the throttled `delete` of a failed resource, so that `step` repeats. Raise `error` past `retry_limit`."""
-    if intents.tries(o.memory, step) > o.request.retry_limit:
+    if intents.count_tries(o.memory, step) > o.request.retry_limit:
         raise error
-    return paced(o, delete)
+    return throttle_delete(o, delete)
 
 
-def before_fresh_try(o: Observed, step: str, error: CinderbankError) -> Wait | None:
+def wait_before_retry(o: RunObserved, step: str, error: CinderbankError) -> Wait | None:
     """Return the wait before `step` recreates its lost resource, or None. Raise `error` past `retry_limit`."""
     if not intents.made_something(o.memory, step):
         return None
-    tries = intents.tries(o.memory, step)
+    tries = intents.count_tries(o.memory, step)
     if tries > o.request.retry_limit:
         raise error
-    seconds = again_seconds(tries, o.identity.uid) - age_seconds(o, step)
+    seconds = repeat_delay_seconds(tries, o.identity.uid) - age_seconds(o, step)
     if seconds <= 0:
         return None
     return Wait(seconds, error.reason, f"trying again in {seconds:.0f} s: {error.message}")
 
 
-def timed_out(reason: str, what: str, limit: timedelta, volume: VolumeFacts | None = None) -> ResourceFailed:
+def timeout_error(reason: str, what: str, limit: timedelta, volume: VolumeFacts | None = None) -> ResourceFailed:
     message = f"{what} after {limit}"
     if volume is not None and volume.status == "uploading":
-        message += f"; {undeletable_volume(volume)}"
+        message += f"; {explain_undeletable(volume)}"
     return ResourceFailed(message, reason=reason)
 
 
 # The transfer.
 
-OUTAGES = frozenset(
+OUTAGE_REASONS = frozenset(
     {
         "AuthenticationFailed",
         "BankCredentialsRefused",
@@ -190,7 +190,7 @@ OUTAGES = frozenset(
 )
 """Reasons that are about a system and not about this backup. They never count as a try."""
 
-MENDABLE = frozenset(
+CORRECTABLE_REASONS = frozenset(
     {
         "BankAccessDenied",
         "BankIdMismatch",
@@ -211,7 +211,7 @@ SILENT_SECONDS = 25.0
 """After this time without progress, the status no longer says that data moves."""
 
 
-def transfer_step(o: Observed) -> Step | None:
+def transfer_step(o: RunObserved) -> Step | None:
     """Return the step for a running or failed job: wait, or discard it for a retry. Raise if the run must fail."""
     match o.transfer:
         case JobRunning(waiting=waiting) as job if waiting:
@@ -223,21 +223,23 @@ def transfer_step(o: Observed) -> Step | None:
                     f"the transfer made no progress since {moved_at:%Y-%m-%dT%H:%M:%SZ}, longer than "
                     "spec.timeouts.noProgress; it was stopped"
                 )
-                return counted(o, Retryable(message, reason="NoProgress"))
-            return Wait(POLL_SECONDS, "Transferring", _movement(moved_at, o.now))  # the runner wakes it at the end
+                return retry_transfer(o, Retryable(message, reason="NoProgress"))
+            return Wait(
+                POLL_SECONDS, "Transferring", _progress_message(moved_at, o.now)
+            )  # the runner wakes it at the end
         case JobFailed(reason=reason, message=message, retryable=retryable):
-            if reason in MENDABLE:
+            if reason in CORRECTABLE_REASONS:
                 return ForgetTransfer(Forbidden(message, reason=reason), counts=False)
             if not retryable:
                 raise ResourceFailed(message, reason=reason)
-            if reason in OUTAGES:
+            if reason in OUTAGE_REASONS:
                 return ForgetTransfer(Unavailable(message, reason=reason), counts=False)
-            return counted(o, Retryable(message, reason=reason))
+            return retry_transfer(o, Retryable(message, reason=reason))
         case _:
             return None
 
 
-def _movement(moved_at: datetime | None, now: datetime) -> str:
+def _progress_message(moved_at: datetime | None, now: datetime) -> str:
     if moved_at is None:
         return "the Job is running, but its progress is not known: the log of its Pod cannot be read"
     if is_silent(moved_at, now):
@@ -245,7 +247,7 @@ def _movement(moved_at: datetime | None, now: datetime) -> str:
     return "data is being transferred"
 
 
-def as_shown(progress: TransferProgress, o: Observed) -> TransferProgress:
+def progress_for_status(progress: TransferProgress, o: RunObserved) -> TransferProgress:
     """Return the progress without a misleading rate or ETA. A stalled job stops updating both, and a job that repeats
     the work of an earlier attempt may be much faster now than later."""
     job = o.transfer
@@ -259,16 +261,18 @@ def is_silent(moved_at: datetime, now: datetime) -> bool:
     return (now - moved_at).total_seconds() > SILENT_SECONDS
 
 
-def missing_manifest(o: Observed) -> Step | None:
+def retry_missing_manifest(o: RunObserved) -> Step | None:
     """Retry a backup job that has succeeded. It wrote no manifest, or the rule `commit_if_ready` would have applied."""
     if not isinstance(o.transfer, TransferSucceeded):
         return None
-    return counted(o, Retryable("the transfer succeeded, but its manifest does not exist", reason="ManifestMissing"))
+    return retry_transfer(
+        o, Retryable("the transfer succeeded, but its manifest does not exist", reason="ManifestMissing")
+    )
 
 
-def counted(o: Observed, error: CinderbankError) -> ForgetTransfer:
+def retry_transfer(o: RunObserved, error: CinderbankError) -> ForgetTransfer:
     """Return the step that discards the failed transfer and counts a retry. Raise once `retry_limit` is used up."""
-    failures, limit = intents.tries(o.memory, intents.TRANSFER_ERRORS), o.request.retry_limit
+    failures, limit = intents.count_tries(o.memory, intents.TRANSFER_ERRORS), o.request.retry_limit
     if failures < limit:
         return ForgetTransfer(error, counts=True)
     message = f"{error.message} (attempt {failures + 1} of {limit + 1}, the last one)"
@@ -284,36 +288,36 @@ DELETABLE_VOLUME = frozenset(
 
 GONE_IMAGE = frozenset({"deleted", "pending_delete"})
 LATE_POLL_SECONDS = 300.0
-STUBBORN_TRIES = 3
+FAILING_CLEANUP_TRIES = 3
 """After this many deletes of a resource without effect, the problem is reported."""
 
 
-def still_there(images: Iterable[ImageFacts]) -> list[ImageFacts]:
+def existing_images(images: Iterable[ImageFacts]) -> list[ImageFacts]:
     return [image for image in images if image.status not in GONE_IMAGE]
 
 
-def end_transfer(o: Observed) -> CancelTransfer | None:
+def end_transfer(o: RunObserved) -> CancelTransfer | None:
     return None if isinstance(o.transfer, JobAbsent) else CancelTransfer()
 
 
-def delete_images(o: Observed, images: Iterable[ImageFacts]) -> DeleteImage | Wait | None:
+def delete_images(o: RunObserved, images: Iterable[ImageFacts]) -> DeleteImage | Wait | None:
     """Return the step that deletes the first existing image, or None if there is none."""
-    remaining = still_there(images)
-    return paced(o, DeleteImage(remaining[0].id)) if remaining else None
+    remaining = existing_images(images)
+    return throttle_delete(o, DeleteImage(remaining[0].id)) if remaining else None
 
 
-def delete_volumes(o: Observed, volumes: Sequence[VolumeFacts]) -> DeleteVolume | Wait | None:
+def delete_volumes(o: RunObserved, volumes: Sequence[VolumeFacts]) -> DeleteVolume | Wait | None:
     """Return the step that deletes the first deletable volume, or else a wait. Return None if there are no volumes."""
     for volume in volumes:
         if volume.status in DELETABLE_VOLUME:
-            return paced(o, DeleteVolume(volume.id))
+            return throttle_delete(o, DeleteVolume(volume.id))
     for volume in volumes:
         age = deleting_seconds(o, DeleteVolume.intent)
-        return Wait(poll_seconds(age), "CleaningUp", undeletable_volume(volume))
+        return Wait(poll_seconds(age), "CleaningUp", explain_undeletable(volume))
     return None
 
 
-def deleting_seconds(o: Observed, step: str) -> float:
+def deleting_seconds(o: RunObserved, step: str) -> float:
     """Return the seconds since the delete `step` was requested or, until then, since the clean-up began."""
     outcome = o.memory.outcome
     if outcome is None or intents.find(o.memory, step) is not None:
@@ -321,7 +325,7 @@ def deleting_seconds(o: Observed, step: str) -> float:
     return max(0.0, (o.now - outcome.at).total_seconds())
 
 
-def wait_until_settled(o: Observed, *steps: str) -> Wait | None:
+def wait_until_settled(o: RunObserved, *steps: str) -> Wait | None:
     """Return a wait while an unconfirmed request of any of `steps` may still take effect, else None."""
     seconds = max(intents.unsettled_seconds(o.memory, step, o.now) for step in steps)
     if seconds <= 0:
@@ -330,10 +334,10 @@ def wait_until_settled(o: Observed, *steps: str) -> Wait | None:
     return Wait(seconds, "Settling", message)
 
 
-def late(o: Observed, clean: Callable[[], Step | None]) -> Step | None:
+def clean_up_late(o: RunObserved, clean: Callable[[], Step | None]) -> Step | None:
     """Return the next step of a finished run with unanswered requests, else None. Poll until they can no longer take
     effect, and use `clean` to delete whatever they create."""
-    outcome, pending = o.memory.outcome, intents.lost(o.memory, o.now)
+    outcome, pending = o.memory.outcome, intents.lost_requests(o.memory, o.now)
     if outcome is None or not intents.has_lost(o.memory):
         return None
     if o.is_offline and (pending or not o.identity.deleting):
@@ -346,25 +350,25 @@ def late(o: Observed, clean: Callable[[], Step | None]) -> Step | None:
     return Wait(min(seconds, LATE_POLL_SECONDS), "Settling", "waiting in case an unanswered request still takes effect")
 
 
-def is_stubborn(memory: Memory) -> bool:
+def is_cleanup_failing(memory: Memory) -> bool:
     """Return True if the clean-up has failed so often that the user should know."""
     repeats = [each.tries for each in memory.intents if each.step.startswith("delete-")]
-    return max(memory.failures, *repeats, 0) >= STUBBORN_TRIES
+    return max(memory.failures, *repeats, 0) >= FAILING_CLEANUP_TRIES
 
 
-def paced(o: Observed, delete: D) -> D | Wait:
+def throttle_delete(o: RunObserved, delete: D) -> D | Wait:
     """Return `delete`, or a growing wait if the deletion of the same resource was requested recently."""
     last = intents.find(o.memory, delete.intent)
     if last is None or last.resource_id != delete.resource_id:
         return delete
-    seconds = again_seconds(last.tries, o.identity.uid) - intents.age_seconds(last, o.now)
+    seconds = repeat_delay_seconds(last.tries, o.identity.uid) - intents.age_seconds(last, o.now)
     if seconds <= 0:
         return delete
     resource = f"{delete.kind} {delete.resource_id}"
     return Wait(seconds, "CleaningUp", f"{resource} was deleted {last.tries} time(s) and still exists")
 
 
-def undeletable_volume(volume: VolumeFacts) -> str:
+def explain_undeletable(volume: VolumeFacts) -> str:
     if volume.status == "uploading":
         # A cinder-volume that died during the upload leaves this status for ever: cinder 29 has no worker row
         # for it, and a project member may neither delete nor reset it.
@@ -381,19 +385,19 @@ def undeletable_volume(volume: VolumeFacts) -> str:
 # The finalizer.
 
 HELD = "Held"
-HELD_BEAT_SECONDS = 300.0
+HELD_POLL_SECONDS = 300.0
 
 
-def untouched(o: Observed) -> Step | None:
+def ignore_unstarted(o: RunObserved) -> Step | None:
     """Return Idle for an object that was deleted before it got our finalizer, because it needs no clean-up."""
     return Idle() if o.identity.deleting and not o.identity.has_finalizer else None
 
 
-def guarded(o: Observed) -> Step | None:
+def ensure_finalizer(o: RunObserved) -> Step | None:
     return None if o.identity.has_finalizer else AddFinalizer()
 
 
-def released(o: Observed, *, keeps_end_product: bool, delete_end_product: Callable[[], Step | None]) -> Step:
+def finalizer_step(o: RunObserved, *, keeps_end_product: bool, delete_end_product: Callable[[], Step | None]) -> Step:
     """Return the next step of a finished object, which has the finalizer only if `keeps_end_product` is true.
 
     That flag means that deleting the object also deletes its result, the backup or the restored volume. During such a

@@ -21,16 +21,16 @@ from cinderbank.facts import (
     ImageId,
     JobAbsent,
     NoDevice,
+    RunWarning,
     SnapshotId,
     TransferFacts,
     TransferProgress,
     UserMessage,
     VolumeFacts,
     VolumeId,
-    Warned,
 )
 from cinderbank.ports.ceph import CephAccess
-from cinderbank.runs.pvc.interface import ClaimedVolume
+from cinderbank.runs.pvc.interface import PvcVolume
 from cinderbank.runs.quota import Shortage
 
 
@@ -107,7 +107,7 @@ class TransportChoice:
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
+class RunIdentity:
     """Identifies the custom resource. `uid` distinguishes it from an earlier object of the same name."""
 
     namespace: str
@@ -119,7 +119,7 @@ class Identity:
 
 
 @dataclass(frozen=True, slots=True)
-class Timeouts:
+class RunTimeouts:
     """How long a step may take before it counts as failed. `no_progress` applies to the transfer."""
 
     snapshot: timedelta = timedelta(minutes=10)
@@ -134,13 +134,13 @@ class Request:
     """The validated part of `spec` that backups and restores have in common."""
 
     cancel: bool = False
-    timeouts: Timeouts = Timeouts()
+    timeouts: RunTimeouts = RunTimeouts()
     retry_limit: int = 3
     transport: Transport = Transport.AUTO
 
 
 @dataclass(frozen=True, slots=True)
-class Intent:
+class StepIntent:
     """The latest start of one step. It is written before a create, so that a lost response is noticed."""
 
     step: str
@@ -154,7 +154,7 @@ class Intent:
 
 
 @dataclass(frozen=True, slots=True)
-class LastError:
+class RecordedError:
     reason: str
     message: str
     at: datetime
@@ -173,7 +173,7 @@ class DelayState(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Delay:
+class RunDelay:
     """What has delayed a run since its last progress (runs/wait_limits.py). The seconds are counted up to `at`."""
 
     state: DelayState
@@ -187,7 +187,7 @@ class Delay:
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class RunOutcome:
     """How the run ends. It is written once. Until `final` is true, the clean-up is still in progress."""
 
     phase: Phase
@@ -214,7 +214,7 @@ class Memory:
     started_at: datetime | None = None
     source: VolumeFacts | None = None
     """The source volume as it was when the run began. Its status is not current."""
-    claim: ClaimedVolume | None = None
+    claim: PvcVolume | None = None
     """For a backup: the PVC that led to the source volume. For a restore: the PVC that gets the new volume."""
     snapshot_taken_at: datetime | None = None
     size_bytes: int | None = None
@@ -225,16 +225,16 @@ class Memory:
     """Set when it is chosen, before the first image is requested."""
     transport_reason: str = ""
     no_device: NoDevice | None = None
-    no_ceph: Warned | None = field(default=None, kw_only=True)
-    intents: tuple[Intent, ...] = ()
+    no_ceph: RunWarning | None = field(default=None, kw_only=True)
+    intents: tuple[StepIntent, ...] = ()
     transfer_attempt: int = 0
     failures: int = 0
     """Number of failures in a row of the current step."""
     next_try_at: datetime | None = None
-    last_error: LastError | None = None
-    outcome: Outcome | None = None
+    last_error: RecordedError | None = None
+    outcome: RunOutcome | None = None
     completed_at: datetime | None = None
-    delay: Delay | None = field(default=None, kw_only=True)
+    delay: RunDelay | None = field(default=None, kw_only=True)
     furthest_bytes: int | None = field(default=None, kw_only=True)
     """The most bytes that any attempt of the current transfer has processed."""
 
@@ -253,7 +253,7 @@ class Memory:
         return self.outcome is not None and self.outcome.final
 
     @property
-    def current_error(self) -> LastError | None:
+    def current_error(self) -> RecordedError | None:
         """The error that the operator is backing off from. None if the last reconciliation succeeded."""
         return self.last_error if self.failures > 0 else None
 
@@ -262,7 +262,7 @@ T = TypeVar("T")
 M = TypeVar("M", bound=Memory)
 
 
-def known(value: T | None) -> T:
+def required(value: T | None) -> T:
     """Return a value that the persisted state must have by now. Raise ResourceFailed (StatusLost) if it is None."""
     if value is None:
         raise ResourceFailed(
@@ -275,7 +275,7 @@ def known(value: T | None) -> T:
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    identity: Identity
+    identity: RunIdentity
     request: Request
     memory: Memory
 
@@ -289,7 +289,7 @@ class Record:
 
 
 @dataclass(frozen=True, slots=True)
-class Observed(Record):
+class RunObserved(Record):
     """Everything that the next step depends on, as it was observed in this reconciliation.
 
     Resources are those with cinderbank's tag or name for this object, oldest first. Volumes are read before images. So
@@ -325,7 +325,7 @@ class Observed(Record):
 
 
 @dataclass(frozen=True, slots=True)
-class Temporary:
+class TempResource:
     """A resource that currently exists because of this object and that will be deleted."""
 
     kind: str
@@ -335,11 +335,11 @@ class Temporary:
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class RunReport:
     """What the status shows to users. It is computed again in every reconciliation."""
 
     phase: Phase
     conditions: tuple[Condition, ...]
     progress: TransferProgress | None = None
     """None if there is no new progress. The status then keeps the last one."""
-    temporaries: tuple[Temporary, ...] = ()
+    temporaries: tuple[TempResource, ...] = ()

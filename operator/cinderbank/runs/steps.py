@@ -20,25 +20,31 @@ from cinderbank.errors import CinderbankError, Conflict, Unsupported
 from cinderbank.facts import ImageId, SnapshotId, VolumeId
 from cinderbank.ports.bank import Bank
 from cinderbank.ports.ceph import CephKeys
-from cinderbank.ports.clock import Clock, Identities
+from cinderbank.ports.clock import BackupIdSource, Clock
 from cinderbank.ports.cloud import Cinder, Devices, Glance, KeyManager, Nova
 from cinderbank.ports.jobs import Transfers
 from cinderbank.runs import intents
-from cinderbank.runs.image_format import IMAGE_FORMAT_REFUSED, fallback, fallen_back, with_choice, with_way_out
-from cinderbank.runs.pvc.interface import Claims
-from cinderbank.runs.quota import Question, Shortage, ask_alone
-from cinderbank.runs.retry import concluded, last_error, transfer_ended
+from cinderbank.runs.image_format import (
+    IMAGE_FORMAT_REFUSED,
+    raw_fallback,
+    with_choice,
+    with_fallback,
+    with_transport_advice,
+)
+from cinderbank.runs.pvc.interface import Pvcs
+from cinderbank.runs.quota import QuotaRequest, Shortage, check_quota_alone
+from cinderbank.runs.retry import to_recorded_error, with_failed_transfer, with_outcome
 from cinderbank.runs.state import (
-    LastError,
     M,
     Memory,
-    Observed,
-    Outcome,
     Phase,
-    Report,
+    RecordedError,
+    RunObserved,
+    RunOutcome,
+    RunReport,
     Transport,
     TransportChoice,
-    known,
+    required,
 )
 
 
@@ -49,10 +55,10 @@ class Records(Protocol):
     object since the reconciliation began (resourceVersion), so that of two operators only one continues with a create.
     """
 
-    def remember(self, memory: Memory, report: Report) -> None:
+    def remember(self, memory: Memory, report: RunReport) -> None:
         """Write the status now, with the optimistic lock. Raise Conflict, Unavailable, or SourceGone if deleted."""
 
-    def publish(self, memory: Memory, report: Report) -> None:
+    def publish(self, memory: Memory, report: RunReport) -> None:
         """Write the status at the end of a reconciliation, if it has changed. Rate-limit writes that change only the
         progress. Raise the same errors as `remember`."""
 
@@ -67,7 +73,7 @@ class Records(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Offline:
+class OfflineContext:
     """The part of a reconciliation's context that is available without the cloud and the bank."""
 
     records: Records
@@ -75,17 +81,17 @@ class Offline:
 
 
 @dataclass(frozen=True, slots=True)
-class TickContext(Offline):
+class ReconcileContext(OfflineContext):
     """The context of a reconciliation: the clients of one cloud and one bank, and the record of one object."""
 
     cinder: Cinder
     glance: Glance
     bank: Bank
     transfers: Transfers
-    identities: Identities
+    identities: BackupIdSource
     site: str
     """Name of this site, from spec.site of the BackupBank."""
-    claims: Claims
+    claims: Pvcs
     key_manager: KeyManager
     project: str = ""
     """Identifies the OpenStack project."""
@@ -93,7 +99,7 @@ class TickContext(Offline):
     """Cloud, project and region, for people."""
     take_turn: Callable[[], CinderbankError | None] = lambda: None
     """Requests a slot in the run queue. Returns None once the run has one, or else why it must wait."""
-    ask_quota: Callable[[Question], Shortage | None] = field(default=ask_alone, kw_only=True)
+    ask_quota: Callable[[QuotaRequest], Shortage | None] = field(default=check_quota_alone, kw_only=True)
     """Reserves quota for the object, or returns why it cannot."""
     count_runs: Callable[[], int] = field(default=lambda: 1, kw_only=True)
     """Returns how many runs of this kind work at once in the same cloud and bank, this one included."""
@@ -108,9 +114,9 @@ class TickContext(Offline):
     """Called only for an attached volume, because a cloud need not have Nova."""
 
 
-def owner_of(volume_id: str, o: Observed, context: TickContext) -> Cinder:
+def cinder_for(volume_id: str, o: RunObserved, context: ReconcileContext) -> Cinder:
     """Return the Cinder client of the project that currently owns this volume."""
-    return known(context.devices).cinder() if volume_id in o.moved else context.cinder
+    return required(context.devices).cinder() if volume_id in o.moved else context.cinder
 
 
 class Step(ABC):
@@ -125,7 +131,7 @@ class Step(ABC):
         if self.intent == intents.TRANSFER:
             # Counted before the start, because two attempts must never write under the same number.
             memory = replace(memory, transfer_attempt=memory.transfer_attempt + 1)
-        return intents.begun(memory, self.intent, now, creates=self.durable)
+        return intents.mark_begun(memory, self.intent, now, creates=self.durable)
 
     @abstractmethod
     def perform(self, o: Any, context: Any, memory: Any) -> Any:
@@ -145,7 +151,7 @@ class Effect(Step):
 class Idle(Step):
     """Do nothing until the object changes."""
 
-    def perform(self, o: Observed, context: Offline, memory: M) -> M:
+    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         return memory
 
 
@@ -159,7 +165,7 @@ class Wait(Step):
     lacks_timeout: bool = field(default=False, compare=False)
     """True if the wait counts as a delay, even with a reason that runs/wait_limits.py treats as work or as queueing."""
 
-    def perform(self, o: Observed, context: Offline, memory: M) -> M:
+    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         return memory
 
 
@@ -169,7 +175,7 @@ class BackOff(Step):
 
     error: CinderbankError
 
-    def perform(self, o: Observed, context: Offline, memory: M) -> M:
+    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         raise self.error
 
 
@@ -177,7 +183,7 @@ class BackOff(Step):
 class AddFinalizer(Step):
     """Add the finalizer before the first effect, so that `kubectl delete` cannot leave resources behind."""
 
-    def perform(self, o: Observed, context: Offline, memory: M) -> M:
+    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         context.records.add_finalizer()
         return memory
 
@@ -186,7 +192,7 @@ class AddFinalizer(Step):
 class RemoveFinalizer(Step):
     """Remove the finalizer, once nothing remains that has to be deleted with the object."""
 
-    def perform(self, o: Observed, context: Offline, memory: M) -> M:
+    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         context.records.remove_finalizer()
         return memory
 
@@ -195,32 +201,34 @@ class RemoveFinalizer(Step):
 class Conclude(Step):
     """Record how the run will end once all temporary resources are deleted."""
 
-    outcome: Outcome
+    outcome: RunOutcome
 
-    def perform(self, o: Observed, context: Offline, memory: M) -> M:
+    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         outcome = self.outcome
         if outcome.phase is Phase.FAILED:
-            error = LastError(outcome.reason, outcome.message, o.now, retryable=False)
+            error = RecordedError(outcome.reason, outcome.message, o.now, retryable=False)
             memory = replace(memory, last_error=error)
-        return concluded(memory, outcome)
+        return with_outcome(memory, outcome)
 
 
 @dataclass(frozen=True, slots=True)
 class Finish(Step):
     """Record the final outcome. Keep only the intents of unanswered requests, for `runs.rules.clean_up_late`."""
 
-    outcome: Outcome
+    outcome: RunOutcome
 
-    def perform(self, o: Observed, context: Offline, memory: M) -> M:
+    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         ended_at = memory.completed_at or o.now
-        return replace(concluded(memory, self.outcome), completed_at=ended_at, intents=intents.lost(memory, o.now))
+        return replace(
+            with_outcome(memory, self.outcome), completed_at=ended_at, intents=intents.lost_requests(memory, o.now)
+        )
 
 
 @dataclass(frozen=True, slots=True)
 class CancelTransfer(Effect):
     """End a running transfer, or discard the result of one that has ended. This is not a failure."""
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         context.transfers.forget()
         return memory
 
@@ -233,10 +241,10 @@ class ForgetTransfer(Effect):
     counts: bool
     """True if it counts towards `retry_limit`. An outage never does."""
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         context.transfers.forget()
         seed = o.identity.uid
-        return transfer_ended(memory, self.error, counts=self.counts, now=o.now, seed=seed)
+        return with_failed_transfer(memory, self.error, counts=self.counts, now=o.now, seed=seed)
 
 
 @dataclass(frozen=True, slots=True)
@@ -245,7 +253,7 @@ class ChooseTransport(Step):
 
     choice: TransportChoice
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         context.records.event(self.choice.reason, self.choice.message)
         return with_choice(memory, self.choice)
 
@@ -256,27 +264,27 @@ class FallBack(Effect):
 
     choice: TransportChoice
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         context.transfers.forget()
         context.records.event(self.choice.reason, self.choice.message, warning=True)
-        return fallen_back(memory, self.choice)
+        return with_fallback(memory, self.choice)
 
 
-def refused_format(error: Unsupported, asked: Transport, chosen: Transport | None) -> FallBack:
+def handle_refused_format(error: Unsupported, asked: Transport, chosen: Transport | None) -> FallBack:
     """Return a fallback to raw if the cloud has refused the image format. Raise `error` if it has another cause, or,
     with advice, if spec.transport (`asked`) requires this format."""
     if error.reason != IMAGE_FORMAT_REFUSED:
         raise error
-    return raw_or_raise(error, asked, chosen, error.reason, error.message)
+    return fall_back_to_raw(error, asked, chosen, error.reason, error.message)
 
 
-def raw_or_raise(
+def fall_back_to_raw(
     error: CinderbankError, asked: Transport, chosen: Transport | None, reason: str, what: str
 ) -> FallBack:
     """Return a fallback to a raw image, explained by `what`. If none is allowed, raise `error` with advice."""
-    if choice := fallback(asked, chosen, reason, what):
+    if choice := raw_fallback(asked, chosen, reason, what):
         return FallBack(choice)
-    error.message = with_way_out(error.message, asked)
+    error.message = with_transport_advice(error.message, asked)
     raise error
 
 
@@ -290,16 +298,16 @@ class Delete(Effect):
     """The failure that made the resource useless, to be shown to the user. None if it is simply not needed any more."""
 
     def begun(self, memory: M, now: datetime) -> M:
-        return intents.delete_begun(memory, self.intent, self.resource_id, now)
+        return intents.mark_delete_begun(memory, self.intent, self.resource_id, now)
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         self.delete(context)
         if self.because is None:
             return memory
-        return replace(memory, last_error=last_error(self.because, o.now, retryable=True))
+        return replace(memory, last_error=to_recorded_error(self.because, o.now, retryable=True))
 
     @abstractmethod
-    def delete(self, context: TickContext) -> None: ...
+    def delete(self, context: ReconcileContext) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -309,7 +317,7 @@ class DeleteImage(Delete):
     in_use: str = ""
     """The message for the user if Glance refuses because a volume is a clone of the image."""
 
-    def delete(self, context: TickContext) -> None:
+    def delete(self, context: ReconcileContext) -> None:
         try:
             context.glance.delete_image(ImageId(self.resource_id))
         except Conflict as error:
@@ -325,11 +333,11 @@ class DeleteSecret(Delete):
     intent = "delete-secret"
     kind = "secret"
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         self.delete(context)
-        return intents.done(memory, self.intent)
+        return intents.mark_done(memory, self.intent)
 
-    def delete(self, context: TickContext) -> None:
+    def delete(self, context: ReconcileContext) -> None:
         context.key_manager.delete_secret(self.resource_id)
 
 
@@ -338,10 +346,10 @@ class DeleteVolume(Delete):
     intent = "delete-volume"
     kind = "volume"
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
-        return Delete.perform(self, o, replace(context, cinder=owner_of(self.resource_id, o, context)), memory)
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+        return Delete.perform(self, o, replace(context, cinder=cinder_for(self.resource_id, o, context)), memory)
 
-    def delete(self, context: TickContext) -> None:
+    def delete(self, context: ReconcileContext) -> None:
         self.send(context.cinder)
 
     def send(self, cinder: Cinder) -> None:
@@ -353,7 +361,7 @@ class DeleteSnapshot(Delete):
     intent = "delete-snapshot"
     kind = "snapshot"
 
-    def delete(self, context: TickContext) -> None:
+    def delete(self, context: ReconcileContext) -> None:
         self.send(context.cinder)
 
     def send(self, cinder: Cinder) -> None:

@@ -21,151 +21,157 @@ from cinderbank.errors import CinderbankError, Permanent, needs_human
 from cinderbank.facts import JobRunning
 from cinderbank.runs import intents
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
-from cinderbank.runs.state import Delay, DelayState, M, Memory, Observed, Outcome, Phase
+from cinderbank.runs.state import DelayState, M, Memory, Phase, RunDelay, RunObserved, RunOutcome
 from cinderbank.runs.steps import Conclude, DeleteImage, Effect, Finish, ForgetTransfer, Step, Wait
 
 STALLED_SECONDS = 900
-PATIENCE_SECONDS = 3 * 3600
-TRANSFER_PATIENCE_SECONDS = 8 * 3600
+BASE_LIMIT_SECONDS = 3 * 3600
+TRANSFER_LIMIT_SECONDS = 8 * 3600
 """Replaces `BASE_LIMIT_SECONDS` during a transfer that has moved data."""
 WORK_FACTOR = 4
 """Each second of work extends the delay limit by this many seconds."""
-LONGEST_PATIENCE_SECONDS = 22 * 3600
+MAX_DELAY_SECONDS = 22 * 3600
 """Leaves time for the clean-up within a day, after which the bank also ends a session without a heartbeat."""
 
-LONGEST_GAP_SECONDS = 2400
+MAX_GAP_SECONDS = 2400
 """Longer than any back-off. In a longer gap between reconciliations no operator ran, so the excess does not count."""
-COUNT_SECONDS = 300
+COUNTER_UPDATE_SECONDS = 300
 """How often the status is written only to update the counters."""
 TRIAL_SECONDS = 120
 """For this long a new attempt still shows why the last one failed, unless it gets further or has a problem of its own."""
 
-WORK = frozenset(
+WORK_REASONS = frozenset(
     {"Snapshotting", "Cloning", "Imaging", "Transferring", "CreatingVolume", "VolumeBusy", "Held"}
     | {"WaitingForSet", "WaitingForHookPods", "Freezing", "Thawing", "WaitingForClaim"}
 )
 """Reasons of waits that spec.timeouts or the deadline of a set limits, or that the user has asked for."""
-QUEUES = frozenset({NO_TRANSFER_SLOT, "WaitingForQuota", "JobSuspended", "BackupNotCompleted", "WaitingForStandby"})
+QUEUE_REASONS = frozenset(
+    {NO_TRANSFER_SLOT, "WaitingForQuota", "JobSuspended", "BackupNotCompleted", "WaitingForStandby"}
+)
 """Reasons which say that other work comes first."""
-ENDED_BY_A_START = frozenset({"AttachFailed", "JobRefused", "PodEnding", "PodLost", "PodNotStarted"})
-REPEATED = (intents.TRANSFER, intents.COMPARE, intents.DEVICE, "delete-")
+START_FAILURE_REASONS = frozenset({"AttachFailed", "JobRefused", "PodEnding", "PodLost", "PodNotStarted"})
+REPEATABLE_STEPS = (intents.TRANSFER, intents.COMPARE, intents.DEVICE, "delete-")
 """Steps that may succeed any number of times without bringing the run further. `retry_limit` limits the others."""
-HELD_UP = frozenset({DelayState.UNOBSERVED, DelayState.FAILING, DelayState.WAITING})
+BLOCKED_STATES = frozenset({DelayState.UNOBSERVED, DelayState.FAILING, DelayState.WAITING})
 
 
-def cause_of(memory: Memory) -> Delay | None:
+def current_delay(memory: Memory) -> RunDelay | None:
     """Return the delay that blocks the run now, or None if the run is working or queued."""
     delay = memory.delay
-    return delay if delay is not None and delay.state in HELD_UP else None
+    return delay if delay is not None and delay.state in BLOCKED_STATES else None
 
 
-def is_lasting(memory: Memory) -> bool:
+def is_long_delayed(memory: Memory) -> bool:
     return memory.delay is not None and memory.delay.held_seconds >= STALLED_SECONDS
 
 
 def worked_seconds(memory: Memory, now: datetime) -> int:
     """Return how long the run has worked on its volume and image."""
-    if cause := cause_of(memory):
+    if cause := current_delay(memory):
         return cause.worked_seconds
     creates = [each for each in memory.intents if each.step in (intents.VOLUME, intents.IMAGE)]
     age = max((intents.age_seconds(each, now) for each in creates), default=0)
     return max(0, int(age) - (0 if memory.delay is None else memory.delay.held_seconds))
 
 
-def patience_seconds(memory: Memory, now: datetime) -> int:
+def delay_limit_seconds(memory: Memory, now: datetime) -> int:
     """Return how long the run may be blocked while it has resources in the cloud."""
-    base_seconds = TRANSFER_PATIENCE_SECONDS if memory.furthest_bytes else PATIENCE_SECONDS
-    return min(base_seconds + WORK_FACTOR * worked_seconds(memory, now), LONGEST_PATIENCE_SECONDS)
+    base_seconds = TRANSFER_LIMIT_SECONDS if memory.furthest_bytes else BASE_LIMIT_SECONDS
+    return min(base_seconds + WORK_FACTOR * worked_seconds(memory, now), MAX_DELAY_SECONDS)
 
 
-def overdue(memory: Memory, now: datetime) -> Outcome | None:
+def timeout_outcome(memory: Memory, now: datetime) -> RunOutcome | None:
     """Return a Failed outcome if the run has held cloud resources for too long without progress, else None."""
     delay = memory.delay
     if delay is None or memory.outcome is not None or not intents.has_created(memory):
         return None
-    seconds, limit = delay.held_seconds, patience_seconds(memory, now)
+    seconds, limit = delay.held_seconds, delay_limit_seconds(memory, now)
     if delay.state is DelayState.UNOBSERVED and memory.furthest_bytes:
-        limit = LONGEST_PATIENCE_SECONDS  # its job may be working well
+        limit = MAX_DELAY_SECONDS  # its job may be working well
     if delay.state is DelayState.QUEUED:
-        seconds, limit = seconds + delay.paused_seconds, LONGEST_PATIENCE_SECONDS
+        seconds, limit = seconds + delay.paused_seconds, MAX_DELAY_SECONDS
     if delay.state is DelayState.WORKING or seconds < limit:
         return None
     message = (
         f"{delay.message.rstrip('.')}. There was no progress for {timedelta(seconds=seconds)}, so the temporary"
         " resources are deleted. Correct the cause, then try again"
     )
-    return Outcome(Phase.FAILED, delay.reason, message, now)
+    return RunOutcome(Phase.FAILED, delay.reason, message, now)
 
 
-def with_delay(memory: M, o: Observed, step: Step | None, error: CinderbankError | None) -> M:
+def with_delay(memory: M, o: RunObserved, step: Step | None, error: CinderbankError | None) -> M:
     """Return the state with its delay updated after a reconciliation. `step` is None if nothing could be observed."""
     outcome, job = memory.outcome, o.transfer
     is_idle = memory.is_final and not o.identity.deleting
     if is_idle or outcome != o.memory.outcome or isinstance(step, Conclude | Finish):
         return replace(memory, delay=None, furthest_bytes=None)
-    if outcome is None and error is None and _is_new(o.memory, step):
+    if outcome is None and error is None and _is_progress(o.memory, step):
         return replace(memory, delay=None, furthest_bytes=None)
     processed = job.progress.bytes_processed if isinstance(job, JobRunning) and job.progress else 0
     if outcome is None and processed > (memory.furthest_bytes or 0):
         memory = replace(memory, delay=None, furthest_bytes=processed)
-    delay = _found(memory, o, step, error)
+    delay = _classify_delay(memory, o, step, error)
     if delay is None or (delay.state is DelayState.QUEUED and not intents.has_created(memory)):
         return replace(memory, delay=None)  # thousands may be queued, so that must cost no write
-    delay = replace(delay, worked_seconds=worked_seconds(memory, o.now) if delay.state in HELD_UP else 0)
+    delay = replace(delay, worked_seconds=worked_seconds(memory, o.now) if delay.state in BLOCKED_STATES else 0)
     if memory.delay is None:
         return memory if delay.state is DelayState.WORKING else replace(memory, delay=delay)
-    return replace(memory, delay=_counted(memory.delay, delay, o.now, has_failed=isinstance(step, ForgetTransfer)))
+    return replace(
+        memory, delay=_accumulate_delay(memory.delay, delay, o.now, has_failed=isinstance(step, ForgetTransfer))
+    )
 
 
-def _is_new(before: Memory, step: Step | None) -> bool:
+def _is_progress(before: Memory, step: Step | None) -> bool:
     """Return True if the success of this step advances the run."""
     if step is None or isinstance(step, Wait) or (isinstance(step, Effect) and not step.intent):
         return False
     if isinstance(step, DeleteImage) and before.outcome is None:
         return False
-    return not step.intent.startswith(REPEATED) or intents.find(before, step.intent) is None
+    return not step.intent.startswith(REPEATABLE_STEPS) or intents.find(before, step.intent) is None
 
 
-def _found(memory: Memory, o: Observed, step: Step | None, error: CinderbankError | None) -> Delay | None:
+def _classify_delay(
+    memory: Memory, o: RunObserved, step: Step | None, error: CinderbankError | None
+) -> RunDelay | None:
     """Return the state and the cause of the delay that this reconciliation shows, or the earlier delay if unchanged."""
-    before, working = memory.delay, Delay(DelayState.WORKING, "", "", o.now)
+    before, working = memory.delay, RunDelay(DelayState.WORKING, "", "", o.now)
     if error := error or (step.error if isinstance(step, ForgetTransfer) else None):
         needs_person = needs_human(error.reason, retryable=not isinstance(error, Permanent))
         state = DelayState.UNOBSERVED if step is None else DelayState.FAILING
-        if not needs_person and (error.reason in QUEUES or error is o.no_room):
+        if not needs_person and (error.reason in QUEUE_REASONS or error is o.no_room):
             state = DelayState.QUEUED
         last = memory.last_error  # constant during a back-off, so that an early reconciliation writes nothing
         message = last.message if last is not None and last.reason == error.reason else error.message
-        return Delay(state, error.reason, message, o.now, needs_person)
-    if memory.failures or _is_on_trial(before, o):
+        return RunDelay(state, error.reason, message, o.now, needs_person)
+    if memory.failures or _is_retry_unproven(before, o):
         return before
     if not isinstance(step, Wait) or step.reason == "Settling":
         is_over = before is not None and before.state in (DelayState.UNOBSERVED, DelayState.QUEUED)
-        return working if is_over or _is_new(o.memory, step) else before
-    if step.reason in WORK and not step.lacks_timeout:
+        return working if is_over or _is_progress(o.memory, step) else before
+    if step.reason in WORK_REASONS and not step.lacks_timeout:
         return working
-    is_queued = step.reason in QUEUES and not step.lacks_timeout
-    return Delay(DelayState.QUEUED if is_queued else DelayState.WAITING, step.reason, step.message, o.now)
+    is_queued = step.reason in QUEUE_REASONS and not step.lacks_timeout
+    return RunDelay(DelayState.QUEUED if is_queued else DelayState.WAITING, step.reason, step.message, o.now)
 
 
-def _is_on_trial(before: Delay | None, o: Observed) -> bool:
+def _is_retry_unproven(before: RunDelay | None, o: RunObserved) -> bool:
     """Return True while a new attempt has not yet shown that the cause of the last failure is gone."""
     job, begun = o.transfer, intents.find(o.memory, intents.COMPARE) or intents.find(o.memory, intents.TRANSFER)
     if before is None or before.state is not DelayState.FAILING or begun is None or not isinstance(job, JobRunning):
         return False
-    if job.obstacle or (not job.waiting and before.reason in ENDED_BY_A_START):
+    if job.obstacle or (not job.waiting and before.reason in START_FAILURE_REASONS):
         return False
     return intents.age_seconds(begun, job.moved_at or o.now) < TRIAL_SECONDS
 
 
-def _counted(before: Delay, delay: Delay, now: datetime, *, has_failed: bool) -> Delay:
+def _accumulate_delay(before: RunDelay, delay: RunDelay, now: datetime, *, has_failed: bool) -> RunDelay:
     """Return `delay` with the counters of `before`, plus the time that has elapsed since."""
     elapsed = int((now - before.at).total_seconds())
     is_same = (before.state, before.reason, before.message) == (delay.state, delay.reason, delay.message)
-    if is_same and 0 <= elapsed < COUNT_SECONDS:
+    if is_same and 0 <= elapsed < COUNTER_UPDATE_SECONDS:
         return before
-    held, paused, added = before.held_seconds, before.paused_seconds, min(max(elapsed, 0), LONGEST_GAP_SECONDS)
-    held, paused = (held + added, paused) if before.state in HELD_UP else (held, paused + added)
+    held, paused, added = before.held_seconds, before.paused_seconds, min(max(elapsed, 0), MAX_GAP_SECONDS)
+    held, paused = (held + added, paused) if before.state in BLOCKED_STATES else (held, paused + added)
     if not is_same and DelayState.QUEUED in (before.state, delay.state):
         paused = 0  # the queue has moved
     if has_failed:

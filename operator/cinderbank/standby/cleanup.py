@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
-from cinderbank.api.view import time_of
+from cinderbank.api.view import parse_time_or_none
 from cinderbank.api.volume_standby import StandbyVolume
 from cinderbank.facts import SnapshotFacts, VolumeFacts
 from cinderbank.model import kubernetes_time
@@ -81,7 +81,7 @@ def cleanup_steps(entries: Sequence[StandbyVolume], o: StandbyObserved) -> Itera
 def _renew_heartbeat(entries: Sequence[StandbyVolume], o: StandbyObserved) -> Iterator[TagVolume]:
     """Keep a recent heartbeat on one volume. A released volume is skipped, because the user may have it by now."""
     kept = [it for each in entries if (it := o.volume(each)) and state_of(each) is not EntryState.RELEASED]
-    beats = (time_of(each.metadata.get(HEARTBEAT_TAG)) for each in kept)
+    beats = (parse_time_or_none(each.metadata.get(HEARTBEAT_TAG)) for each in kept)
     if kept and not any(at and abs(o.now - at) < _HEARTBEAT_INTERVAL for at in beats):
         volume = min(kept, key=lambda each: each.status != "available")
         yield TagVolume(volume.id, {HEARTBEAT_TAG: kubernetes_time(o.now.replace(second=0))})

@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from datetime import datetime
 
 from cinderbank import lineage
-from cinderbank.api.volume_standby import Hold, StandbyBackup, StandbyVolume
+from cinderbank.api.volume_standby import StandbyBackup, StandbyHold, StandbyVolume
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.standby_state import AHEAD_OF_BANK, SOURCE_REPLACED
 from cinderbank.standby.observed import BankScan
@@ -21,7 +21,7 @@ def with_holds(entries: Sequence[StandbyVolume], scan: BankScan, accepted_ids: C
     lost_runs = {it.target.run: ahead[it.source] for it in kept if it.source in ahead and it.target}
     unrelated_runs = {scan.runs[source]: hold for source, hold in replaced.items() if source in scan.runs}
 
-    def hold_of_run(entry: StandbyVolume) -> Hold | None:
+    def hold_of_run(entry: StandbyVolume) -> StandbyHold | None:
         old, new = entry.target, scan.targets.get(entry.source)
         if old and not (new and new.snapshot_at.replace(microsecond=0) > old.snapshot_at) and old.run in lost_runs:
             return lost_runs[old.run]
@@ -31,16 +31,16 @@ def with_holds(entries: Sequence[StandbyVolume], scan: BankScan, accepted_ids: C
     return [copy_with(each, hold=holds.get(each.source)) for each in entries]
 
 
-def _hold_if_ahead(entry: StandbyVolume, scan: BankScan) -> Hold | None:
+def _hold_if_ahead(entry: StandbyVolume, scan: BankScan) -> StandbyHold | None:
     """Return a hold unless the bank has a complete run as new as the recovery point, and a backup as new as the content."""
     updated = entry.content if entry.content and entry.content.restore else None
     for held, in_bank in ((entry.recovery_point, scan.targets), (updated, scan.newest)):
         if held and (entry.source not in in_bank or held.snapshot_at > in_bank[entry.source].snapshot_at):
-            return Hold(reason=AHEAD_OF_BANK, message=only_copy_message(entry, held))
+            return StandbyHold(reason=AHEAD_OF_BANK, message=only_copy_message(entry, held))
     return None
 
 
-def _hold_if_replaced(entry: StandbyVolume, scan: BankScan, accepted_ids: Collection[str]) -> Hold | None:
+def _hold_if_replaced(entry: StandbyVolume, scan: BankScan, accepted_ids: Collection[str]) -> StandbyHold | None:
     backup = scan.targets.get(entry.source) or scan.newest.get(entry.source)
     if backup is None or backup.volume_id in accepted_ids or not is_unrelated(entry, backup):
         return None
@@ -49,7 +49,7 @@ def _hold_if_replaced(entry: StandbyVolume, scan: BankScan, accepted_ids: Collec
         " and may be empty, so the standby keeps its data. To take that data, restore with --standby as-is. To overwrite"
         " it, run `cinderbank standby --accept-new-volumes`"
     )
-    return Hold(reason=SOURCE_REPLACED, message=message, new_volume_id=backup.volume_id)
+    return StandbyHold(reason=SOURCE_REPLACED, message=message, new_volume_id=backup.volume_id)
 
 
 def has_newer_data(entry: StandbyVolume, snapshot_at: datetime) -> bool:
@@ -81,6 +81,10 @@ def only_copy_message(entry: StandbyVolume, held: StandbyBackup) -> str:
 def is_unrelated(entry: StandbyVolume, backup: BackupDescription) -> bool:
     """True if the entry has data, and no restore or rollback connects its source with the volume of this backup."""
     metadata = backup.volume_metadata
-    ancestors = {backup.volume_id, lineage.origin_of(backup.volume_id, metadata), metadata.get(lineage.RESTORED_FROM)}
+    ancestors = {
+        backup.volume_id,
+        lineage.origin_volume_id(backup.volume_id, metadata),
+        metadata.get(lineage.RESTORED_FROM),
+    }
     own = {entry.source_volume_id, entry.origin_id or entry.source_volume_id}
     return bool(entry.content or entry.recovery_point) and own.isdisjoint(ancestors)

@@ -12,13 +12,13 @@ from typing import TypeVar
 
 from cinderbank.api.volume_standby import StandbySelector, StandbyVolume, VolumeStandbySpec
 from cinderbank.errors import CinderbankError
-from cinderbank.facts import SnapshotFacts, VolumeFacts, Warned
+from cinderbank.facts import RunWarning, SnapshotFacts, VolumeFacts
 from cinderbank.kube.objects import Key
 from cinderbank.model import kubernetes_time
-from cinderbank.ports.bank import BackupDescription, Unreadable
-from cinderbank.restore.placement import Placement
+from cinderbank.ports.bank import BackupDescription, UnreadableBackup
+from cinderbank.restore.placement import VolumePlacement
 from cinderbank.restore.standby_state import OWNER_TAG, StandbyMode, StandbyStage
-from cinderbank.restore.steps import BEING_MADE
+from cinderbank.restore.steps import CREATING_STATUSES
 from cinderbank.runs.intents import STANDBY_TAG
 from cinderbank.standby.state import RETRY_BACKOFF, is_same
 
@@ -32,7 +32,7 @@ _T = TypeVar("_T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WatchedRestore:
-    """The progress of an update or a failover. `StandbyUse` in api/volume_restore.py describes most fields."""
+    """The progress of an update or a failover. `StandbyUseStatus` in api/volume_restore.py describes most fields."""
 
     key: Key
     mode: StandbyMode
@@ -45,7 +45,7 @@ class WatchedRestore:
     has_base: bool
     outcome: str
     is_deleting: bool
-    problem: Warned | None
+    problem: RunWarning | None
     is_stalled: bool
     backup_id: str
     snapshot_at: datetime | None
@@ -78,7 +78,7 @@ class BankScan:
     """The newest backup of each selected source."""
     targets: Mapping[str, BackupDescription]
     """The same, or for a consistency group its backup in the newest complete run."""
-    unreadable: Unreadable | None
+    unreadable: UnreadableBackup | None
     """Why the newest backup of a selected volume, or of an unknown one, cannot be read."""
     runs: Mapping[str, str]
     """The run of each target. It is the same only for volumes that must advance together."""
@@ -128,7 +128,7 @@ class StandbyObserved:
     """None while the bank cannot be read."""
     bank_error: CinderbankError | None = None
     is_scan_new: bool = False
-    placements: Mapping[str, Placement | CinderbankError] = field(default_factory=dict)
+    placements: Mapping[str, VolumePlacement | CinderbankError] = field(default_factory=dict)
     """For each source that needs a volume now: where, or why it cannot have one."""
 
     @cached_property
@@ -163,20 +163,20 @@ class StandbyObserved:
         name = self.cloud_name(entry)
         return next((each for each in self._new_volumes if each.name == name), None)
 
-    def pending_request(self, entry: StandbyVolume) -> Warned | None:
+    def pending_request(self, entry: StandbyVolume) -> RunWarning | None:
         """Describe what Cinder is working on for this entry, with the reason to report if it times out."""
-        for volume, statuses in ((self.new_volume(entry), BEING_MADE), (self.volume(entry), {"extending"})):
+        for volume, statuses in ((self.new_volume(entry), CREATING_STATUSES), (self.volume(entry), {"extending"})):
             if volume and volume.status in statuses:
-                return Warned("VolumeTimeout", f"volume {volume.id} is {volume.status}")
+                return RunWarning("VolumeTimeout", f"volume {volume.id} is {volume.status}")
         busy = (each for each in self.snapshots_of(entry.volume_id) if each.status in ("creating", "deleting"))
-        return next((Warned("SnapshotTimeout", f"snapshot {each.id} is {each.status}") for each in busy), None)
+        return next((RunWarning("SnapshotTimeout", f"snapshot {each.id} is {each.status}") for each in busy), None)
 
-    def overdue_request(self, entry: StandbyVolume) -> Warned | None:
+    def overdue_request(self, entry: StandbyVolume) -> RunWarning | None:
         since = entry.busy_since
         if since is None or self.now - since < CINDER_TIMEOUT or (found := self.pending_request(entry)) is None:
             return None
         remedy = "if cinder-volume is not working on it, an administrator must reset its status to error"
-        return Warned(found.reason, f"{found.message} (since {kubernetes_time(since)}); {remedy}")
+        return RunWarning(found.reason, f"{found.message} (since {kubernetes_time(since)}); {remedy}")
 
     def leased_to(self, entry: StandbyVolume) -> WatchedRestore | None:
         lease = entry.lease

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from cinderbank.api.view import VolumeStandby
 from cinderbank.api.volume_restore import VolumeRestoreSpec
-from cinderbank.api.volume_standby import Content, StandbyVolume, VolumeState
-from cinderbank.facts import BackupId, Warned
+from cinderbank.api.volume_standby import StandbyContent, StandbyVolume, VolumeState
+from cinderbank.facts import BackupId, RunWarning
 from cinderbank.kube.objects import Key
 from cinderbank.restore.standby_state import MODIFIED, StandbyMode, StandbyOffer, WrittenBackup
 from cinderbank.runs.state import Transport
@@ -80,12 +80,12 @@ def unverified_message(entry: StandbyVolume) -> str:
     return f"{why}. A restart of cinder-volume can look the same. {remedy}"
 
 
-def _written_backup(it: Content) -> WrittenBackup:
+def _written_backup(it: StandbyContent) -> WrittenBackup:
     transport = Transport(it.transport)
     return WrittenBackup(BackupId(it.backup_id), it.content_hash, it.size_gib, transport, it.updated_at, it.stamp)
 
 
-def _as_is_warnings(standby: VolumeStandby, entry: StandbyVolume, spec: VolumeRestoreSpec) -> Iterator[Warned]:
+def _as_is_warnings(standby: VolumeStandby, entry: StandbyVolume, spec: VolumeRestoreSpec) -> Iterator[RunWarning]:
     # The name of a run is POLICY/TIME, with a suffix for a volume that advances alone.
     for other in standby.status.volumes:
         own, theirs = entry.recovery_point, other.recovery_point
@@ -94,7 +94,7 @@ def _as_is_warnings(standby: VolumeStandby, entry: StandbyVolume, spec: VolumeRe
             has_same_policy = other.target.run.startswith(f"{policy}/") and policy not in ("set", "batch")
             if has_same_policy or other.target.run == entry.target.run:
                 message = f"{other.source} belongs with this volume, but has the backup of {theirs.snapshot_at:%FT%TZ}"
-                yield Warned("BackupsOfDifferentRuns", message)
+                yield RunWarning("BackupsOfDifferentRuns", message)
                 break
     if spec.allow_unverified:
-        yield Warned(MODIFIED, "the volume is taken even if somebody has written to it; check its data")
+        yield RunWarning(MODIFIED, "the volume is taken even if somebody has written to it; check its data")

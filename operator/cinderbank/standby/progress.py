@@ -5,13 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from cinderbank import lineage
-from cinderbank.api.recovery_point import MAX_NAME, shown_tags, shown_text
-from cinderbank.api.volume_standby import Content, Handover, Lease, SourceProperties, StandbyBackup, StandbyVolume
+from cinderbank.api.recovery_point import MAX_NAME_LENGTH, sanitize_tags, sanitize_text
+from cinderbank.api.volume_standby import (
+    Handover,
+    SourceProperties,
+    StandbyBackup,
+    StandbyContent,
+    StandbyLease,
+    StandbyVolume,
+)
 from cinderbank.facts import ENCRYPTION_TAG, VolumeFacts
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.restore.standby_state import MAX_GAP_SECONDS, MODIFIED, NEEDS_TRANSPORT, StandbyMode, StandbyStage
 from cinderbank.runs.intents import RESTORE_TAG
-from cinderbank.runs.rules import USELESS_SNAPSHOT
+from cinderbank.runs.rules import UNUSABLE_SNAPSHOT
 from cinderbank.standby.holds import with_holds
 from cinderbank.standby.observed import StandbyObserved, WatchedRestore, group_by
 from cinderbank.standby.state import (
@@ -48,7 +55,7 @@ def with_facts(entry: StandbyVolume, o: StandbyObserved) -> StandbyVolume:
         # The restore that has the lease may have moved the volume into the project of the nodes.
         return entry if entry.lease or entry.volume_id is None else without_volume(entry)
     snapshot = next((each for each in o.snapshots if each.id == entry.snapshot_id), None)
-    if snapshot.status in USELESS_SNAPSHOT if snapshot else not entry.lease:
+    if snapshot.status in UNUSABLE_SNAPSHOT if snapshot else not entry.lease:
         entry = copy_with(entry, snapshot_id=None)
     return with_volume(_with_extension(entry, volume, o), volume)
 
@@ -68,7 +75,7 @@ def _with_extension(entry: StandbyVolume, volume: VolumeFacts, o: StandbyObserve
     return entry if volume.status == "extending" or o.is_verified(entry) else copy_with(entry, extension=None)
 
 
-def _with_lease(entry: StandbyVolume, lease: Lease, o: StandbyObserved) -> StandbyVolume:
+def _with_lease(entry: StandbyVolume, lease: StandbyLease, o: StandbyObserved) -> StandbyVolume:
     """Record what the restore has written, and end a lease that it has returned. An interrupted write voids the content."""
     restore, volume = o.leased_to(entry), o.volume(entry)
     has_begun = restore is not None and restore.lease == entry.sequence
@@ -84,7 +91,7 @@ def _with_lease(entry: StandbyVolume, lease: Lease, o: StandbyObserved) -> Stand
     return copy_with(entry, lease=None, content=entry.content if is_known else None)
 
 
-def _written_content(entry: StandbyVolume, restore: WatchedRestore, volume: VolumeFacts) -> Content:
+def _written_content(entry: StandbyVolume, restore: WatchedRestore, volume: VolumeFacts) -> StandbyContent:
     known = (each for each in (entry.content, entry.recovery_point, entry.target) if each)
     before = next((each for each in known if each.backup_id == restore.backup_id), None)
     values = before.model_dump() if before else {}
@@ -93,7 +100,7 @@ def _written_content(entry: StandbyVolume, restore: WatchedRestore, volume: Volu
         values |= {"stamp": restore.stamp, "transport": restore.transport, "size_gib": volume.size_gib}
     if restore.mode is StandbyMode.UPDATE:
         values["restore"] = restore.key.name
-    return Content.read(values, f"status of VolumeRestore {restore.key.name}")
+    return StandbyContent.read(values, f"status of VolumeRestore {restore.key.name}")
 
 
 def _with_update(entry: StandbyVolume, o: StandbyObserved) -> StandbyVolume:
@@ -200,10 +207,13 @@ def _with_source(entry: StandbyVolume, backup: BackupDescription) -> StandbyVolu
     """Copy what a failover without the bank has to know about the backed-up volume."""
     tags = {key: value for key, value in backup.tags.items() if key.startswith(("cinderbank.io/pvc-", ENCRYPTION_TAG))}
     properties = SourceProperties(
-        volume_type=shown_text(backup.volume_type, MAX_NAME),
-        availability_zone=shown_text(backup.availability_zone, MAX_NAME),
+        volume_type=sanitize_text(backup.volume_type, MAX_NAME_LENGTH),
+        availability_zone=sanitize_text(backup.availability_zone, MAX_NAME_LENGTH),
         bootable=backup.bootable,
-        tags=shown_tags(tags),
+        tags=sanitize_tags(tags),
     )
-    name, origin = shown_text(backup.volume_name, MAX_NAME), lineage.origin_of(backup.volume_id, backup.volume_metadata)
+    name, origin = (
+        sanitize_text(backup.volume_name, MAX_NAME_LENGTH),
+        lineage.origin_volume_id(backup.volume_id, backup.volume_metadata),
+    )
     return copy_with(entry, source_volume_id=backup.volume_id, origin_id=origin, name=name, properties=properties)

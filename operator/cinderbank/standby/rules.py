@@ -6,18 +6,18 @@ from collections.abc import Iterator, Sequence
 from datetime import timedelta
 from typing import Any
 
-from cinderbank.api.view import time_of
-from cinderbank.api.volume_standby import Extension, Lease, Refusal, StandbyVolume
+from cinderbank.api.view import parse_time_or_none
+from cinderbank.api.volume_standby import LeaseRefusal, StandbyLease, StandbyVolume, VolumeExtension
 from cinderbank.backup.steps import CreateSnapshot
 from cinderbank.backup.steps import CreateVolume as CreateClone
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, OverQuota, Permanent, Unsupported
 from cinderbank.facts import SnapshotFacts, VolumeFacts, size_gib
 from cinderbank.model import kubernetes_time
-from cinderbank.restore.placement import Placement
+from cinderbank.restore.placement import VolumePlacement
 from cinderbank.restore.standby_state import LEASE_TAG, OWNER_TAG, StandbyMode
-from cinderbank.restore.steps import BEING_MADE, CreateVolume
+from cinderbank.restore.steps import CREATING_STATUSES, CreateVolume
 from cinderbank.runs.intents import SETTLE_SECONDS, STANDBY_TAG
-from cinderbank.runs.state import known
+from cinderbank.runs.state import required
 from cinderbank.standby.cleanup import HEARTBEAT_TAG, RETAINED_TAG
 from cinderbank.standby.holds import has_newer_data, why_protected
 from cinderbank.standby.observed import CINDER_TIMEOUT, NAME_PREFIX, TOKEN_TAG, StandbyObserved, WatchedRestore, tag_of
@@ -53,7 +53,7 @@ def decide(entries: Sequence[StandbyVolume], o: StandbyObserved) -> Iterator[Ent
                 yield _cancel_update(entry)
             case EntryState.UPDATING:
                 # An update that is working ends sooner than the full comparison that would follow its interruption.
-                update = known(o.leased_to(entry))
+                update = required(o.leased_to(entry))
                 blocks_failover = o.failover(entry) and (update.problem or not update.has_started)
                 yield _cancel_update(entry) if blocks_failover or entry.source in paused else (entry, None)
             case EntryState.MISSING:
@@ -68,12 +68,12 @@ def _cancel_update(entry: StandbyVolume) -> EntryAndStep:
 
 
 def _refuse(entry: StandbyVolume, failover: WatchedRestore, why: str) -> StandbyVolume:
-    return copy_with(entry, refusal=Refusal(uid=failover.key.uid, message=why))
+    return copy_with(entry, refusal=LeaseRefusal(uid=failover.key.uid, message=why))
 
 
 def _assign(entry: StandbyVolume, peers: Sequence[StandbyVolume], o: StandbyObserved, paused: set[str]) -> EntryAndStep:
     """Prepare a volume that has no lease for the failover that requests it, or else for an update."""
-    volume, failover = known(o.volume(entry)), o.failover(entry)
+    volume, failover = required(o.volume(entry)), o.failover(entry)
     if (token := o.token(entry, volume.id)) and volume.metadata.get(TOKEN_TAG) != token:
         return entry, TagVolume(volume.id, {TOKEN_TAG: token})
     if failover and failover.mode is not StandbyMode.AS_IS and (why := _why_refused(entry, peers, o)):
@@ -95,8 +95,8 @@ def _assign(entry: StandbyVolume, peers: Sequence[StandbyVolume], o: StandbyObse
 
 def _why_refused(entry: StandbyVolume, entries: Sequence[StandbyVolume], o: StandbyObserved) -> str:
     """Why a restore from the bank has to create a new volume; empty if it may have this one."""
-    failover = known(o.failover(entry))
-    snapshot_at = known(failover.snapshot_at)
+    failover = required(o.failover(entry))
+    snapshot_at = required(failover.snapshot_at)
     if why := why_protected(entry, entries, failover.backup_id, snapshot_at):
         return why
     if o.scan is None and has_newer_data(entry, snapshot_at):
@@ -107,10 +107,10 @@ def _why_refused(entry: StandbyVolume, entries: Sequence[StandbyVolume], o: Stan
 
 def _verify_and_release(entry: StandbyVolume, o: StandbyObserved, *, may_release: bool) -> EntryAndStep:
     """Let the failover keep the volume. If it has changed since the write, end the lease to have it compared again."""
-    lease = known(entry.lease)
+    lease = required(entry.lease)
     if not (o.is_idle(entry) if lease.skips_verification else o.is_verified(entry)):
         if entry.failures + 1 >= _MAX_COMPARISONS:
-            entry = _refuse(entry, known(o.leased_to(entry)), f"volume {entry.volume_id} keeps changing in Cinder")
+            entry = _refuse(entry, required(o.leased_to(entry)), f"volume {entry.volume_id} keeps changing in Cinder")
         return copy_with(entry, lease=None, failures=entry.failures + 1), None
     if state_of(entry) is EntryState.RESTORED and may_release:
         deadline = (entry.busy_since or o.now.replace(microsecond=0)) + CINDER_TIMEOUT
@@ -121,12 +121,12 @@ def _verify_and_release(entry: StandbyVolume, o: StandbyObserved, *, may_release
 def adoptable_volume(entry: StandbyVolume, o: StandbyObserved) -> VolumeFacts | None:
     """Find the volume that another VolumeStandby of this name has kept for the source, unless somebody may have begun
     to use it, or its data is newer than the bank's or unrelated to it."""
-    target_at = known(entry.target).snapshot_at
+    target_at = required(entry.target).snapshot_at
     candidates = (
         it
         for it in o.volumes.values()
         if it.id not in entry.obsolete_volume_ids and it.name.startswith(NAME_PREFIX) and STANDBY_TAG in it.metadata
-        if (time_of(it.metadata.get(DATA_TIME_TAG)) or target_at) <= target_at
+        if (parse_time_or_none(it.metadata.get(DATA_TIME_TAG)) or target_at) <= target_at
         if it.metadata.get(DATA_ORIGIN_TAG, "") in ("", entry.origin_id)
         if it.metadata.get(OWNER_TAG) or (it.metadata.get(RETAINED_TAG), it.status) == (it.updated_at, "available")
     )
@@ -143,10 +143,12 @@ def _provide_volume(entry: StandbyVolume, o: StandbyObserved) -> EntryAndStep:
     entry = copy_with(entry, requested_type=placement.volume_type, requested_zone=placement.availability_zone)
     if found := adoptable_volume(entry, o):
         return _adopt(entry, found, o)
-    return entry, _create_volume(entry, size_gib(known(o.scan).newest[entry.source].size_bytes), placement, o)
+    return entry, _create_volume(entry, size_gib(required(o.scan).newest[entry.source].size_bytes), placement, o)
 
 
-def _create_volume(entry: StandbyVolume, gib: int, where: Placement | VolumeFacts, o: StandbyObserved) -> CreateVolume:
+def _create_volume(
+    entry: StandbyVolume, gib: int, where: VolumePlacement | VolumeFacts, o: StandbyObserved
+) -> CreateVolume:
     zone = where.availability_zone
     return CreateVolume(None, size_gib=gib, volume_type=where.volume_type, availability_zone=zone, **_labels(entry, o))
 
@@ -164,7 +166,7 @@ def _wait_for(it: VolumeFacts | SnapshotFacts, entry: StandbyVolume, o: StandbyO
         return None
     kind, reason = ("volume", "VolumeFailed") if isinstance(it, VolumeFacts) else ("snapshot", "SnapshotFailed")
     message = f"{kind} {it.id} went into status {it.status}; `openstack volume message list` may show why"
-    return entry if it.status in BEING_MADE else _with_cinder_failure(entry, o, reason, message), None
+    return entry if it.status in CREATING_STATUSES else _with_cinder_failure(entry, o, reason, message), None
 
 
 def _adopt(entry: StandbyVolume, volume: VolumeFacts, o: StandbyObserved) -> EntryAndStep:
@@ -178,7 +180,7 @@ def _adopt(entry: StandbyVolume, volume: VolumeFacts, o: StandbyObserved) -> Ent
         return with_volume(entry, volume, has_snapshots=True, failure=None, snapshot_id=snapshot_id), None
     owner = volume.metadata.get(OWNER_TAG)
     beats = (it.metadata.get(HEARTBEAT_TAG) for it in o.volumes.values() if it.metadata.get(OWNER_TAG) == owner)
-    if owner and any(at and o.now - at < HEARTBEAT_TIMEOUT for at in map(time_of, beats)):
+    if owner and any(at and o.now - at < HEARTBEAT_TIMEOUT for at in map(parse_time_or_none, beats)):
         message = (
             f"volume {volume.id} belongs to a VolumeStandby of the same name in another cluster. It is adopted once that"
             f" has been silent for {HEARTBEAT_TIMEOUT.seconds // 60} minutes; to keep separate volumes, use another name"
@@ -192,7 +194,7 @@ def _update(entry: StandbyVolume, volume: VolumeFacts, o: StandbyObserved) -> En
     content, target, update = entry.content, entry.target, o.updates.get(entry.update or "")
     if update is not None:
         return _prepare(entry, volume, update, o) if update.wants_lease else (entry, None)
-    if target is None or (o.has_target(entry) and known(content).restore in o.updates):
+    if target is None or (o.has_target(entry) and required(content).restore in o.updates):
         snapshot_id = None if o.is_at_recovery_point(entry) else entry.snapshot_id
         return copy_with(entry, update=None, failure=None, failures=0, snapshot_id=snapshot_id), None
     if not o.is_due(entry):
@@ -201,12 +203,12 @@ def _update(entry: StandbyVolume, volume: VolumeFacts, o: StandbyObserved) -> En
         return _take_snapshot(entry, volume, o)  # a test: Cinder does not tell whether a backend has snapshots
     if entry.update is None:
         entry = copy_with(entry, update=o.next_name(entry), sequence=entry.sequence + 1)
-    return entry, CreateUpdate(known(entry.update), target.backup_id, entry.volume_type, entry.availability_zone)
+    return entry, CreateUpdate(required(entry.update), target.backup_id, entry.volume_type, entry.availability_zone)
 
 
 def _lease_as_is(entry: StandbyVolume, failover: WatchedRestore, o: StandbyObserved) -> EntryAndStep:
     """Lease the recovery point without the bank: the volume if it has that data, or else a clone of the snapshot."""
-    volume, point = known(o.volume(entry)), entry.recovery_point
+    volume, point = required(o.volume(entry)), entry.recovery_point
     if point is None or point.backup_id != failover.backup_id:
         return _refuse(entry, failover, f"its recovery point is no longer backup {failover.backup_id}; try again"), None
     if o.is_at_recovery_point(entry) or _skips_verification(entry, failover, o):
@@ -237,13 +239,13 @@ def _replace_volume(entry: StandbyVolume, create: CreateClone | CreateVolume, o:
     entry = with_volume(entry, new, content=None, obsolete_volume_ids=obsolete, sequence=entry.sequence + 1)
     if not isinstance(create, CreateClone) or new.snapshot_id != create.snapshot.id:
         return entry, None
-    point = known(entry.recovery_point)
+    point = required(entry.recovery_point)
     content = copy_with(point, updated_at=point.updated_at and new.updated_at, stamp="")
-    return copy_with(entry, content=content, cloned_for=known(o.failover(entry)).key.uid), None
+    return copy_with(entry, content=content, cloned_for=required(o.failover(entry)).key.uid), None
 
 
 def _must_write(entry: StandbyVolume, restore: WatchedRestore, o: StandbyObserved) -> bool:
-    return not (o.is_verified(entry) and known(entry.content).backup_id == restore.backup_id)
+    return not (o.is_verified(entry) and required(entry.content).backup_id == restore.backup_id)
 
 
 def _prepare(entry: StandbyVolume, volume: VolumeFacts, restore: WatchedRestore, o: StandbyObserved) -> EntryAndStep:
@@ -268,7 +270,7 @@ def _extend(entry: StandbyVolume, volume: VolumeFacts, restore: WatchedRestore, 
     snapshots, name = o.snapshots_of(volume.id), o.cloud_name(entry)
     if not snapshots:
         if o.is_verified(entry) and not entry.extension:
-            extension = Extension(size_gib=restore.size_gib, lastSeenTime=o.now.replace(microsecond=0))
+            extension = VolumeExtension(size_gib=restore.size_gib, lastSeenTime=o.now.replace(microsecond=0))
             entry = copy_with(entry, extension=extension)
         return entry, ExtendVolume(volume.id, restore.size_gib)
     if any(each.id == entry.snapshot_id for each in snapshots):
@@ -276,7 +278,7 @@ def _extend(entry: StandbyVolume, volume: VolumeFacts, restore: WatchedRestore, 
             return copy_with(entry, snapshot_id=None), None
         return _replace_volume(entry, _create_volume(entry, restore.size_gib, volume, o), o)
     if stuck := next((each for each in snapshots if each.status == "error_deleting"), None):
-        return known(_wait_for(stuck, entry, o))  # records the failure
+        return required(_wait_for(stuck, entry, o))  # records the failure
     # The cleanup deletes the snapshots, unless one has the name that the entry is waiting for.
     return copy_with(entry, sequence=entry.sequence + any(each.name == name for each in snapshots)), None
 
@@ -284,11 +286,11 @@ def _extend(entry: StandbyVolume, volume: VolumeFacts, restore: WatchedRestore, 
 def _lease(entry: StandbyVolume, volume: VolumeFacts, restore: WatchedRestore, o: StandbyObserved) -> EntryAndStep:
     """Tag the volume with the restore's UID, and grant the lease once Cinder shows that tag."""
     if volume.metadata.get(LEASE_TAG) != (uid := restore.key.uid):
-        data_time = kubernetes_time(known(restore.snapshot_at).replace(microsecond=0))
+        data_time = kubernetes_time(required(restore.snapshot_at).replace(microsecond=0))
         tags = {LEASE_TAG: uid, DATA_TIME_TAG: data_time, DATA_ORIGIN_TAG: entry.origin_id or ""}
         return entry, TagVolume(volume.id, tags)
     about = {"restore": restore.key.name, "uid": uid, "mode": restore.mode.value, "backupID": restore.backup_id}
-    lease = Lease.read({**about, "skipsVerification": _skips_verification(entry, restore, o)}, "lease")
+    lease = StandbyLease.read({**about, "skipsVerification": _skips_verification(entry, restore, o)}, "lease")
     return copy_with(entry, lease=lease, sequence=entry.sequence + 1, failure=None, cloned_for=None), None
 
 

@@ -47,7 +47,7 @@ from datetime import datetime, timedelta
 from enum import Enum, auto
 from typing import Any, TypeVar
 
-from cinderbank.api.volume_standby import Failure, StandbyBackup, StandbyVolume
+from cinderbank.api.volume_standby import StandbyBackup, StandbyFailure, StandbyVolume
 from cinderbank.model import ApiModel
 from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.runs.retry import BackoffCurve
@@ -104,7 +104,9 @@ def with_failure(entry: StandbyVolume, reason: str, message: str, now: datetime,
     """Record a failure that is retried after `seconds`. By default, the delay grows with each failure."""
     failures = entry.failures + (not seconds)
     retry_at = (now + timedelta(seconds=seconds or RETRY_BACKOFF.seconds(failures))).replace(microsecond=0)
-    return copy_with(entry, failure=Failure(reason=reason, message=message, nextTryTime=retry_at), failures=failures)
+    return copy_with(
+        entry, failure=StandbyFailure(reason=reason, message=message, nextTryTime=retry_at), failures=failures
+    )
 
 
 def without_volume(entry: StandbyVolume, *, deletes: bool = False) -> StandbyVolume:

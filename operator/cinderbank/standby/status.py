@@ -8,10 +8,10 @@ from datetime import datetime
 from cinderbank.api.volume_standby import StandbySelector, StandbyVolume, VolumeState
 from cinderbank.errors import format_names
 from cinderbank.facts import Condition
-from cinderbank.model import clipped, kubernetes_time, parse_duration
+from cinderbank.model import kubernetes_time, parse_duration, truncate_text
 from cinderbank.restore.standby_state import MODIFIED
-from cinderbank.runs.conditions import blocked, ready, reconciling, stalled
-from cinderbank.runs.state import known
+from cinderbank.runs.conditions import error_conditions, ready_conditions, reconciling_conditions, stalled_conditions
+from cinderbank.runs.state import required
 from cinderbank.runs.transport.device import ATTACHED
 from cinderbank.standby.observed import StandbyObserved, selects
 from cinderbank.standby.state import AWAITING_HANDOVER, LEASED_TO_FAILOVER, EntryState, copy_with, is_same, state_of
@@ -55,7 +55,7 @@ def _modified_message(entry: StandbyVolume) -> str:
 
 def _handover_message(entry: StandbyVolume, o: StandbyObserved) -> str:
     if state_of(entry) is EntryState.UPDATING:
-        return f"its update, VolumeRestore {known(entry.lease).restore}, has to end first"
+        return f"its update, VolumeRestore {required(entry.lease).restore}, has to end first"
     if state_of(entry) in AWAITING_HANDOVER and not is_same(entry.content, entry.recovery_point):
         remedy = "If the bank is lost, cancel the restores, and repeat them with --standby as-is"
         return f"the other volumes of its run are not written yet. {remedy}"
@@ -89,7 +89,7 @@ def _problems(entry: StandbyVolume, o: StandbyObserved) -> Iterator[_Summary]:
 
 def with_summary(entry: StandbyVolume, o: StandbyObserved) -> StandbyVolume:
     state, _, message = _summarize(entry, o)
-    return copy_with(entry, state=state, message=clipped(message, 1024))
+    return copy_with(entry, state=state, message=truncate_text(message, 1024))
 
 
 def oldest_snapshot_at(entries: Sequence[StandbyVolume]) -> datetime | None:
@@ -108,7 +108,9 @@ def conditions(entries: Sequence[StandbyVolume], o: StandbyObserved, garbage: Se
     else:
         synced = Condition("Synced", "True", "Synced", f"every volume has the newest complete run{note}")
     clean = ("False", "CleaningUp", f"remaining: {format_names(garbage)}") if garbage else ("True", "CleanedUp", "")
-    kstatus = found or ready("StandbyReady", f"{len(entries)} of {len(entries)} volumes are ready for a failover{note}")
+    kstatus = found or ready_conditions(
+        "StandbyReady", f"{len(entries)} of {len(entries)} volumes are ready for a failover{note}"
+    )
     return [*kstatus, synced, Condition("CleanedUp", *clean), Condition("Accepted", "True", "Accepted", "")]
 
 
@@ -117,33 +119,37 @@ def _why_not_ready(
 ) -> Iterator[tuple[Condition, ...]]:
     """Yield Ready, Reconciling and Stalled for each problem, the most important first."""
     if o.is_deleting:
-        yield reconciling("Deleting", f"waiting for {format_names([*garbage, *(each.source for each in entries)])}")
+        yield reconciling_conditions(
+            "Deleting", f"waiting for {format_names([*garbage, *(each.source for each in entries)])}"
+        )
     if (error := o.bank_error) and not (entries and all(each.handover for each in entries)):
         hints = [error.message]
         if count := sum(map(o.can_fail_over, entries)):
             hints += [f"If the bank is lost, `cinderbank restore --standby as-is` can take {count} volumes"]
         if count := sum(_is_unverified(each, o) for each in entries):
             hints += [f"{count} volumes have changed in Cinder, and need `--standby as-is --set allowUnverified=true`"]
-        yield blocked(type(error)(". ".join(hints), reason=error.reason))
+        yield error_conditions(type(error)(". ".join(hints), reason=error.reason))
     healthy = (VolumeState.CURRENT, VolumeState.UPDATING)
     unready = [each for each in entries if each.state not in healthy or not o.can_fail_over(each)]
     for entry in sorted(unready, key=lambda each: (not _needs_person(each, o), each.state not in _STALLED)):
         _, reason, message = _summarize(entry, o)
         more = f" ({len(unready)} of {len(entries)} volumes are not ready)" if len(unready) > 1 else ""
         label = entry.source if "/" in entry.source else entry.name or entry.source
-        yield (stalled if _needs_person(entry, o) else reconciling)(reason or "Updating", f"{label}: {message}{more}")
+        yield (stalled_conditions if _needs_person(entry, o) else reconciling_conditions)(
+            reason or "Updating", f"{label}: {message}{more}"
+        )
     if o.scan and o.scan.unreadable:
-        yield stalled(o.scan.unreadable.reason, o.scan.unreadable.message)
+        yield stalled_conditions(o.scan.unreadable.reason, o.scan.unreadable.message)
     if (missing := [*_unmatched_names(entries, o)]) or not entries:
         what = format_names(missing) or "any volume that spec.selector selects"
-        yield stalled(
+        yield stalled_conditions(
             "NoBackupFits", f"site {o.spec.site} has no readable backup of {what}; see `cinderbank get points`"
         )
     oldest, limit = oldest_snapshot_at(entries), o.spec.max_lag
     if oldest and limit and o.now - oldest > parse_duration(limit, "spec.maxLag"):
         message = f"the oldest recovery point, of {kubernetes_time(oldest)}, is older than spec.maxLag ({limit})"
         parts = message, _skipped_runs_message(entries, o), f"check the backups at site {o.spec.site}"
-        yield stalled("StandbyLagging", "; ".join(filter(None, parts)))
+        yield stalled_conditions("StandbyLagging", "; ".join(filter(None, parts)))
 
 
 def _is_unverified(entry: StandbyVolume, o: StandbyObserved) -> bool:

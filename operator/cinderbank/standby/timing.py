@@ -12,7 +12,7 @@ from datetime import datetime
 from math import inf
 
 from cinderbank.api.view import VolumeStandby
-from cinderbank.api.volume_standby import MOST_VOLUMES, StandbyVolume
+from cinderbank.api.volume_standby import MAX_STANDBY_VOLUMES, StandbyVolume
 from cinderbank.kube.objects import Key
 from cinderbank.model import parse_duration
 from cinderbank.restore.standby_state import StandbyMode
@@ -63,7 +63,7 @@ class StandbyTimers:
 
     def assign_targets(self, entries: Sequence[StandbyVolume], o: StandbyObserved) -> list[StandbyVolume]:
         """Give the entries new targets. A large standby does so in rounds, whose updates share the status writes."""
-        seconds = _ROUND_SECONDS * len(entries) / MOST_VOLUMES if len(entries) // _BATCHES > 1 else 0.0
+        seconds = _ROUND_SECONDS * len(entries) / MAX_STANDBY_VOLUMES if len(entries) // _BATCHES > 1 else 0.0
         is_due = _age_seconds(self.round_started_at, o) >= seconds or any(map(o.failover, entries))
         after = with_targets(entries, o, starts_round=is_due)
         if sum(map(o.has_next_target, after)) < sum(map(o.has_next_target, entries)):
@@ -84,7 +84,7 @@ class StandbyTimers:
         is_working = any(((it := o.leased_to(each)) and not it.problem) or o.has_next_target(each) for each in new)
         limit_seconds = _ROUND_SECONDS if is_working and all(map(o.has_target, changes)) else _NEXT_STEP_SECONDS
         self.unwritten_since = self.unwritten_since or o.now
-        seconds = limit_seconds * len(new) / MOST_VOLUMES - _age_seconds(self.unwritten_since, o)
+        seconds = limit_seconds * len(new) / MAX_STANDBY_VOLUMES - _age_seconds(self.unwritten_since, o)
         return seconds if seconds > 0.1 else 0.0
 
     def due_steps(self, steps: Sequence[StandbyStep], o: StandbyObserved) -> list[StandbyStep]:

@@ -10,7 +10,7 @@ from pydantic import Field
 
 from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.object_lock.locks import Lock
+from cinderbank.bank.object_lock.locks import LockSetting
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.web_identity import WebIdentity
 
@@ -54,7 +54,7 @@ class BankConfig:
     """Whether new backups store patches. None: as bank.json says."""
     concurrent_requests: Annotated[int, Field(ge=1)] | None = None
     """The maximum number of requests that a job has in flight to the bank; None for as many as its memory allows."""
-    lock: Lock | None = None
+    lock: LockSetting | None = None
     at: datetime | None = None
 
     @property

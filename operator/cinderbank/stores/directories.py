@@ -19,21 +19,28 @@ from cinderbank.bank.store.interface import is_empty
 from cinderbank.errors import InvalidSpec
 from cinderbank.process import state_folder
 from cinderbank.stores import mounts
-from cinderbank.stores.filesystem import HEADERS, TEMPORARY, FilesystemStore, is_hidden, sync_directory, translated
-from cinderbank.stores.host_lock import LOCK_FILE, RECORDS
+from cinderbank.stores.filesystem import (
+    HEADER_KEYS,
+    TEMP_DIRECTORY,
+    FilesystemStore,
+    is_hidden,
+    sync_directory,
+    translate_os_error,
+)
+from cinderbank.stores.host_lock import HOST_RECORDS, LOCK_FILE
 from cinderbank.stores.ownership import make_directories
 
 log = logging.getLogger(__name__)
 
 MOUNT_AREAS = (Path("/mnt"), Path("/media"), Path("/run/media"))
 """By convention, what is below these is on another disk."""
-_OF_A_BANK = frozenset(key.partition("/")[0] for key in (*HEADERS, *BANK_PREFIXES))
+_BANK_ENTRIES = frozenset(key.partition("/")[0] for key in (*HEADER_KEYS, *BANK_PREFIXES))
 _CONFIG_SUFFIXES = frozenset({".yaml", ".yml", ".json", ".conf", ".config", ".cfg", ".ini", ".toml"})
 _CONFIG_AREAS = ("/etc", "/usr/local/etc", "/run/secrets", "/var/run/secrets", "/run/credentials")
 _SEEN_BANKS, _SEEN_CONFIGS = "directories", "configuration-files"
 
 
-def absolute(path: Path) -> str:
+def absolute_path(path: Path) -> str:
     """Return the absolute path. Symbolic links are resolved only if it contains `..`. Raises InvalidSpec."""
     found = os.path.realpath(path) if ".." in path.parts else str(path.absolute())
     try:
@@ -46,14 +53,14 @@ def absolute(path: Path) -> str:
 def is_bank_or_empty(path: str) -> bool:
     """Return True for an existing directory that has a bank.json, or only hidden files."""
     try:
-        return (names := _visible_names(path)) is not None and (not names or HEADERS[0] in names)
+        return (names := _visible_names(path)) is not None and (not names or HEADER_KEYS[0] in names)
     except OSError:
         return False
 
 
 def reserved_paths(path: Path) -> list[Path]:
     """Return the entries of a bank's directory that belong to the bank, whether or not they exist."""
-    return [path / name for name in (*sorted(_OF_A_BANK), TEMPORARY, LOCK_FILE, RECORDS)]
+    return [path / name for name in (*sorted(_BANK_ENTRIES), TEMP_DIRECTORY, LOCK_FILE, HOST_RECORDS)]
 
 
 def refuse_missing_config(path: str) -> None:
@@ -62,7 +69,7 @@ def refuse_missing_config(path: str) -> None:
         names = _visible_names(path)
     except OSError:  # `prepare_directory` reports it
         return
-    if _OF_A_BANK.intersection(names or ()):
+    if _BANK_ENTRIES.intersection(names or ()):
         if _looks_like_config(path):
             log.warning(
                 "%s is a directory bank, not a configuration file. If the file or its mount is missing, restore it, because"
@@ -70,7 +77,7 @@ def refuse_missing_config(path: str) -> None:
                 *(path, Path(path).as_uri()),
             )
         return
-    was_config = any(map(os.path.exists, _records(path, _SEEN_CONFIGS)))
+    was_config = any(map(os.path.exists, _record_paths(path, _SEEN_CONFIGS)))
     if was_config or _looks_like_config(path) or _looks_like_config(os.path.realpath(path)):
         state = "No such file" if names is None else "it is a directory, such as Docker creates for a missing mount"
         raise InvalidSpec(
@@ -85,27 +92,27 @@ def _looks_like_config(path: str) -> bool:
     return bool(has_suffix) or any(map(Path(path).is_relative_to, _CONFIG_AREAS))
 
 
-def prepare(store: FilesystemStore, *, creates: bool) -> None:
+def prepare_directory(store: FilesystemStore, *, creates: bool) -> None:
     """Check that the directory holds a bank or, with `creates`, may become one, and then create it if it is missing.
     Raises InvalidSpec (BankNotFound) with the reason otherwise, and the errors of the store."""
     path = store.path
     try:
         names = _visible_names(path)
     except NotADirectoryError:
-        raise _no_bank(
+        raise _no_bank_error(
             path, "it is not a directory. Give a bank configuration file by its path, without file://"
         ) from None
     except OSError as error:
-        raise translated(error, path) from error
-    if _OF_A_BANK.intersection(names or ()) and (
-        any(store.head(key) is not None for key in HEADERS) or not is_empty(store, *BANK_PREFIXES)
+        raise translate_os_error(error, path) from error
+    if _BANK_ENTRIES.intersection(names or ()) and (
+        any(store.head(key) is not None for key in HEADER_KEYS) or not is_empty(store, *BANK_PREFIXES)
     ):
         return
-    if reason := _refusal(path, names):
-        raise _no_bank(path, reason)
+    if reason := _reason_not_to_create(path, names):
+        raise _no_bank_error(path, reason)
     if not creates:
         state = "the directory does not exist" if names is None else "the directory is empty"
-        raise _no_bank(
+        raise _no_bank_error(
             path,
             f"{state}. Correct the path, or mount its disk. Only backup, import and copy --create create a new bank,"
             " and not with bankID or readOnly",
@@ -120,7 +127,7 @@ def prepare(store: FilesystemStore, *, creates: bool) -> None:
             finally:
                 os.close(parent)
     except OSError as error:
-        raise translated(error, path, writes=True) from error
+        raise translate_os_error(error, path, writes=True) from error
 
 
 def _visible_names(path: str) -> list[str] | None:
@@ -131,20 +138,20 @@ def _visible_names(path: str) -> list[str] | None:
         return None
 
 
-def _refusal(path: str, names: list[str] | None) -> str:
+def _reason_not_to_create(path: str, names: list[str] | None) -> str:
     """Return why no bank may be created at `path`, or "". `names` are its entries, or None if it is missing."""
-    real, mounted = Path(os.path.realpath(path)), mounts.read(mounts.MOUNTED)
+    real, mounted = Path(os.path.realpath(path)), mounts.read(mounts.PROC_MOUNTS)
     if names:
         return f"it has other files, such as {names[0]!r}. Correct the path; a new bank needs an empty directory"
-    records = [str(each) for each in _records(path, _SEEN_BANKS) if os.path.exists(each)]
+    records = [str(each) for each in _record_paths(path, _SEEN_BANKS) if os.path.exists(each)]
     # Another process may have created the bank, and its record, since the directory was read.
-    if records and not os.path.exists(os.path.join(path, HEADERS[0])):
+    if records and not os.path.exists(os.path.join(path, HEADER_KEYS[0])):
         return (
             "this machine has seen one there before. Is its disk mounted? To start a new bank there on purpose, first"
             f" run: rm {shlex.join(records)}"
         )
-    if point := mounts.missing_mount(real, mounts.read(mounts.CONFIGURED), mounted):
-        return f"{point} is in {mounts.CONFIGURED}, but nothing is mounted there. Mount it"
+    if point := mounts.missing_mount(real, mounts.read(mounts.FSTAB), mounted):
+        return f"{point} is in {mounts.FSTAB}, but nothing is mounted there. Mount it"
     if names is not None:
         return ""
     create = f"To create a new bank at this exact path, first run: mkdir -p {shlex.quote(str(real))}"
@@ -160,11 +167,11 @@ def _is_disk_in(area: Path, mount: mounts.Mount) -> bool:
     return mount.point.is_relative_to(area) and not (mount.point == area and mount.type == "tmpfs")
 
 
-def _no_bank(path: str, reason: str) -> InvalidSpec:
+def _no_bank_error(path: str, reason: str) -> InvalidSpec:
     return InvalidSpec(f"{path} holds no bank: {reason}", reason="BankNotFound")
 
 
-def remember(path: str) -> None:
+def remember_bank(path: str) -> None:
     """Record that this path holds a bank, but not which one, because removable disks may alternate at one path."""
     try:
         _write_records(path, _SEEN_BANKS)
@@ -183,14 +190,14 @@ def remember_config(path: Path) -> None:
 
 
 def _write_records(path: str, kind: str) -> None:
-    for record in _records(path, kind):
+    for record in _record_paths(path, kind):
         make_directories(record.parent)  # sudo may have kept the user's HOME
         if not record.exists():
             with suppress(FileExistsError), record.open("xb") as file:
                 file.write(os.fsencode(path) + b"\n")
 
 
-def _records(path: str, kind: str) -> list[Path]:
+def _record_paths(path: str, kind: str) -> list[Path]:
     """Return the state files for `path` as given and as resolved: a link may be on the missing disk or lead to it."""
     names = {hashlib.sha256(os.fsencode(each)).hexdigest()[:16] for each in (path, os.path.realpath(path))}
     return [state_folder() / kind / name for name in sorted(names)]

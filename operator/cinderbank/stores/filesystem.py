@@ -21,22 +21,22 @@ from datetime import UTC, datetime
 from itertools import groupby, pairwise
 
 from cinderbank.bank import layout
-from cinderbank.bank.store.interface import Body, DeleteFailure, Listed, Peeked, body_bytes
+from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, PeekResult, body_bytes
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable
-from cinderbank.stores.host_lock import NO_ROOM, WRITERS, Host, HostLock
+from cinderbank.stores.host_lock import NO_SPACE_ERRNOS, WRITER_OFFSETS, Host, HostLock
 from cinderbank.stores.ownership import match_bank_owner
 
-TEMPORARY = ".cinderbank.tmp"
-HEADERS = (layout.BANK, layout.second(layout.BANK))
-PAGE_NAMES = 1 << 18
+TEMP_DIRECTORY = ".cinderbank.tmp"
+HEADER_KEYS = (layout.BANK, layout.second_copy(layout.BANK))
+MAX_PAGE_NAMES = 1 << 18
 """The names of a directory that a listing holds at once: the chunks of 1 TiB. A larger one is read repeatedly."""
-UNCACHED_BYTES = 256 << 10
+MIN_UNCACHED_BYTES = 256 << 10
 """A file of this size leaves the page cache once it is durable: reusing its pages costs less than finding new ones."""
-SYNCED_DIRECTORIES = 32
-PLACING_ATTEMPTS = 100
+MAX_SYNCED_DIRECTORIES = 32
+MAX_PLACE_ATTEMPTS = 100
 MTIME_RESOLUTION_SECONDS = 2.0
 """The resolution of FAT, which is the coarsest."""
-_OF_SYSTEMS = frozenset({
+_SYSTEM_NAMES = frozenset({
     "lost+found", "System Volume Information", "$RECYCLE.BIN", "Thumbs.db", "desktop.ini", "@eaDir", "#recycle", "#snapshot",
 })  # fmt: skip
 _DIRECTORY = os.O_RDONLY | os.O_DIRECTORY
@@ -45,13 +45,13 @@ _NOT_SUPPORTED = (errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL)
 
 def is_hidden(name: str) -> bool:
     """Return True for names that are not objects: ours, and those of file systems, NFS clients and file managers."""
-    return name.startswith(".") or name in _OF_SYSTEMS
+    return name.startswith(".") or name in _SYSTEM_NAMES
 
 
-def translated(error: OSError, root: str, key: str = "", *, writes: bool = False) -> CinderbankError:
+def translate_os_error(error: OSError, root: str, key: str = "", *, writes: bool = False) -> CinderbankError:
     """Return the bank error for a failed system call. None of these errors means that an object is absent."""
     message = f"the bank at {root}: cannot {'write' if writes else 'read'} {key or 'the directory'}: {error.strerror}"
-    if error.errno in NO_ROOM:
+    if error.errno in NO_SPACE_ERRNOS:
         return StoreFull(f"{message}; free some space there, or delete backups and run `cinderbank bank gc --run`")
     remedy = {
         errno.EROFS: "mount it read-write, unless errors of the disk have made it read-only (see dmesg)",
@@ -77,10 +77,10 @@ class FilesystemStore:
         """`concurrent_requests` limits how many files are read or written at once. `host` defaults to this host."""
         self.path = path
         self._host = host
-        self._turn: AbstractContextManager[object] = (
+        self._io_slots: AbstractContextManager[object] = (
             threading.Semaphore(concurrent_requests) if concurrent_requests else nullcontext()
         )
-        self._guard = threading.RLock()
+        self._state_lock = threading.RLock()
         self._opened_root: int | None = None
         self._lock: HostLock | None = None
         self._had_header = False
@@ -89,7 +89,7 @@ class FilesystemStore:
         """Directories whose own entry is durable, by inode. Each stays open, so that no new one gets its number."""
 
     def close(self) -> None:
-        with self._guard:
+        with self._state_lock:
             while self._synced:
                 os.close(self._synced.popitem()[1])
             if self._lock is not None:
@@ -104,30 +104,30 @@ class FilesystemStore:
     # Reading
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
-        with self._turn, self._reading(key) as found:
+        with self._io_slots, self._open_object(key) as found:
             if found is None:
                 return None
             file, size_bytes = found
             if size_bytes > max_bytes:
                 raise DataCorrupt(f"{key} has {size_bytes} bytes, at most {max_bytes} were expected")
-            return _read(file, size_bytes)
+            return _read_exactly(file, size_bytes)
 
-    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
-        with self._turn, self._reading(row.key) as found:
-            return None if found is None else Peeked(_read(found[0], min(found[1], count_bytes)))
+    def peek(self, row: ListingRow, count_bytes: int) -> PeekResult | None:
+        with self._io_slots, self._open_object(row.key) as found:
+            return None if found is None else PeekResult(_read_exactly(found[0], min(found[1], count_bytes)))
 
     def head(self, key: str) -> int | None:
-        with self._reading(key) as found:
+        with self._open_object(key) as found:
             return None if found is None else found[1]
 
     @contextmanager
-    def _reading(self, key: str) -> Iterator[tuple[int, int] | None]:
+    def _open_object(self, key: str) -> Iterator[tuple[int, int] | None]:
         """Yield the open file of an object and its size; None if it is absent."""
-        *folders, name = _names(key)
+        *folders, name = _split_key(key)
         with self._operation(key) as stack:
             found = None
             with suppress(FileNotFoundError, NotADirectoryError):
-                parent = self._descend(stack, folders)[-1]
+                parent = self._open_path(stack, folders)[-1]
                 # Without O_NONBLOCK a named pipe would wait for its writer.
                 file = _open(stack, name, os.O_RDONLY | os.O_NONBLOCK, parent)
                 if _is_file(status := os.fstat(file)):
@@ -136,22 +136,22 @@ class FilesystemStore:
                 self._require_root()
             yield found
 
-    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
         if delimiter not in ("", "/"):
             raise ValueError(f"a directory cannot be listed by the delimiter {delimiter!r}")
         *folders, name_prefix = prefix.split("/")
         base = prefix.removesuffix(name_prefix)
         if base:
-            _names(base[:-1])
+            _split_key(base[:-1])
         with self._operation(prefix) as stack:
             try:
-                folder = self._descend(stack, folders)[-1]
+                folder = self._open_path(stack, folders)[-1]
             except (FileNotFoundError, NotADirectoryError):
                 self._require_root()
                 return
-            yield from self._rows(folder, base, name_prefix, start_after, groups=bool(delimiter))
+            yield from self._walk(folder, base, name_prefix, start_after, groups=bool(delimiter))
 
-    def _rows(self, folder: int, base: str, name_prefix: str, after: str, *, groups: bool) -> Iterator[Listed]:
+    def _walk(self, folder: int, base: str, name_prefix: str, after: str, *, groups: bool) -> Iterator[ListingRow]:
         """Yield the objects below `folder`, whose key is `base`. With `groups`, yield subdirectories as prefixes."""
         for name in self._sorted_names(folder, base, name_prefix, after):
             key = base + name
@@ -160,18 +160,18 @@ class FilesystemStore:
                     if _is_file(status := os.stat(name, dir_fd=folder, follow_symlinks=False)):
                         # A copy may keep the mtime of its original, but the ctime is that of the copying.
                         changed = datetime.fromtimestamp(max(status.st_mtime, status.st_ctime), UTC)
-                        yield Listed(key, status.st_size, last_modified=changed)
+                        yield ListingRow(key, status.st_size, last_modified=changed)
                     continue
                 with ExitStack() as stack:
-                    rows = self._rows(_enter(stack, name[:-1], folder), key, "", after, groups=False)
+                    rows = self._walk(_open_directory(stack, name[:-1], folder), key, "", after, groups=False)
                     if not groups:
                         yield from rows
                     elif next(rows, None) is not None:  # an empty directory is no prefix
-                        yield Listed(key, is_prefix=True)
+                        yield ListingRow(key, is_prefix=True)
             except FileNotFoundError:  # deleted since its directory was read
                 self._require_root()
             except OSError as error:
-                raise translated(error, self.path, key) from error
+                raise translate_os_error(error, self.path, key) from error
 
     def _sorted_names(self, folder: int, base: str, name_prefix: str, after: str) -> Iterator[str]:
         """Yield the names that can lead to keys above `after`. A directory's name ends with a slash, so that names sort
@@ -188,64 +188,66 @@ class FilesystemStore:
 
         while True:
             now, mtime = time.time(), os.fstat(folder).st_mtime
-            page = heapq.nsmallest(PAGE_NAMES, matching_names())
+            page = heapq.nsmallest(MAX_PAGE_NAMES, matching_names())
             if os.fstat(folder).st_mtime != mtime or abs(now - mtime) <= MTIME_RESOLUTION_SECONDS:
                 # On tmpfs and btrfs, readdir can miss a file that is replaced meanwhile.
-                page = sorted({*page, *heapq.nsmallest(PAGE_NAMES, matching_names())})[:PAGE_NAMES]
+                page = sorted({*page, *heapq.nsmallest(MAX_PAGE_NAMES, matching_names())})[:MAX_PAGE_NAMES]
             self._require_root()
             yield from page
-            if len(page) < PAGE_NAMES:
+            if len(page) < MAX_PAGE_NAMES:
                 return
             last = page[-1]
 
     # Writing
 
-    def claim(self) -> HostLock:
+    def acquire_host_lock(self) -> HostLock:
         """Take the host lock, which allows writing until `close`. Raises Forbidden (BankInUse, BankNotWritable), and
         StoreFull if not even an empty file can be created."""
         with self._operation("", writes=True):
             self._require_root()
-            with self._guard:
+            with self._state_lock:
                 if self._lock is None:
-                    self._lock = HostLock(self._root, self.path, self._host or Host.at(self.path))
-                    self._remove_leftovers(self._lock)
+                    self._lock = HostLock(self._root, self.path, self._host or Host.for_directory(self.path))
+                    self._remove_orphans(self._lock)
                 lock = self._lock
             lock.verify()
             return lock
 
-    def _remove_leftovers(self, lock: HostLock) -> None:
+    def _remove_orphans(self, lock: HostLock) -> None:
         """Delete the temporary files of writers that were killed."""
         with ExitStack() as stack, suppress(FileNotFoundError):
-            folder = _enter(stack, TEMPORARY, self._root)
+            folder = _open_directory(stack, TEMP_DIRECTORY, self._root)
             for name in os.listdir(folder):
                 writer = name.partition("-")[0]
-                if writer.isdecimal() and int(writer) in WRITERS and not lock.is_running(int(writer)):
+                if writer.isdecimal() and int(writer) in WRITER_OFFSETS and not lock.is_running(int(writer)):
                     with suppress(OSError):
                         os.unlink(name, dir_fd=folder)
 
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
-        names, lock = _names(key), self.claim()
-        with self._turn, self._operation(key, writes=True) as stack:
-            folder = self._descend(stack, [TEMPORARY], creates=True)[-1]
+        names, lock = _split_key(key), self.acquire_host_lock()
+        with self._io_slots, self._operation(key, writes=True) as stack:
+            folder = self._open_path(stack, [TEMP_DIRECTORY], creates=True)[-1]
             temporary = f"{lock.writer}-{uuid.uuid4().hex}"
             stack.callback(_discard, temporary, folder)
-            _write(temporary, folder, body, self._root)
+            _write_durably(temporary, folder, body, self._root)
             if self._has_links is None:
                 self._has_links = _can_link(temporary, folder)
             # A deletion removes the directories that it has emptied, also those that were just made for this file.
-            for _ in range(PLACING_ATTEMPTS):
+            for _ in range(MAX_PLACE_ATTEMPTS):
                 with ExitStack() as attempt, suppress(FileNotFoundError):
-                    path = self._descend(attempt, names[:-1], creates=True)
-                    is_stored = self._place(lock, (folder, temporary), (path[-1], names[-1]), if_absent)
+                    path = self._open_path(attempt, names[:-1], creates=True)
+                    is_stored = self._move_into_place(lock, (folder, temporary), (path[-1], names[-1]), if_absent)
                     # Also if the object existed: its writer may have been killed before this step.
                     self._sync_path(path)
-                    if key in HEADERS:
+                    if key in HEADER_KEYS:
                         self._had_header = True
                     return is_stored
                 self._require_root()
             raise OSError(errno.ENOENT, "its directory or its temporary file is repeatedly deleted")
 
-    def _place(self, lock: HostLock, source: tuple[int, str], target: tuple[int, str], if_absent: bool) -> bool:
+    def _move_into_place(
+        self, lock: HostLock, source: tuple[int, str], target: tuple[int, str], if_absent: bool
+    ) -> bool:
         """Link or rename a file, given as (directory, name). Return False if `if_absent` and the target exists."""
         if if_absent and self._has_links:
             try:
@@ -264,31 +266,31 @@ class FilesystemStore:
         sync_directory(path[-1])
         for parent, child in pairwise(path):
             inode = os.fstat(child).st_ino
-            with self._guard:
+            with self._state_lock:
                 if inode in self._synced:
                     self._synced.move_to_end(inode)
                     continue
             sync_directory(parent)
-            with self._guard:
+            with self._state_lock:
                 if inode not in self._synced:
                     self._synced[inode] = os.dup(child)
-                if len(self._synced) > SYNCED_DIRECTORIES:
+                if len(self._synced) > MAX_SYNCED_DIRECTORIES:
                     os.close(self._synced.popitem(last=False)[1])
 
     def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
         """Delete the objects durably, and the directories that become empty."""
-        paths, failures = sorted(map(_names, keys), key=lambda names: names[:-1]), list[DeleteFailure]()
+        paths, failures = sorted(map(_split_key, keys), key=lambda names: names[:-1]), list[DeleteFailure]()
         if paths:
-            self.claim()
+            self.acquire_host_lock()
         for folders, group in groupby(paths, key=lambda names: names[:-1]):
             with self._operation("/".join(folders), writes=True) as stack:
                 try:
-                    path = self._descend(stack, folders)
+                    path = self._open_path(stack, folders)
                 except (FileNotFoundError, NotADirectoryError):
                     self._require_root()
                     continue
                 for names in group:
-                    if "/".join(names) in HEADERS:
+                    if "/".join(names) in HEADER_KEYS:
                         self._had_header = False
                     try:
                         os.unlink(names[-1], dir_fd=path[-1])
@@ -311,16 +313,16 @@ class FilesystemStore:
             with ExitStack() as stack:
                 yield stack
         except OSError as error:
-            raise translated(error, self.path, key, writes=writes) from error
+            raise translate_os_error(error, self.path, key, writes=writes) from error
 
     @property
     def _root(self) -> int:
-        with self._guard:
+        with self._state_lock:
             if self._opened_root is None:
                 self._opened_root = os.open(self.path, _DIRECTORY)
             return self._opened_root
 
-    def _descend(self, stack: ExitStack, folders: Sequence[str], *, creates: bool = False) -> list[int]:
+    def _open_path(self, stack: ExitStack, folders: Sequence[str], *, creates: bool = False) -> list[int]:
         """Open the root and these nested directories below it. Return all descriptors, the root's first."""
         path = [self._open_root(stack)]
         if not self._had_header and self._has_header():
@@ -329,13 +331,13 @@ class FilesystemStore:
             if creates and not _exists(name, path[-1]):
                 with suppress(FileExistsError):
                     os.mkdir(name, dir_fd=path[-1])
-            path.append(_enter(stack, name, path[-1]))
+            path.append(_open_directory(stack, name, path[-1]))
             if creates:  # also if it existed: its creator may have been killed before this step
                 match_bank_owner(path[-1], self._root)
         return path
 
     def _has_header(self) -> bool:
-        return any(_exists(key, self._root) for key in HEADERS)
+        return any(_exists(key, self._root) for key in HEADER_KEYS)
 
     def _open_root(self, stack: ExitStack) -> int:
         """Open the root again, by its path. Raises Unavailable if that leads elsewhere now."""
@@ -343,16 +345,16 @@ class FilesystemStore:
             stack.callback(os.close, root := os.open(self.path, _DIRECTORY))
             if os.path.sameopenfile(root, self._root):
                 return root
-        raise self._gone()
+        raise self._bank_gone_error()
 
     def _require_root(self) -> None:
         """Raise Unavailable unless the bank is still there. Only then does a missing file mean an absent object."""
         with ExitStack() as stack:
             self._open_root(stack)
         if self._had_header and not self._has_header():
-            raise self._gone()
+            raise self._bank_gone_error()
 
-    def _gone(self) -> Unavailable:
+    def _bank_gone_error(self) -> Unavailable:
         return Unavailable(
             f"the bank at {self.path} is gone: its directory was unmounted, moved or emptied; make it available again,"
             " and run the command again",
@@ -360,7 +362,7 @@ class FilesystemStore:
         )
 
 
-def _names(key: str) -> list[str]:
+def _split_key(key: str) -> list[str]:
     """Split a key. Raises InvalidSpec for one that could lead out of the root, or that no listing would show."""
     names = key.split("/")
     if "\0" in key or not all(names) or any(map(is_hidden, names)):
@@ -374,7 +376,7 @@ def _open(stack: ExitStack, name: str, flags: int, parent: int) -> int:
     return file
 
 
-def _enter(stack: ExitStack, name: str, parent: int) -> int:
+def _open_directory(stack: ExitStack, name: str, parent: int) -> int:
     try:
         return _open(stack, name, _DIRECTORY, parent)
     except NotADirectoryError:
@@ -397,7 +399,7 @@ def _is_file(status: os.stat_result) -> bool:
     return stat.S_ISREG(status.st_mode)
 
 
-def _read(file: int, size_bytes: int) -> bytes:
+def _read_exactly(file: int, size_bytes: int) -> bytes:
     body = os.read(file, size_bytes)
     while len(body) < size_bytes:
         if not (more := os.read(file, size_bytes - len(body))):
@@ -406,7 +408,7 @@ def _read(file: int, size_bytes: int) -> bytes:
     return body
 
 
-def _write(name: str, folder: int, body: Body, root: int) -> None:
+def _write_durably(name: str, folder: int, body: Body, root: int) -> None:
     """Create a durable file. The pieces of the body are not copied."""
     file = os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666, dir_fd=folder)
     try:
@@ -416,7 +418,7 @@ def _write(name: str, folder: int, body: Body, root: int) -> None:
             while rest.nbytes:
                 rest = rest.cast("B")[os.write(file, rest) :]
         os.fsync(file)
-        if body_bytes(body) >= UNCACHED_BYTES:
+        if body_bytes(body) >= MIN_UNCACHED_BYTES:
             with suppress(OSError):
                 os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
     finally:

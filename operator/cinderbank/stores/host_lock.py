@@ -32,12 +32,12 @@ from cinderbank.stores import mounts
 from cinderbank.stores.ownership import match_bank_owner
 
 LOCK_FILE = ".cinderbank.lock"
-RECORDS = ".cinderbank.hosts"
+HOST_RECORDS = ".cinderbank.hosts"
 """Has only empty directories, which rclone does not copy: a copy of a bank belongs to no host."""
-WITHOUT_LOCKS = "+nolock"
+NOLOCK_SUFFIX = "+nolock"
 """Ends the record name of a host whose locks other hosts do not see."""
-HOSTS, WRITERS = range(1, 1 << 30), range(1 << 30, (1 << 31) - 1)
-NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
+HOST_OFFSETS, WRITER_OFFSETS = range(1, 1 << 30), range(1 << 30, (1 << 31) - 1)
+NO_SPACE_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
 _FLOCK = struct.Struct("hhqqi4x")
 
 
@@ -48,23 +48,23 @@ class Host(NamedTuple):
     shares_locks: bool
 
     @classmethod
-    def at(cls, path: str) -> Host:
+    def for_directory(cls, path: str) -> Host:
         """Return this host, as the writer of a directory."""
         boot_id = ""
         with suppress(OSError):
             boot_id = Path("/proc/sys/kernel/random/boot_id").read_text()
-        mount = mounts.mount_of(Path(os.path.realpath(path)), mounts.read(mounts.MOUNTED))
+        mount = mounts.mount_of(Path(os.path.realpath(path)), mounts.read(mounts.PROC_MOUNTS))
         return cls(socket.gethostname(), boot_id, mount is None or mount.shares_locks)
 
     @property
-    def record(self) -> str:
+    def record_name(self) -> str:
         name = quote(os.fsencode(self.name.lower()), safe="").strip(".") or "unnamed"
-        return name if self.shares_locks else name + WITHOUT_LOCKS
+        return name if self.shares_locks else name + NOLOCK_SUFFIX
 
     @property
-    def byte(self) -> int:
-        digest = hashlib.sha256(f"{self.record} {self.boot_id}".encode()).digest()
-        return HOSTS[int.from_bytes(digest[:8]) % len(HOSTS)]
+    def lock_offset(self) -> int:
+        digest = hashlib.sha256(f"{self.record_name} {self.boot_id}".encode()).digest()
+        return HOST_OFFSETS[int.from_bytes(digest[:8]) % len(HOST_OFFSETS)]
 
 
 class HostLock:
@@ -75,14 +75,14 @@ class HostLock:
         if not hasattr(fcntl, "F_OFD_SETLK"):
             raise OSError(errno.ENOLCK, "only Linux has the locks that are needed")
         self._root, self._path, self._host = root, path, host
-        self._threads = threading.Lock()
+        self._thread_lock = threading.Lock()
         self._is_recorded = False
-        self.writer = secrets.choice(WRITERS)
+        self.writer = secrets.choice(WRITER_OFFSETS)
         self._file = os.open(LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o666, dir_fd=root)
         try:
             match_bank_owner(self._file, root)
             with self.exclusive():
-                self._join()
+                self._join_writers()
         except BaseException:
             self.close()
             raise
@@ -93,61 +93,61 @@ class HostLock:
     @contextmanager
     def exclusive(self) -> Iterator[None]:
         """Hold a mutex that all threads and processes that write to this bank share."""
-        with self._threads:
-            self._lock(fcntl.F_WRLCK, 0)
+        with self._thread_lock:
+            self._lock_byte(fcntl.F_WRLCK, 0)
             try:
                 yield
             finally:
-                self._lock(fcntl.F_UNLCK, 0)
+                self._lock_byte(fcntl.F_UNLCK, 0)
 
     def is_running(self, writer: int) -> bool:
         return writer == self.writer or self._is_locked(range(writer, writer + 1))
 
     def verify(self) -> None:
         """Raise Forbidden (BankInUse) if another host has taken over, as after a long outage of the network."""
-        if self._is_recorded and self._host.record not in (records := self._records()):
+        if self._is_recorded and self._host.record_name not in (records := self._list_records()):
             raise Forbidden(
-                f"the bank at {self._path} was handed over to {_named(records)} while this command ran; run it again",
+                f"the bank at {self._path} was handed over to {_format_host(records)} while this command ran; run it again",
                 reason="BankInUse",
             )
 
-    def _join(self) -> None:
-        offset = self._host.byte
-        if self._is_locked(range(HOSTS.start, offset)) or self._is_locked(range(offset + 1, HOSTS.stop)):
+    def _join_writers(self) -> None:
+        offset = self._host.lock_offset
+        if self._is_locked(range(HOST_OFFSETS.start, offset)) or self._is_locked(range(offset + 1, HOST_OFFSETS.stop)):
             raise Forbidden(
-                f"{_named(self._records())} is writing to the bank at {self._path}, and only one host at a time may;"
+                f"{_format_host(self._list_records())} is writing to the bank at {self._path}, and only one host at a time may;"
                 " try again when its command has ended",
                 reason="BankInUse",
             )
         # The record is written before the others are read, so of two hosts without locks at most one goes on.
-        is_new = self._record()
-        others = [each for each in self._records() if each != self._host.record]
+        is_new = self._create_record()
+        others = [each for each in self._list_records() if each != self._host.record_name]
         for other in others:
-            record = f"{RECORDS}/{other}"
-            is_own = other.removesuffix(WITHOUT_LOCKS) == self._host.record.removesuffix(WITHOUT_LOCKS)
-            if not is_own and (other.endswith(WITHOUT_LOCKS) or not self._host.shares_locks):
+            record = f"{HOST_RECORDS}/{other}"
+            is_own = other.removesuffix(NOLOCK_SUFFIX) == self._host.record_name.removesuffix(NOLOCK_SUFFIX)
+            if not is_own and (other.endswith(NOLOCK_SUFFIX) or not self._host.shares_locks):
                 if is_new:
-                    os.rmdir(f"{RECORDS}/{self._host.record}", dir_fd=self._root)
+                    os.rmdir(f"{HOST_RECORDS}/{self._host.record_name}", dir_fd=self._root)
                 raise Forbidden(
-                    f"{_named([other])} was the last to write to the bank at {self._path}. A mount without shared"
+                    f"{_format_host([other])} was the last to write to the bank at {self._path}. A mount without shared"
                     " locks does not show whether it still does. If it does not, run: rmdir"
                     f" {shlex.quote(f'{self._path}/{record}')}",
                     reason="BankInUse",
                 )
             os.rmdir(record, dir_fd=self._root)
-        self._lock(fcntl.F_RDLCK, offset)
-        self._lock(fcntl.F_RDLCK, self.writer)
+        self._lock_byte(fcntl.F_RDLCK, offset)
+        self._lock_byte(fcntl.F_RDLCK, self.writer)
 
-    def _record(self) -> bool:
+    def _create_record(self) -> bool:
         """Create the directory that records this host as a writer. Return True if it is new."""
         is_new = False
         try:
             with ExitStack() as stack:
                 folder = self._root
-                for name in (RECORDS, self._host.record):
+                for name in (HOST_RECORDS, self._host.record_name):
                     with suppress(FileExistsError):
                         os.mkdir(name, dir_fd=folder)
-                        is_new = name != RECORDS
+                        is_new = name != HOST_RECORDS
                     # Only root needs to read the directory, which may be another user's.
                     access = os.O_PATH if os.geteuid() else os.O_RDONLY
                     folder = os.open(name, access | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=folder)
@@ -155,13 +155,13 @@ class HostLock:
                     match_bank_owner(folder, self._root)
             self._is_recorded = True
         except OSError as error:
-            if error.errno not in NO_ROOM or not self._host.shares_locks:  # deleting must work on a full disk
+            if error.errno not in NO_SPACE_ERRNOS or not self._host.shares_locks:  # deleting must work on a full disk
                 raise
         return is_new
 
-    def _records(self) -> list[str]:
+    def _list_records(self) -> list[str]:
         try:
-            folder = os.open(RECORDS, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=self._root)
+            folder = os.open(HOST_RECORDS, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=self._root)
         except FileNotFoundError:
             return []
         try:
@@ -170,7 +170,7 @@ class HostLock:
         finally:
             os.close(folder)
 
-    def _lock(self, kind: int, byte: int) -> None:
+    def _lock_byte(self, kind: int, byte: int) -> None:
         fcntl.fcntl(self._file, fcntl.F_OFD_SETLKW, _FLOCK.pack(kind, os.SEEK_SET, byte, 1, 0))
 
     def _is_locked(self, span: range) -> bool:
@@ -180,5 +180,5 @@ class HostLock:
         return bool(_FLOCK.unpack(fcntl.fcntl(self._file, fcntl.F_OFD_GETLK, query))[0] != fcntl.F_UNLCK)
 
 
-def _named(records: list[str]) -> str:
-    return f"host {records[0].removesuffix(WITHOUT_LOCKS)}" if records else "another host"
+def _format_host(records: list[str]) -> str:
+    return f"host {records[0].removesuffix(NOLOCK_SUFFIX)}" if records else "another host"

@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 from typing import NamedTuple
 
-MOUNTED, CONFIGURED = "/proc/self/mounts", "/etc/fstab"
+PROC_MOUNTS, FSTAB = "/proc/self/mounts", "/etc/fstab"
 _LOCAL_LOCK_OPTIONS = frozenset({"nolock", "local_lock=all", "local_lock=posix", "nobrl", "localflocks"})
 _LOCAL_LOCK_TYPES = ("fuse.", "9p", "virtiofs", "vboxsf")
 """File systems that other hosts may mount too, and that need not pass locks on. Disks under FUSE are `fuseblk`."""

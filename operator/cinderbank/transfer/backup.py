@@ -7,18 +7,18 @@ from functools import partial
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.data.patching import geometry_for
-from cinderbank.bank.data.writer import existing_manifest, sweep_journal
+from cinderbank.bank.data.writer import delete_journal, existing_manifest
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import BackupKeys
-from cinderbank.bank.store.parallel import meanwhile
+from cinderbank.bank.store.parallel import run_in_background
 from cinderbank.errors import DataCorrupt, SourceGone
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.cloud import ImageData, KeyManager
 from cinderbank.ports.jobs import BackupTransfer
-from cinderbank.transfer.pipeline import Attempt, Limits, UploadSlots
+from cinderbank.transfer.pipeline import BackupAttempt, TransferLimits, UploadSlots
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.transport.interface import JobTransport
 from cinderbank.transfer.transport.registry import open_transport
@@ -31,7 +31,7 @@ def run_backup(
     meter: ProgressMeter,
     geometry: Geometry | None = None,
     *,
-    limits: Limits | None = None,
+    limits: TransferLimits | None = None,
     uploads: UploadSlots | None = None,
     key_manager: KeyManager | None = None,
 ) -> str:
@@ -44,7 +44,7 @@ def run_backup(
     (ImageSizeMismatch, ManifestNotEncrypted among others), SourceGone (SessionBroken), Forbidden (objects of another
     site), Unsupported (an unsupported kind of image), and what bank and Glance raise.
     """
-    with meanwhile(partial(state.read_intent, bank.store, transfer.site, transfer.backup_id)) as intent_future:
+    with run_in_background(partial(state.read_intent, bank.store, transfer.site, transfer.backup_id)) as intent_future:
         bank.open()
     bank.require_own(transfer.site)
     intent = intent_future.result()
@@ -57,8 +57,8 @@ def run_backup(
     transport = open_transport(transfer.image, glance, key_manager)
     manifest = existing_manifest(store, session, volume_id, keys)
     if manifest is not None:
-        _already_done(transfer, transport, manifest, meter, keys)
-        sweep_journal(store, session)
+        _accept_existing_manifest(transfer, transport, manifest, meter, keys)
+        delete_journal(store, session)
         return manifest.description.content_hash
     geometry = geometry_for(geometry or Geometry(transfer.size_bytes), has_patches=bank.has_patches)
 
@@ -66,26 +66,26 @@ def run_backup(
         backup: BackupDescription,
         source: tuple[str, str | None, str | None],
         geometry: Geometry,
-        default: Limits | None,
-    ) -> Attempt:
-        return Attempt(
+        default: TransferLimits | None,
+    ) -> BackupAttempt:
+        return BackupAttempt(
             bank, backup, source, transfer.attempt, intent, geometry, keys, meter, limits or default, uploads
         )
 
-    manifest = transport.back_up(_description(transfer), geometry, keys, begin)
+    manifest = transport.back_up(_initial_description(transfer), geometry, keys, begin)
     # Deleted only now: an attempt that finds the manifest needs no journal any more.
-    sweep_journal(store, session)
+    delete_journal(store, session)
     return manifest.description.content_hash
 
 
-def _already_done(
+def _accept_existing_manifest(
     transfer: BackupTransfer, transport: JobTransport, manifest: Manifest, meter: ProgressMeter, keys: BackupKeys | None
 ) -> None:
     """Raise DataCorrupt if the manifest of an earlier attempt does not fit this transfer, else report its sizes."""
     if transfer.source.encryption is not None and manifest.escrow is None and transport.escrows_key:
         raise DataCorrupt(f"an earlier attempt at {transfer.backup_id} stored no key of the encrypted volume")
     key = layout.manifest(transfer.site, transfer.backup_id, transfer.source.id)
-    if problem := state.why_not_ours(key, keys, encrypted=manifest.hash_key is not None):
+    if problem := state.foreign_manifest_reason(key, keys, encrypted=manifest.hash_key is not None):
         raise DataCorrupt(problem, reason="ManifestNotEncrypted")
     if manifest.geometry.size_bytes != transfer.size_bytes and not transport.is_rounded_size(
         manifest.geometry.size_bytes
@@ -98,7 +98,7 @@ def _already_done(
     meter.add(manifest.geometry.size_bytes, description.stored_bytes, manifest.zero_bytes, description.reused_bytes)
 
 
-def _description(transfer: BackupTransfer) -> BackupDescription:
+def _initial_description(transfer: BackupTransfer) -> BackupDescription:
     volume = transfer.source
     return BackupDescription(
         backup_id=transfer.backup_id,

@@ -10,7 +10,7 @@ from functools import partial
 
 import numpy as np
 
-from cinderbank.bank.data.stamps import HOLE
+from cinderbank.bank.data.stamps import HOLE_STAMP
 from cinderbank.bank.format.chunk import Envelope, EnvelopeKeys
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import StampsRef
@@ -19,7 +19,7 @@ from cinderbank.errors import DataCorrupt
 from cinderbank.facts import BackupId
 from cinderbank.ports.ceph import CHANGE_MISSED
 from cinderbank.transfer.image_reader import Holes
-from cinderbank.transfer.pipeline import Attempt, Unread
+from cinderbank.transfer.pipeline import BackupAttempt, UnreadChunk
 
 VERIFIED_WITHIN_BACKUPS = 30
 
@@ -29,7 +29,7 @@ class ChangeTracker:
 
     def __init__(
         self,
-        attempt: Attempt,
+        attempt: BackupAttempt,
         geometry: Geometry,
         keys: EnvelopeKeys | None,
         read: Callable[[int], Buffer],
@@ -46,10 +46,10 @@ class ChangeTracker:
 
     def store(self, stamps: Iterable[bytes]) -> StampsRef:
         """Store all chunks and their stamps. Raises DataCorrupt (ChangeMissed) if a stamp proves to be wrong."""
-        self._attempt.store(self._pieces(stamps))
+        self._attempt.store(self._plan_reads(stamps))
         return StampsRef(tuple(self._attempt.stamps.parts), self._sequence, self._earlier)
 
-    def _pieces(self, stamps: Iterable[bytes]) -> Iterator[Unread | Holes]:
+    def _plan_reads(self, stamps: Iterable[bytes]) -> Iterator[UnreadChunk | Holes]:
         previous = self._attempt.stamps_of_base()
         for index, stamp in enumerate(stamps):
             self._attempt.stamps.add(stamp)
@@ -57,21 +57,25 @@ class ChangeTracker:
             length, read = self._geometry.chunk_length(index), partial(self._read, index)
             unchanged = entry if stamp == old_stamp and entry and not entry.is_hole else None
             # Where the base has found data in a supposed hole, no stamp would ever show a change.
-            is_false_hole = stamp == HOLE and unchanged is not None
-            if self._reads_everything or is_false_hole or stamp not in (HOLE, old_stamp):
-                yield Unread(index, length, 0, None, read)
+            is_false_hole = stamp == HOLE_STAMP and unchanged is not None
+            if self._reads_everything or is_false_hole or stamp not in (HOLE_STAMP, old_stamp):
+                yield UnreadChunk(index, length, 0, None, read)
             elif (index - self._sequence) % VERIFIED_WITHIN_BACKUPS == 0:
-                yield Unread(
-                    index, length, 0, None, partial(self._verified, index, unchanged.hash if unchanged else None)
+                yield UnreadChunk(
+                    index, length, 0, None, partial(self._read_and_verify, index, unchanged.hash if unchanged else None)
                 )
             elif unchanged is None:
                 yield Holes(index, 1)
             else:
-                yield Unread(
-                    index, length, unchanged.allocation, unchanged.hash, partial(self._verified, index, unchanged.hash)
+                yield UnreadChunk(
+                    index,
+                    length,
+                    unchanged.allocation,
+                    unchanged.hash,
+                    partial(self._read_and_verify, index, unchanged.hash),
                 )
 
-    def _verified(self, index: int, expected: bytes | None) -> Buffer:
+    def _read_and_verify(self, index: int, expected: bytes | None) -> Buffer:
         """Read a chunk. Raise DataCorrupt unless it has the hash `expected`, or is all zeros if that is None."""
         plain = self._read(index)
         if self._digest(plain) == expected if expected else not np.frombuffer(plain, np.uint8).max():

@@ -10,32 +10,32 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
-from cinderbank.transfer.image_reader import Extent
+from cinderbank.transfer.image_reader import DataExtent
 
-LOOKED_AT_BYTES = 64 << 10
+INSPECTED_BYTES = 64 << 10
 """Enough to detect every format: the last signature is that of ISO 9660, at 32 KiB."""
 
-HARMLESS = frozenset({"raw", "gpt", "iso"})
+RAW_FORMATS = frozenset({"raw", "gpt", "iso"})
 """Formats that Cinder and Glance treat as raw: nearly every volume has a partition table."""
 
 
-def keep_first(extents: Iterable[Extent], first: bytearray) -> Iterator[Extent]:
+def capture_first_bytes(extents: Iterable[DataExtent], first: bytearray) -> Iterator[DataExtent]:
     """Yield the same extents of a volume, and copy its first 64 KiB into `first`."""
     for extent in extents:
-        if extent.offset < LOOKED_AT_BYTES:
+        if extent.offset < INSPECTED_BYTES:
             first += bytes(extent.offset - len(first))
-            first += memoryview(extent.data)[: LOOKED_AT_BYTES - extent.offset]
+            first += memoryview(extent.data)[: INSPECTED_BYTES - extent.offset]
         yield extent
 
 
-def content_format(first: bytes | bytearray) -> str | None:
+def detect_format(first: bytes | bytearray) -> str | None:
     """Return the oslo.utils name of the image format that a volume's `first` bytes suggest, or None. Never raises."""
     # Imported here because a restore does not need it.
     from oslo_utils.imageutils import format_inspector
 
-    padded = bytes(first).ljust(LOOKED_AT_BYTES, b"\0")
+    padded = bytes(first).ljust(INSPECTED_BYTES, b"\0")
     for name, inspector_class in format_inspector.ALL_FORMATS.items():
-        if name in HARMLESS:
+        if name in RAW_FORMATS:
             continue
         inspector = inspector_class()
         # The header decides, even when the rest is invalid, as for qemu-img. Hostile bytes may make a third-party

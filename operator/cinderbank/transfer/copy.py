@@ -21,10 +21,10 @@ from functools import partial
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.data.heartbeats import heartbeats
+from cinderbank.bank.data.heartbeats import send_heartbeats
 from cinderbank.bank.data.patching import geometry_for
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.data.writer import existing_manifest, sweep_journal
+from cinderbank.bank.data.writer import delete_journal, existing_manifest
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.layout import SessionRef
@@ -35,7 +35,7 @@ from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import ENCRYPTION_TAG, VolumeId
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.image_reader import Holes
-from cinderbank.transfer.pipeline import Attempt, Limits, Unread, UploadSlots
+from cinderbank.transfer.pipeline import BackupAttempt, TransferLimits, UnreadChunk, UploadSlots
 from cinderbank.transfer.progress import ProgressMeter
 
 
@@ -45,7 +45,7 @@ def run_copy(
     target: StoredBank,
     meter: ProgressMeter,
     *,
-    limits: Limits | None = None,
+    limits: TransferLimits | None = None,
     uploads: UploadSlots | None = None,
 ) -> Manifest:
     """Write and commit the copy, and return its manifest. An existing copy is compared and checked for lost chunks.
@@ -55,7 +55,7 @@ def run_copy(
     (BackupNotFound; SessionBroken when a session with this id has ended in the target), DataCorrupt when the original
     or an existing copy is damaged, and what both banks raise.
     """
-    refuse_wrong_pair(transfer.site, source, target)
+    require_copyable(transfer.site, source, target)
     with source.pinned(partial(source.pin, transfer.site, transfer.backup_id)) as reader_uid:
         reader = BackupReader.open(source.store, transfer.site, transfer.backup_id, source.keys)
         size = reader.geometry.size_bytes
@@ -63,21 +63,21 @@ def run_copy(
             raise DataCorrupt(f"backup {transfer.backup_id} has {size} bytes, {transfer.size_bytes} were requested")
         keys = target.writing_keys()
         if keys is None:
-            refuse_plain(reader.manifest, target, allow_plain=transfer.allow_plain)
-        copy = _Copy(transfer, source.open().bank_id, target, reader, keys, meter, limits, uploads)
-        with beating(source, target, transfer, reader_uid):
-            return copy.make()
+            require_plain_allowed(reader.manifest, target, allow_plain=transfer.allow_plain)
+        copy = _CopyAttempt(transfer, source.open().bank_id, target, reader, keys, meter, limits, uploads)
+        with send_copy_heartbeats(source, target, transfer, reader_uid):
+            return copy.run()
 
 
 @dataclass(frozen=True)
-class _Copy:
+class _CopyAttempt:
     _transfer: CopyTransfer
     _source_bank_id: str
     _target: StoredBank
     _reader: BackupReader
     _keys: BackupKeys | None
     _meter: ProgressMeter
-    _limits: Limits | None
+    _limits: TransferLimits | None
     _uploads: UploadSlots | None
 
     @property
@@ -88,27 +88,27 @@ class _Copy:
     def _session(self) -> SessionRef:
         return SessionRef(self._transfer.site, self._transfer.copy_id)
 
-    def make(self) -> Manifest:
-        manifest = self._sealed()
+    def run(self) -> Manifest:
+        manifest = self._committed_manifest()
         if manifest is not None:
-            self._told(manifest)
+            self._accept_existing(manifest)
             self._require_readable()
             return manifest
         try:
-            return self._commit()
+            return self._write_and_commit()
         except SourceGone as error:
             # Another process that writes the same copy may have been faster.
-            manifest = self._sealed() if error.reason == "SessionBroken" else None
+            manifest = self._committed_manifest() if error.reason == "SessionBroken" else None
             if manifest is None:
                 raise
-            return self._told(manifest)
+            return self._accept_existing(manifest)
 
-    def _sealed(self) -> Manifest | None:
+    def _committed_manifest(self) -> Manifest | None:
         site, copy_id = self._session.site, self._session.backup_id
-        found = state.read_seal(self._target.store, site, copy_id, self._original.description.volume_id)
-        if found is None or not found.is_ok or state.has_tomb(self._target.store, site, copy_id):
+        found = state.read_commit(self._target.store, site, copy_id, self._original.description.volume_id)
+        if found is None or not found.is_ok or state.has_tombstone(self._target.store, site, copy_id):
             return None
-        return state.sealed_manifest(self._target.store, found, self._target.keys)
+        return state.read_committed_manifest(self._target.store, found, self._target.keys)
 
     def _require_readable(self) -> None:
         """Raise DataCorrupt if the committed copy is known not to be restorable."""
@@ -121,15 +121,15 @@ class _Copy:
                 reason=found.problem_reason,
             )
 
-    def _told(self, manifest: Manifest) -> Manifest:
+    def _accept_existing(self, manifest: Manifest) -> Manifest:
         """Check that an existing copy matches the original, report its sizes as progress, and return its manifest."""
-        self._compare(manifest)
+        self._require_matching_copy(manifest)
         description = manifest.description
         self._meter.restart()
         self._meter.add(description.size_bytes, description.stored_bytes, manifest.zero_bytes, description.reused_bytes)
         return manifest
 
-    def _commit(self) -> Manifest:
+    def _write_and_commit(self) -> Manifest:
         site, copy_id = self._session.site, self._session.backup_id
         self._target.open_session(site, copy_id, self._original.description.volume_id)
         # Write one at once: garbage collection may end a resumed session whose last heartbeat is a day old.
@@ -138,16 +138,16 @@ class _Copy:
             self._target.store, self._session, self._original.description.volume_id, self._keys
         )
         if manifest is None:
-            manifest = self._copied()
-            self._compare(manifest)
+            manifest = self._write_copy()
+            self._require_matching_copy(manifest)
         else:
-            self._told(manifest)
+            self._accept_existing(manifest)
         # Deleted only now: an attempt that finds the manifest needs no journal any more.
-        sweep_journal(self._target.store, self._session)
+        delete_journal(self._target.store, self._session)
         self._target.seal(site, copy_id, self._original.description.volume_id)
         return manifest
 
-    def _copied(self) -> Manifest:
+    def _write_copy(self) -> Manifest:
         original, store = self._original, self._target.store
         geometry = geometry_for(
             Geometry(original.geometry.size_bytes, original.geometry.chunk_bytes),
@@ -156,9 +156,9 @@ class _Copy:
         )
         description = replace(original.description, backup_id=self._session.backup_id)
         source = f"{self._source_bank_id} {original.description.backup_id}", "content", description.content_hash
-        number = fresh_attempt(store, self._session, description.volume_id)
+        number = unused_attempt_number(store, self._session, description.volume_id)
         intent = state.read_intent(store, *self._session)
-        attempt = Attempt(
+        attempt = BackupAttempt(
             self._target,
             description,
             source,
@@ -171,10 +171,10 @@ class _Copy:
             self._uploads,
             self._reader,
         )
-        attempt.store(self._pieces())
+        attempt.store(self._source_chunks())
         return attempt.finish(original.source_hash, original.escrow, description.transport, description.content_format)
 
-    def _pieces(self) -> Iterator[Unread | Holes]:
+    def _source_chunks(self) -> Iterator[UnreadChunk | Holes]:
         # Without keys both banks use the same hashes; otherwise each bank has its own.
         comparable = self._keys is None and self._original.hash_key is None
         holes = 0
@@ -187,11 +187,13 @@ class _Copy:
                 holes = 0
             length = self._reader.geometry.chunk_length(entry.index)
             known_hash = entry.hash if comparable else None
-            yield Unread(entry.index, length, entry.allocation, known_hash, partial(self._reader.read_chunk, entry))
+            yield UnreadChunk(
+                entry.index, length, entry.allocation, known_hash, partial(self._reader.read_chunk, entry)
+            )
         if holes:
             yield Holes(self._reader.geometry.chunk_count - holes, holes)
 
-    def _compare(self, manifest: Manifest) -> None:
+    def _require_matching_copy(self, manifest: Manifest) -> None:
         """Raise DataCorrupt unless `manifest`, from the target bank, describes a copy of the original."""
         source, copy = self._original.description, manifest.description
         if self._keys is not None and manifest.hash_key is None and not self._transfer.allow_plain:
@@ -215,7 +217,7 @@ class _Copy:
             )
 
 
-def refuse_wrong_pair(site: str, source: StoredBank, target: StoredBank) -> None:
+def require_copyable(site: str, source: StoredBank, target: StoredBank) -> None:
     """Raise unless backups of `site` may be copied from `source` into `target`."""
     bank_id = target.open().bank_id
     if source.open().bank_id == bank_id:
@@ -226,10 +228,10 @@ def refuse_wrong_pair(site: str, source: StoredBank, target: StoredBank) -> None
             reason="CopyToItself",
         )
     target.require_writable()
-    refuse_other_site(site, target)
+    require_same_site(site, target)
 
 
-def refuse_other_site(site: str, target: StoredBank) -> None:
+def require_same_site(site: str, target: StoredBank) -> None:
     """Raise unless `target` is written as `site`. Does not open it."""
     if target.site != site:
         raise InvalidSpec(
@@ -240,7 +242,7 @@ def refuse_other_site(site: str, target: StoredBank) -> None:
         )
 
 
-def refuse_plain(original: Manifest, target: StoredBank, *, allow_plain: bool) -> None:
+def require_plain_allowed(original: Manifest, target: StoredBank, *, allow_plain: bool) -> None:
     """Raise unless this backup may be copied into `target`, which has no key. Does not open it."""
     description, give_key = original.description, "give that bank an encryption key (in a URL: ?keyFiles=FILE)"
     if original.hash_key is not None and not allow_plain:
@@ -258,7 +260,9 @@ def refuse_plain(original: Manifest, target: StoredBank, *, allow_plain: bool) -
 
 
 @contextmanager
-def beating(source: StoredBank, target: StoredBank, transfer: CopyTransfer, reader_uid: str) -> Iterator[None]:
+def send_copy_heartbeats(
+    source: StoredBank, target: StoredBank, transfer: CopyTransfer, reader_uid: str
+) -> Iterator[None]:
     """Write heartbeats in both banks, so that no garbage collection ends the session."""
 
     def write() -> None:
@@ -266,11 +270,11 @@ def beating(source: StoredBank, target: StoredBank, transfer: CopyTransfer, read
         if reader_uid:
             source.heartbeat(reader_uid)
 
-    with heartbeats(write):
+    with send_heartbeats(write):
         yield
 
 
-def fresh_attempt(
+def unused_attempt_number(
     store: ObjectStore, session: SessionRef, volume_id: VolumeId, draw: Callable[[int], int] = secrets.randbelow
 ) -> int:
     """Return a random attempt number that no object of the session has. An operator and a command may write the same
@@ -281,7 +285,7 @@ def fresh_attempt(
         layout.journal_prefix(site, copy_id),
         layout.index_prefix(site, copy_id, volume_id),
     )
-    taken = set().union(*(state.attempts(store, prefix) for prefix in prefixes))
+    taken = set().union(*(state.list_attempts(store, prefix) for prefix in prefixes))
     while (number := 2 + draw(layout.MAX_ATTEMPT - 1)) in taken:
         pass
     return number

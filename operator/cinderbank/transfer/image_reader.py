@@ -24,7 +24,7 @@ from cinderbank.facts import ImageFacts
 from cinderbank.ports.cloud import ImageData
 
 
-class Extent(NamedTuple):
+class DataExtent(NamedTuple):
     """A piece of a volume, from byte `offset`. Extents ascend and never overlap; all bytes outside them are zeros."""
 
     offset: int
@@ -32,7 +32,7 @@ class Extent(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Chunk:
+class PlainChunk:
     """A chunk with its bytes, which may still be all zeros."""
 
     index: int
@@ -47,7 +47,7 @@ class Holes:
     count: int
 
 
-def cut(extents: Iterable[Extent], geometry: Geometry) -> Iterator[Chunk | Holes]:
+def split_into_chunks(extents: Iterable[DataExtent], geometry: Geometry) -> Iterator[PlainChunk | Holes]:
     """Yield every chunk of the volume exactly once, in order. A hole costs no work, whatever its length.
 
     A chunk within one extent is a view of it. Any other chunk is assembled in memory that the kernel provides as zeros,
@@ -67,7 +67,7 @@ def cut(extents: Iterable[Extent], geometry: Geometry) -> Iterator[Chunk | Holes
         while rest:
             number, start = divmod(offset, step)
             if buffer is not None and number > index:
-                yield _put_together(buffer, index, geometry)
+                yield _chunk_from_buffer(buffer, index, geometry)
                 buffer, index, filled = None, index + 1, 0
             if number > index:
                 yield Holes(index, number - index)
@@ -76,7 +76,7 @@ def cut(extents: Iterable[Extent], geometry: Geometry) -> Iterator[Chunk | Holes
             piece = rest[: length - start]
             rest, offset = rest[len(piece) :], offset + len(piece)
             if len(piece) == length:
-                yield Chunk(index, piece)
+                yield PlainChunk(index, piece)
                 index += 1
                 continue
             if buffer is None:
@@ -86,26 +86,26 @@ def cut(extents: Iterable[Extent], geometry: Geometry) -> Iterator[Chunk | Holes
                 view[start : start + len(piece)] = piece
             filled = start + len(piece)
             if filled == length:
-                yield _put_together(buffer, index, geometry)
+                yield _chunk_from_buffer(buffer, index, geometry)
                 buffer, index, filled = None, index + 1, 0
     if buffer is not None:
-        yield _put_together(buffer, index, geometry)
+        yield _chunk_from_buffer(buffer, index, geometry)
         index += 1
     if index < geometry.chunk_count:
         yield Holes(index, geometry.chunk_count - index)
 
 
-def _put_together(buffer: bytearray, index: int, geometry: Geometry) -> Chunk:
-    return Chunk(index, memoryview(buffer)[: geometry.chunk_length(index)])
+def _chunk_from_buffer(buffer: bytearray, index: int, geometry: Geometry) -> PlainChunk:
+    return PlainChunk(index, memoryview(buffer)[: geometry.chunk_length(index)])
 
 
-def raw_extents(blocks: Iterable[bytes], size_bytes: int) -> Iterator[Extent]:
+def raw_extents(blocks: Iterable[bytes], size_bytes: int) -> Iterator[DataExtent]:
     """Yield the bytes of a raw image as extents. Raises DataCorrupt when there are fewer or more than `size_bytes`."""
     total = 0
     for block in blocks:
         if total + len(block) > size_bytes:
             raise DataCorrupt(f"the image has more than the expected {size_bytes} bytes")
-        yield Extent(total, block)
+        yield DataExtent(total, block)
         total += len(block)
     if total != size_bytes:
         raise DataCorrupt(f"the image ended after {total} of {size_bytes} bytes")
@@ -113,7 +113,7 @@ def raw_extents(blocks: Iterable[bytes], size_bytes: int) -> Iterator[Extent]:
 
 AnyBuffer = TypeVar("AnyBuffer", bytes, Buffer)
 
-WAITING_BYTES = 8 << 20
+MAX_HASH_QUEUE_BYTES = 8 << 20
 """The maximum number of bytes that wait to be hashed (and one block, however large)."""
 
 
@@ -123,24 +123,24 @@ class ImageHash:
 
     def __init__(self, image: ImageFacts) -> None:
         self._image = image
-        self._theirs = None
+        self._hasher = None
         if image.hash_value:
             with suppress(ValueError):
                 found = hashlib.new((image.hash_algo or "").lower(), usedforsecurity=False)
                 # Algorithms without a fixed length (shake_128) return 0.
-                self._theirs = found if found.digest_size else None
+                self._hasher = found if found.digest_size else None
 
     def update(self, block: Buffer) -> None:
-        if self._theirs is not None:
-            self._theirs.update(block)
+        if self._hasher is not None:
+            self._hasher.update(block)
 
     def compare(self) -> SourceHash:
         """Return the hash that Glance states, and whether the bytes match it. Raises DataCorrupt when they do not. An
         image without a hash, or with an unknown algorithm, is recorded as not verified."""
         image = self._image
-        if image.hash_value is None or self._theirs is None:
+        if image.hash_value is None or self._hasher is None:
             return SourceHash(image.hash_algo, image.hash_value, verified=False)
-        found = self._theirs.hexdigest()
+        found = self._hasher.hexdigest()
         if found != image.hash_value.lower():
             raise DataCorrupt(
                 f"image {image.id}: {image.hash_algo} of the bytes read is {found[:16]}..., Glance says"
@@ -163,7 +163,7 @@ class HashThread:
         self._changed = threading.Condition()
         self._waiting_bytes = 0
         self._failure: BaseException | None = None
-        self._thread = threading.Thread(target=self._work, name="image-hash", daemon=True)
+        self._thread = threading.Thread(target=self._hash_queued_blocks, name="image-hash", daemon=True)
 
     def __enter__(self) -> HashThread:
         self._thread.start()
@@ -186,12 +186,12 @@ class HashThread:
     def update(self, block: Buffer) -> None:
         """Queue `block` for hashing; the caller must not change it afterwards. Blocks while the queue is full."""
         with self._changed:
-            while self._waiting_bytes >= WAITING_BYTES:
+            while self._waiting_bytes >= MAX_HASH_QUEUE_BYTES:
                 self._changed.wait()
             self._waiting_bytes += len(block)
         self._blocks.put(block)
 
-    def _work(self) -> None:
+    def _hash_queued_blocks(self) -> None:
         while (block := self._blocks.get()) is not None:
             try:
                 if self._failure is None:
@@ -225,7 +225,7 @@ _DYNAMIC, _STATIC = 1, 2
 _NO_UUID = bytes(16)
 
 
-def decode_vdi(blocks: Iterable[Buffer], image_bytes: int, size_bytes: int) -> Iterator[Extent]:
+def decode_vdi(blocks: Iterable[Buffer], image_bytes: int, size_bytes: int) -> Iterator[DataExtent]:
     """Yield the extents of a volume of `size_bytes`, from a VDI image of `image_bytes` whose bytes are `blocks`.
 
     They are ascending and never overlap; the gaps are zeros. Data are slices of the blocks, which must not be changed
@@ -235,30 +235,30 @@ def decode_vdi(blocks: Iterable[Buffer], image_bytes: int, size_bytes: int) -> I
     when the MiBs are not in the order of the volume, as `qemu-img convert` writes them), and what `blocks` raises.
     Memory: a few copies of the map, with 4 bytes for each MiB of the volume.
     """
-    stream = _counted(blocks, image_bytes)
+    stream = _require_length(blocks, image_bytes)
     buffer = _read_until(stream, bytearray(), VDI_HEADER_BYTES)
-    map_offset, data_offset, block_count = _parse(buffer, image_bytes, size_bytes)
+    map_offset, data_offset, block_count = _parse_vdi_header(buffer, image_bytes, size_bytes)
     map_end = map_offset + block_count * 4
     buffer = _read_until(stream, buffer, map_end)
     table = memoryview(buffer)[map_offset:map_end]
     numbers, offsets = _read_map(table, data_offset, image_bytes)
     if not bool(np.all(offsets[1:] > offsets[:-1])):
-        raise _unsupported("its data in a different order than the volume")
+        raise _unsupported_error("its data in a different order than the volume")
     mibs = zip(numbers.tolist(), offsets.tolist(), strict=True)
-    yield from _extents(chain((buffer,), stream), mibs, size_bytes)
+    yield from _vdi_extents(chain((buffer,), stream), mibs, size_bytes)
 
 
-def _counted(blocks: Iterable[Buffer], total_bytes: int) -> Iterator[Buffer]:
+def _require_length(blocks: Iterable[Buffer], total_bytes: int) -> Iterator[Buffer]:
     """Yield the blocks that are not empty. Raises DataCorrupt when they have fewer or more bytes than `total_bytes`."""
     received = 0
     for block in blocks:
         received += len(block)
         if received > total_bytes:
-            raise _corrupt(f"it has more than the expected {total_bytes} bytes")
+            raise _corrupt_error(f"it has more than the expected {total_bytes} bytes")
         if len(block):
             yield block
     if received < total_bytes:
-        raise _corrupt(f"it ended after {received} of {total_bytes} bytes")
+        raise _corrupt_error(f"it ended after {received} of {total_bytes} bytes")
 
 
 def _read_until(blocks: Iterator[Buffer], buffer: bytearray, length: int) -> bytearray:
@@ -267,7 +267,7 @@ def _read_until(blocks: Iterator[Buffer], buffer: bytearray, length: int) -> byt
     return buffer
 
 
-def _extents(blocks: Iterable[Buffer], mibs: Iterator[tuple[int, int]], size_bytes: int) -> Iterator[Extent]:
+def _vdi_extents(blocks: Iterable[Buffer], mibs: Iterator[tuple[int, int]], size_bytes: int) -> Iterator[DataExtent]:
     """Yield the extents in a VDI stream. `mibs` has each MiB's number in the volume and image offset, ascending."""
     sentinel = 0, sys.maxsize
     number, start = next(mibs, sentinel)
@@ -280,7 +280,7 @@ def _extents(blocks: Iterable[Buffer], mibs: Iterator[tuple[int, int]], size_byt
             offset = number * VDI_BLOCK_BYTES + position + skipped - start
             # The image contains the last block completely, even when the disk ends within it.
             if kept := piece[: max(0, size_bytes - offset)]:
-                yield Extent(offset, kept)
+                yield DataExtent(offset, kept)
             rest, position = rest[skipped + len(piece) :], position + skipped + len(piece)
             if position < start + VDI_BLOCK_BYTES:
                 break
@@ -288,18 +288,18 @@ def _extents(blocks: Iterable[Buffer], mibs: Iterator[tuple[int, int]], size_byt
         position += len(rest)
 
 
-def _parse(head: Buffer, image_bytes: int, size_bytes: int) -> tuple[int, int, int]:
+def _parse_vdi_header(head: Buffer, image_bytes: int, size_bytes: int) -> tuple[int, int, int]:
     """Return the map offset, data offset and block count, validated against the sizes of image and volume."""
     if len(head) < VDI_HEADER.size:
-        raise _corrupt("its header is cut off")
+        raise _corrupt_error("its header is cut off")
     fields = VDI_HEADER.unpack_from(head)
     _, signature, version, _, kind, _, _, map_offset, data_offset = fields[:9]
     _, _, _, sector_bytes, _, disk_bytes, block_bytes, extra_bytes, block_count, _ = fields[9:19]
     _, _, link, parent = fields[19:]
     if signature != VDI_SIGNATURE:
-        raise _corrupt("it does not start with a VDI header")
+        raise _corrupt_error("it does not start with a VDI header")
     if version != VDI_VERSION:
-        raise _unsupported(f"version {version:#x}")
+        raise _unsupported_error(f"version {version:#x}")
     if disk_bytes != size_bytes:
         raise DataCorrupt(
             f"the image unpacks to {disk_bytes} bytes, its volume has {size_bytes}. The volume probably "
@@ -308,15 +308,15 @@ def _parse(head: Buffer, image_bytes: int, size_bytes: int) -> tuple[int, int, i
             reason="ImageSizeMismatch",
         )
     if kind not in (_DYNAMIC, _STATIC):
-        raise _unsupported(f"type {kind}")
+        raise _unsupported_error(f"type {kind}")
     if link != _NO_UUID or parent != _NO_UUID:
-        raise _unsupported("a parent image")
+        raise _unsupported_error("a parent image")
     if (block_bytes, extra_bytes, sector_bytes) != (VDI_BLOCK_BYTES, 0, 512):
-        raise _unsupported(f"blocks of {block_bytes} and {extra_bytes} bytes, sectors of {sector_bytes}")
+        raise _unsupported_error(f"blocks of {block_bytes} and {extra_bytes} bytes, sectors of {sector_bytes}")
     if block_count != -(-size_bytes // VDI_BLOCK_BYTES):
-        raise _corrupt(f"it has {block_count} blocks for {size_bytes} bytes")
+        raise _corrupt_error(f"it has {block_count} blocks for {size_bytes} bytes")
     if not VDI_HEADER_BYTES <= map_offset <= data_offset - block_count * 4 or data_offset > image_bytes:
-        raise _corrupt(f"its map at {map_offset} and its data at {data_offset} overlap or exceed the image")
+        raise _corrupt_error(f"its map at {map_offset} and its data at {data_offset} overlap or exceed the image")
     return map_offset, data_offset, block_count
 
 
@@ -330,15 +330,15 @@ def _read_map(table: Buffer, data_offset: int, image_bytes: int) -> tuple[Number
     positions = entries[numbers]
     stored_blocks = (image_bytes - data_offset) // VDI_BLOCK_BYTES
     if len(positions) and (positions.max() >= stored_blocks or len(np.unique(positions)) != len(positions)):
-        raise _corrupt("its map names a block twice, or one that does not exist")
+        raise _corrupt_error("its map names a block twice, or one that does not exist")
     return numbers, data_offset + positions * VDI_BLOCK_BYTES
 
 
-def _corrupt(message: str) -> DataCorrupt:
+def _corrupt_error(message: str) -> DataCorrupt:
     return DataCorrupt(f"vdi: {message}; the image is damaged", reason="ImageCorrupt")
 
 
-def _unsupported(feature: str) -> Unsupported:
+def _unsupported_error(feature: str) -> Unsupported:
     return Unsupported(
         f"vdi: the image has {feature}, which is not supported; use `transport: Raw`", reason="ImageUnsupported"
     )
@@ -360,11 +360,11 @@ class ImageSource:
         self._size_bytes = size_bytes
         self.hash = ImageHash(image)
         """Call its `compare` after the `with` block of `extents`."""
-        self._image_bytes = _checked_size(image, size_bytes)
+        self._image_bytes = _validate_image_size(image, size_bytes)
         self.transport = TRANSPORTS[image.disk_format]
 
     @contextmanager
-    def extents(self, block_bytes: int) -> Iterator[Iterator[Extent]]:
+    def extents(self, block_bytes: int) -> Iterator[Iterator[DataExtent]]:
         """Yield the extents of the volume, in order; those of a raw image are blocks of `block_bytes`. Call it once.
 
         Exhausting them reads the image to its end. Raises DataCorrupt when the image is longer or shorter than
@@ -382,7 +382,7 @@ class ImageSource:
                 yield raw_extents(sent, self._size_bytes)
 
 
-def _checked_size(image: ImageFacts, size_bytes: int) -> int:
+def _validate_image_size(image: ImageFacts, size_bytes: int) -> int:
     if image.disk_format not in TRANSPORTS:
         raise Unsupported(f"image {image.id} is {image.disk_format or 'of no format'}, neither raw nor vdi")
     if image.size_bytes is None:

@@ -17,7 +17,13 @@ from cinderbank.bank.store.interface import Buffer
 from cinderbank.bank.store.parallel import ChunkPool
 from cinderbank.errors import BrokenInvariant, DataCorrupt, Unsupported
 from cinderbank.facts import MAX_LOST_RANGES, LostRanges
-from cinderbank.runs.qcow2_layout import REFCOUNT_BYTES, SECTOR_BYTES, qcow2_cluster_bytes, refcount_clusters, tables_of
+from cinderbank.runs.qcow2_layout import (
+    REFCOUNT_BYTES,
+    SECTOR_BYTES,
+    max_l2_tables,
+    qcow2_cluster_bytes,
+    refcount_clusters,
+)
 from cinderbank.transfer.image_reader import HashThread
 from cinderbank.transfer.progress import ProgressMeter
 
@@ -55,14 +61,14 @@ class RangeCollector:
         return LostRanges(self._count, self._lost_bytes, tuple(self._ranges))
 
 
-HELD_BYTES = 28 << 20
-MOST_FETCHED = 4
+READ_AHEAD_BYTES = 28 << 20
+MAX_FETCHES = 4
 
 
-def fetches_for(chunk_bytes: int) -> tuple[int, int]:
+def read_ahead_limits(chunk_bytes: int) -> tuple[int, int]:
     """Return how many fetches keep a nearby store busy, and how many chunks are then being fetched or waiting."""
-    in_flight = max(2, min(16, HELD_BYTES // chunk_bytes))
-    return min(MOST_FETCHED, max(1, in_flight // 2 + in_flight % 2)), in_flight
+    in_flight = max(2, min(16, READ_AHEAD_BYTES // chunk_bytes))
+    return min(MAX_FETCHES, max(1, in_flight // 2 + in_flight % 2)), in_flight
 
 
 class ImageBody(ABC):
@@ -82,7 +88,7 @@ class ImageBody(ABC):
         self._reader = reader
         self._geometry = reader.geometry
         self._meter = meter
-        _, self._held = fetches_for(reader.geometry.chunk_bytes)
+        _, self._min_in_flight = read_ahead_limits(reader.geometry.chunk_bytes)
         self._zeros = memoryview(bytes(reader.geometry.chunk_bytes))
         self.salvaged: RangeCollector | None = RangeCollector() if salvage else None
         self.failure: BaseException | None = None
@@ -94,7 +100,7 @@ class ImageBody(ABC):
     def __len__(self) -> int: ...
 
     @abstractmethod
-    def _image(self, chunks: Iterator[tuple[int, Buffer | None]]) -> Iterator[Buffer]:
+    def _encode_image(self, chunks: Iterator[tuple[int, Buffer | None]]) -> Iterator[Buffer]:
         """Yield the bytes of the image, given number and bytes (None: zeros) of each chunk."""
 
     def _is_mapped(self, entry: Entry) -> bool:
@@ -108,22 +114,22 @@ class ImageBody(ABC):
             self.salvaged = RangeCollector()
         digest = hashlib.sha512()
         try:
-            with self._reader.flight(self._held) as pool, HashThread(digest) as hasher:
-                yield from hasher.through(self._image(self._chunks(pool)))
+            with self._reader.flight(self._min_in_flight) as pool, HashThread(digest) as hasher:
+                yield from hasher.through(self._encode_image(self._read_chunks(pool)))
             self.sha512 = digest.hexdigest()
         except Exception as error:
             self.failure = error
             raise
 
-    def _chunks(self, pool: ChunkPool) -> Iterator[tuple[int, Buffer | None]]:
-        for index, (has_data, future) in enumerate(pool.ahead(self._reads())):
+    def _read_chunks(self, pool: ChunkPool) -> Iterator[tuple[int, Buffer | None]]:
+        for index, (has_data, future) in enumerate(pool.ahead(self._plan_reads())):
             length, plain = self._geometry.chunk_length(index), None if future is None else future.result()
             self._meter.add(length, 0, length if plain is None else 0)
             if self.salvaged is not None:
                 self.salvaged.add(length, has_data and plain is None)
             yield index, plain
 
-    def _reads(self) -> Iterator[tuple[bool, Callable[[], Buffer | None] | None]]:
+    def _plan_reads(self) -> Iterator[tuple[bool, Callable[[], Buffer | None] | None]]:
         """Yield for each chunk whether it may have had data, and the call that fetches it, if there is one."""
         for entry in self._reader.entries() if self.salvaged is None else self._reader.entries_left():
             if entry is None or entry.is_hole:
@@ -146,7 +152,7 @@ class RawBody(ImageBody):
     def __len__(self) -> int:
         return self._geometry.size_bytes
 
-    def _image(self, chunks: Iterator[tuple[int, Buffer | None]]) -> Iterator[Buffer]:
+    def _encode_image(self, chunks: Iterator[tuple[int, Buffer | None]]) -> Iterator[Buffer]:
         for index, plain in chunks:
             if plain is None:
                 yield self._zeros[: self._geometry.chunk_length(index)]
@@ -166,16 +172,16 @@ _V3 = struct.Struct(">QQQII")
 _COPIED = 1 << 63
 """Flag for a reference count of 1, which every cluster has."""
 _REFCOUNT_ORDER = 4
-_PIECE_CHUNKS = 1 << 12
+_BATCH_CHUNKS = 1 << 12
 _END_OF_EXTENSIONS = bytes(8)
 
-Maps = npt.NDArray[np.uint64]
+AllocationMaps = npt.NDArray[np.uint64]
 
-MOST_CHUNKS = 8 << 20
+MAX_QCOW2_CHUNKS = 8 << 20
 """Limits the allocation bitmaps to 64 MiB (32 TiB in chunks of 4 MiB). A forged manifest may state billions."""
 
 
-class Layout:
+class Qcow2Layout:
     """Computes the layout of the qcow2 image of one backup. Memory: the bitmaps (8 bytes for each chunk), 16 bytes for
     each L2 table, and one table while it is sent.
 
@@ -183,7 +189,7 @@ class Layout:
     zeros: `length_bytes` altogether.
     """
 
-    def __init__(self, size_bytes: int, chunk_bytes: int, maps: Maps) -> None:
+    def __init__(self, size_bytes: int, chunk_bytes: int, maps: AllocationMaps) -> None:
         """`maps` has the allocation bitmap of each chunk (bank.format.index.Entry.allocation), 0 for a hole.
 
         Raises DataCorrupt for an impossible geometry, Unsupported (SizeNotInSectors) for a size that qcow2 cannot
@@ -203,26 +209,26 @@ class Layout:
         self.cluster_bytes = qcow2_cluster_bytes(chunk_bytes)
         self._chunk_clusters = chunk_bytes // self.cluster_bytes
         self._cluster_count = -(-size_bytes // self.cluster_bytes)
-        self._entries = self.cluster_bytes // 8
-        self._l1_entries = tables_of(size_bytes, self.cluster_bytes)
-        self._held = self._count()
+        self._l2_entries = self.cluster_bytes // 8
+        self._l1_entries = max_l2_tables(size_bytes, self.cluster_bytes)
+        self._l2_counts = self._count_clusters()
         """The number of data clusters of each L2 table."""
-        self._place()
+        self._compute_offsets()
 
-    def _count(self) -> npt.NDArray[np.int64]:
+    def _count_clusters(self) -> npt.NDArray[np.int64]:
         totals = np.zeros(self._l1_entries, np.int64)
-        for first in range(0, len(self._maps), _PIECE_CHUNKS):
-            clusters = self._allocated(first, first + _PIECE_CHUNKS)
+        for first in range(0, len(self._maps), _BATCH_CHUNKS):
+            clusters = self._cluster_mask(first, first + _BATCH_CHUNKS)
             offset = first * self._chunk_clusters
-            tables = (offset + np.flatnonzero(clusters)) // self._entries
-            low = offset // self._entries
+            tables = (offset + np.flatnonzero(clusters)) // self._l2_entries
+            low = offset // self._l2_entries
             counts = np.bincount(tables - low)
             totals[low : low + len(counts)] += counts
         return totals
 
-    def _place(self) -> None:
+    def _compute_offsets(self) -> None:
         cluster = self.cluster_bytes
-        data, tables = int(self._held.sum()), int(np.count_nonzero(self._held))
+        data, tables = int(self._l2_counts.sum()), int(np.count_nonzero(self._l2_counts))
         self._l1_clusters = -(-self._l1_entries * 8 // cluster)
         other = 1 + self._l1_clusters + tables + data
         self._refcount_table, self._refcount_blocks = refcount_clusters(other, cluster)
@@ -233,11 +239,11 @@ class Layout:
         """The size of the whole image."""
         self.data_bytes = data * cluster
         """The size of its data clusters, including the zeros at the end of the last one."""
-        last = bool(self._allocated(len(self._maps) - 1, len(self._maps))[-1])
+        last = bool(self._cluster_mask(len(self._maps) - 1, len(self._maps))[-1])
         self.padding_bytes = -self._geometry.size_bytes % cluster if last else 0
         """The number of zeros after the last run: the last cluster is complete, the volume may end within it."""
 
-    def _allocated(self, first: int, last: int) -> npt.NDArray[np.bool_]:
+    def _cluster_mask(self, first: int, last: int) -> npt.NDArray[np.bool_]:
         """Return for each cluster of these chunks whether the image contains it."""
         maps = self._maps[first:last].astype("<u8")
         bits = np.unpackbits(maps.view(np.uint8), bitorder="little").reshape(len(maps), -1)
@@ -252,7 +258,7 @@ class Layout:
 
     def runs(self, index: int) -> Sequence[tuple[int, int]]:
         """Return the ascending byte ranges (start, exclusive end) to send of a chunk, clipped to its length."""
-        clusters = self._allocated(index, index + 1)
+        clusters = self._cluster_mask(index, index + 1)
         edges = np.flatnonzero(np.diff(np.pad(clusters, 1).astype(np.int8))) * self.cluster_bytes
         length = self._geometry.chunk_length(index)
         bounds = np.minimum(edges, length).tolist()
@@ -262,8 +268,8 @@ class Layout:
         """Yield everything before the data, in whole clusters; the same at every call."""
         yield self._header()
         yield from self._refcounts()
-        yield self._l1()
-        yield from self._l2()
+        yield self._l1_table()
+        yield from self._l2_tables()
 
     def _header(self) -> bytes:
         cluster = self.cluster_bytes
@@ -287,21 +293,21 @@ class Layout:
         if rest := counts % in_block:
             yield full[: rest * REFCOUNT_BYTES].ljust(cluster, b"\0")
 
-    def _l1(self) -> bytes:
-        allocated = self._held != 0
+    def _l1_table(self) -> bytes:
+        allocated = self._l2_counts != 0
         order = np.cumsum(allocated) - 1
         offsets = self._l2_offset + order * self.cluster_bytes
         entries = np.where(allocated, offsets.astype(np.uint64) | np.uint64(_COPIED), np.uint64(0))
         body = entries.astype(">u8").tobytes()
         return body.ljust(self._l1_clusters * self.cluster_bytes, b"\0")
 
-    def _l2(self) -> Iterator[bytes]:
+    def _l2_tables(self) -> Iterator[bytes]:
         host = self._data_offset
-        chunks = self._entries // self._chunk_clusters
-        for number in np.flatnonzero(self._held).tolist():
-            allocated = self._allocated(number * chunks, (number + 1) * chunks)
+        chunks = self._l2_entries // self._chunk_clusters
+        for number in np.flatnonzero(self._l2_counts).tolist():
+            allocated = self._cluster_mask(number * chunks, (number + 1) * chunks)
             offsets = host + (np.cumsum(allocated) - 1) * self.cluster_bytes
-            host += int(self._held[number]) * self.cluster_bytes
+            host += int(self._l2_counts[number]) * self.cluster_bytes
             entries = np.where(allocated, offsets.astype(np.uint64) | np.uint64(_COPIED), np.uint64(0))
             yield entries.astype(">u8").tobytes().ljust(self.cluster_bytes, b"\0")
 
@@ -317,15 +323,15 @@ class Qcow2Body(ImageBody):
         """Read the index and compute the layout. Raises what reading the index raises (with `salvage` only outages:
         lost parts then have no data), and Unsupported (SizeNotInSectors, TooManyChunks)."""
         super().__init__(reader, meter, salvage)
-        if reader.geometry.chunk_count > MOST_CHUNKS:
+        if reader.geometry.chunk_count > MAX_QCOW2_CHUNKS:
             raise Unsupported(
                 f"the backup has {reader.geometry.chunk_count} chunks, but a qcow2 image can have at most "
-                f"{MOST_CHUNKS}; use `transport: Raw`",
+                f"{MAX_QCOW2_CHUNKS}; use `transport: Raw`",
                 reason="TooManyChunks",
             )
         self._maps = reader.allocation_maps(salvage)
         geometry = reader.geometry
-        self._layout = Layout(geometry.size_bytes, geometry.chunk_bytes, self._maps)
+        self._layout = Qcow2Layout(geometry.size_bytes, geometry.chunk_bytes, self._maps)
 
     def __len__(self) -> int:
         return self._layout.length_bytes
@@ -334,7 +340,7 @@ class Qcow2Body(ImageBody):
         # The index part may have been unreadable when the image was laid out, and readable now.
         return bool(self._maps[entry.index])
 
-    def _image(self, chunks: Iterator[tuple[int, Buffer | None]]) -> Iterator[Buffer]:
+    def _encode_image(self, chunks: Iterator[tuple[int, Buffer | None]]) -> Iterator[Buffer]:
         yield from self._layout.metadata()
         for index, plain in chunks:
             if not self._maps[index]:

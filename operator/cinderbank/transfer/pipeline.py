@@ -17,8 +17,8 @@ from typing import NamedTuple
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.data.incremental import open_base
-from cinderbank.bank.data.pack_writer import PackWriter, Patched
-from cinderbank.bank.data.patching import pack_bytes, patch_for
+from cinderbank.bank.data.pack_writer import PackWriter, PendingPatch
+from cinderbank.bank.data.patching import max_pack_bytes, patch_for
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.data.stamps import StampWriter, stamped_entries
 from cinderbank.bank.data.writer import (
@@ -26,25 +26,25 @@ from cinderbank.bank.data.writer import (
     BackupWriter,
     EncodedChunk,
     Journal,
-    Resumption,
+    JournalReader,
     SourceIdentity,
     StoredChunk,
     encode_chunk,
 )
-from cinderbank.bank.format.block_hashes import Row, row_of_full
+from cinderbank.bank.format.block_hashes import BlockHashes, hash_full_chunk
 from cinderbank.bank.format.chunk import Envelope
 from cinderbank.bank.format.index import GROUP_CHUNKS, Entry, Geometry, StoredObject, allocation_map
 from cinderbank.bank.format.manifest import EscrowedKey, Manifest, SourceHash, StampsRef
-from cinderbank.bank.format.records import Intent
-from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
+from cinderbank.bank.format.records import SessionIntent
+from cinderbank.bank.layout import AttemptRef, CommitKey, SessionRef
 from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.object_lock.locks import AttemptLocks
 from cinderbank.bank.store import concurrency
 from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
 from cinderbank.bank.store.interface import Body, Buffer
-from cinderbank.bank.store.parallel import ChunkPool, RequestLimiter, lines_of
+from cinderbank.bank.store.parallel import ChunkPool, RequestLimiter, limiters_of
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.transfer.image_reader import Chunk, Holes
+from cinderbank.transfer.image_reader import Holes, PlainChunk
 from cinderbank.transfer.progress import ProgressMeter
 
 log = logging.getLogger(__name__)
@@ -70,19 +70,19 @@ log = logging.getLogger(__name__)
 #
 # The number of chunks in flight is the only back-pressure: a slow bank stops the reader, and the reader stops Glance.
 
-Progress = Callable[[int, int, int, int], None]
+OnProgress = Callable[[int, int, int, int], None]
 """Called with bytes processed, stored, zero and reused, from any thread."""
 
-Known = Callable[[int], Sequence[StoredChunk]]
+FindStoredChunks = Callable[[int], Sequence[StoredChunk]]
 """Returns stored chunks that may have the same bytes as this chunk, best first. Called in ascending order, not for
 holes, by one thread."""
 
-MOST = 16
+MAX_CHUNKS_IN_FLIGHT = 16
 """Upper limit with a nearby object store. Memory limits large chunks to fewer."""
 
 
 @dataclass(frozen=True, slots=True)
-class Unread:
+class UnreadChunk:
     """A chunk that is not read yet; the thread that stores it reads it."""
 
     index: int
@@ -93,7 +93,7 @@ class Unread:
     read: Callable[[], Buffer]
 
 
-class Limits(NamedTuple):
+class TransferLimits(NamedTuple):
     computing: int
     """The number of chunks that are hashed and compressed at once."""
     in_flight: int
@@ -102,12 +102,12 @@ class Limits(NamedTuple):
     """The number of stored chunks after which the journal is written."""
 
 
-def limits_for(chunk_bytes: int, cores: int | None = None) -> Limits:
+def limits_for(chunk_bytes: int, cores: int | None = None) -> TransferLimits:
     """Return the limits that fit into the memory stated at the top of this module."""
-    in_flight = max(2, min(MOST, IN_FLIGHT_BYTES // chunk_bytes))
+    in_flight = max(2, min(MAX_CHUNKS_IN_FLIGHT, IN_FLIGHT_BYTES // chunk_bytes))
     # Each thread that computes may need one more buffer of that size.
     computing = min(cores or os.cpu_count() or 1, in_flight // 3)
-    return Limits(max(1, computing), in_flight)
+    return TransferLimits(max(1, computing), in_flight)
 
 
 @dataclass(eq=False, repr=False)
@@ -115,10 +115,10 @@ class Pipeline:
     """Stores the chunks of one backup. Runs once; the byte counts are final when `run` has returned."""
 
     _writer: BackupWriter
-    _progress: Progress
-    _limits: Limits
+    _progress: OnProgress
+    _limits: TransferLimits
     _uploads: UploadSlots | None
-    _known: Known = lambda index: ()
+    _known: FindStoredChunks = lambda index: ()
     _source: BackupReader | None = None
     """The reader of the original backup, if this is a copy."""
 
@@ -134,85 +134,92 @@ class Pipeline:
         self.reused_bytes = 0
         """The number of bytes of the volume whose chunks another session has stored."""
 
-    def run(self, pieces: Iterable[Chunk | Unread | Holes]) -> None:
+    def run(self, pieces: Iterable[PlainChunk | UnreadChunk | Holes]) -> None:
         """Store all pieces; each chunk of the volume must come once, in order. Returns when every chunk and index part
         is stored. The first failure of any thread ends all threads, and is raised."""
         for _ in range(self._limits.computing):
             self._envelopes.put(Envelope(self._writer.keys))
-        with self._flight() as pool:
+        with self._create_pool() as pool:
             try:
-                self._read(pieces, pool)
+                self._submit_chunks(pieces, pool)
             except BaseException as error:
-                self._fail(error)
+                self._record_failure(error)
                 raise
         if self._failure is not None:
             raise self._failure
 
-    def _flight(self) -> ChunkPool:
-        chunk_bytes, limiters, source = self._geometry.chunk_bytes, lines_of(self._writer.store), self._source
+    def _create_pool(self) -> ChunkPool:
+        chunk_bytes, limiters, source = self._geometry.chunk_bytes, limiters_of(self._writer.store), self._source
         # Reserve a compressed and an encrypted copy for each compute slot, and the open packs of two groups.
         reserved_bytes = 2 * self._limits.computing * chunk_bytes
-        reserved_bytes += 2 * pack_bytes(chunk_bytes) if self._geometry.block_bytes else 0
+        reserved_bytes += 2 * max_pack_bytes(chunk_bytes) if self._geometry.block_bytes else 0
         if source is None:
             return ChunkPool(
-                limiters, chunk_bytes, self._limits.in_flight, concurrency.most_chunks(chunk_bytes, reserved_bytes)
+                limiters,
+                chunk_bytes,
+                self._limits.in_flight,
+                concurrency.max_chunks_in_memory(chunk_bytes, reserved_bytes),
             )
         return ChunkPool(
             [*limiters, *source.lines], chunk_bytes, self._limits.in_flight, source.most_chunks(reserved_bytes)
         )
 
-    def _fail(self, error: BaseException) -> None:
+    def _record_failure(self, error: BaseException) -> None:
         with self._lock:
             self._failure = self._failure or error
 
-    def _read(self, pieces: Iterable[Chunk | Unread | Holes], pool: ChunkPool) -> None:
+    def _submit_chunks(self, pieces: Iterable[PlainChunk | UnreadChunk | Holes], pool: ChunkPool) -> None:
         group: PackWriter | None = None
         for piece in pieces:
             if isinstance(piece, Holes):
-                self._holes(piece)
+                self._add_holes(piece)
                 continue
             stored = self._known(piece.index)
-            group = self._group_of(piece.index, group)
-            if self._named_unread(piece, stored, group):
+            group = self._advance_group(piece.index, group)
+            if self._reuse_without_reading(piece, stored, group):
                 continue
             if group:
                 group.enter()
-            pool.submit(self._work, [piece], stored, group)
+            pool.submit(self._process_chunk, [piece], stored, group)
             if self._failure is not None:
                 return
         if group:
             group.leave()
 
-    def _group_of(self, index: int, last: PackWriter | None) -> PackWriter | None:
+    def _advance_group(self, index: int, last: PackWriter | None) -> PackWriter | None:
         """Return the pack writer of this chunk's group, and leave `last` if it is another. None without patches."""
         number = index // GROUP_CHUNKS
         if not self._geometry.block_bytes or (last and last.number == number):
             return last
         if last:
             last.leave()
-        return PackWriter(number, self._writer, self._put, lambda stored: self._count(0, stored=stored))
+        return PackWriter(number, self._writer, self._put, lambda stored: self._add_progress(0, stored=stored))
 
-    def _named_unread(self, piece: Chunk | Unread, stored: Sequence[StoredChunk], group: PackWriter | None) -> bool:
+    def _reuse_without_reading(
+        self, piece: PlainChunk | UnreadChunk, stored: Sequence[StoredChunk], group: PackWriter | None
+    ) -> bool:
         """Add a stored chunk with the same hash to the index. Return False if there is none."""
-        if isinstance(piece, Chunk) or piece.hash is None:
+        if isinstance(piece, PlainChunk) or piece.hash is None:
             return False
         wanted = piece.hash, piece.allocation
         same = [each for each in stored if (each.entry.hash, each.entry.allocation) == wanted]
-        return self._reused(same, piece.allocation, piece.length, group, None)
+        return self._try_reuse(same, piece.allocation, piece.length, group, None)
 
-    def _holes(self, holes: Holes) -> None:
+    def _add_holes(self, holes: Holes) -> None:
         self._writer.put_holes(holes.first, holes.count)
         step = self._geometry.chunk_bytes
         end = min((holes.first + holes.count) * step, self._geometry.size_bytes)
-        self._count(end - holes.first * step, zero=end - holes.first * step)
+        self._add_progress(end - holes.first * step, zero=end - holes.first * step)
 
-    def _work(self, holder: list[Chunk | Unread], stored: Sequence[StoredChunk], group: PackWriter | None) -> None:
+    def _process_chunk(
+        self, holder: list[PlainChunk | UnreadChunk], stored: Sequence[StoredChunk], group: PackWriter | None
+    ) -> None:
         """Read, encode and store the one chunk in `holder`. Popping it frees its plain bytes before the upload."""
         try:
             if self._failure is None:
                 piece = holder.pop()
-                chunk = piece if isinstance(piece, Chunk) else Chunk(piece.index, piece.read())
-                store = self._prepared(chunk, stored, group)
+                chunk = piece if isinstance(piece, PlainChunk) else PlainChunk(piece.index, piece.read())
+                store = self._prepare_upload(chunk, stored, group)
                 del piece, chunk
                 if store is not None:
                     store()
@@ -221,55 +228,57 @@ class Pipeline:
                     group.leave()
         # Every error must reach the caller's thread.
         except BaseException as error:  # noqa: BLE001
-            self._fail(error)
+            self._record_failure(error)
 
-    def _slot(self) -> AbstractContextManager[object]:
+    def _upload_slot(self) -> AbstractContextManager[object]:
         return nullcontext() if self._uploads is None else self._uploads.slot()
 
     @contextmanager
-    def _computing(self) -> Iterator[Envelope]:
+    def _compute_slot(self) -> Iterator[Envelope]:
         envelope = self._envelopes.get()
         try:
             yield envelope
         finally:
             self._envelopes.put(envelope)
 
-    def _prepared(
-        self, chunk: Chunk, stored: Sequence[StoredChunk], group: PackWriter | None
+    def _prepare_upload(
+        self, chunk: PlainChunk, stored: Sequence[StoredChunk], group: PackWriter | None
     ) -> Callable[[], None] | None:
         """Return a call that stores the encoded chunk or its patch; None after indexing a hole or reused chunk."""
-        with self._computing() as envelope:
-            padded, length = self._padded(chunk.plain), len(chunk.plain)
+        with self._compute_slot() as envelope:
+            padded, length = self._pad(chunk.plain), len(chunk.plain)
             allocation = allocation_map(padded)
             if not allocation:
-                self._holes(Holes(chunk.index, 1))
+                self._add_holes(Holes(chunk.index, 1))
                 return None
             digest = envelope.digest(chunk.plain)
-            if self._reused([each for each in stored if each.entry.hash == digest], allocation, length, group, padded):
+            if self._try_reuse(
+                [each for each in stored if each.entry.hash == digest], allocation, length, group, padded
+            ):
                 return None
             base = next((each for each in stored if each.hashes), None)
             if group is None or base is None:
-                return self._in_full(envelope, chunk, allocation, digest, group)
+                return self._encode_full(envelope, chunk, allocation, digest, group)
         old = group.old_row(base)  # sends a request, so it must not hold a compute slot
         base = replace(base, packs=base.packs[: len(base.packs) - base.merges])
-        with self._computing() as envelope:
+        with self._compute_slot() as envelope:
             patch = old and patch_for(envelope, chunk.index, digest, padded, old, base.objects)
             if not patch or not self._writer.makes_room(base):
-                return self._in_full(envelope, chunk, allocation, digest, group)
+                return self._encode_full(envelope, chunk, allocation, digest, group)
         journaled = [each for each in stored if each.session == self._writer.session and each.packs]
-        return partial(self._add_patch, group, Patched(*patch, base, allocation), journaled, length)
+        return partial(self._add_patch, group, PendingPatch(*patch, base, allocation), journaled, length)
 
-    def _in_full(
-        self, envelope: Envelope, chunk: Chunk, allocation: int, digest: bytes, group: PackWriter | None
+    def _encode_full(
+        self, envelope: Envelope, chunk: PlainChunk, allocation: int, digest: bytes, group: PackWriter | None
     ) -> Callable[[], None]:
-        row = row_of_full(self._padded(chunk.plain), self._geometry.block_bytes) if group else None
+        row = hash_full_chunk(self._pad(chunk.plain), self._geometry.block_bytes) if group else None
         encoded = encode_chunk(
             envelope, chunk.index, chunk.plain, allocation, self._writer.chunk_key(chunk.index), digest
         )
         return partial(self._upload, encoded, len(chunk.plain), group, row)
 
-    def _upload(self, encoded: EncodedChunk, length: int, group: PackWriter | None, row: Row | None) -> None:
-        with self._slot():
+    def _upload(self, encoded: EncodedChunk, length: int, group: PackWriter | None, row: BlockHashes | None) -> None:
+        with self._upload_slot():
             if self._failure is not None:
                 return
             stored = self._writer.store_chunk(encoded)
@@ -277,23 +286,25 @@ class Pipeline:
                 group.add_with_row(stored, row)
             else:
                 self._writer.add(stored)
-            self._count(length, stored=encoded.stored_bytes)
+            self._add_progress(length, stored=encoded.stored_bytes)
 
-    def _add_patch(self, group: PackWriter, patched: Patched, journaled: Sequence[StoredChunk], length: int) -> None:
+    def _add_patch(
+        self, group: PackWriter, patched: PendingPatch, journaled: Sequence[StoredChunk], length: int
+    ) -> None:
         group.add_patch(patched, journaled)
-        self._count(length, reused=max(0, length - patched.patch.plain_bytes))
+        self._add_progress(length, reused=max(0, length - patched.patch.plain_bytes))
 
     def _put(self, number: int, body: Body) -> StoredObject:
-        with self._slot():
+        with self._upload_slot():
             stored = self._writer.put_object(number, body)
-        self._count(0, stored=stored.stored_bytes)
+        self._add_progress(0, stored=stored.stored_bytes)
         return stored
 
-    def _padded(self, plain: Buffer) -> Buffer:
+    def _pad(self, plain: Buffer) -> Buffer:
         missing = self._geometry.chunk_bytes - len(plain)
         return b"".join((plain, bytes(missing))) if missing else plain
 
-    def _reused(
+    def _try_reuse(
         self, same: Sequence[StoredChunk], allocation: int, length: int, group: PackWriter | None, padded: Buffer | None
     ) -> bool:
         """Add one of these stored chunks to the index; returns False when none could be added."""
@@ -306,12 +317,12 @@ class Pipeline:
         else:
             self._writer.add(found)
         if found.session == self._writer.session:
-            self._count(length, stored=found.entry.stored_bytes)
+            self._add_progress(length, stored=found.entry.stored_bytes)
         else:
-            self._count(length, reused=length)
+            self._add_progress(length, reused=length)
         return True
 
-    def _count(self, length: int, stored: int = 0, zero: int = 0, reused: int = 0) -> None:
+    def _add_progress(self, length: int, stored: int = 0, zero: int = 0, reused: int = 0) -> None:
         with self._lock:
             self.stored_bytes += stored
             self.zero_bytes += zero
@@ -319,14 +330,14 @@ class Pipeline:
         self._progress(length, stored, zero, reused)
 
 
-REFUSALS_SECONDS = 0.5
+SLOW_DOWN_WINDOW_SECONDS = 0.5
 """For `UploadSlots`, SlowDown responses within this time count once."""
 
 
 class UploadSlots(RequestLimiter):
     """A request limiter for uploads only, for a store that has none. Connect `slow_down` to that store."""
 
-    def __init__(self, most: int = MOST, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, most: int = MAX_CHUNKS_IN_FLIGHT, clock: Callable[[], float] = time.monotonic) -> None:
         super().__init__(most, clock=clock)
 
     @property
@@ -341,10 +352,10 @@ class UploadSlots(RequestLimiter):
         """Halve the limit, because the store returned SlowDown (503) or 429."""
         with self._changed:
             now = self._clock()
-            self.pace = concurrency.refused(self.pace, now, now - REFUSALS_SECONDS, self.limit)
+            self.pace = concurrency.record_slow_down(self.pace, now, now - SLOW_DOWN_WINDOW_SECONDS, self.limit)
 
 
-class Attempt:
+class BackupAttempt:
     """One attempt to write a backup. Chunks that an earlier attempt or the pinned base has stored are not stored again."""
 
     def __init__(
@@ -353,11 +364,11 @@ class Attempt:
         about: BackupDescription,
         image: tuple[str, str | None, str | None],
         number: int,
-        intent: Intent | None,
+        intent: SessionIntent | None,
         geometry: Geometry,
         keys: BackupKeys | None,
         meter: ProgressMeter,
-        limits: Limits | None,
+        limits: TransferLimits | None,
         uploads: UploadSlots | None,
         original: BackupReader | None = None,
     ) -> None:
@@ -371,14 +382,14 @@ class Attempt:
         journal = Journal(
             store, session, number, source, keys, most_entries=limits.journal_entries, entry_bytes=geometry.entry_bytes
         )
-        self._about = about
+        self._description = about
         self._bank_id = bank.open().bank_id
         self._intent = intent
         ref = AttemptRef(*session, number)
         locks = AttemptLocks(store, bank.lock, ref, about.volume_id, bank.now, keys) if bank.lock else None
         writing, reuse_store = (locks.writing, locks.lending) if locks else (store, store)
         self._writer = BackupWriter(writing, session, about.volume_id, number, geometry, keys, journal.note, locks)
-        self._earlier = Resumption(reuse_store, session, number, source, geometry, keys)
+        self._journal_reader = JournalReader(reuse_store, session, number, source, geometry, keys)
         bases = () if intent is None else intent.bases
         opened = (open_base(reuse_store, each, about.volume_id, geometry, keys) for each in bases)
         self.base = next(filter(None, opened), None)
@@ -386,29 +397,29 @@ class Attempt:
             locks.borrow_from(self.base.manifest)
         if bases and self.base is None:
             log.warning("no chunk of backup %s can be reused: everything is stored again", bases[0].backup_id)
-        self._lent: Iterator[StoredChunk | None] = iter(()) if self.base is None else self.base.lent()
-        self._following = 0
+        self._base_chunks: Iterator[StoredChunk | None] = iter(()) if self.base is None else self.base.lent()
+        self._next_base_index = 0
         """The number of the next chunk that `_base_chunks` yields."""
-        self._pipeline = Pipeline(self._writer, meter.add, limits, uploads, self._known, original)
+        self._pipeline = Pipeline(self._writer, meter.add, limits, uploads, self._find_stored_chunks, original)
         self._store, self.meter = store, meter
-        self.stamps = StampWriter(store, SealKey(*session, about.volume_id), number, geometry, keys)
+        self.stamps = StampWriter(store, CommitKey(*session, about.volume_id), number, geometry, keys)
 
     def stamps_of_base(self) -> Iterator[tuple[bytes, Entry]]:
         """Yield the stamp and the index entry of each chunk of the base, if there is a base."""
         return iter(()) if self.base is None else stamped_entries(self._store, self.base.reader)
 
-    def _known(self, index: int) -> Sequence[StoredChunk]:
+    def _find_stored_chunks(self, index: int) -> Sequence[StoredChunk]:
         """Return the stored chunks for one number: first those of our own session, then that of the base."""
-        stored = self._earlier.usable_at(index)
-        base_chunk = next(islice(self._lent, index - self._following, None), None)
-        self._following = index + 1
+        stored = self._journal_reader.usable_at(index)
+        base_chunk = next(islice(self._base_chunks, index - self._next_base_index, None), None)
+        self._next_base_index = index + 1
         return stored if base_chunk is None else [*stored, base_chunk]
 
-    def store(self, pieces: Iterable[Chunk | Unread | Holes]) -> None:
+    def store(self, pieces: Iterable[PlainChunk | UnreadChunk | Holes]) -> None:
         """Store all chunks, as `Pipeline.run`."""
         self._pipeline.run(pieces)
-        if self._earlier.ignored:
-            log.warning("%d journal objects could not be used", self._earlier.ignored)
+        if self._journal_reader.ignored:
+            log.warning("%d journal objects could not be used", self._journal_reader.ignored)
         if self.base is not None and self.base.unreadable is not None:
             log.warning(
                 "backup %s is damaged; chunks that could not be reused were stored again: %s",
@@ -426,7 +437,7 @@ class Attempt:
     ) -> Manifest:
         """Write the manifest, as `BackupWriter.finish`."""
         description = replace(
-            self._about,
+            self._description,
             stored_bytes=self._pipeline.stored_bytes,
             reused_bytes=self._pipeline.reused_bytes,
             base_id=None if self.base is None else self.base.backup_id,

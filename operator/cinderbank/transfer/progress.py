@@ -13,15 +13,15 @@ from cinderbank.facts import TransferProgress
 PROGRESS_INTERVAL_SECONDS = 0.5
 RATE_WINDOW_SECONDS = 15.0
 
-LEAST_SPAN_SECONDS = 6.0
+MIN_SPAN_SECONDS = 6.0
 """The minimum span for an estimate. The span is the later half of the time since the first byte, which leaves out a
 slow start and the chunks that a resumed attempt has only compared."""
-PARTS, STEADY_FACTOR = 3, 2.0
+SPAN_PARTS, STEADY_FACTOR = 3, 2.0
 """An estimate requires that the rate in each part of the span is within this factor of the mean. A run of holes or of
 unchanged chunks, or a stall, does not predict the rest."""
 EARLY_SECONDS, EARLY_SHARE = 60.0, 0.1
 """An estimate requires this much time or this share done, as the start of a volume often has most of its data."""
-MOST_SAMPLES = 256
+MAX_SAMPLES = 256
 
 Sample = tuple[float, int]
 """A time, and the bytes that were processed by then."""
@@ -33,15 +33,15 @@ def eta_seconds(samples: Sequence[Sample], bytes_total: int) -> float | None:
     if processed >= bytes_total:
         return 0.0
     span = (now - began) / 2
-    if span < LEAST_SPAN_SECONDS or (now - began < EARLY_SECONDS and processed < EARLY_SHARE * bytes_total):
+    if span < MIN_SPAN_SECONDS or (now - began < EARLY_SECONDS and processed < EARLY_SHARE * bytes_total):
         return None
-    marks = [_before(samples, now - span * part / PARTS) for part in range(PARTS, -1, -1)]
+    marks = [_sample_at(samples, now - span * part / SPAN_PARTS) for part in range(SPAN_PARTS, -1, -1)]
     mean = _rate(marks[0], marks[-1])
     is_steady = all(mean / STEADY_FACTOR <= _rate(*pair) <= mean * STEADY_FACTOR for pair in pairwise(marks))
     return (bytes_total - processed) / mean if mean > 0 and is_steady else None
 
 
-def _before(samples: Sequence[Sample], moment: float) -> Sample:
+def _sample_at(samples: Sequence[Sample], moment: float) -> Sample:
     """Return the last sample that is not later than `moment`, or else the first one."""
     return samples[max(bisect_right(samples, moment, key=lambda each: each[0]) - 1, 0)]
 
@@ -63,7 +63,7 @@ class ProgressMeter:
         self._processed = self._stored = self._zero = self._reused = 0
         self._read: int | None = None
         self._samples: list[Sample] = []
-        self._told_at = clock()
+        self._emitted_at = clock()
 
     def add(self, processed: int, stored: int = 0, zero: int = 0, reused: int = 0) -> None:
         with self._lock:
@@ -72,11 +72,11 @@ class ProgressMeter:
             self._zero += zero
             self._reused += reused
             now = self._clock()
-            if self._samples and now - self._told_at < PROGRESS_INTERVAL_SECONDS:
+            if self._samples and now - self._emitted_at < PROGRESS_INTERVAL_SECONDS:
                 return
-            self._told_at = now
-            progress = self._snapshot(now)
-            self._keep((now, self._processed))
+            self._emitted_at = now
+            progress = self._progress_at(now)
+            self._add_sample((now, self._processed))
         self._emit(progress)
 
     def add_read(self, count: int) -> None:
@@ -90,19 +90,19 @@ class ProgressMeter:
             self._processed = self._stored = self._zero = self._reused = 0
             self._samples.clear()
 
-    def _keep(self, sample: Sample) -> None:
+    def _add_sample(self, sample: Sample) -> None:
         """Append a sample, and thin out older ones to even intervals so that their number stays bounded."""
         samples = self._samples
         samples.append(sample)
-        if len(samples) > MOST_SAMPLES:
-            (began, _), recent = samples[0], MOST_SAMPLES // 4
+        if len(samples) > MAX_SAMPLES:
+            (began, _), recent = samples[0], MAX_SAMPLES // 4
             step = (sample[0] - began) / recent
-            older = dict.fromkeys(_before(samples[:-recent], began + step * number) for number in range(recent))
+            older = dict.fromkeys(_sample_at(samples[:-recent], began + step * number) for number in range(recent))
             self._samples = [*older, *samples[-recent:]]
 
-    def _snapshot(self, now: float) -> TransferProgress:
+    def _progress_at(self, now: float) -> TransferProgress:
         samples = [*self._samples, (now, self._processed)]
-        rate = _rate(_before(samples, now - RATE_WINDOW_SECONDS), samples[-1])
+        rate = _rate(_sample_at(samples, now - RATE_WINDOW_SECONDS), samples[-1])
         eta = eta_seconds(samples, self._total)
         return TransferProgress(
             self._total, self._processed, self._stored, self._zero, self._reused, rate, eta, self._read
@@ -110,4 +110,4 @@ class ProgressMeter:
 
     def now(self) -> TransferProgress:
         with self._lock:
-            return self._snapshot(self._clock())
+            return self._progress_at(self._clock())

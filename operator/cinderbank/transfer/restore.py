@@ -11,7 +11,7 @@ from functools import partial
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.metadata import state
-from cinderbank.bank.store.parallel import meanwhile
+from cinderbank.bank.store.parallel import run_in_background
 from cinderbank.errors import DataCorrupt, SourceGone
 from cinderbank.facts import BackupId, LostRanges
 from cinderbank.ports.cloud import ImageData
@@ -21,7 +21,7 @@ from cinderbank.transfer.transport.registry import open_transport
 
 
 @dataclass(frozen=True, slots=True)
-class Restored:
+class RestoredContent:
     """The result of a restore or of a comparison."""
 
     content_hash: str
@@ -36,7 +36,7 @@ def run_restore(
     glance: ImageData | None,
     meter: ProgressMeter,
     sleep: Callable[[float], None] = time.sleep,
-) -> Restored:
+) -> RestoredContent:
     """Write the backup to a device, upload it into a queued image, or check the content of an active one.
 
     With `transfer.salvage`, lost data is sent as zeros and listed in the result. Idempotent. Raises DataCorrupt when a
@@ -45,44 +45,44 @@ def run_restore(
     what bank and Glance raise.
     """
     site, backup_id = transfer.site, transfer.backup_id
-    with opened_backup(bank, site, backup_id) as reader:
+    with open_backup_reader(bank, site, backup_id) as reader:
         size = reader.geometry.size_bytes
         if size != transfer.size_bytes:
             raise DataCorrupt(f"backup {backup_id} has {size} bytes, {transfer.size_bytes} were requested")
         lost = open_transport(transfer.target, glance, sleep=sleep).restore(transfer, reader, meter)
     if lost is not None and _is_deleted(bank, site, backup_id):
-        raise _deleted(site, backup_id)
-    return Restored(reader.manifest.description.content_hash, lost)
+        raise _deleted_error(site, backup_id)
+    return RestoredContent(reader.manifest.description.content_hash, lost)
 
 
 @contextmanager
-def opened_backup(bank: StoredBank, site: str, backup_id: BackupId) -> Iterator[BackupReader]:
+def open_backup_reader(bank: StoredBank, site: str, backup_id: BackupId) -> Iterator[BackupReader]:
     """Open the bank and yield a reader for one of its backups. The block runs within `detect_deletion`."""
-    with meanwhile(partial(state.committed, bank.store, site, backup_id)) as committed:
+    with run_in_background(partial(state.read_live_commit, bank.store, site, backup_id)) as committed:
         bank.open()
-    with deleted_meanwhile(bank, site, backup_id):
+    with detect_deletion(bank, site, backup_id):
         yield BackupReader.of_seal(bank.store, site, backup_id, committed.result(), bank.keys)
 
 
 @contextmanager
-def deleted_meanwhile(bank: StoredBank, site: str, backup_id: BackupId) -> Iterator[None]:
+def detect_deletion(bank: StoredBank, site: str, backup_id: BackupId) -> Iterator[None]:
     """Replace DataCorrupt by SourceGone if the backup was deleted meanwhile, because that explains missing chunks."""
     try:
         yield
     except DataCorrupt as error:
         if not _is_deleted(bank, site, backup_id):
             raise
-        raise _deleted(site, backup_id) from error
+        raise _deleted_error(site, backup_id) from error
 
 
 def _is_deleted(bank: StoredBank, site: str, backup_id: BackupId) -> bool:
     """Return True when the backup was deleted: missing chunks are then neither damage, nor replaced by zeros."""
-    if state.has_tomb(bank.store, site, backup_id):
+    if state.has_tombstone(bank.store, site, backup_id):
         return True
-    return state.read_seal(bank.store, site, backup_id) is None
+    return state.read_commit(bank.store, site, backup_id) is None
 
 
-def _deleted(site: str, backup_id: BackupId) -> SourceGone:
+def _deleted_error(site: str, backup_id: BackupId) -> SourceGone:
     return SourceGone(
         f"backup {backup_id} of site {site} was deleted while it was being restored, and its chunks are being deleted;"
         " restore another backup. (A restore protects its backup from deletion, except if its BackupBank has"
@@ -93,14 +93,14 @@ def _deleted(site: str, backup_id: BackupId) -> SourceGone:
 
 def run_compare(
     transfer: CompareTransfer, bank: StoredBank, glance: ImageData | None, meter: ProgressMeter
-) -> Restored:
+) -> RestoredContent:
     """Read the whole image or device and compare it with the backup, including zeros. Changes nothing; idempotent.
 
     A difference is a result, not an error. Raises DataCorrupt when the index does not match the manifest, the image
     belongs to another volume (ImageSizeMismatch) or was damaged in transfer; SourceGone when image or backup do not
     exist; Unsupported (an unsupported kind of image, or that of an encrypted volume); and what bank and Glance raise.
     """
-    with opened_backup(bank, transfer.site, transfer.backup_id) as reader:
+    with open_backup_reader(bank, transfer.site, transfer.backup_id) as reader:
         size = reader.geometry.size_bytes
         if size != transfer.size_bytes or transfer.volume_bytes < size:
             raise DataCorrupt(
@@ -109,4 +109,4 @@ def run_compare(
             )
         meter.restart()
         different = open_transport(transfer.target, glance).compare(transfer, reader, meter)
-    return Restored(reader.manifest.description.content_hash, different)
+    return RestoredContent(reader.manifest.description.content_hash, different)

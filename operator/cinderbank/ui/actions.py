@@ -11,30 +11,30 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from cinderbank.client.catalog.sync import request_sync, synced
-from cinderbank.client.cluster import Cluster, credentials_named
+from cinderbank.client.catalog.sync import request_sync, sync_and_wait
+from cinderbank.client.cluster import Cluster, parse_credentials
 from cinderbank.client.creation import with_name
-from cinderbank.client.restore.dry_run import plan
+from cinderbank.client.restore.dry_run import plan_restores
 from cinderbank.client.restore.plan import start_plan
-from cinderbank.client.restore.plan_volumes import from_dry_runs
-from cinderbank.client.run_specs import RestoreRequest, restore_spec
+from cinderbank.client.restore.plan_volumes import plan_from_dry_runs
+from cinderbank.client.run_specs import UserRestoreRequest, restore_spec
 from cinderbank.errors import Forbidden
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
 from cinderbank.model import ApiModel, ObjectName
 from cinderbank.ui.backup_history import DAY_SECONDS
-from cinderbank.ui.file_browser import Source
-from cinderbank.ui.lists import Lists, Row, lists_of
+from cinderbank.ui.file_browser import BackupLocation
+from cinderbank.ui.lists import Lists, Row, build_lists
 from cinderbank.ui.mutations import Mutations
 from cinderbank.ui.object_cache import ObjectCache
-from cinderbank.ui.plans import Plans, refusal, suggested_credentials
+from cinderbank.ui.plans import Plans, missing_permission, suggested_credentials
 
-FRESH_SECONDS = 10
+LIST_CACHE_SECONDS = 10
 """Lists are computed again after this time even without a change: backups grow old."""
-MOST_SYNCS = 20
+MAX_SYNCS = 20
 """One refresh makes the operator list at most this many banks."""
 
 
-class View(ApiModel):
+class ViewRequest(ApiModel):
     lists: tuple[Literal["volumes", "backups", "activity", "running", "problems", "banks", "policies", "standbys"], ...]
     search: str = ""
     start: int = 0
@@ -46,15 +46,15 @@ class View(ApiModel):
     """The user's last noon (default: UTC), when the last day of the history began. `nights` counts those days."""
 
 
-class Backup(Source):
+class BackupToRestore(BackupLocation):
     name: str = ""
     """Its VolumeBackup, if it has one."""
 
 
-class Form(ApiModel):
+class RestoreForm(ApiModel):
     """The form of a restore. The API server checks the values."""
 
-    backup: Backup
+    backup: BackupToRestore
     credentials: str
     name: str = ""
     claim: str = ""
@@ -67,7 +67,7 @@ class Form(ApiModel):
 
     def to_spec(self) -> Raw:
         backup = self.backup
-        request = RestoreRequest(
+        request = UserRestoreRequest(
             name=self.name or None, type=self.volume_type or None, zone=self.zone or None, to_claim=self.claim or None
         )
         selection: Raw = {"backupID": backup.backup_id, "site": backup.site}
@@ -75,14 +75,14 @@ class Form(ApiModel):
             selection = {"selector": {"volumeID": self.newest_of, "site": backup.site}}
         source = {"bank": {"bankRef": {"name": backup.bank}, **selection}}
         request.standby = "never" if self.keep_standby else None
-        return restore_spec(request, source, credentials_named(self.credentials)) | {"salvage": self.salvage}
+        return restore_spec(request, source, parse_credentials(self.credentials)) | {"salvage": self.salvage}
 
 
-class Start(ApiModel):
+class StartRequest(ApiModel):
     restore: str
 
 
-class Refresh(ApiModel):
+class RefreshRequest(ApiModel):
     namespace: ObjectName | None = None
     older_than_seconds: Annotated[int, Field(ge=0, le=DAY_SECONDS)] = 0
 
@@ -92,16 +92,16 @@ class Actions:
 
     def __init__(self, cluster: Cluster, *, everywhere: bool) -> None:
         self._cluster = cluster
-        self._mirror = ObjectCache(cluster, everywhere=everywhere)
+        self._cache = ObjectCache(cluster, everywhere=everywhere)
         self._lock = threading.Lock()
-        self._computed: tuple[object, Lists] | None = None
+        self._cached_lists: tuple[object, Lists] | None = None
         self._restores = Plans()
         mutations = Mutations(cluster, self._lists)
         self.offer, self.propose, self.confirm = mutations.offer, mutations.propose, mutations.confirm
 
     def view(self, request: object) -> Raw:
-        view = View.read(request, "request")
-        state = self._mirror.state()  # before the items: a list that ends in between must not make them look complete
+        view = ViewRequest.read(request, "request")
+        state = self._cache.state()  # before the items: a list that ends in between must not make them look complete
         lists = self._lists()
         pages = {name: lists.page(name, view.search, view.start, view.size, view.volume) for name in view.lists}
         noon = view.noon or (time.time() - DAY_SECONDS / 2) // DAY_SECONDS * DAY_SECONDS + DAY_SECONDS / 2
@@ -109,22 +109,22 @@ class Actions:
             page["rows"] = [row | {"nights": lists.nights(row, noon, view.nights)} for row in page["rows"]]
         if page := pages.get("backups"):
             page["rows"] = [row | {"proofs": lists.proofs.of(row)} for row in page["rows"]]
-        oldest = next(iter(self._banks(view.volume[0] if view.volume else None)), None)
+        oldest = next(iter(self._banks_by_sync_time(view.volume[0] if view.volume else None)), None)
         return {**state, "counts": lists.counts, "notes": lists.notes, "lists": pages, "oldestCatalog": oldest}
 
-    def _banks(self, namespace: str | None) -> list[Row]:
+    def _banks_by_sync_time(self, namespace: str | None) -> list[Row]:
         rows = (row for row in self._lists().rows["banks"] if namespace in (None, row["namespace"]))
         return sorted(rows, key=lambda row: row["syncedAt"])
 
     def refresh(self, request: object) -> Raw:
         """Request a sync of the oldest catalogs, without waiting. The watches then update the lists."""
-        options = Refresh.read(request, "request")
+        options = RefreshRequest.read(request, "request")
         since = time.time() - options.older_than_seconds if options.older_than_seconds else math.inf
-        due = [row for row in self._banks(options.namespace) if row["canSync"] and row["syncedAt"] < since]
+        due = [row for row in self._banks_by_sync_time(options.namespace) if row["canSync"] and row["syncedAt"] < since]
         requested, refused = 0, ""
-        for row in due[:MOST_SYNCS]:
+        for row in due[:MAX_SYNCS]:
             cluster = replace(self._cluster, namespace=row["namespace"])
-            if denial := refusal(cluster, [("patch", BACKUP_BANK)]):
+            if denial := missing_permission(cluster, [("patch", BACKUP_BANK)]):
                 refused = denial
             elif bank := cluster.get(BACKUP_BANK, row["name"]):
                 request_sync(cluster, bank)
@@ -134,31 +134,31 @@ class Actions:
     def _lists(self) -> Lists:
         with self._lock:
             now = time.time()
-            version = self._mirror.changes, now // FRESH_SECONDS
-            if self._computed is None or self._computed[0] != version:
-                self._computed = version, lists_of(self._mirror.items(), now)
-            return self._computed[1]
+            version = self._cache.changes, now // LIST_CACHE_SECONDS
+            if self._cached_lists is None or self._cached_lists[0] != version:
+                self._cached_lists = version, build_lists(self._cache.items(), now)
+            return self._cached_lists[1]
 
     def prepare(self, request: object) -> Raw:
         """Return whether the user may restore this backup, and the suggested cloud credentials."""
-        backup = Backup.read(request, "request")
+        backup = BackupToRestore.read(request, "request")
         cluster = replace(self._cluster, namespace=backup.namespace)
-        is_allowed = not refusal(cluster, [("create", VOLUME_RESTORE)])
+        is_allowed = not missing_permission(cluster, [("create", VOLUME_RESTORE)])
         return {"allowed": is_allowed, "credentials": suggested_credentials(cluster, backup.bank, backup.name)}
 
     def plan(self, request: object) -> Raw:
         """Plan a restore with a dry run of the operator. If it is possible, the response has its name for `start`."""
-        form = Form.read(request, "request")
+        form = RestoreForm.read(request, "request")
         cluster = replace(self._cluster, namespace=form.backup.namespace)
         outdated = _sync_catalog(cluster, form.backup.bank) if form.newest_of else []
-        [planned] = plan(cluster, {form.name: form.to_spec()})
+        [planned] = plan_restores(cluster, {form.name: form.to_spec()})
         if planned.problem:
             return {"problem": asdict(planned.problem)}
         backup, chosen = form.backup, planned.resolved.backup_id
         planned = planned.noting(self._lists().warnings.get((backup.namespace, backup.bank, backup.site, chosen), ()))
         body = with_name(planned.body)
         name = body["metadata"]["name"]
-        restore_plan = replace(from_dry_runs([planned]), objects={planned.label: body})
+        restore_plan = replace(plan_from_dry_runs([planned]), objects={planned.label: body})
         self._restores.keep(lambda: {"restore": next(start_plan(cluster, restore_plan))["metadata"]["name"]}, name)
         if chosen != backup.backup_id:
             outdated.append("The list showed another backup. This is the newest usable one that the bank has now.")
@@ -166,12 +166,12 @@ class Actions:
 
     def start(self, request: object) -> Raw:
         """Create the restore of a plan. Its name is fixed, so a second click creates no second volume."""
-        return self._restores.start(Start.read(request, "request").restore)
+        return self._restores.start(StartRequest.read(request, "request").restore)
 
 
 def _sync_catalog(cluster: Cluster, name: str) -> list[str]:
     """Sync a bank's catalog and return warnings. Only the catalog shows that the chosen volume has been replaced."""
     with suppress(Forbidden):
         if bank := cluster.get(BACKUP_BANK, name):
-            return [each.message for each in synced(cluster, bank).warnings]
+            return [each.message for each in sync_and_wait(cluster, bank).warnings]
     return []

@@ -11,15 +11,15 @@ from typing import Any, NamedTuple
 
 from cinderbank.api.bank_check import CheckLevel
 from cinderbank.api.view import BankCheck, VolumeRestore
-from cinderbank.ui.object_cache import Item, unix_time
+from cinderbank.ui.object_cache import CachedObject, unix_time
 
 DAY_SECONDS = 86400
 PROOFS = ("consistent", "checked", "drilled")
 
 _Backup = Mapping[str, Any]
 """A row of the list of backups."""
-_WORTH = {"bad": -1, "": 0, "partly": 1, "good": 2}
-_OF_LEVEL = {CheckLevel.FULL: "good", CheckLevel.SAMPLE: "partly", CheckLevel.EXISTENCE: "partly"}
+_MARK_SCORES = {"bad": -1, "": 0, "partly": 1, "good": 2}
+_LEVEL_MARKS = {CheckLevel.FULL: "good", CheckLevel.SAMPLE: "partly", CheckLevel.EXISTENCE: "partly"}
 """Level Manifest looks at no chunk, so it proves nothing about the data."""
 
 
@@ -31,16 +31,16 @@ class _Check(NamedTuple):
     """The mark for each backup that was in the bank when the check started."""
     damaged: frozenset[tuple[str, str]]
     """Sites and ids."""
-    is_cut: bool
+    is_truncated: bool
     """True if it has found more damaged backups than it names."""
 
 
 class Verifications:
     """What BankChecks and drills have found."""
 
-    def __init__(self, checks: Iterable[Item] = (), restores: Iterable[Item] = ()) -> None:
+    def __init__(self, checks: Iterable[CachedObject] = (), restores: Iterable[CachedObject] = ()) -> None:
         self._checks: dict[tuple[str, str], list[_Check]] = defaultdict(list)
-        for namespace, bank, check in sorted(_completed(checks), key=lambda each: each[2].started_at):
+        for namespace, bank, check in sorted(_completed_checks(checks), key=lambda each: each[2].started_at):
             self._checks[namespace, bank].append(check)
         self._drills: dict[tuple[str, ...], str] = {}
         for item in restores:
@@ -54,12 +54,12 @@ class Verifications:
         """Return a backup's mark for each of `PROOFS`. An unusable backup keeps only its bad marks."""
         marks = {
             "consistent": {True: "good", False: "bad", None: ""}[backup["consistent"]],
-            "checked": self._checked(backup),
+            "checked": self._check_mark(backup),
             "drilled": self._drills.get((backup["namespace"], backup["bank"], backup["site"], backup["backupID"]), ""),
         }
         return {name: "" if backup["fault"] and mark != "bad" else mark for name, mark in marks.items()}
 
-    def _checked(self, backup: _Backup) -> str:
+    def _check_mark(self, backup: _Backup) -> str:
         mark = ""
         for check in self._checks.get((backup["namespace"], backup["bank"]), ()):
             if (backup["site"], backup["backupID"]) in check.damaged:
@@ -67,17 +67,17 @@ class Verifications:
             elif check.backup_id in ("", backup["backupID"]) and 0 < backup["inBankAt"] < check.started_at:
                 # Only a full check overrides the finding of an earlier check.
                 mark = check.mark if check.mark == "good" else mark or check.mark
-                mark = "" if check.is_cut and mark != "bad" else mark
+                mark = "" if check.is_truncated and mark != "bad" else mark
         return mark
 
 
-def _completed(checks: Iterable[Item]) -> Iterator[tuple[str, str, _Check]]:
+def _completed_checks(checks: Iterable[CachedObject]) -> Iterator[tuple[str, str, _Check]]:
     """Yield namespace, bank and result of each completed check. One that is not Intact names only some of its findings,
     so it proves nothing about the other backups."""
     for item in (each for each in checks if each.phase == "Completed"):
         check = BankCheck(item.raw)
         damaged = frozenset((it.site, it.backup_id) for it in check.status.damaged or () if it.outcome == "damaged")
-        mark = _OF_LEVEL.get(check.spec.level, "") if check.holds("Intact") else ""
+        mark = _LEVEL_MARKS.get(check.spec.level, "") if check.holds("Intact") else ""
         is_truncated = bool(check.status.progress and check.status.progress.damaged > len(damaged))
         yield (
             item.namespace,
@@ -86,7 +86,7 @@ def _completed(checks: Iterable[Item]) -> Iterator[tuple[str, str, _Check]]:
         )
 
 
-def nights_of(
+def daily_history(
     backups: Iterable[_Backup], attempts: Iterable[tuple[float, str]], proofs: Verifications, noon: float, count: int
 ) -> list[dict[str, Any]]:
     """Summarize `count` days, from noon to noon; the last begins at `noon`. `attempts` has the time and state of each
@@ -97,14 +97,18 @@ def nights_of(
         by_day[(backup["time"] - first) // DAY_SECONDS].append(backup)
     for time, state in attempts:
         states[(time - first) // DAY_SECONDS].add(state)
-    return [{"from": first + day * DAY_SECONDS, **_night(by_day[day], states[day], proofs)} for day in range(count)]
+    return [
+        {"from": first + day * DAY_SECONDS, **_summarize_day(by_day[day], states[day], proofs)} for day in range(count)
+    ]
 
 
-def _night(backups: Sequence[_Backup], states: set[str], proofs: Verifications) -> dict[str, Any]:
+def _summarize_day(backups: Sequence[_Backup], states: set[str], proofs: Verifications) -> dict[str, Any]:
     """Return the marks and totals of one day. The good marks come from a single backup, so that they do not add up to a
     backup that does not exist. A bad mark of any backup is shown."""
     marks = [proofs.of(each) for each in backups]
-    best = max(marks, key=lambda each: sum(map(_WORTH.__getitem__, each.values())), default=dict.fromkeys(PROOFS, ""))
+    best = max(
+        marks, key=lambda each: sum(map(_MARK_SCORES.__getitem__, each.values())), default=dict.fromkeys(PROOFS, "")
+    )
     usable = sum(not each["fault"] for each in backups)
     if "failed" in states or usable < len(backups):
         day_mark = "partly" if usable else "bad"

@@ -15,10 +15,10 @@ from cinderbank.errors import CinderbankError, DataCorrupt, SourceGone
 from cinderbank.kube.objects import Raw
 
 TICKET_SECONDS = 30.0
-MOST_KEPT = 100
-MOST_NAME_BYTES = 200
+MAX_KEPT_TICKETS = 100
+MAX_NAME_BYTES = 200
 """File systems allow 255 bytes, and browsers append suffixes such as .crdownload."""
-BROKEN_OFF = "The browser canceled it, or the connection was lost."
+INTERRUPTED_MESSAGE = "The browser canceled it, or the connection was lost."
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +30,7 @@ class Download:
 
     def headers(self) -> dict[str, str]:
         """Return the headers that make a browser save the file without showing it, and detect truncation."""
-        name = saved_name(self.name)
+        name = safe_file_name(self.name)
         plain = re.sub(r"[^A-Za-z0-9._-]", "_", name)
         size = {"Transfer-Encoding": "chunked"} if self.size_bytes is None else {"Content-Length": str(self.size_bytes)}
         return {
@@ -43,16 +43,16 @@ class Download:
         }
 
 
-def saved_name(raw: bytes) -> str:
+def safe_file_name(raw: bytes) -> str:
     """Replace separators, invisible characters and invalid UTF-8 in a name. Shorten a long one in the middle."""
-    if len(raw) > MOST_NAME_BYTES:
-        raw = raw[: MOST_NAME_BYTES - 21] + b"_" + raw[-20:]
+    if len(raw) > MAX_NAME_BYTES:
+        raw = raw[: MAX_NAME_BYTES - 21] + b"_" + raw[-20:]
     text = raw.decode("utf-8", "surrogateescape")
     return "".join(each if each.isprintable() and each not in '/\\"%' else "_" for each in text)
 
 
 @dataclass(slots=True)
-class _Issued:
+class _TicketState:
     download: Download
     expires_at: float
     state: str = "waiting"
@@ -66,15 +66,15 @@ class Downloads:
     def __init__(self, ticket_seconds: float = TICKET_SECONDS) -> None:
         self._ticket_seconds = ticket_seconds
         self._lock = threading.Lock()
-        self._issued: dict[str, _Issued] = {}
+        self._tickets: dict[str, _TicketState] = {}
 
     def issue(self, download: Download) -> str:
         """Return a ticket that works once, and only for a short time."""
         ticket = secrets.token_urlsafe(32)
         with self._lock:
-            for old in [key for key, each in self._issued.items() if each.state != "running"][:-MOST_KEPT]:
-                del self._issued[old]
-            self._issued[ticket] = _Issued(download, time.monotonic() + self._ticket_seconds)
+            for old in [key for key, each in self._tickets.items() if each.state != "running"][:-MAX_KEPT_TICKETS]:
+                del self._tickets[old]
+            self._tickets[ticket] = _TicketState(download, time.monotonic() + self._ticket_seconds)
         return ticket
 
     def outcome(self, ticket: str) -> Raw:
@@ -93,28 +93,28 @@ class Downloads:
             entry.state = "running"
         state, message = "failed", "An internal error occurred; see the terminal that runs `cinderbank ui`."
         try:
-            with closing(_checked(entry)) as pieces:
+            with closing(_read_with_size_check(entry)) as pieces:
                 yield entry.download, pieces
             state, message = "done", ""
         except CinderbankError as error:
             message = error.message
             raise
         except (ConnectionError, TimeoutError):
-            message = BROKEN_OFF
+            message = INTERRUPTED_MESSAGE
             raise
         finally:
             with self._lock:
                 entry.state, entry.error = state, message
 
-    def _find(self, ticket: str) -> _Issued:
-        if (entry := self._issued.get(ticket)) is None:
+    def _find(self, ticket: str) -> _TicketState:
+        if (entry := self._tickets.get(ticket)) is None:
             raise SourceGone("there is no such download")
         if entry.state == "waiting" and time.monotonic() >= entry.expires_at:
             entry.state, entry.error = "failed", "The browser did not start it, and may be blocking downloads."
         return entry
 
 
-def _checked(entry: _Issued) -> Generator[bytes, None, None]:
+def _read_with_size_check(entry: _TicketState) -> Generator[bytes, None, None]:
     size_bytes, held = entry.download.size_bytes, b""
     with closing(entry.download.pieces()) as pieces:
         for piece in filter(None, pieces):

@@ -16,16 +16,16 @@ log = logging.getLogger(__name__)
 IDLE_SECONDS = 300.0
 
 
-class Started(Protocol):
+class RunningAppliance(Protocol):
     @property
     def is_usable(self) -> bool: ...
 
 
 K = TypeVar("K")
-V = TypeVar("V", bound=Started)
+V = TypeVar("V", bound=RunningAppliance)
 
 
-class NotYet(Conflict):
+class ApplianceNotReady(Conflict):
     """The appliance cannot be used yet. The reason is Starting or Busy."""
 
 
@@ -38,8 +38,8 @@ class Appliance(Generic[K, V]):
         self._wanted: K | None = None
         self._open: tuple[K, V] | None = None
         self._failure: CinderbankError | None = None
-        self._returned_at: float | None = None
-        self._is_lent = self._is_stopped = False
+        self._released_at: float | None = None
+        self._is_in_use = self._is_stopped = False
 
     def run(self) -> None:
         """Start and stop appliances until `stop` is called. In the main thread, a signal's exception stops the current
@@ -51,7 +51,7 @@ class Appliance(Generic[K, V]):
                     return
             try:
                 with self._opener(backup) as appliance:
-                    self._keep(backup, appliance)
+                    self._serve(backup, appliance)
             except CinderbankError as error:
                 self._fail(backup, error)
             except Exception as error:  # the rest of the web UI must keep working
@@ -83,7 +83,7 @@ class Appliance(Generic[K, V]):
         a failed start, or SourceGone if this backup is not chosen."""
 
         def find_free() -> V | None:
-            if self._open and self._open[0] == backup and not self._is_lent and self._open[1].is_usable:
+            if self._open and self._open[0] == backup and not self._is_in_use and self._open[1].is_usable:
                 return self._open[1]
             return None
 
@@ -93,38 +93,40 @@ class Appliance(Generic[K, V]):
             if self._wanted != backup:
                 raise self._failure or SourceGone("the files of this backup were closed; open them again")
             if (appliance := find_free()) is None:
-                raise NotYet("the virtual machine is not ready", reason="Busy" if self._is_lent else "Starting")
-            self._is_lent = True
+                raise ApplianceNotReady(
+                    "the virtual machine is not ready", reason="Busy" if self._is_in_use else "Starting"
+                )
+            self._is_in_use = True
         try:
             yield appliance
         finally:
             with self._changed:
-                self._is_lent, self._returned_at = False, time.monotonic()
+                self._is_in_use, self._released_at = False, time.monotonic()
                 self._changed.notify_all()
 
-    def _keep(self, backup: K, appliance: V) -> None:
+    def _serve(self, backup: K, appliance: V) -> None:
         """Offer a started appliance to requests. Return once it is unwanted, dead or idle for too long."""
         with self._changed:
-            self._open, self._returned_at, ready_at = (backup, appliance), None, time.monotonic()
+            self._open, self._released_at, ready_at = (backup, appliance), None, time.monotonic()
             self._changed.notify_all()
             try:
-                while not self._is_stopped and (self._is_lent or self._wanted == backup):
-                    remaining_seconds = self._idle_left_seconds(ready_at)
-                    if self._is_lent:
+                while not self._is_stopped and (self._is_in_use or self._wanted == backup):
+                    remaining_seconds = self._remaining_idle_seconds(ready_at)
+                    if self._is_in_use:
                         self._changed.wait()
                     elif appliance.is_usable and remaining_seconds > 0:
                         self._changed.wait(remaining_seconds)
                     elif remaining_seconds <= 0:
                         self.choose(None)
-                    elif self._returned_at is None:  # another start would end in the same way, for ever
+                    elif self._released_at is None:  # another start would end in the same way, for ever
                         raise SourceGone("the virtual machine stopped before it was used; open the files again")
                     else:
                         return
             finally:
                 self._open = None
 
-    def _idle_left_seconds(self, ready_at: float) -> float:
-        return (self._returned_at or ready_at) + self._idle_seconds - time.monotonic()
+    def _remaining_idle_seconds(self, ready_at: float) -> float:
+        return (self._released_at or ready_at) + self._idle_seconds - time.monotonic()
 
     def _fail(self, backup: K, error: CinderbankError) -> None:
         with self._changed:

@@ -14,25 +14,25 @@ from cinderbank.api.bank_status import CatalogStatus
 from cinderbank.api.view import (
     BackupBank,
     BankCheck,
-    Task,
+    TaskView,
     VolumeBackup,
     VolumeBackupPolicy,
     VolumeRestore,
     VolumeStandby,
     or_empty,
-    stored,
-    typed,
+    raw_json,
+    view_by_kind,
 )
-from cinderbank.api.volume_backup_policy import Unprotected
-from cinderbank.bank.catalog.selector import Point, bounded, passed_over, superseded
-from cinderbank.client.advice import activity, problems, word_for
-from cinderbank.client.catalog.restored_volumes import restored_text
-from cinderbank.client.catalog.sync import takes_requests
-from cinderbank.client.cluster import WORDS
-from cinderbank.client.object_lock import shown_setting
+from cinderbank.api.volume_backup_policy import UnprotectedStatus
+from cinderbank.bank.catalog.selector import Point, limit_warnings, skip_warnings, superseded_warnings
+from cinderbank.client.advice import describe_activity, find_problems, kind_word
+from cinderbank.client.catalog.restored_volumes import describe_restore_origin
+from cinderbank.client.catalog.sync import can_request_sync
+from cinderbank.client.cluster import KIND_WORDS
+from cinderbank.client.object_lock import format_lock_setting
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
 from cinderbank.client.policy.updates import manager_of
-from cinderbank.facts import Warned
+from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import (
     BACKUP_BANK,
     BANK_CHECK,
@@ -46,17 +46,17 @@ from cinderbank.kube.objects import (
 from cinderbank.kube.summaries import rpo_seconds
 from cinderbank.lineage import RESTORED_FROM
 from cinderbank.runs.state import TERMINAL_PHASES
-from cinderbank.ui.backup_history import Verifications, nights_of
-from cinderbank.ui.object_cache import Item, unix_time
+from cinderbank.ui.backup_history import Verifications, daily_history
+from cinderbank.ui.object_cache import CachedObject, unix_time
 
 Row = dict[str, Any]
-_Replaced = Mapping[Name, Mapping[tuple[str, str], Warned]]
+_ReplacedVolumes = Mapping[Name, Mapping[tuple[str, str], RunWarning]]
 """For each bank, the site and ID of the volumes that a restored volume has replaced."""
 
 RUN_KINDS = (VOLUME_BACKUP, VOLUME_RESTORE, BANK_CHECK)
 LATE_SECONDS = 900
 """An operator that works is never this late with a scheduled run, and a sync of a catalog never takes this long."""
-OBJECTS_OF_A_PROBLEM = 3
+MAX_PROBLEM_OBJECTS = 3
 
 STATES = {
     "No backup": "bad",
@@ -76,16 +76,16 @@ class Lists:
     counts: Mapping[str, int]
     notes: list[str]
     """Which volumes and backups the lists may lack."""
-    warnings: Mapping[tuple[str, ...], tuple[Warned, ...]] = field(default_factory=dict)
+    warnings: Mapping[tuple[str, ...], tuple[RunWarning, ...]] = field(default_factory=dict)
     """What is newer than the newest usable backup of a volume, by namespace, bank, site and id of that backup."""
-    volumes: Mapping[Name, Volume] = field(default_factory=dict)
+    volumes: Mapping[Name, VolumeSummary] = field(default_factory=dict)
     """By namespace and id."""
     proofs: Verifications = field(default_factory=Verifications)
 
     def nights(self, row: Row, noon: float, count: int) -> list[Row]:
         """Return the daily history of the volume in `row`: `count` days, the last of which begins at `noon`."""
         volume = self.volumes[row["namespace"], row["volumeID"]]
-        return nights_of(volume.counted, volume.attempts, self.proofs, noon, count)
+        return daily_history(volume.counted, volume.attempts, self.proofs, noon, count)
 
     def page(self, name: str, search: str, start: int, size: int, volume: Name | None = None) -> Row:
         """Return a page of the rows that match `volume` and all words of `search`; the last if `start` is too high."""
@@ -95,20 +95,20 @@ class Lists:
         for word in search.lower().split():
             rows = [row for row in rows if word in " ".join([v for v in row.values() if type(v) is str]).lower()]
         if name == "problems":
-            rows = _grouped(rows, size if search else OBJECTS_OF_A_PROBLEM)
+            rows = _group_problems(rows, size if search else MAX_PROBLEM_OBJECTS)
         start = max(0, min(start, (len(rows) - 1) // size * size))
         return {"total": len(rows), "start": start, "rows": rows[start : start + size]}
 
 
-def lists_of(items: Iterable[Item], now: float) -> Lists:
-    by_kind: dict[str, list[Item]] = defaultdict(list)
+def build_lists(items: Iterable[CachedObject], now: float) -> Lists:
+    by_kind: dict[str, list[CachedObject]] = defaultdict(list)
     for item in items:
         if not (item.kind == VOLUME_RESTORE and VolumeRestore(item.raw).spec.dry_run):
             by_kind[item.kind].append(item)
-    backups, points = _backups(by_kind, now)
-    replaced = {bank: superseded(own) for bank, own in points.items()}
-    warnings = dict(_warnings(points, replaced))
-    summaries = dict(_volumes(by_kind, backups, now))
+    backups, points = _backup_rows(by_kind, now)
+    replaced = {bank: superseded_warnings(own) for bank, own in points.items()}
+    warnings = dict(_restore_warnings(points, replaced))
+    summaries = dict(_collect_volumes(by_kind, backups, now))
     volumes = [_volume_row(key, volume, now) for key, volume in summaries.items()]
     for row in volumes:
         newest = tuple(row["newest"][each] for each in ("namespace", "bank", "site", "backupID") if row["newest"])
@@ -121,7 +121,7 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
         "backups": backups,
         "activity": runs,
         "running": [row for row in runs if row["running"]],
-        "problems": list(_problems(by_kind, now)),
+        "problems": list(_problem_rows(by_kind, now)),
         "policies": sorted((_policy_row(item, now) for item in by_kind[VOLUME_BACKUP_POLICY]), key=_policy_order),
         "banks": [_bank_row(item) for item in by_kind[BACKUP_BANK]],
         "standbys": [_standby_row(item) for item in by_kind[VOLUME_STANDBY]],
@@ -134,23 +134,23 @@ def lists_of(items: Iterable[Item], now: float) -> Lists:
         "atRisk": max(severities["bad"] + severities["warning"], without_policy),
         "otherSites": severities["neutral"],
         "running": len(rows["running"]),
-        "problems": len(_grouped(rows["problems"], 0)),
+        "problems": len(_group_problems(rows["problems"], 0)),
     }
     return Lists(
         rows,
         counts,
-        list(_notes(by_kind)),
+        list(_completeness_notes(by_kind)),
         warnings,
         summaries,
         Verifications(by_kind[BANK_CHECK], by_kind[VOLUME_RESTORE]),
     )
 
 
-def _backups(by_kind: Mapping[str, list[Item]], now: float) -> tuple[list[Row], dict[Name, list[Point]]]:
+def _backup_rows(by_kind: Mapping[str, list[CachedObject]], now: float) -> tuple[list[Row], dict[Name, list[Point]]]:
     """Return a row for each backup in each bank, newest first, and the backups by bank. A VolumeBackup shows how a
     backup was made; only its RecoveryPoint shows whether it is still intact."""
 
-    def by_location(items: Iterable[Item]) -> dict[tuple[str, ...], Item]:
+    def by_location(items: Iterable[CachedObject]) -> dict[tuple[str, ...], CachedObject]:
         return {(item.namespace, item.bank, item.site, item.volume_id, item.backup_id): item for item in items}
 
     completed = by_location(
@@ -159,7 +159,7 @@ def _backups(by_kind: Mapping[str, list[Item]], now: float) -> tuple[list[Row], 
     points = by_location(item for item in by_kind[RECOVERY_POINT] if item.reason != "Pending")
     own_sites = {(bank.namespace, bank.site) for bank in by_kind[BACKUP_BANK]}
     past = {(bank.namespace, bank.name) for bank in by_kind[BACKUP_BANK] if BackupBank(bank.raw).spec.at}
-    catalogued_until = dict(_complete_catalogues(by_kind[BACKUP_BANK], points.values()))
+    catalogued_until = dict(_complete_catalogs(by_kind[BACKUP_BANK], points.values()))
     rows, by_bank = [], defaultdict(list)
     for key, item in (points | completed).items():
         point = points.get(key)
@@ -196,47 +196,47 @@ def _backups(by_kind: Mapping[str, list[Item]], now: float) -> tuple[list[Row], 
                 "lockedUntil": locked_until or None,
                 "locked": locked_until > now,
                 "past": (item.namespace, item.bank) in past,
-                "origin": restored_text(shown.metadata) if shown else "",
+                "origin": describe_restore_origin(shown.metadata) if shown else "",
                 "inBankAt": item.ended_at if key in completed else item.created_at,
             }
         )
     return sorted(rows, key=lambda row: (row["time"], row["name"]), reverse=True), by_bank
 
 
-def _warnings(
-    by_bank: Mapping[Name, list[Point]], replaced: _Replaced
-) -> Iterator[tuple[tuple[str, ...], tuple[Warned, ...]]]:
+def _restore_warnings(
+    by_bank: Mapping[Name, list[Point]], replaced: _ReplacedVolumes
+) -> Iterator[tuple[tuple[str, ...], tuple[RunWarning, ...]]]:
     for bank, points in by_bank.items():
         volumes = defaultdict(list)
         for point in points:
             volumes[point.volume].append(point)
         for volume, own in volumes.items():
             if good := max((each for each in own if not each.problem), key=lambda each: each.rank, default=None):
-                skipped = passed_over((each, each.problem) for each in own if each.is_newer_than(good))
+                skipped = skip_warnings((each, each.problem) for each in own if each.is_newer_than(good))
                 found = filter(None, (replaced[bank].get(volume), *skipped))
-                yield (*bank, good.key.site, good.key.backup_id), bounded(found)
+                yield (*bank, good.key.site, good.key.backup_id), limit_warnings(found)
 
 
-def _complete_catalogues(banks: Sequence[Item], points: Iterable[Item]) -> Iterator[tuple[Name, float]]:
+def _complete_catalogs(banks: Sequence[CachedObject], points: Iterable[CachedObject]) -> Iterator[tuple[Name, float]]:
     """Yield each bank that has a RecoveryPoint for every backup, and up to which time that holds."""
     counts = Counter((point.namespace, point.bank) for point in points)
     for bank in banks:
         name, found = (bank.namespace, bank.name), BackupBank(bank.raw)
         spec, status = found.spec.catalog, or_empty(found.status.catalog, CatalogStatus)
-        is_limited = spec.max_entries == 0 or any(stored(spec.selector).values()) or found.spec.at is not None
+        is_limited = spec.max_entries == 0 or any(raw_json(spec.selector).values()) or found.spec.at is not None
         is_current = status.observed_generation == found.metadata.generation
         if is_current and not is_limited and status.backups == counts[name]:
             yield name, unix_time(status.last_sync_time) - LATE_SECONDS
 
 
 @dataclass(slots=True)
-class Volume:
+class VolumeSummary:
     name: str = ""
     backups: list[Row] = field(default_factory=list)
     """The newest first."""
     made_by: dict[str, float] = field(default_factory=dict)
     """Each policy that has tried to back it up, with the time of its newest completed backup or 0."""
-    policies: list[_Promise] = field(default_factory=list)
+    policies: list[_PolicyCoverage] = field(default_factory=list)
     """The policies that select it now."""
     failed_at: float = 0
     """When the newest failed backup was created."""
@@ -259,9 +259,11 @@ class Volume:
         return [row for row in self.backups if row["own"]] if self.is_own else self.backups
 
 
-def _volumes(by_kind: Mapping[str, list[Item]], backups: Sequence[Row], now: float) -> dict[Name, Volume]:
+def _collect_volumes(
+    by_kind: Mapping[str, list[CachedObject]], backups: Sequence[Row], now: float
+) -> dict[Name, VolumeSummary]:
     """Return each volume that any object names, by namespace and id."""
-    volumes: dict[Name, Volume] = defaultdict(Volume)
+    volumes: dict[Name, VolumeSummary] = defaultdict(VolumeSummary)
     for item in sorted((each for each in by_kind[VOLUME_BACKUP] if each.volume_id), key=lambda each: each.created_at):
         volume = volumes[item.namespace, item.volume_id]
         volume.name = item.volume_name or volume.name
@@ -279,32 +281,32 @@ def _volumes(by_kind: Mapping[str, list[Item]], backups: Sequence[Row], now: flo
         volume.origin = volume.origin or row["origin"]
         volume.backups.append(row)
     for policy in by_kind[VOLUME_BACKUP_POLICY]:
-        for each in (*VolumeBackupPolicy(policy.raw).status.volumes, *_unprotected(policy).volumes):
+        for each in (*VolumeBackupPolicy(policy.raw).status.volumes, *_unprotected_status(policy).volumes):
             volume = volumes[policy.namespace, each.volume_id]
             volume.name = volume.name or each.name or ""
             volume.known_by = volume.known_by or (policy.kind, policy.name)
             volume.cinder_name = each.name or ""
-        coverage = _promise(policy, now)
-        for key in _selected(policy, volumes):
+        coverage = _policy_coverage(policy, now)
+        for key in _selected_volumes(policy, volumes):
             volumes[key].policies.append(coverage)
             volumes[key].known_by = policy.kind, volumes[key].policies[0].name
     for item in by_kind[VOLUME_RESTORE]:  # until a restored volume has a backup, only its restore shows the origin
         restore = VolumeRestore(item.raw)
         if item.backup_id and (restored := volumes.get((item.namespace, restore.status.created_volume_id or ""))):
-            restored.origin = restored.origin or restored_text({RESTORED_FROM: item.volume_id})
+            restored.origin = restored.origin or describe_restore_origin({RESTORED_FROM: item.volume_id})
     return volumes
 
 
-def _unprotected(policy: Item) -> Unprotected:
-    return or_empty(VolumeBackupPolicy(policy.raw).status.unprotected, Unprotected)
+def _unprotected_status(policy: CachedObject) -> UnprotectedStatus:
+    return or_empty(VolumeBackupPolicy(policy.raw).status.unprotected, UnprotectedStatus)
 
 
-def _count_unprotected(policy: Item, ignored: set[Name]) -> int:
-    found = _unprotected(policy)
+def _count_unprotected(policy: CachedObject, ignored: set[Name]) -> int:
+    found = _unprotected_status(policy)
     return found.count - sum((policy.namespace, each.volume_id) in ignored for each in found.volumes)
 
 
-def _is_superseded(volume: Volume, replaced: _Replaced) -> bool:
+def _is_superseded(volume: VolumeSummary, replaced: _ReplacedVolumes) -> bool:
     """Return True if a bank with the volume's newest backup shows that a restored volume has replaced it.
 
     In a bank, a volume whose backups fail while a restored copy is backed up looks the same. So a volume that a policy
@@ -318,7 +320,7 @@ def _is_superseded(volume: Volume, replaced: _Replaced) -> bool:
     )
 
 
-def _selected(policy: Item, volumes: Mapping[Name, Volume]) -> set[Name]:
+def _selected_volumes(policy: CachedObject, volumes: Mapping[Name, VolumeSummary]) -> set[Name]:
     """Return the volumes that a policy selects. Its status names only the 20 with the oldest backups, so add those
     whose newest backup by this policy is at least as new as that of the 20th."""
     status = VolumeBackupPolicy(policy.raw).status
@@ -330,7 +332,7 @@ def _selected(policy: Item, volumes: Mapping[Name, Volume]) -> set[Name]:
     return found
 
 
-def _volume_row(key: Name, volume: Volume, now: float) -> Row:
+def _volume_row(key: Name, volume: VolumeSummary, now: float) -> Row:
     # A backup that only a bank with spec.at shows has been deleted. It can be restored, but protects nothing.
     backups = [row for row in volume.counted if not (row["past"] and volume.is_own)]
     good = [row for row in backups if not row["fault"]]
@@ -371,7 +373,7 @@ def _volume_order(row: Row) -> tuple[Any, ...]:
     return list(STATES).index(row["state"]), time, row["volume"]
 
 
-class _Promise(NamedTuple):
+class _PolicyCoverage(NamedTuple):
     """What a policy promises to the volumes that it selects."""
 
     name: str
@@ -380,17 +382,17 @@ class _Promise(NamedTuple):
     is_suspended: bool
 
 
-def _promise(policy: Item, now: float) -> _Promise:
+def _policy_coverage(policy: CachedObject, now: float) -> _PolicyCoverage:
     found = VolumeBackupPolicy(policy.raw)
     is_late = unix_time(found.status.next_run_time) < now - LATE_SECONDS
     is_running = policy.ready and not found.spec.suspend and not is_late
-    return _Promise(policy.name, rpo_seconds(found) or math.inf, is_running, found.spec.suspend)
+    return _PolicyCoverage(policy.name, rpo_seconds(found) or math.inf, is_running, found.spec.suspend)
 
 
-def _notes(by_kind: Mapping[str, list[Item]]) -> Iterator[str]:
+def _completeness_notes(by_kind: Mapping[str, list[CachedObject]]) -> Iterator[str]:
     for policy in by_kind[VOLUME_BACKUP_POLICY]:
         name, status = f"{policy.namespace}/{policy.name}", VolumeBackupPolicy(policy.raw).status
-        unprotected = _unprotected(policy)
+        unprotected = _unprotected_status(policy)
         for count, listed, lack in (
             (unprotected.count, unprotected.volumes, "a policy"),
             (status.volumes_selected - status.volumes_covered, status.volumes, "a backup"),
@@ -414,13 +416,13 @@ def _notes(by_kind: Mapping[str, list[Item]]) -> Iterator[str]:
         yield f"Only a policy finds volumes that were never backed up. There is none in namespace {names}."
 
 
-def _word(item: Item) -> str:
-    return word_for(VolumeRestore(item.raw)) if item.kind == VOLUME_RESTORE else WORDS[item.kind]
+def _kind_label(item: CachedObject) -> str:
+    return kind_word(VolumeRestore(item.raw)) if item.kind == VOLUME_RESTORE else KIND_WORDS[item.kind]
 
 
-def _run_row(item: Item) -> Row:
+def _run_row(item: CachedObject) -> Row:
     row = {
-        "what": _word(item),
+        "what": _kind_label(item),
         "namespace": item.namespace,
         "name": item.name,
         "volume": item.volume_name or item.volume_id,
@@ -432,8 +434,8 @@ def _run_row(item: Item) -> Row:
         "missedChange": item.missed_change,
     }
     if item.raw:
-        row["message"] = activity(item.raw)
-        progress = task.status.progress if isinstance(task := typed(item.raw), Task) else None
+        row["message"] = describe_activity(item.raw)
+        progress = task.status.progress if isinstance(task := view_by_kind(item.raw), TaskView) else None
         row["percent"] = progress.percent if progress else None
         row["progress"] = progress.summary if progress else None
     return row
@@ -446,12 +448,14 @@ def _run_order(row: Row) -> tuple[Any, ...]:
     return 1, -row["time"], row["name"]
 
 
-def _problems(by_kind: Mapping[str, list[Item]], now: float) -> Iterator[Row]:
+def _problem_rows(by_kind: Mapping[str, list[CachedObject]], now: float) -> Iterator[Row]:
     """Yield problems, first those of banks, which cause others. Omit runs that were canceled, only wait, or were
     retried successfully."""
     succeeded = (item for kind in RUN_KINDS for item in by_kind[kind] if item.ready)
     succeeded_at = {
-        task: item.created_at for item in sorted(succeeded, key=lambda each: each.created_at) for task in _tasks(item)
+        task: item.created_at
+        for item in sorted(succeeded, key=lambda each: each.created_at)
+        for task in _task_keys(item)
     }
     for kind in (
         BACKUP_BANK,
@@ -464,16 +468,16 @@ def _problems(by_kind: Mapping[str, list[Item]], now: float) -> Iterator[Row]:
     ):
         for item in sorted((each for each in by_kind[kind] if each.raw), key=lambda each: -each.created_at):
             has_ended = item.phase in TERMINAL_PHASES
-            if item.phase == "Canceled" or (has_ended and succeeded_at.get(_tasks(item)[0], 0) > item.created_at):
+            if item.phase == "Canceled" or (has_ended and succeeded_at.get(_task_keys(item)[0], 0) > item.created_at):
                 continue
-            for problem in problems(item.raw or {}, datetime.fromtimestamp(now, UTC)):
+            for problem in find_problems(item.raw or {}, datetime.fromtimestamp(now, UTC)):
                 if not (problem.passes and kind in RUN_KINDS and item.phase != "Failed"):
                     subject = {"namespace": item.namespace, "name": item.name, "volume": item.volume_name}
                     subject["phase"] = item.phase if kind in RUN_KINDS else ""
-                    yield {"what": _word(item), "time": item.ended_at, **subject, **asdict(problem)}
+                    yield {"what": _kind_label(item), "time": item.ended_at, **subject, **asdict(problem)}
 
 
-def _tasks(item: Item) -> list[tuple[Any, ...]]:
+def _task_keys(item: CachedObject) -> list[tuple[Any, ...]]:
     """Return keys that identify what a run does, the most exact first. A retry has the same keys."""
     if item.kind == VOLUME_BACKUP:
         subjects: list[object] = [item.volume_id or VolumeBackup(item.raw).spec.source.volume_id, item.volume_name]
@@ -482,10 +486,12 @@ def _tasks(item: Item) -> list[tuple[Any, ...]]:
     else:  # an undo and an empty volume have no backup, but a PVC
         pvc = VolumeRestore(item.raw).spec.target.persistent_volume_claim
         subjects = [item.backup_id, pvc and pvc.mode and pvc.name]
-    return [(item.namespace, _word(item), item.bank, each) for each in list(filter(None, subjects)) or [item.name]]
+    return [
+        (item.namespace, _kind_label(item), item.bank, each) for each in list(filter(None, subjects)) or [item.name]
+    ]
 
 
-def _grouped(rows: Iterable[Row], max_objects: int) -> list[Row]:
+def _group_problems(rows: Iterable[Row], max_objects: int) -> list[Row]:
     """Group problems by reason, so that a thousand backups that fail in the same way are one row."""
     groups: dict[tuple[str, str, str], list[Row]] = defaultdict(list)
     for row in rows:
@@ -496,12 +502,14 @@ def _grouped(rows: Iterable[Row], max_objects: int) -> list[Row]:
     ]
 
 
-def _policy_row(item: Item, now: float) -> Row:
+def _policy_row(item: CachedObject, now: float) -> Row:
     policy = VolumeBackupPolicy(item.raw)
     spec, status = policy.spec, policy.status
     is_current = status.observed_generation == policy.metadata.generation
     next_run = unix_time(status.next_run_time) if is_current and not spec.suspend else 0
-    problem = next((it for it in problems(item.raw or {}, datetime.fromtimestamp(now, UTC)) if not it.passes), None)
+    problem = next(
+        (it for it in find_problems(item.raw or {}, datetime.fromtimestamp(now, UTC)) if not it.passes), None
+    )
     if problem:
         state, severity = problem.reason, "bad"
     elif spec.suspend:
@@ -535,7 +543,7 @@ def _policy_order(row: Row) -> tuple[Any, ...]:
     return row["severity"] == "good", row["nextRun"], row["namespace"], row["name"]
 
 
-def _standby_row(item: Item) -> Row:
+def _standby_row(item: CachedObject) -> Row:
     standby = VolumeStandby(item.raw)
     return {
         "namespace": item.namespace,
@@ -549,7 +557,7 @@ def _standby_row(item: Item) -> Row:
     }
 
 
-def _bank_row(item: Item) -> Row:
+def _bank_row(item: CachedObject) -> Row:
     bank = BackupBank(item.raw)
     counts, copy_to, copies = bank.status.counts, bank.spec.copy_to, bank.status.copies
     return {
@@ -557,7 +565,7 @@ def _bank_row(item: Item) -> Row:
         "name": item.name,
         "site": item.site,
         "readOnly": is_read_only(bank.spec),
-        "lock": shown_setting(bank.spec),
+        "lock": format_lock_setting(bank.spec),
         "at": unix_time(bank.spec.at) or None,
         "fault": "" if item.ready else item.reason,
         "backups": counts.backups if counts else None,
@@ -565,5 +573,5 @@ def _bank_row(item: Item) -> Row:
         "copyTo": copy_to.name if copy_to else None,
         "uncopied": copies.missing if copies else None,
         "syncedAt": unix_time(or_empty(bank.status.catalog, CatalogStatus).last_sync_time),
-        "canSync": takes_requests(item.raw or {}),
+        "canSync": can_request_sync(item.raw or {}),
     }

@@ -5,24 +5,24 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, replace
 
-from cinderbank.client.advice import Problem
+from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.cluster import Cluster
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.objects import Raw
-from cinderbank.model import ApiModel, shown
+from cinderbank.model import ApiModel, short_repr
 from cinderbank.ui.lists import Lists
-from cinderbank.ui.objects import Cancel, Delete, Retry
-from cinderbank.ui.plans import Mutation, Plans, refusal
+from cinderbank.ui.objects import Cancel, DeleteObject, Retry
+from cinderbank.ui.plans import Mutation, Plans, missing_permission
 from cinderbank.ui.policies import Edit, Resume, RunNow, Suspend
 from cinderbank.ui.protection import BackUp, Protect
 from cinderbank.ui.rollback import RollBack
 
-DEEDS: Mapping[str, type[Mutation]] = {
+MUTATIONS: Mapping[str, type[Mutation]] = {
     "backup": BackUp,
     "protect": Protect,
     "retry": Retry,
     "cancel": Cancel,
-    "delete": Delete,
+    "delete": DeleteObject,
     "rollback": RollBack,
     "run": RunNow,
     "suspend": Suspend,
@@ -31,11 +31,11 @@ DEEDS: Mapping[str, type[Mutation]] = {
 }
 
 
-class _Asked(ApiModel):
+class _MutationRequest(ApiModel):
     deed: str
 
 
-class _Confirmed(ApiModel):
+class _ConfirmRequest(ApiModel):
     plan: str
 
 
@@ -47,28 +47,30 @@ class Mutations:
 
     def offer(self, request: object) -> Raw:
         """Return the permission that the user lacks, or else suggested values for the form."""
-        mutation, cluster = self._read(request)
-        if denial := refusal(cluster, mutation.rights()):
+        mutation, cluster = self._parse_request(request)
+        if denial := missing_permission(cluster, mutation.rights()):
             return {"refusal": denial}
         return {"values": mutation.suggestions(cluster, self._lists())}
 
     def propose(self, request: object) -> Raw:
         """Return the plan of a mutation. If it is possible, the response has an ID for `confirm`."""
-        mutation, cluster = self._read(request)
-        if denial := refusal(cluster, mutation.rights()):  # with partial permissions, a deletion would stop halfway
+        mutation, cluster = self._parse_request(request)
+        if denial := missing_permission(
+            cluster, mutation.rights()
+        ):  # with partial permissions, a deletion would stop halfway
             raise Forbidden(denial)
         plan = mutation.plan(cluster, self._lists())
-        if isinstance(plan, Problem):
+        if isinstance(plan, ObjectProblem):
             return {"problem": asdict(plan)}
         summary = {"lines": dict(plan.lines), "effect": plan.effect, "warnings": list(dict.fromkeys(plan.warnings))}
         return {"plan": self._plans.keep(plan.start), **summary}
 
     def confirm(self, request: object) -> Raw:
-        return self._plans.start(_Confirmed.read(request, "request").plan)
+        return self._plans.start(_ConfirmRequest.read(request, "request").plan)
 
-    def _read(self, request: object) -> tuple[Mutation, Cluster]:
-        name = _Asked.read(request, "request").deed
-        if name not in DEEDS:
-            raise InvalidSpec(f"request.deed is {shown(name)}; there are: {', '.join(DEEDS)}")
-        mutation = DEEDS[name].read(request, "request")
+    def _parse_request(self, request: object) -> tuple[Mutation, Cluster]:
+        name = _MutationRequest.read(request, "request").deed
+        if name not in MUTATIONS:
+            raise InvalidSpec(f"request.deed is {short_repr(name)}; there are: {', '.join(MUTATIONS)}")
+        mutation = MUTATIONS[name].read(request, "request")
         return mutation, replace(self._cluster, namespace=mutation.namespace)

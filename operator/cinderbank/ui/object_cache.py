@@ -15,29 +15,29 @@ from typing import NamedTuple
 
 from cinderbank import lineage
 from cinderbank.api.kinds import PLURALS
-from cinderbank.api.run_status import ClaimStatus, RunStatus, SourceVolume
+from cinderbank.api.run_status import PvcStatus, RunStatus, SourceVolume
 from cinderbank.api.view import (
     BackupBank,
     BankCheck,
-    Ours,
     RecoveryPoint,
-    Task,
+    ResourceView,
+    TaskView,
     VolumeBackup,
     VolumeRestore,
     or_empty,
-    time_of,
-    typed,
+    parse_time_or_none,
+    view_by_kind,
 )
-from cinderbank.api.volume_backup import ClaimSource
+from cinderbank.api.volume_backup import PvcSource
 from cinderbank.backup.sets import CONSISTENT_TAG
-from cinderbank.bank.catalog.selector import Point, lean
-from cinderbank.client.advice import problems
-from cinderbank.client.catalog.from_cluster import claim_in, point_of
-from cinderbank.client.cluster import NOT_INSTALLED, Cluster, unserved
+from cinderbank.bank.catalog.selector import Point, trim_point
+from cinderbank.client.advice import find_problems
+from cinderbank.client.catalog.from_cluster import point_of, source_pvc_of
+from cinderbank.client.cluster import NOT_INSTALLED, Cluster, unserved_errors
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, SourceGone
 from cinderbank.kube.list_watch import ListWatch
 from cinderbank.kube.objects import Raw
-from cinderbank.kube.paths import collection_path
+from cinderbank.kube.paths import kind_path
 from cinderbank.kube.summaries import child_of
 from cinderbank.policy.volume_selection import POLICY_LABEL
 
@@ -50,7 +50,7 @@ FIRST_ITEMS = 50
 
 
 @dataclass(frozen=True, slots=True)
-class Item:
+class CachedObject:
     """The summary of one object. Times are Unix times. What the object does not say is empty or 0."""
 
     kind: str
@@ -88,19 +88,19 @@ class Item:
 
 def unix_time(value: object) -> float:
     """Return the Unix time of a datetime or a timestamp string, and 0 for anything else."""
-    found = value if isinstance(value, datetime) else time_of(value)
+    found = value if isinstance(value, datetime) else parse_time_or_none(value)
     return found.timestamp() if found else 0
 
 
-def item_of(raw: Raw) -> Item:
+def to_cached_object(raw: Raw) -> CachedObject:
     raw["metadata"].pop("managedFields", None)
-    resource = typed(raw)
+    resource = view_by_kind(raw)
     metadata, ready = resource.metadata, resource.condition("Ready")
-    phase = resource.status.phase if isinstance(resource, Task) else None
+    phase = resource.status.phase if isinstance(resource, TaskView) else None
     is_backup = isinstance(resource, VolumeBackup | RecoveryPoint)
-    is_good = is_backup and ready.status == "True" and not problems(raw)
+    is_good = is_backup and ready.status == "True" and not find_problems(raw)
     point = point_of(raw) if is_backup else None
-    return Item(
+    return CachedObject(
         kind=raw["kind"],
         namespace=metadata.namespace,
         name=metadata.name,
@@ -110,9 +110,9 @@ def item_of(raw: Raw) -> Item:
         created_at=unix_time(metadata.creation_timestamp),
         **_subject_of(resource)._asdict(),
         raw=None if is_good else raw,
-        claim=claim_in(raw),
-        point=point and lean(point),
-        run=(point and lineage.run_of(point.tags, point.backup_name)) or "",
+        claim=source_pvc_of(raw),
+        point=point and trim_point(point),
+        run=(point and lineage.run_id_from_tags(point.tags, point.backup_name)) or "",
     )
 
 
@@ -136,12 +136,12 @@ class _Subject(NamedTuple):
     missed_change: str = ""
 
 
-def _subject_of(resource: Ours) -> _Subject:
+def _subject_of(resource: ResourceView) -> _Subject:
     match resource:
         case VolumeBackup():
-            return _of_backup(resource)
+            return _backup_subject(resource)
         case VolumeRestore():
-            subject, pvc = _of_run(resource.status), resource.spec.target.persistent_volume_claim
+            subject, pvc = _run_subject(resource.status), resource.spec.target.persistent_volume_claim
             return subject._replace(volume_name=subject.volume_name or (pvc.name if pvc else ""))
         case RecoveryPoint(spec=spec, status=status):
             return _Subject(
@@ -164,13 +164,13 @@ def _subject_of(resource: Ours) -> _Subject:
     return _Subject()
 
 
-def _of_run(status: RunStatus) -> _Subject:
+def _run_subject(status: RunStatus) -> _Subject:
     source = or_empty(status.source, SourceVolume)
     return _Subject(
         ended_at=unix_time(status.completed_at),
         snapshot_at=unix_time(status.snapshot_taken_at),
         volume_id=source.id,
-        volume_name=or_empty(status.claim, ClaimStatus).name or source.name,
+        volume_name=or_empty(status.claim, PvcStatus).name or source.name,
         size_gib=source.size_gib,
         site=status.site or "",
         backup_id=status.backup_id or "",
@@ -178,10 +178,10 @@ def _of_run(status: RunStatus) -> _Subject:
     )
 
 
-def _of_backup(backup: VolumeBackup) -> _Subject:
+def _backup_subject(backup: VolumeBackup) -> _Subject:
     """Return the fields of a backup. Until its status names the volume, use its spec and its policy's label."""
-    subject, source, child = _of_run(backup.status), backup.spec.source, child_of(backup.raw)
-    name = subject.volume_name or backup.volume_name or or_empty(source.persistent_volume_claim, ClaimSource).name
+    subject, source, child = _run_subject(backup.status), backup.spec.source, child_of(backup.raw)
+    name = subject.volume_name or backup.volume_name or or_empty(source.persistent_volume_claim, PvcSource).name
     return subject._replace(
         snapshot_at=child.point_at.timestamp() if child else subject.snapshot_at,
         volume_id=subject.volume_id or (child.volume_id if child else ""),
@@ -196,16 +196,16 @@ def _of_backup(backup: VolumeBackup) -> _Subject:
     )
 
 
-class Collection(ListWatch):
+class KindCache(ListWatch):
     """The objects of one kind. One thread runs `follow`; others may read the attributes, and copy `items`."""
 
     def __init__(self, cluster: Cluster, kind: str, *, everywhere: bool) -> None:
-        super().__init__(cluster.api, collection_path(kind, None), WATCH_SECONDS)
+        super().__init__(cluster.api, kind_path(kind, None), WATCH_SECONDS)
         self._namespace = cluster.namespace
         self._wants_everywhere = everywhere
         self.kind = kind
         self.everywhere = everywhere
-        self.items: dict[str, Item] = {}
+        self.items: dict[str, CachedObject] = {}
         self.changes = 0
         self.current_at = 0.0
         """When the items were last known to be current; 0 before the first complete list."""
@@ -226,13 +226,13 @@ class Collection(ListWatch):
 
     def _list_in(self, *, everywhere: bool) -> str:
         """List all objects and return the resourceVersion. Only the first list is visible before it is complete."""
-        self._path = collection_path(self.kind, None if everywhere else self._namespace)
+        self._path = kind_path(self.kind, None if everywhere else self._namespace)
         if not self.current_at and (first := self._api.get(f"{self._path}?limit={FIRST_ITEMS}")):
-            self.items = {raw["metadata"]["uid"]: item_of(raw) for raw in first["items"]}
+            self.items = {raw["metadata"]["uid"]: to_cached_object(raw) for raw in first["items"]}
             self.changes += 1
-        found: dict[str, Item] = {}
+        found: dict[str, CachedObject] = {}
         for page in self._api.pages(self._path):
-            found.update({raw["metadata"]["uid"]: item_of(raw) for raw in page["items"]})
+            found.update({raw["metadata"]["uid"]: to_cached_object(raw) for raw in page["items"]})
             if not self.current_at or not page["metadata"].get("continue"):
                 self.items, self.everywhere, self.error = found, everywhere, None
                 self.changes += 1
@@ -243,7 +243,7 @@ class Collection(ListWatch):
         if change == "DELETED":
             self.items.pop(raw["metadata"]["uid"], None)
         elif change != "BOOKMARK":
-            self.items[raw["metadata"]["uid"]] = item_of(raw)
+            self.items[raw["metadata"]["uid"]] = to_cached_object(raw)
         self.changes += 1
 
     def _on_end(self, error: Exception | None) -> float:
@@ -251,7 +251,7 @@ class Collection(ListWatch):
             self.current_at = time.time()
             return RETRY_SECONDS
         self._version, is_forbidden = None, isinstance(error, Forbidden)
-        self.is_served = self._is_watching or bool(self.items) or not isinstance(error, unserved(self.kind))
+        self.is_served = self._is_watching or bool(self.items) or not isinstance(error, unserved_errors(self.kind))
         if not self.is_served:
             return RETRY_SECONDS + FORBIDDEN_RETRY_SECONDS
         # An expired watch is no outage, and neither is a user who may only list.
@@ -269,20 +269,20 @@ class ObjectCache:
 
     def __init__(self, cluster: Cluster, *, everywhere: bool) -> None:
         self._cluster = cluster
-        self._collections = [Collection(cluster, kind, everywhere=everywhere) for kind in PLURALS]
-        for each in self._collections:
+        self._caches = [KindCache(cluster, kind, everywhere=everywhere) for kind in PLURALS]
+        for each in self._caches:
             threading.Thread(target=each.follow, name=each.kind, daemon=True).start()
 
     @property
     def changes(self) -> int:
-        return sum(each.changes for each in self._collections)
+        return sum(each.changes for each in self._caches)
 
-    def items(self) -> list[Item]:
-        return [item for each in self._collections for item in each.items.copy().values()]
+    def items(self) -> list[CachedObject]:
+        return [item for each in self._caches for item in each.items.copy().values()]
 
     def state(self) -> Raw:
         """Return how complete and how current the cache is."""
-        served = [each for each in self._collections if each.is_served]
+        served = [each for each in self._caches if each.is_served]
         allowed = [each for each in served if not isinstance(each.error, Forbidden)]
         failing = [(each.current_at, error) for each in allowed if (error := each.error)]
         everywhere = any(each.everywhere for each in allowed)
@@ -293,12 +293,14 @@ class ObjectCache:
             "complete": bool(allowed) and all(each.current_at for each in allowed),
             "loading": not failing and not all(each.current_at for each in allowed),
             "objects": sum(len(each.items) for each in allowed),
-            "outage": _outage(failing[0][1]) if failing else None,
+            "outage": _describe_outage(failing[0][1]) if failing else None,
             "currentAt": min((since for since, _ in failing), default=None),
-            "forbidden": list(self._missing_rights(served, allowed, everywhere)),
+            "forbidden": list(self._missing_permissions(served, allowed, everywhere)),
         }
 
-    def _missing_rights(self, served: list[Collection], allowed: list[Collection], everywhere: bool) -> Iterator[str]:
+    def _missing_permissions(
+        self, served: list[KindCache], allowed: list[KindCache], everywhere: bool
+    ) -> Iterator[str]:
         namespace = self._cluster.namespace
         if kinds := ", ".join(PLURALS[each.kind] for each in served if each not in allowed):
             yield (
@@ -309,7 +311,7 @@ class ObjectCache:
             yield f"You may list {kinds} only in namespace {namespace}, so the lists are incomplete."
 
 
-def _outage(error: Exception) -> dict[str, str]:
+def _describe_outage(error: Exception) -> dict[str, str]:
     if isinstance(error, SourceGone) and error.status_code == 404:
         return {"title": "The cinderbank CRDs are not installed.", "detail": NOT_INSTALLED}
     if isinstance(error, AuthRefused):

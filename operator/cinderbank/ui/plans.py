@@ -9,19 +9,19 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from cinderbank.api.kinds import PLURALS
-from cinderbank.client.advice import Problem
-from cinderbank.client.cluster import Cluster, credentials_of, credentials_text, title
+from cinderbank.client.advice import ObjectProblem
+from cinderbank.client.cluster import Cluster, credentials_of, format_credentials, title
 from cinderbank.errors import Forbidden, InvalidSpec, format_names
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.model import GROUP, ApiModel, ObjectName
 from cinderbank.ui.lists import Lists
 
-Right = tuple[str, str]
+KindPermission = tuple[str, str]
 """A verb, and one of our kinds."""
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class MutationPlan:
     lines: Mapping[str, object]
     """By label: a text, a time, or a list of these. The page leaves out what is empty."""
     effect: str
@@ -30,15 +30,15 @@ class Plan:
     warnings: Sequence[str] = ()
 
 
-def done(text: str, view: str = "", search: str = "") -> Raw:
+def done_response(text: str, view: str = "", search: str = "") -> Raw:
     """Return the response to a confirmed plan: a message, and the list to show next."""
     return {"done": text, "view": view, "search": search}
 
 
-def started(runs: Sequence[Raw]) -> Raw:
+def created_response(runs: Sequence[Raw]) -> Raw:
     """Return the response that reports the creation of these backups or restores."""
     search = runs[0]["metadata"]["name"] if len(runs) == 1 else ""
-    return done(f"Created {format_names([title(each) for each in runs])}.", "activity", search)
+    return done_response(f"Created {format_names([title(each) for each in runs])}.", "activity", search)
 
 
 class Mutation(ApiModel):
@@ -47,19 +47,19 @@ class Mutation(ApiModel):
 
     namespace: ObjectName
 
-    def rights(self) -> Sequence[Right]:
+    def rights(self) -> Sequence[KindPermission]:
         raise NotImplementedError
 
     def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:
         """Return the initial values of the form."""
         return {}
 
-    def plan(self, cluster: Cluster, lists: Lists) -> Plan | Problem:
+    def plan(self, cluster: Cluster, lists: Lists) -> MutationPlan | ObjectProblem:
         """Plan the change, without lasting effects. Raises InvalidSpec, SourceGone, and what KubeApi raises."""
         raise NotImplementedError
 
 
-def refusal(cluster: Cluster, rights: Iterable[Right]) -> str:
+def missing_permission(cluster: Cluster, rights: Iterable[KindPermission]) -> str:
     """Return a message about the first of these permissions that the user lacks in the namespace; empty if none."""
     for verb, kind in rights:
         attributes = {"group": GROUP, "resource": PLURALS[kind], "verb": verb, "namespace": cluster.namespace}
@@ -78,14 +78,14 @@ def suggested_credentials(cluster: Cluster, bank: str, backup: str) -> str:
     """Return the cloud credentials of this VolumeBackup, else the default ones; empty if the user must choose."""
     with suppress(InvalidSpec, Forbidden):
         own = credentials_of(cluster.get(VOLUME_BACKUP, backup) or {})
-        return own or credentials_text(cluster.credentials(cluster.bank(bank)))
+        return own or format_credentials(cluster.credentials(cluster.bank(bank)))
     return ""
 
 
 @dataclass(slots=True)
-class _Kept:
+class _StoredPlan:
     start: Callable[[], Raw]
-    answer: Raw | None = None
+    response: Raw | None = None
     lock: threading.Lock = field(default_factory=threading.Lock)
 
 
@@ -93,19 +93,19 @@ class Plans:
     """The plans that were shown. Thread-safe."""
 
     def __init__(self) -> None:
-        self._kept: dict[str, _Kept] = {}
+        self._plans: dict[str, _StoredPlan] = {}
 
     def keep(self, start: Callable[[], Raw], plan_id: str = "") -> str:
         """Store a plan's start function, and return the plan's ID, which is random by default."""
         plan_id = plan_id or secrets.token_hex(16)
-        self._kept[plan_id] = _Kept(start)
+        self._plans[plan_id] = _StoredPlan(start)
         return plan_id
 
     def start(self, plan_id: str) -> Raw:
         """Execute a plan. After a success, only repeat its response. Raises InvalidSpec for an unknown ID."""
-        if (plan := self._kept.get(plan_id)) is None:
+        if (plan := self._plans.get(plan_id)) is None:
             raise InvalidSpec(f"there is no plan {plan_id!r}; show the plan first")
         with plan.lock:
-            if plan.answer is None:
-                plan.answer = plan.start()
-            return plan.answer
+            if plan.response is None:
+                plan.response = plan.start()
+            return plan.response

@@ -7,24 +7,24 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
-from cinderbank.client.cluster import at
-from cinderbank.client.policy.descriptions import labels_text
-from cinderbank.client.policy.specs import labels_in
+from cinderbank.client.cluster import value_at
+from cinderbank.client.policy.descriptions import format_labels
+from cinderbank.client.policy.specs import parse_labels
 from cinderbank.client.policy.updates import with_schedule
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import Raw
-from cinderbank.model import shown
+from cinderbank.model import short_repr
 
-LONGEST_FIELD = 1000
+MAX_FIELD_CHARACTERS = 1000
 
 
-def _count(text: str) -> int | str:
+def _parse_count(text: str) -> int | str:
     """Return the number in `text`, or else the text itself, which the validation of the spec then reports."""
     return int(text) if re.fullmatch("[0-9]{1,9}", text) else text
 
 
-def _names(text: str) -> list[str] | None:
+def _parse_names(text: str) -> list[str] | None:
     return [name for each in text.split(",") if (name := each.strip())] or None
 
 
@@ -33,13 +33,13 @@ _FIELDS: Mapping[str, tuple[str, Callable[[str], object]]] = {
     "timeZone": ("timeZone", str),
     "rpo": ("rpo", str),
     **{
-        f"keep{each}": (f"retention.keep{each}", _count)
+        f"keep{each}": (f"retention.keep{each}", _parse_count)
         for each in ("Last", "Hourly", "Daily", "Weekly", "Monthly", "Yearly")
     },
     "keepWithin": ("retention.keepWithin", str),
-    "labels": ("selector.persistentVolumeClaims", lambda text: {"matchLabels": labels_in(text)}),
-    "volumeNames": ("selector.volumeNames", _names),
-    "volumeIDs": ("selector.volumeIDs", _names),
+    "labels": ("selector.persistentVolumeClaims", lambda text: {"matchLabels": parse_labels(text)}),
+    "volumeNames": ("selector.volumeNames", _parse_names),
+    "volumeIDs": ("selector.volumeIDs", _parse_names),
 }
 """The path of each field in the spec, and the parser of its text."""
 
@@ -48,17 +48,17 @@ def form_of(spec: Raw) -> dict[str, str]:
     """Return the form's texts for a spec. Omit values that would not parse back, such as a volume name with a comma."""
     form = {}
     for name, (path, parse) in _FIELDS.items():
-        text = _text(value := at(spec, path))
+        text = _format_value(value := value_at(spec, path))
         with suppress(InvalidSpec):
-            survives = not text or (parse(text) == value and text.isprintable() and len(text) <= LONGEST_FIELD)
+            survives = not text or (parse(text) == value and text.isprintable() and len(text) <= MAX_FIELD_CHARACTERS)
             if survives and not (path.startswith("selector.") and "group" in spec):
                 form[name] = text
     return form
 
 
-def _text(value: Any) -> str:
+def _format_value(value: Any) -> str:
     if isinstance(value, dict):
-        return labels_text(value.get("matchLabels", {}))
+        return format_labels(value.get("matchLabels", {}))
     return ", ".join(value) if isinstance(value, list) else "" if value is None else str(value)
 
 
@@ -66,20 +66,20 @@ def with_form(spec: Raw, form: Mapping[str, str]) -> Raw:
     """Return the spec with the fields applied that differ from `form_of`. An empty one is unset. Raises InvalidSpec."""
     before = form_of(spec)
     if unknown := form.keys() - before.keys():
-        raise InvalidSpec(f"request.form has the field {shown(min(unknown))}; there are: {', '.join(before)}")
+        raise InvalidSpec(f"request.form has the field {short_repr(min(unknown))}; there are: {', '.join(before)}")
     changed = {name: text.strip() for name, text in form.items() if text != before[name]}
     if "schedule" in changed:
         spec = with_schedule(spec, changed["schedule"])
     for name, text in changed.items():
         path, parse = _FIELDS[name]
-        spec = merged(spec, _nested(path, None))  # old labels must not be merged with the new ones
+        spec = deep_merge(spec, _nest_at_path(path, None))  # old labels must not be merged with the new ones
         if text:
-            spec = merged(spec, _nested(path, parse(text)))
+            spec = deep_merge(spec, _nest_at_path(path, parse(text)))
     if "selector" in spec and not any(value for field, value in spec["selector"].items() if field != "exclude"):
         raise InvalidSpec("the policy would select nothing; give PVC labels, volume names or volume IDs")
     return spec
 
 
-def _nested(path: str, value: object) -> Raw:
+def _nest_at_path(path: str, value: object) -> Raw:
     first, _, rest = path.partition(".")
-    return {first: _nested(rest, value) if rest else value}
+    return {first: _nest_at_path(rest, value) if rest else value}

@@ -10,23 +10,23 @@ from typing import Annotated
 
 from pydantic import Field
 
-from cinderbank.api.view import EPOCH, BackupBank, VolumeBackup, VolumeBackupPolicy, stored
+from cinderbank.api.view import EPOCH, BackupBank, VolumeBackup, VolumeBackupPolicy, raw_json
 from cinderbank.api.volume_backup import ShortName, VolumeBackupSpec
-from cinderbank.api.volume_backup_policy import Keep, VolumeBackupPolicySpec
+from cinderbank.api.volume_backup_policy import KeepCount, VolumeBackupPolicySpec
 from cinderbank.bank.layout import is_uuid
-from cinderbank.client.cluster import Cluster, credentials_named, credentials_of, credentials_text, new, title
+from cinderbank.client.cluster import Cluster, credentials_of, format_credentials, new_object, parse_credentials, title
 from cinderbank.client.creation import create_once, with_name
 from cinderbank.client.policy.descriptions import schedule_in_words
-from cinderbank.client.policy.specs import NIGHTLY, policy_body, policy_spec, selector_of, usual_rpo
+from cinderbank.client.policy.specs import DAILY_SCHEDULE, default_rpo, policy_body, policy_spec, selector_of
 from cinderbank.errors import Forbidden, InvalidSpec
-from cinderbank.kube.client import LIST_CHUNK
+from cinderbank.kube.client import LIST_PAGE_SIZE
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
-from cinderbank.ui.lists import Lists, Volume
-from cinderbank.ui.plans import Mutation, Plan, Right, done, started
-from cinderbank.ui.policies import shown_runs
+from cinderbank.ui.lists import Lists, VolumeSummary
+from cinderbank.ui.plans import KindPermission, Mutation, MutationPlan, created_response, done_response
+from cinderbank.ui.policies import format_next_runs
 
 
-class _OfVolume(Mutation):
+class _VolumeMutation(Mutation):
     volume: Annotated[str, Field(max_length=255)] = ""
     """The id of a volume of the lists, or a name or id that the user has typed."""
     bank: str = ""
@@ -36,14 +36,14 @@ class _OfVolume(Mutation):
         """Suggest bank and credentials, if possible from an object of this volume: its project may be another."""
         bank, credentials = self.bank, ""
         with suppress(InvalidSpec, Forbidden):  # the user has to fill them in
-            known_by = self.known(lists).known_by
+            known_by = self.summary(lists).known_by
             if raw := known_by and cluster.get(*known_by):
                 is_policy = raw["kind"] == VOLUME_BACKUP_POLICY
                 spec = VolumeBackupPolicy(raw).spec.template.spec if is_policy else VolumeBackup(raw).spec
                 return {"bank": spec.bank_ref.name, "credentials": credentials_of(raw)}
             found = cluster.bank(bank)
             bank = BackupBank(found).metadata.name
-            credentials = credentials_text(cluster.credentials(found))
+            credentials = format_credentials(cluster.credentials(found))
         return {"bank": bank, "credentials": credentials}
 
     @property
@@ -51,11 +51,11 @@ class _OfVolume(Mutation):
         """The volume's ID; empty if the user has typed a name."""
         return self.volume.lower() if is_uuid(self.volume.lower()) else ""
 
-    def known(self, lists: Lists) -> Volume:
-        return lists.volumes.get((self.namespace, self.volume_id)) or Volume()
+    def summary(self, lists: Lists) -> VolumeSummary:
+        return lists.volumes.get((self.namespace, self.volume_id)) or VolumeSummary()
 
     def label(self, lists: Lists) -> str:
-        return self.known(lists).name or self.volume
+        return self.summary(lists).name or self.volume
 
     def checked_lines(self, cluster: Cluster, lists: Lists) -> dict[str, object]:
         """Return the plan's common lines. Raises InvalidSpec unless the form names a volume and a writable bank."""
@@ -67,20 +67,25 @@ class _OfVolume(Mutation):
             )
         cluster.require_writable([{"bankRef": {"name": self.bank}}])
         volume = list(dict.fromkeys((self.label(lists), self.volume)))
-        credentials = credentials_text(credentials_named(self.credentials))
-        return {"Volume": volume, "Bank": self.bank, "Cloud": _cloud(cluster, credentials), "Credentials": credentials}
+        credentials = format_credentials(parse_credentials(self.credentials))
+        return {
+            "Volume": volume,
+            "Bank": self.bank,
+            "Cloud": _describe_cloud(cluster, credentials),
+            "Credentials": credentials,
+        }
 
-    def doubts(self, lists: Lists) -> Iterator[str]:
-        if not self.known(lists).known_by:
+    def existence_warnings(self, lists: Lists) -> Iterator[str]:
+        if not self.summary(lists).known_by:
             yield "The web UI does not query the cloud, so only the operator can tell whether this volume exists."
 
 
-def _cloud(cluster: Cluster, credentials: str) -> str:
+def _describe_cloud(cluster: Cluster, credentials: str) -> str:
     """Return cloud, project and region from an earlier backup with these credentials, without reading the Secret."""
     with suppress(Forbidden):
         backups = (
             VolumeBackup(raw)
-            for raw in islice(cluster.all(VOLUME_BACKUP), LIST_CHUNK)
+            for raw in islice(cluster.all(VOLUME_BACKUP), LIST_PAGE_SIZE)
             if credentials_of(raw) == credentials
         )
         clouds = [
@@ -91,62 +96,64 @@ def _cloud(cluster: Cluster, credentials: str) -> str:
     return "not known before the first backup"
 
 
-class BackUp(_OfVolume):
-    def rights(self) -> Sequence[Right]:
+class BackUp(_VolumeMutation):
+    def rights(self) -> Sequence[KindPermission]:
         return [("create", VOLUME_BACKUP)]
 
-    def plan(self, cluster: Cluster, lists: Lists) -> Plan:
-        lines, policies = self.checked_lines(cluster, lists), self.known(lists).policies
+    def plan(self, cluster: Cluster, lists: Lists) -> MutationPlan:
+        lines, policies = self.checked_lines(cluster, lists), self.summary(lists).policies
         # Without the hooks of its policy, the newest backup of a database would be worse than those before it.
         policy = VolumeBackupPolicy(cluster.get(VOLUME_BACKUP_POLICY, policies[0].name) if policies else None)
         spec = {
-            **stored(policy.spec.template.spec),
+            **raw_json(policy.spec.template.spec),
             "source": {"volumeID": self.volume_id} if self.volume_id else {"volumeName": self.volume},
             "bankRef": {"name": self.bank},
-            "cloudCredentialsRef": credentials_named(self.credentials),
+            "cloudCredentialsRef": parse_credentials(self.credentials),
         }
         hooks = VolumeBackupSpec.read(spec, "spec").hooks or ()
         lines |= {"Settings of policy": policy.metadata.name, "Hooks that run": [each.name for each in hooks]}
-        body = with_name(new(VOLUME_BACKUP, self.label(lists), spec, self.known(lists).name))
+        body = with_name(new_object(VOLUME_BACKUP, self.label(lists), spec, self.summary(lists).name))
 
         def start() -> Raw:
-            return started([create_once(cluster, body)])
+            return created_response([create_once(cluster, body)])
 
-        warnings = [*self.doubts(lists)]
-        if any(phase == "running" for _, phase in self.known(lists).attempts):
+        warnings = [*self.existence_warnings(lists)]
+        if any(phase == "running" for _, phase in self.summary(lists).attempts):
             warnings.append("Another backup of this volume has not finished yet.")
-        return Plan(lines, "The volume may stay in use. The backup is kept until you delete it.", start, warnings)
+        return MutationPlan(
+            lines, "The volume may stay in use. The backup is kept until you delete it.", start, warnings
+        )
 
 
-class Protect(_OfVolume):
+class Protect(_VolumeMutation):
     name: ShortName | None = None
-    schedule: str = NIGHTLY
+    schedule: str = DAILY_SCHEDULE
     time_zone: str = "Etc/UTC"
-    keep_daily: Keep = None
-    keep_weekly: Keep = None
-    keep_monthly: Keep = None
+    keep_daily: KeepCount = None
+    keep_weekly: KeepCount = None
+    keep_monthly: KeepCount = None
     at_once: bool = False
     """True if the first run begins now."""
 
-    def rights(self) -> Sequence[Right]:
+    def rights(self) -> Sequence[KindPermission]:
         return [("create", VOLUME_BACKUP_POLICY)]
 
     def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:
-        rules = {"schedule": NIGHTLY, "keepDaily": 7, "keepWeekly": 4, "keepMonthly": 6}
-        return super().suggestions(cluster, lists) | rules | {"name": self.volume and self._name(lists)}
+        rules = {"schedule": DAILY_SCHEDULE, "keepDaily": 7, "keepWeekly": 4, "keepMonthly": 6}
+        return super().suggestions(cluster, lists) | rules | {"name": self.volume and self._policy_name(lists)}
 
-    def _name(self, lists: Lists) -> str:
+    def _policy_name(self, lists: Lists) -> str:
         return self.name or re.sub("[^a-z0-9]+", "-", self.label(lists).lower())[:30].strip("-") or "nightly"
 
-    def plan(self, cluster: Cluster, lists: Lists) -> Plan:
-        lines, name, selector = self.checked_lines(cluster, lists), self._name(lists), self._selector(lists)
+    def plan(self, cluster: Cluster, lists: Lists) -> MutationPlan:
+        lines, name, selector = self.checked_lines(cluster, lists), self._policy_name(lists), self._selector(lists)
         counts = {"Daily": self.keep_daily, "Weekly": self.keep_weekly, "Monthly": self.keep_monthly}
         retention = {f"keep{period}": count for period, count in counts.items() if count is not None}
-        credentials = credentials_named(self.credentials)
+        credentials = parse_credentials(self.credentials)
         spec = policy_spec(selector, self.schedule, self.time_zone, retention, self.bank, credentials)
-        spec |= {"rpo": rpo} if (rpo := usual_rpo(spec)) else {}
+        spec |= {"rpo": rpo} if (rpo := default_rpo(spec)) else {}
         spec |= {"trigger": "first"} if self.at_once else {}
-        runs = shown_runs(spec)
+        runs = format_next_runs(spec)
         exists_error = InvalidSpec(f"namespace {self.namespace} has a policy {name!r} already; choose another name")
         if cluster.get(VOLUME_BACKUP_POLICY, name):
             raise exists_error
@@ -155,10 +162,10 @@ class Protect(_OfVolume):
             created = create_once(cluster, policy_body(name, spec))
             if VolumeBackupPolicySpec.read(created["spec"], "spec") != VolumeBackupPolicySpec.read(spec, "spec"):
                 raise exists_error
-            return done(f"Created {title(created)}.", "policies")
+            return done_response(f"Created {title(created)}.", "policies")
 
         kept = ", ".join(f"{count} {period.lower()}" for period, count in counts.items() if count)
-        volume_name = self.known(lists).cinder_name or self.volume
+        volume_name = self.summary(lists).cinder_name or self.volume
         lines = {"Policy": name, **lines} | {
             "Selects": f"each volume named {volume_name}" if "volumeNames" in selector else "the volume with this ID",
             "Schedule": schedule_in_words(self.schedule),
@@ -167,12 +174,12 @@ class Protect(_OfVolume):
             "RPO": rpo,
         }
         effect = "The policy creates backups and keeps those listed above." + " It deletes the others." * bool(kept)
-        return Plan(lines, effect, start, [*self.doubts(lists), *self._warnings(lists)])
+        return MutationPlan(lines, effect, start, [*self.existence_warnings(lists), *self._warnings(lists)])
 
     def _selector(self, lists: Lists) -> Raw:
         """Return a selector by name, which also matches a restored volume that takes over the name. Use the ID only if
         the name is ambiguous or not known exactly."""
-        name = self.known(lists).cinder_name
+        name = self.summary(lists).cinder_name
         namesakes = sum(
             key[0] == self.namespace and name in (it.name, it.cinder_name) for key, it in lists.volumes.items()
         )
@@ -180,7 +187,7 @@ class Protect(_OfVolume):
         return selector_of([name if is_unique else self.volume], are_patterns=False)
 
     def _warnings(self, lists: Lists) -> Iterator[str]:
-        volume = self.known(lists)
+        volume = self.summary(lists)
         if volume.policies:
             yield f"Policy {volume.policies[0].name} selects this volume already."
         if any(each["claim"] for each in volume.backups):

@@ -6,21 +6,21 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from cinderbank.api.run_status import shown_bytes
-from cinderbank.bank.catalog.name_resolution import SAME_RUN
-from cinderbank.client.advice import Problem
-from cinderbank.client.cluster import Cluster, credentials_named, title
+from cinderbank.api.run_status import format_binary_size
+from cinderbank.bank.catalog.name_resolution import SAME_RUN_WINDOW
+from cinderbank.client.advice import ObjectProblem
+from cinderbank.client.cluster import Cluster, parse_credentials, title
 from cinderbank.client.pvc.plan_rollback_and_undo import plan_rollback_to_backup, require_still_free
-from cinderbank.client.pvc.swaps import ClaimRestore
-from cinderbank.client.restore.dry_run import Planned, quota_warning
+from cinderbank.client.pvc.rollbacks import PvcRestore
+from cinderbank.client.restore.dry_run import PlannedRestore, quota_warning
 from cinderbank.client.restore.plan import start_plan
 from cinderbank.errors import InvalidSpec, SourceGone, format_names
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
-from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
+from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
 from cinderbank.model import ObjectName
-from cinderbank.restore.pvc_state import MOST_MEMBERS
+from cinderbank.restore.pvc_state import MAX_SET_MEMBERS
 from cinderbank.ui.lists import Lists, Row
-from cinderbank.ui.plans import Mutation, Plan, Right, started, suggested_credentials
+from cinderbank.ui.plans import KindPermission, Mutation, MutationPlan, created_response, suggested_credentials
 
 
 class RollBack(Mutation):
@@ -31,39 +31,44 @@ class RollBack(Mutation):
     others: str = ""
     """More PVCs, with spaces or commas between them."""
 
-    def rights(self) -> Sequence[Right]:
+    def rights(self) -> Sequence[KindPermission]:
         return [("create", VOLUME_RESTORE), ("delete", VOLUME_RESTORE)]  # the plan deletes its dry runs
 
     def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:
         """Suggest the credentials, and the other PVCs of a run with hooks: volumes frozen together need each other."""
-        row = self._row(lists)
-        others = sorted(self._run(lists, row).keys() - {self._claim(row)}) if row["consistent"] is not None else []
+        row = self._find_backup(lists)
+        others = (
+            sorted(self._backups_of_run(lists, row).keys() - {self._pvc_name(row)})
+            if row["consistent"] is not None
+            else []
+        )
         return {"credentials": suggested_credentials(cluster, self.bank, row["name"]), "others": " ".join(others)}
 
-    def plan(self, cluster: Cluster, lists: Lists) -> Plan | Problem:
-        row = self._row(lists)
-        pvcs = list(dict.fromkeys((self._claim(row), *self.others.replace(",", " ").split())))
-        if len(pvcs) > MOST_MEMBERS:
-            raise InvalidSpec(f"{len(pvcs)} PVCs are selected, but one rollback supports at most {MOST_MEMBERS}")
-        run = self._run(lists, row)
+    def plan(self, cluster: Cluster, lists: Lists) -> MutationPlan | ObjectProblem:
+        row = self._find_backup(lists)
+        pvcs = list(dict.fromkeys((self._pvc_name(row), *self.others.replace(",", " ").split())))
+        if len(pvcs) > MAX_SET_MEMBERS:
+            raise InvalidSpec(f"{len(pvcs)} PVCs are selected, but one rollback supports at most {MAX_SET_MEMBERS}")
+        run = self._backups_of_run(lists, row)
         newer = lists.warnings.get((self.namespace, self.bank, self.site, self.backup_id), ())
-        plan = plan_rollback_to_backup(cluster, self.backup_id, {it: self._spec(row, it, run) for it in pvcs}, newer)
+        plan = plan_rollback_to_backup(
+            cluster, self.backup_id, {it: self._restore_spec(row, it, run) for it in pvcs}, newer
+        )
         for pvc, problem in plan.problems.items():
             return replace(problem, message=f"PVC {pvc}: {problem.message}")
         first = plan.objects[pvcs[0]]
 
         def start() -> Raw:
             require_still_free(cluster, pvcs, first)
-            return started(list(start_plan(cluster, plan)))
+            return created_response(list(start_plan(cluster, plan)))
 
         lines = {
             "PVCs": [
-                f"{pvc}, now on {ClaimRestore(raw).target.old_volume or 'no volume'}"
-                for pvc, raw in plan.objects.items()
+                f"{pvc}, now on {PvcRestore(raw).target.old_volume or 'no volume'}" for pvc, raw in plan.objects.items()
             ],
             "Cloud": plan.rows[0]["cloud"],
             "Data as of": plan.rows[0]["snapshotAt"],
-            "To transfer": shown_bytes(sum(each["transferBytes"] for each in plan.rows)),
+            "To transfer": format_binary_size(sum(each["transferBytes"] for each in plan.rows)),
             "Pods that restart": format_names(plan.pods or ()) or "none",
             "To undo": f"cinderbank rollback --undo {title(first)} -n {self.namespace}",
         }
@@ -72,42 +77,42 @@ class RollBack(Mutation):
             "The data is restored while the Pods run. Then they restart on the new volumes. The old ones are retained."
             " The first backup of a new volume is a full backup."
         )
-        return Plan(lines, effect, start, list(_warnings(plan.dry_runs, omitted)))
+        return MutationPlan(lines, effect, start, list(_warnings(plan.dry_runs, omitted)))
 
-    def _row(self, lists: Lists) -> Row:
+    def _find_backup(self, lists: Lists) -> Row:
         wanted = self.namespace, self.bank, self.site, self.backup_id
         for row in lists.rows["backups"]:
             if (row["namespace"], row["bank"], row["site"], row["backupID"]) == wanted:
-                if not self._claim(row):
+                if not self._pvc_name(row):
                     raise InvalidSpec(f"backup {self.backup_id} is not a backup of a PVC in namespace {self.namespace}")
                 if row["fault"]:
                     raise InvalidSpec(f"backup {self.backup_id} cannot be used ({row['fault']}); choose another one")
                 return row
         raise SourceGone(f"bank {self.namespace}/{self.bank} shows no backup {self.backup_id!r} of site {self.site!r}")
 
-    def _claim(self, row: Row) -> str:
+    def _pvc_name(self, row: Row) -> str:
         """Return the name of the backup's PVC; empty unless that is in this namespace."""
         namespace, _, name = str(row["claim"]).partition("/")
         return name if namespace == self.namespace else ""
 
-    def _run(self, lists: Lists, row: Row) -> dict[str, Row]:
+    def _backups_of_run(self, lists: Lists, row: Row) -> dict[str, Row]:
         """Return the known PVC backups in the same run as `row`, by PVC name."""
         fields = "namespace", "bank", "site", "run"
         same = (it for it in lists.rows["backups"] if row["run"] and all(it[each] == row[each] for each in fields))
-        return {pvc: each for each in (*same, row) if (pvc := self._claim(each))}
+        return {pvc: each for each in (*same, row) if (pvc := self._pvc_name(each))}
 
-    def _spec(self, row: Row, pvc: str, run: Mapping[str, Row]) -> Raw:
+    def _restore_spec(self, row: Row, pvc: str, run: Mapping[str, Row]) -> Raw:
         if pvc in run and not run[pvc]["fault"]:
             source: Raw = {"backupID": run[pvc]["backupID"], "site": self.site}
         else:  # the catalog may leave it out
-            tags = {CLAIM_NAMESPACE_TAG: self.namespace, CLAIM_NAME_TAG: pvc}
-            until = datetime.fromtimestamp(row["time"], UTC) + SAME_RUN
+            tags = {PVC_NAMESPACE_TAG: self.namespace, PVC_NAME_TAG: pvc}
+            until = datetime.fromtimestamp(row["time"], UTC) + SAME_RUN_WINDOW
             source = {"selector": {"site": self.site, "tags": tags, "asOf": until.isoformat()}}
         bank = {"bankRef": {"name": self.bank}, **source}
-        return {"source": {"bank": bank}, "cloudCredentialsRef": credentials_named(self.credentials)}
+        return {"source": {"bank": bank}, "cloudCredentialsRef": parse_credentials(self.credentials)}
 
 
-def _warnings(plans: Sequence[Planned], omitted: Sequence[str]) -> Iterator[str]:
+def _warnings(plans: Sequence[PlannedRestore], omitted: Sequence[str]) -> Iterator[str]:
     for each in plans:
         yield from each.warnings
     yield from filter(None, [quota_warning(plans)])

@@ -26,7 +26,7 @@ from itertools import chain
 from socketserver import ThreadingTCPServer
 from typing import Any
 
-from cinderbank.api.recovery_point import shown_text
+from cinderbank.api.recovery_point import sanitize_text
 from cinderbank.errors import CinderbankError, InvalidSpec, Retryable
 from cinderbank.ui.downloads import Downloads
 
@@ -49,16 +49,16 @@ HEADERS = {
     "X-Content-Type-Options": "nosniff",
     "Cache-Control": "no-store",
 }
-LONGEST_TEXT = 2000
-DOWNLOAD = "/download/"
-PAUSE_SECONDS = 600
+MAX_TEXT_CHARACTERS = 2000
+DOWNLOAD_PREFIX = "/download/"
+MAX_PAUSE_SECONDS = 600
 """How long a browser may pause a download, which holds the virtual machine."""
 
 _LOOPBACK = re.compile(r"(127\.0\.0\.1|localhost|\[::1\])(:[0-9]+)?")
 """Any port is accepted, because an SSH tunnel may listen on another one."""
 
 
-class Server(ThreadingTCPServer):  # HTTPServer would wait for DNS at its start
+class UiServer(ThreadingTCPServer):  # HTTPServer would wait for DNS at its start
     """Serves POST /api/NAME with the action of that name, and GET /download/TICKET. `announce` gets a link at once, and
     a new one whenever a link was used. Raises InvalidSpec if the port cannot be used."""
 
@@ -97,7 +97,7 @@ class Server(ThreadingTCPServer):  # HTTPServer would wait for DNS at its start
 
 
 class _Handler(BaseHTTPRequestHandler):
-    server: Server
+    server: UiServer
     timeout = 30
 
     def handle(self) -> None:
@@ -112,14 +112,14 @@ class _Handler(BaseHTTPRequestHandler):
             self._send(403, "text/plain", b"Open the link that `cinderbank ui` has printed.")
         elif found := FILES.get(self.path.partition("?")[0]):
             self._send(200, found[1], (files(__package__) / "page" / found[0]).read_bytes())
-        elif self.path.startswith(DOWNLOAD):
-            self._download(self.path.removeprefix(DOWNLOAD))
+        elif self.path.startswith(DOWNLOAD_PREFIX):
+            self._download(self.path.removeprefix(DOWNLOAD_PREFIX))
         else:
             self._send(404, "text/plain", b"There is no such page.")
 
     def do_POST(self) -> None:
-        status, response = self._act()
-        self._send(status, "application/json", json.dumps(_shown(response)).encode())
+        status, response = self._run_action()
+        self._send(status, "application/json", json.dumps(_sanitize(response)).encode())
 
     def _download(self, ticket: str) -> None:
         """Stream a download. After an error, leave the body incomplete, so that the browser reports a failure."""
@@ -128,8 +128,8 @@ class _Handler(BaseHTTPRequestHandler):
             with self.server.downloads.redeemed(ticket) as (download, pieces):
                 first = next(pieces, b"")  # fail before the headers: an empty body cannot be truncated
                 self.protocol_version, has_begun = "HTTP/1.1", True  # 1.0 has no chunks
-                self.connection.settimeout(PAUSE_SECONDS)
-                self._begin(200, download.headers() | {"Connection": "close"})
+                self.connection.settimeout(MAX_PAUSE_SECONDS)
+                self._send_headers(200, download.headers() | {"Connection": "close"})
                 is_chunked = download.size_bytes is None
                 for piece in filter(None, chain([first], pieces)):
                     self.wfile.write(b"%x\r\n%b\r\n" % (len(piece), piece) if is_chunked else piece)
@@ -143,7 +143,7 @@ class _Handler(BaseHTTPRequestHandler):
         host = self.headers.get("Host", "")
         return bool(_LOOPBACK.fullmatch(host)) and self.headers.get("Origin") in (None, f"http://{host}")
 
-    def _act(self) -> tuple[int, object]:
+    def _run_action(self) -> tuple[int, object]:
         length = self.headers.get("Content-Length", "0")
         if not re.fullmatch("[0-9]{1,4}", length):
             return 413, {"error": "A request must be shorter than 10,000 bytes."}
@@ -165,25 +165,25 @@ class _Handler(BaseHTTPRequestHandler):
             return 503 if isinstance(error, Retryable) else 422, {"error": error.message}
 
     def _send(self, status: int, media_type: str, body: bytes) -> None:
-        self._begin(status, {"Content-Type": f"{media_type}; charset=utf-8", "Content-Length": str(len(body))})
+        self._send_headers(status, {"Content-Type": f"{media_type}; charset=utf-8", "Content-Length": str(len(body))})
         self.wfile.write(body)
 
-    def _begin(self, status: int, headers: dict[str, str]) -> None:
+    def _send_headers(self, status: int, headers: dict[str, str]) -> None:
         self.send_response(status)
         for name, value in (HEADERS | headers).items():
             self.send_header(name, value)
         self.end_headers()
 
 
-def _shown(value: object) -> object:
+def _sanitize(value: object) -> object:
     """Prepare a value for JSON. Truncate texts, and replace invisible characters, which could disguise a name."""
     match value:
-        case str() if len(value) > LONGEST_TEXT or not value.isprintable():
-            return shown_text(value.replace("\n", " "), LONGEST_TEXT)
+        case str() if len(value) > MAX_TEXT_CHARACTERS or not value.isprintable():
+            return sanitize_text(value.replace("\n", " "), MAX_TEXT_CHARACTERS)
         case dict():
-            return {name: _shown(each) for name, each in value.items()}
+            return {name: _sanitize(each) for name, each in value.items()}
         case list() | tuple():
-            return [_shown(each) for each in value]
+            return [_sanitize(each) for each in value]
         case datetime():
             return value.timestamp()
     return value

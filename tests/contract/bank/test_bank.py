@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.catalog.listing import SealSizes, count
+from cinderbank.bank.catalog.listing import BackupSizeCache, count_backups
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.bank.verify.store_check import validate
@@ -53,7 +53,7 @@ def test_the_life_of_a_backup(store: ObjectStore) -> None:
     assert bank.delete(SITE, BACKUP)
     assert vars_of(bank.observe(SITE, BACKUP)) == (False, False, False, True)
     left = {row.key for row in store.list_keys("")}
-    assert left == {*redundancy.both(layout.BANK), layout.tomb(SITE, BACKUP)}
+    assert left == {*redundancy.both_keys(layout.BANK), layout.tombstone(SITE, BACKUP)}
 
 
 def vars_of(facts: object) -> tuple[bool, bool, bool, bool]:
@@ -68,7 +68,7 @@ def test_discarding(store: ObjectStore) -> None:
     with pytest.raises(SourceGone):
         bank.seal(SITE, BACKUP, VOLUME)
     left = {row.key for row in store.list_keys("")}
-    assert left == {*redundancy.both(layout.BANK), layout.tomb(SITE, BACKUP)}
+    assert left == {*redundancy.both_keys(layout.BANK), layout.tombstone(SITE, BACKUP)}
 
 
 def test_the_self_test(store: ObjectStore) -> None:
@@ -78,7 +78,7 @@ def test_the_self_test(store: ObjectStore) -> None:
     assert health.capabilities == StoreCapabilities(True, True, True, CONDITIONAL_PUT)
     warnings = () if CONDITIONAL_PUT else ("If-None-Match", "Swift")
     assert all(word in problem for word, problem in zip(warnings, health.problems, strict=True))
-    counted = count(store, SITE, SealSizes())
+    counted = count_backups(store, SITE, BackupSizeCache())
     assert (counted.all_sites, counted.our_site) == (counted.our_site, counted.all_sites)
     assert (counted.all_sites.backups, counted.all_sites.newest) == (2, OTHER_BACKUP)
     assert validate(bank_on(store, read_only=True)).capabilities is None

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.facts import BackupId, JobFailed, JobRunning, TransferFacts, TransferSucceeded
 from cinderbank.jobs.job import TRANSFER, JobAccess
 from cinderbank.jobs.processes import JobProcesses
@@ -104,7 +104,7 @@ def test_a_copy_and_the_next_one_are_whole_without_the_first_bank(
     assert read_all(bank, BACKUP) == CONTENT
     assert read_all(bank, OTHER_BACKUP) == CHANGED
     bank.delete(SITE, BACKUP)
-    report = collect(far.store, SITE, bank.keys, CollectRules(max_delete_percent=100))
+    report = collect(far.store, SITE, bank.keys, GcRules(max_delete_percent=100))
     assert report.refusal is None
     assert read_all(bank, OTHER_BACKUP) == CHANGED
 

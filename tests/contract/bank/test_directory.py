@@ -18,7 +18,7 @@ from contextlib import ExitStack, closing, suppress
 import pytest
 
 from cinderbank import cli
-from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.bank.verify.store_check import validate
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.errors import StoreFull, Unavailable
@@ -238,7 +238,7 @@ def test_collections_beside_backups_lose_nothing(command, tmp_path):
     def collect_often():
         with opened(root) as store:
             for _ in range(20):
-                collect(store, SITE, rules=CollectRules(max_delete_percent=100))
+                collect(store, SITE, rules=GcRules(max_delete_percent=100))
 
     assert [wait() for wait in [forked(write, ids[:4]), forked(write, ids[4:]), forked(collect_often)]] == [0, 0, 0]
     assert "7 ok, 0 damaged" in command("bank check --level full --bank ./bank")

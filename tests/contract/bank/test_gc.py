@@ -14,12 +14,12 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.records import Tombstone
-from cinderbank.bank.maintenance.gc import CollectRules, collect
-from cinderbank.bank.store.interface import ObjectStore, ask_clock
+from cinderbank.bank.maintenance.gc import GcRules, collect
+from cinderbank.bank.store.interface import ObjectStore, probe_clock
 from cinderbank.facts import JobFailed
-from cinderbank.jobs.job import COLLECTION, JobAccess
+from cinderbank.jobs.job import GC, JobAccess
 from cinderbank.jobs.processes import JobProcesses
-from cinderbank.ports.jobs import CollectionEnded, CollectionFacts, CollectionRequest
+from cinderbank.ports.jobs import GcEnded, GcFacts, GcRequest
 from tests.contract.bank.conftest import (
     CONDITIONAL_PUT,
     DIRECTORY,
@@ -38,9 +38,9 @@ NOW_OR_NEVER = timedelta(seconds=-60)
 
 
 def test_the_store_says_when(store: ObjectStore) -> None:
-    first, honours_conditions = ask_clock(store, SITE)
+    first, honours_conditions = probe_clock(store, SITE)
     assert first.tzinfo is not None
-    assert ask_clock(store, SITE)[0] >= first
+    assert probe_clock(store, SITE)[0] >= first
     assert honours_conditions == CONDITIONAL_PUT
     assert list(store.list_keys("")) == []
     if type(store).__name__ != "MemoryStore":
@@ -54,7 +54,7 @@ def test_a_collection_frees_what_no_backup_needs(store: ObjectStore) -> None:
     dead = [layout.chunk(SITE, OTHER_BACKUP, 1, index) for index in range(1010)]
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda key: store.put(key, b"x"), dead))
-    rules = CollectRules(max_delete_percent=100)
+    rules = GcRules(max_delete_percent=100)
     assert collect(store, SITE, rules=rules).freed_objects == 0
     # The first one ends the dead session, the next one frees it.
     rules = replace(rules, dead_after=NOW_OR_NEVER)
@@ -62,7 +62,9 @@ def test_a_collection_frees_what_no_backup_needs(store: ObjectStore) -> None:
     assert (report.broken_sessions, report.kept_dead_sessions) == ((1, 0) if CONDITIONAL_PUT else (0, 1))
     if not CONDITIONAL_PUT:  # only its own site can end it
         assert report.freed_objects == 0 and bank_on(store).discard(SITE, OTHER_BACKUP)
-        assert {row.key for row in store.list_keys("") if OTHER_BACKUP in row.key} == {layout.tomb(SITE, OTHER_BACKUP)}
+        assert {row.key for row in store.list_keys("") if OTHER_BACKUP in row.key} == {
+            layout.tombstone(SITE, OTHER_BACKUP)
+        }
         return
     rules = replace(rules, ended_kept=NOW_OR_NEVER)
     dry = collect(store, SITE, rules=replace(rules, dry_run=True))
@@ -71,7 +73,7 @@ def test_a_collection_frees_what_no_backup_needs(store: ObjectStore) -> None:
     assert report.refusal is None
     assert report.freed_objects >= 1010
     left = {row.key for row in store.list_keys("") if OTHER_BACKUP in row.key}
-    assert left == {layout.seal(SITE, OTHER_BACKUP, VOLUME)}
+    assert left == {layout.commit_record(SITE, OTHER_BACKUP, VOLUME)}
     reader = BackupReader.open(store, SITE, BACKUP)
     for entry in reader.entries():
         if not entry.is_hole:
@@ -87,15 +89,15 @@ def there(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Place]:
 
 def test_the_operators_child_collects(tmp_path: Path, there: Place) -> None:
     bank = back_up(there.store, CONTENT)
-    there.store.put(layout.tomb(SITE, BACKUP), Tombstone(VOLUME).dump())
+    there.store.put(layout.tombstone(SITE, BACKUP), Tombstone(VOLUME).dump())
     ended = threading.Event()
-    processes: JobProcesses[str] = JobProcesses(COLLECTION, tmp_path, 1, lambda key: None, lambda key: ended.set())
+    processes: JobProcesses[str] = JobProcesses(GC, tmp_path, 1, lambda key: None, lambda key: ended.set())
 
-    def run(max_delete_percent: int) -> CollectionFacts:
+    def run(max_delete_percent: int) -> GcFacts:
         ended.clear()
         access = JobAccess(replace(there.access(), bank_id=bank.open().bank_id))
         one = processes.of("one", access)
-        one.start(CollectionRequest(max_delete_percent))
+        one.start(GcRequest(max_delete_percent))
         assert ended.wait(240)
         return one.observe()
 
@@ -103,7 +105,7 @@ def test_the_operators_child_collects(tmp_path: Path, there: Place) -> None:
     assert isinstance(refused, JobFailed)
     assert refused.reason == "DeleteShareExceeded"
     done = run(100)
-    assert isinstance(done, CollectionEnded)
+    assert isinstance(done, GcEnded)
     assert done.complete
     assert done.freed_bytes > 0
     assert not [row for row in there.store.list_keys("") if "/chunks/" in row.key]

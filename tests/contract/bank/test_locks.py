@@ -18,16 +18,16 @@ from minio.xml import unmarshal
 from cinderbank import cli
 from cinderbank.bank import layout
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encode_kek
 from cinderbank.bank.history.point_in_time import PointInTimeStore
-from cinderbank.bank.object_lock.locks import Lock, lock_whole
+from cinderbank.bank.object_lock.locks import LockSetting, lock_entire_backup
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import for_each
-from cinderbank.bank.store.versions import LockMode, Retention
+from cinderbank.bank.store.interface import map_parallel
+from cinderbank.bank.store.versions import LockMode, LockRetention
 from cinderbank.bank.verify.store_check import validate
-from cinderbank.client.diagnostics.s3_permissions import exposure_of, findings
+from cinderbank.client.diagnostics.s3_permissions import exposure_findings, probe_exposure
 from cinderbank.errors import CinderbankError, Forbidden
-from cinderbank.stores.s3.bucket_policy import lifecycle
+from cinderbank.stores.s3.bucket_policy import lifecycle_configuration
 from cinderbank.stores.s3.put_headers import PutOptions
 from cinderbank.stores.s3.store import S3Store
 from tests.contract.bank.conftest import credentials_of, emptied, location_of, nightly, ready, variants
@@ -64,13 +64,13 @@ def test_versions_and_locks(name, is_real):
     moves_times = name == rig_s3.RADOSGW
     bucket = LockedBucket(ready(name)) if is_real else None
     store = bucket.store() if bucket else VersionedMemoryStore(moves_times=moves_times, lists_late=True)
-    short, long = (Retention(LockMode.COMPLIANCE, now() + each * HOUR) for each in (1, 2))
+    short, long = (LockRetention(LockMode.COMPLIANCE, now() + each * HOUR) for each in (1, 2))
     assert store.put_locked("a/k", (b"fir", b"st"), short, if_absent=True)
     [first] = store.list_versions("a/")
     next_second()
     assert store.retain(first, long) and store.retain(first, long)
     assert not store.retain(first, short)
-    assert not store.retain(first, Retention(LockMode.GOVERNANCE, long.until + HOUR))
+    assert not store.retain(first, LockRetention(LockMode.GOVERNANCE, long.until + HOUR))
     assert list(store.list_versions("a/")) == [first]
 
     store.put("a/k", b"wrong")
@@ -102,10 +102,10 @@ def test_a_listing_of_more_than_a_thousand_versions(server):
     """The end of the first page lies among the versions of one key."""
     store = LockedBucket(server).store()
     keys = [layout.chunk(SITE, BACKUP, 1, number) for number in range(340)]
-    for_each(lambda key: store.put(key, key.encode()), keys)
+    map_parallel(lambda key: store.put(key, key.encode()), keys)
     at = max(each.last_modified for each in store.list_versions(""))
     next_second()
-    for_each(lambda key: store.put(key, b"?"), keys)
+    map_parallel(lambda key: store.put(key, b"?"), keys)
     store.delete_many(keys)
     assert [(each.key, each.is_marker) for each in store.list_versions("")] == [
         (key, is_marker) for key in keys for is_marker in (True, False, False)
@@ -118,7 +118,7 @@ def test_a_listing_of_more_than_a_thousand_versions(server):
 @pytest.mark.parametrize(("name", "is_encrypted"), [(rig_s3.MINIO, True), nightly(rig_s3.RADOSGW, False)])
 def test_no_keys_can_take_a_backup_away(name, is_encrypted, tmp_path, monkeypatch, capsys):
     bucket, keys, site, young = aged_bank(ready(name), chunks=6, old=2, young=2, is_encrypted=is_encrypted, seconds=5)
-    (tmp_path / "key").write_bytes(encoded_kek(KEK))
+    (tmp_path / "key").write_bytes(encode_kek(KEK))
     fields = {"site": SITE, **({"keyFiles": tmp_path / "key"} if is_encrypted else {})}
 
     def run(keys, *words, code=0, **more):
@@ -169,7 +169,7 @@ def test_what_the_printed_rights_refuse(server):
         with pytest.raises(S3Error, match="AccessDenied"):
             change()
     if server.server == rig_s3.MINIO:  # radosgw 16.2 ignores the condition
-        assert not store.retain(next(store.list_versions(own)), Retention(LockMode.COMPLIANCE, now() + 100 * DAY))
+        assert not store.retain(next(store.list_versions(own)), LockRetention(LockMode.COMPLIANCE, now() + 100 * DAY))
 
 
 def test_the_printed_lifecycle_rule_is_accepted(server):
@@ -179,7 +179,7 @@ def test_the_printed_lifecycle_rule_is_accepted(server):
         )
         return f"<{name}>{inner}</{name}>"
 
-    bucket, [rule] = LockedBucket(server), lifecycle(PREFIX)["Rules"]
+    bucket, [rule] = LockedBucket(server), lifecycle_configuration(PREFIX)["Rules"]
     bucket.owner.set_bucket_lifecycle(
         bucket.name, unmarshal(LifecycleConfig, xml("LifecycleConfiguration", {"Rule": rule}))
     )
@@ -194,11 +194,11 @@ def test_whether_keys_can_destroy_a_backup(server):
 
     def said(keys, lock):
         store, before = bucket.store(keys), list(bucket.store().list_versions(""))
-        found = findings(exposure_of(bank_on(store, lock=lock), store), "it")
+        found = exposure_findings(probe_exposure(bank_on(store, lock=lock), store), "it")
         assert list(bucket.store().list_versions("")) == before
         return " ".join(f"{each.level}: {each.text}" for each in found)
 
-    least, governance = bucket.keys(), Lock(LockMode.GOVERNANCE, 30)
+    least, governance = bucket.keys(), LockSetting(LockMode.GOVERNANCE, 30)
     safe = said(least, LOCK)
     assert safe.startswith("ok:") and "cannot destroy" in safe and " 30 days" in safe
     assert not any(each in safe for each in ("can destroy", "note:", "warning:", "problem:"))
@@ -215,12 +215,12 @@ def test_whether_keys_can_destroy_a_backup(server):
 def test_whether_keys_can_end_a_lock_in_governance_mode(server):
     bucket = LockedBucket(server)
     for keys, can in ((None, True), (bucket.keys(), server.server == rig_s3.MINIO)):
-        bank = bank_on(store := bucket.store(keys), lock=Lock(LockMode.GOVERNANCE, 30), now=now)
-        [found] = findings(exposure_of(bank, store, writes=True), "it")
+        bank = bank_on(store := bucket.store(keys), lock=LockSetting(LockMode.GOVERNANCE, 30), now=now)
+        [found] = exposure_findings(probe_exposure(bank, store, writes=True), "it")
         assert (found.level, "can remove the lock" in found.text) == ("warning" if can else "ok", can)
         store.put_locked(key := layout.probe(SITE, str(uuid.uuid4())), b"x", lock := LOCK.least(now()))
         for mode in LockMode:
-            assert not store.retain(next(store.list_versions(key)), Retention(mode, now() + HOUR), bypasses=True)
+            assert not store.retain(next(store.list_versions(key)), LockRetention(mode, now() + HOUR), bypasses=True)
         assert store.retention(key) == lock
 
 
@@ -229,7 +229,7 @@ def test_more_days_than_the_policy_allows_fail_and_store_no_chunk_twice():
     bucket = LockedBucket(ready(rig_s3.MINIO))
     site = LockedSite(bucket.store(bucket.keys()), now=now)
     site.back_up()
-    site.options["lock"] = Lock(LockMode.COMPLIANCE, 60)
+    site.options["lock"] = LockSetting(LockMode.COMPLIANCE, 60)
     with pytest.raises(CinderbankError, match=r"fewer days.*bank policy") as refused:
         site.back_up()
     chunks = [each.key for each in site.store.list_versions(layout.folder(SITE, "chunks"))]
@@ -288,7 +288,7 @@ def test_history_and_check_say_what_their_time_misses(server, monkeypatch, capsy
     summary, second_table = run(1, "history").split("`restore --all-volumes` misses it")
     assert deleted in second_table and damaged not in second_table
     assert "Unreadable" in summary.partition("NOT the 1 newer")[2]
-    for each in redundancy.both(layout.manifest(SITE, damaged, hit.volume_id)):
+    for each in redundancy.both_keys(layout.manifest(SITE, damaged, hit.volume_id)):
         store.put(each, b"?")
     assert "do not repair anything" in run(1, "check", "--at", datetime.now(UTC).isoformat())
 
@@ -303,7 +303,7 @@ def test_no_lock_is_claimed_for_a_key_that_was_overwritten_before_it_got_the_new
     site.transfer(made := site.new_id())
     operator = site.bank(lock=LOCK)
     operator.previous(SITE, site.volume_id)  # it keeps the key in memory
-    for key in redundancy.both(*redundancy.names(store, layout.KEYS)):
+    for key in redundancy.both_keys(*redundancy.list_names(store, layout.KEYS)):
         store.put(key, b"?")
     with pytest.raises(CinderbankError, match="overwritten or deleted"):
         operator.seal(SITE, made, site.volume_id)
@@ -313,7 +313,7 @@ def test_a_bucket_without_object_lock_is_refused(s3_store):
     with pytest.raises(CinderbankError, match="S3 Object Lock is not enabled") as refused:
         validate(bank_on(s3_store, lock=LOCK, now=now), 4096)
     assert refused.value.reason == "BankCannotLock"
-    assert "is not versioned" in next(findings(exposure_of(bank_on(s3_store), s3_store), "it")).text
+    assert "is not versioned" in next(exposure_findings(probe_exposure(bank_on(s3_store), s3_store), "it")).text
 
 
 @pytest.mark.nightly
@@ -339,7 +339,7 @@ def test_a_key_is_replaced_without_the_setting(server, rights, caplog):
     assert ("cinderbank bank lock" in caplog.text) == is_refused
     if is_refused:
         reader = BackupReader.open(site.store, SITE, made, keys := site.bank(keks=[new]).keys)
-        lock_whole(site.store, reader.manifest, reader.entries(), reader.lock.retention, keys)
+        lock_entire_backup(site.store, reader.manifest, reader.entries(), reader.lock.retention, keys)
     at = max(each.last_modified for each in site.store.list_versions(""))
     next_second()
     bucket.ravage()

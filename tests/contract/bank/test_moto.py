@@ -10,7 +10,7 @@ import pytest
 from minio import Minio
 from moto.server import ThreadedMotoServer
 
-from cinderbank.bank.store.versions import LockMode, Retention
+from cinderbank.bank.store.versions import LockMode, LockRetention
 from cinderbank.errors import Unsupported
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
@@ -58,5 +58,5 @@ def test_versions_with_the_keys_of_a_role(address, tmp_path):
         marker, first = store.list_versions("")
         assert marker.is_marker and store.bucket_lock().is_enabled and not store.is_unversioned()
         with pytest.raises(Unsupported):
-            store.retain(first, Retention(LockMode.COMPLIANCE, datetime(2100, 1, 1, tzinfo=UTC)))
+            store.retain(first, LockRetention(LockMode.COMPLIANCE, datetime(2100, 1, 1, tzinfo=UTC)))
         assert store.get_version(first, 5) == b"first"

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from cinderbank.bank.metadata.chunk_presence import INSTANT_CLASSES
-from cinderbank.bank.store.interface import Listed, ObjectStore, Peeked, peek
+from cinderbank.bank.store.interface import ListingRow, ObjectStore, PeekResult, peek
 from cinderbank.errors import DataCorrupt
 from tests.contract.bank.conftest import CONDITIONAL_PUT, STORES, variants
 from tests.rig.s3 import MINIO, RADOSGW
@@ -55,7 +55,7 @@ def test_one_winner_among_many_creators(store: ObjectStore) -> None:
 def test_listing_flat_by_delimiter_and_from_a_place(store: ObjectStore) -> None:
     for key in ("p/b/2", "p/a", "p/b/1", "p/c/x/y", "q"):
         store.put(key, key.encode())
-    flat = [Listed("p/a", 3), Listed("p/b/1", 5), Listed("p/b/2", 5), Listed("p/c/x/y", 7)]
+    flat = [ListingRow("p/a", 3), ListingRow("p/b/1", 5), ListingRow("p/b/2", 5), ListingRow("p/c/x/y", 7)]
     assert list(store.list_keys("p/")) == flat
     assert list(store.list_keys("p/", start_after="p/b/1")) == flat[2:]
     assert [row.key for row in store.list_keys("p/b")] == ["p/b/1", "p/b/2"]
@@ -78,6 +78,6 @@ def test_a_new_object_is_of_an_instant_class_and_its_beginning_can_be_read(store
         store.put("k", body)
         [row] = store.list_keys("k")
         assert row.storage_class in INSTANT_CLASSES
-        assert peek(store, row, 40) == Peeked(body[:40])
+        assert peek(store, row, 40) == PeekResult(body[:40])
     store.delete_many(["k"])
     assert peek(store, row, 40) is None

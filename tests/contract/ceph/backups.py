@@ -19,7 +19,7 @@ from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.layout import ulid
 from cinderbank.facts import BackupId, Device, LostRanges, TransferProgress
 from cinderbank.jobs.job import Job, JobAccess
-from cinderbank.jobs.processes import environment, job_command
+from cinderbank.jobs.processes import job_command, job_environment
 from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.jobs import BackupTransfer, CompareTransfer, RestoreTransfer, Transfer
 from cinderbank.stores.config import BankConfig, Directory
@@ -93,7 +93,7 @@ class Backups:
         config = BankConfig(Directory(self.store.path), None, SITE, chunk_bytes=self.chunk_bytes)
         file = self.folder / "job.json"
         file.write_text(Job(request=transfer, access=JobAccess(config)).model_dump_json())
-        variables = {**environment(self.folder), "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
+        variables = {**job_environment(self.folder), "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
         with subprocess.Popen(
             job_command(file), env=variables, stdin=subprocess.PIPE, stdout=subprocess.PIPE
         ) as process:

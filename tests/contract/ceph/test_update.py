@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from cinderbank.facts import Updated
+from cinderbank.facts import StandbyUpdateResult
 from cinderbank.ports.ceph import CEPH_UNUSABLE, RbdVolume
 from cinderbank.ports.jobs import UpdateTransfer
 from cinderbank.transfer.progress import ProgressMeter
@@ -24,7 +24,7 @@ class Standby:
         self.backups, self.volume = backups, volume
         self.next = UpdateTransfer(SITE, backups.last.backup_id, volume.target(), 0, is_untouched=True)
 
-    def update(self, sequence: int) -> Updated:
+    def update(self, sequence: int) -> StandbyUpdateResult:
         """To the last backup."""
         transfer = replace(self.next, backup_id=self.backups.last.backup_id, sequence=sequence)
         done = run_update(transfer, self.backups.bank, ProgressMeter(SIZE, lambda _: None))
@@ -71,7 +71,7 @@ def test_a_direct_write_changes_the_stamp_and_is_repaired(standby: Standby, call
     standby.volume.call(*call)
     repaired = standby.update(2)
     assert (repaired.compared_all, repaired.foreign_bytes) == (True, OBJECT)
-    assert standby.update(3) == Updated(compared_all=False, stamp=repaired.stamp)
+    assert standby.update(3) == StandbyUpdateResult(compared_all=False, stamp=repaired.stamp)
 
 
 @pytest.mark.parametrize("marker", [None, "another-volume 0"])

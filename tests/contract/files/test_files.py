@@ -23,11 +23,11 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.format.crypto import encoded_kek
+from cinderbank.bank.format.crypto import encode_kek
 from cinderbank.errors import DataCorrupt, SourceGone, Unsupported
-from cinderbank.file_restore.archive import as_tar
+from cinderbank.file_restore.archive import stream_tar
 from cinderbank.file_restore.extract import write_tree
-from cinderbank.file_restore.filesystems import opened
+from cinderbank.file_restore.filesystems import open_guest_volume
 from cinderbank.file_restore.guestfish import GuestfishError
 from tests.contract.files.images import LATIN, MANY, NAMES, ODD_FOLDER, SIZE_BYTES, state_of
 from tests.fakes.backups import SITE, bank_on
@@ -80,7 +80,7 @@ def truths(tree, folder):
 @contextmanager
 def volume_of(image, store=None):
     bank = bank_on(store or MemoryStore(), keks=[KEK])
-    with opened(bank, BackupReader.open(bank.store, SITE, back_up_image(bank, image), bank.keys)) as volume:
+    with open_guest_volume(bank, BackupReader.open(bank.store, SITE, back_up_image(bank, image), bank.keys)) as volume:
         yield volume
 
 
@@ -158,7 +158,7 @@ def test_what_was_fsynced_before_the_snapshot_comes_back_exactly(server_disk, tr
     assert (top / "data/hard").samefile(top / "data/plain") and (top / "data/sparse").stat().st_blocks < 64
     assert os.getxattr(top / "data/plain", "user.note") == b"\xffkept"
 
-    archive = b"".join(as_tar(server_disk.members(*server_disk.find(b"/"), b"tar")))
+    archive = b"".join(stream_tar(server_disk.members(*server_disk.find(b"/"), b"tar")))
     subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, check=True)
     assert state_of(tmp_path / "tar") == truths[kind]
 
@@ -205,7 +205,7 @@ def test_no_other_file_system_is_taken_for_one_that_is_lost(tree, folder):
         subprocess.run(["mkfs.ext4", "-qF", "-E", f"offset={mib * MIB}", disk, size], check=True)
     backup_id = back_up_image(bank, disk)
     del store.objects[layout.chunk(SITE, backup_id, 1, 4)]
-    with opened(bank, BackupReader.open(store, SITE, backup_id)) as volume:
+    with open_guest_volume(bank, BackupReader.open(store, SITE, backup_id)) as volume:
         with pytest.raises(DataCorrupt, match="may be missing"):
             volume.mount()
         assert volume.mount("sda1").type == "ext4"
@@ -265,7 +265,7 @@ def test_a_lost_chunk_fails_its_files_and_no_others(tree, folder, tmp_path):
         assert fetch(volume, "small", into / "small").read_text() == "far away"
         archive = bytearray()
         with pytest.raises(DataCorrupt):
-            for piece in as_tar(volume.members(*volume.find(b"all"), b"all")):
+            for piece in stream_tar(volume.members(*volume.find(b"all"), b"all")):
                 archive += piece
     assert os.listdir(into) == ["small"]
     assert subprocess.run(["tar", "-t"], input=archive, capture_output=True).returncode == 2
@@ -285,7 +285,7 @@ def user(tree):
             (home / "source/etc/hostname").write_text(text)
             subprocess.run(["mkfs.ext4", "-qF", "-d", home / "source", empty(home / "image", 64 * MIB)], check=True)
             back_up_image(bank_on(store, keks=[KEK]), home / "image", snapshot_at=now - age, tags=tags)
-        (home / "key").write_bytes(encoded_kek(KEK))
+        (home / "key").write_bytes(encode_kek(KEK))
         (home / "bank.yaml").write_text(f"{server.bank_file}keyFiles: key\n")
         # The cache with the tree may be in root's home, which others cannot enter.
         shutil.copytree(tree.bin, home / "bin")

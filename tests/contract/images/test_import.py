@@ -16,8 +16,9 @@ import pytest
 
 from cinderbank import cli
 from cinderbank.errors import DataCorrupt
-from cinderbank.transfer.content_format import content_format
-from cinderbank.transfer.disk_import.image_formats import HEAD_BYTES, format_of_content
+from cinderbank.transfer.content_format import detect_format as content_format
+from cinderbank.transfer.disk_import.image_formats import HEAD_BYTES
+from cinderbank.transfer.disk_import.image_formats import detect_format as format_of_content
 from cinderbank.transfer.disk_import.local_disk import open_disk
 from tests.contract.images.test_qemu_img import qemu_img
 from tests.fakes.partitioned_disks import DISK_BYTES, EFI, gpt_disk, mbr_disk

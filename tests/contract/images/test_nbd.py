@@ -18,7 +18,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.nbd.server import MOST_CLIENTS, served, uri_of
+from cinderbank.nbd.server import MAX_CLIENTS, nbd_uri, serve_backup
 from tests.fakes.backups import SITE, bank_on
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import CREDENTIALS, serving
@@ -69,21 +69,21 @@ def test_the_backups_of_every_release_are_identical(name, client, folder):
     for (site, backup_id), sha512 in golden.backups.items():
         (folder / "original").write_bytes(content := read_all(golden.store, bank.keys, site=site, backup_id=backup_id))
         assert hashlib.sha512(content).hexdigest() == sha512
-        with served(bank, BackupReader.open(golden.store, site, backup_id, bank.keys), folder / "s", print):
-            assert is_identical(client, uri_of(folder / "s"), folder / "original")
+        with serve_backup(bank, BackupReader.open(golden.store, site, backup_id, bank.keys), folder / "s", print):
+            assert is_identical(client, nbd_uri(folder / "s"), folder / "original")
 
 
 def test_one_client_too_many_is_refused_with_the_reason(folder, caplog):
     golden, greetings = Golden(BANKS[0]), []
     bank, (site, backup_id) = golden.bank(read_only=True), next(iter(golden.backups))
     reader = BackupReader.open(golden.store, site, backup_id, bank.keys)
-    with served(bank, reader, folder / "s", print), ExitStack() as clients:
-        for _ in range(MOST_CLIENTS + 1):
+    with serve_backup(bank, reader, folder / "s", print), ExitStack() as clients:
+        for _ in range(MAX_CLIENTS + 1):
             client = clients.enter_context(socket.socket(socket.AF_UNIX))
             client.connect(str(folder / "s"))
             greetings.append(client.recv(8, socket.MSG_WAITALL))
-    assert greetings == [b"NBDMAGIC"] * MOST_CLIENTS + [b""]
-    assert re.search(rf"WARNING.* {MOST_CLIENTS} .*connections", caplog.text)
+    assert greetings == [b"NBDMAGIC"] * MAX_CLIENTS + [b""]
+    assert re.search(rf"WARNING.* {MAX_CLIENTS} .*connections", caplog.text)
 
 
 @contextmanager

@@ -12,7 +12,7 @@ import pytest
 
 from cinderbank.errors import Unsupported
 from cinderbank.transfer.image_reader import decode_vdi
-from cinderbank.transfer.image_writer import Layout
+from cinderbank.transfer.image_writer import Qcow2Layout
 from tests.fakes.disk_images import cut, joined, qcow2_with
 from tests.stage.required import missing
 
@@ -98,7 +98,7 @@ def test_a_sparse_tebibyte_is_checked(tmp_path: Path) -> None:
     maps = np.zeros(size // chunk, np.uint64)
     maps[::500] = 0b11
     maps[-1] = 1 << 63
-    layout = Layout(size, chunk, maps)
+    layout = Qcow2Layout(size, chunk, maps)
     image = tmp_path / "image"
     with image.open("wb") as file:
         file.writelines(layout.metadata())

@@ -251,8 +251,8 @@ def test_the_pod_of_a_lost_node_is_deleted_by_force(programs: JobPrograms, monke
     programs.run(f"{saying(TransferProgress(4, 2))}\n{BLOCKS}")
     programs.wait(has_progress)
     programs.node.answers = False
-    monkeypatch.setattr("cinderbank.kube.jobs.FORCE_SECONDS", -1.0)
-    monkeypatch.setattr("cinderbank.kube.jobs.END_SECONDS", 120.0)
+    monkeypatch.setattr("cinderbank.kube.jobs.FORCE_AFTER_SECONDS", -1.0)
+    monkeypatch.setattr("cinderbank.kube.jobs.END_WAIT_SECONDS", 120.0)
     programs.forget("one")
     assert programs.found("pods") == []
     programs.node.answers = True
@@ -260,7 +260,7 @@ def test_the_pod_of_a_lost_node_is_deleted_by_force(programs: JobPrograms, monke
 
 
 @pytest.mark.parametrize("kind", [of_jobs.CHECK])
-def test_a_long_result_is_read_from_the_log(programs: JobPrograms, kind: of_jobs.Kind) -> None:
+def test_a_long_result_is_read_from_the_log(programs: JobPrograms, kind: of_jobs.JobKind) -> None:
     ended = CheckEnded(replace(CHECKED, examples=CHECKED.examples * 20), ("x" * 500,) * 10)
     assert len(of_jobs.termination_message(ended)) <= of_jobs.MAX_TERMINATION_MESSAGE_BYTES
     assert programs.outcome(saying(ended), CHECK) == ended

@@ -11,18 +11,18 @@ import pytest
 
 from cinderbank.errors import Conflict, Forbidden
 from cinderbank.facts import VolumeId
-from cinderbank.kube.pvc.client import KubeClaims
+from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.runs.pvc.interface import (
-    ClaimedVolume,
-    Claims,
-    NewClaim,
     NewPersistentVolume,
+    NewPvc,
+    Pvcs,
+    PvcVolume,
     ReclaimPolicy,
     VolumeMode,
-    claimed,
     is_bound,
+    to_pvc_volume,
 )
-from cinderbank.runs.pvc.metadata import ClaimMetadata
+from cinderbank.runs.pvc.metadata import PvcMetadata
 from tests.fakes.claims import NAMESPACE, FakeClaims
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
@@ -38,9 +38,9 @@ VOLUME_ID = VolumeId("0f6cb9ac-5f5e-4b63-8c0e-6cbd1d3c3a01")
 class Bench:
     """One namespace's claims; `wait` lets its time go by."""
 
-    def __init__(self, claims: Claims, namespace: str, clock: FakeClock | None) -> None:
+    def __init__(self, claims: Pvcs, namespace: str, clock: FakeClock | None) -> None:
         self.claims, self.namespace, self._clock = claims, namespace, clock
-        self.wanted = ClaimedVolume("data", f"restored-{namespace}", "by-hand", ("ReadWriteOnce",), VolumeMode.BLOCK)
+        self.wanted = PvcVolume("data", f"restored-{namespace}", "by-hand", ("ReadWriteOnce",), VolumeMode.BLOCK)
 
     def until_bound(self) -> None:
         def is_so() -> bool:
@@ -60,7 +60,7 @@ class Bench:
         return self.claims.create_persistent_volume(wanted)
 
     def create_claim(self) -> str:
-        return self.claims.create_claim(NewClaim(self.wanted, 1, "uid-1"))
+        return self.claims.create_claim(NewPvc(self.wanted, 1, "uid-1"))
 
 
 @pytest.fixture(scope="module")
@@ -70,7 +70,7 @@ def site() -> Site:
     return found
 
 
-def can_have_persistent_volumes(claims: Claims) -> bool:
+def can_have_persistent_volumes(claims: Pvcs) -> bool:
     try:
         claims.find_persistent_volume("nobody-s")
     except Forbidden as error:
@@ -86,7 +86,7 @@ def real_bench(site: Site) -> Iterator[Bench]:
     site.install_persistent_volumes()
     try:
         with site.operator_api() as api:
-            claims = KubeClaims(api, namespace.name, refusal=None)
+            claims = KubePvcs(api, namespace.name, refusal=None)
             until(lambda: can_have_persistent_volumes(claims), 240, "the right to persistent volumes")
             yield Bench(claims, namespace.name, None)
     finally:
@@ -142,19 +142,19 @@ def test_what_is_made_is_found_bound_and_deleted(bench: Bench) -> None:
 
 def test_a_claim_that_names_no_volume_is_bound_to_the_one_reserved_for_it(bench: Bench) -> None:
     claim = replace(bench.wanted, persistent_volume="")
-    uid = bench.claims.create_claim(NewClaim(claim, 1, ""))
+    uid = bench.claims.create_claim(NewPvc(claim, 1, ""))
     bench.create_volume()
     bench.until_bound()
     bench.claims.delete_claim("data", uid)
 
 
 def test_a_claim_is_found_by_its_volume_as_it_was_made(bench: Bench) -> None:
-    bench.wanted = replace(bench.wanted, metadata=ClaimMetadata({"app": "db"}, {"Example.org/owner": "Zoë\n"}))
+    bench.wanted = replace(bench.wanted, metadata=PvcMetadata({"app": "db"}, {"Example.org/owner": "Zoë\n"}))
     bench.create_volume()
     assert bench.claims.find_claim_of(VOLUME_ID) is None
     bench.create_claim()
     bench.until_bound()
     claim, volume = bench.claims.find_claim_of(VOLUME_ID)
-    assert claimed(claim, volume) == bench.wanted
+    assert to_pvc_volume(claim, volume) == bench.wanted
     assert (volume.storage_class, volume.volume_mode) == (claim.storage_class, VolumeMode.BLOCK)
     assert bench.claims.find_claim_of(VolumeId(VOLUME_ID.replace("0", "1"))) is None

@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.errors import Conflict, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import ImageId, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
-from cinderbank.restore.steps import is_about_metadata
+from cinderbank.restore.steps import is_metadata_error
 from tests.contract.openstack.site import Site
 
 TAG = "contract.cinderbank.io/tag"
@@ -249,7 +249,7 @@ class TestVolumeFromImage:
         blank = site.blank_volume()
         with pytest.raises(InvalidSpec) as at_update:
             site.cinder.update_volume(blank, name=f"{site.run}-renamed", metadata=invalid)
-        assert is_about_metadata(at_create.value) and is_about_metadata(at_update.value)
+        assert is_metadata_error(at_create.value) and is_metadata_error(at_update.value)
         assert "app" not in volume_until(site, blank, "available").metadata
 
     def test_an_image_without_data_is_a_conflict(self, site: Site) -> None:

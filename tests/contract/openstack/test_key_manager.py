@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.errors import SourceGone
 from cinderbank.openstack.key_manager import OpenStackKeyManager
-from cinderbank.ports.cloud import KeyManager, Secret
+from cinderbank.ports.cloud import KeyManager, KeyManagerSecret
 from tests.contract.openstack.site import RealSite
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
@@ -17,7 +17,7 @@ from tests.fakes.faults import Faults
 from tests.fakes.key_manager import FakeKeyManager
 from tests.rig.up import up
 
-KEY = Secret(os.urandom(32), "symmetric", "aes", 256)
+KEY = KeyManagerSecret(os.urandom(32), "symmetric", "aes", 256)
 
 
 @pytest.fixture(scope="module")
@@ -64,7 +64,7 @@ def test_gone_is_gone_at_once_and_deleting_again_is_fine(keys: KeyManager, mark:
 
 def test_any_bytes_come_back(keys: KeyManager, mark: str) -> None:
     for payload in (b"\0", bytes(range(256)), os.urandom(10_000)):
-        made = keys.create_secret(mark, Secret(payload, "opaque", "", 0))
+        made = keys.create_secret(mark, KeyManagerSecret(payload, "opaque", "", 0))
         try:
             assert keys.read_secret(made).payload == payload
         finally:

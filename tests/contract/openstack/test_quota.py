@@ -6,7 +6,7 @@ from uuid import uuid4
 import pytest
 
 from cinderbank.errors import OverQuota
-from cinderbank.runs.quota import Need, Part, limited, shortage
+from cinderbank.runs.quota import Allocation, QuotaNeed, find_shortage, free_amounts
 from tests.contract.openstack.site import FakeSite, RealSite, connected
 from tests.rig.openstack.seed import write_clouds
 from tests.stage.required import required_rig
@@ -78,22 +78,24 @@ def test_a_backup_takes_exactly_what_is_calculated_and_gives_it_back(site, sourc
     free = one | {f"{name}_{source.volume_type}": amount for name, amount in one.items()}
     with leave(**free, per_volume_gigabytes=1):
         left = site.cinder.quota_left()
-        assert (limited(left), left.per_volume_gib, left.type_names[""]) == (free, 1, source.volume_type)
-        assert shortage(left, [Need(1, source.volume_type)]) is None
+        assert (free_amounts(left), left.per_volume_gib, left.type_names[""]) == (free, 1, source.volume_type)
+        assert find_shortage(left, [QuotaNeed(1, source.volume_type)]) is None
         volume = clone(site, take_snapshot(site, source))
         left = site.cinder.quota_left()
-        assert (limited(left), left.snapshots_take_gib) == (dict.fromkeys(free, 0), True)
+        assert (free_amounts(left), left.snapshots_take_gib) == (dict.fromkeys(free, 0), True)
         site.cinder.delete_volume(volume.id)
         site.until(site.cinder.quota_left, lambda left: left.volumes == 1)
         site.cinder.delete_snapshot(volume.snapshot_id)
-        site.until(site.cinder.quota_left, lambda left: limited(left) == free)
+        site.until(site.cinder.quota_left, lambda left: free_amounts(left) == free)
 
 
 @pytest.mark.parametrize("name", ["snapshots", "gigabytes", "snapshots_{}", "gigabytes_{}"])
 def test_each_quota_that_refuses_a_snapshot(site, source, leave, name):
     name = name.format(source.volume_type)
     with leave(**{name: 0}):
-        assert shortage(site.cinder.quota_left(), [Need(1, source.volume_type, volume=Part.NONE)]).quotas == {name}
+        assert find_shortage(
+            site.cinder.quota_left(), [QuotaNeed(1, source.volume_type, volume=Allocation.NONE)]
+        ).quotas == {name}
         with pytest.raises(OverQuota):
             take_snapshot(site, source)
 
@@ -102,6 +104,6 @@ def test_each_quota_that_refuses_a_snapshot(site, source, leave, name):
 def test_each_quota_that_refuses_a_volume(site, source, snapshot, leave, name):
     name = name.format(source.volume_type)
     with leave(**{name: 0}):
-        assert shortage(site.cinder.quota_left(), [Need(1, snapshot=Part.NONE)]).quotas == {name}
+        assert find_shortage(site.cinder.quota_left(), [QuotaNeed(1, snapshot=Allocation.NONE)]).quotas == {name}
         with pytest.raises(OverQuota):
             clone(site, snapshot)

@@ -12,8 +12,8 @@ import pytest
 from cinderbank.errors import AuthRefused, Forbidden, InvalidSpec, OverQuota
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
-from cinderbank.openstack.http import Call, refusal
-from cinderbank.restore.image_properties import CINDERS_OWN
+from cinderbank.openstack.http import Call, error_for_response
+from cinderbank.restore.image_properties import ATTACHMENT_KEYS
 from tests.contract.openstack.site import RealSite, connected
 
 
@@ -77,7 +77,7 @@ def test_what_an_attachment_shows_among_the_metadata(real_site: RealSite) -> Non
         )
         assert facts is not None
         assert facts.metadata["attached_mode"] == "rw"
-        assert set(facts.metadata) <= CINDERS_OWN
+        assert set(facts.metadata) <= ATTACHMENT_KEYS
     finally:
         real_site.detach(volume_id)
 
@@ -166,7 +166,7 @@ def test_a_revoked_token_is_renewed_once(real_site: RealSite, clouds_yaml: Path)
 
 def test_what_a_member_may_not_do_is_forbidden(real_site: RealSite) -> None:
     answer = real_site.connection.block_storage.get("/os-services")
-    error = refusal(answer, Call("list", "services"))
+    error = error_for_response(answer, Call("list", "services"))
     assert isinstance(error, Forbidden)
     assert error.request_id
 

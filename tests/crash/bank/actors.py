@@ -19,7 +19,7 @@ from cinderbank.bank.format.index import Geometry, allocation_map
 from cinderbank.bank.format.manifest import SourceHash
 from cinderbank.bank.format.records import BaseRef
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcReport, GcRules, collect
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore
@@ -33,7 +33,7 @@ from tests.fakes.object_store import MemoryStore
 SITES = ("site-a", "site-b")
 CHUNKS = 5
 PART_ENTRIES = 2
-RULES = CollectRules(max_delete_percent=100)
+RULES = GcRules(max_delete_percent=100)
 
 
 class Lost(AssertionError):
@@ -76,9 +76,9 @@ def eight_layers(site: str) -> dict[str, bytes]:
     return store.objects
 
 
-def sealed_backups(store: MemoryStore) -> list[layout.SealKey]:
-    keys = (layout.parse_seal(key) for key in sorted(store.objects))
-    return [key for key in keys if key is not None and b'"OK"' in store.objects[layout.seal(*key)]]
+def sealed_backups(store: MemoryStore) -> list[layout.CommitKey]:
+    keys = (layout.parse_commit_key(key) for key in sorted(store.objects))
+    return [key for key in keys if key is not None and b'"OK"' in store.objects[layout.commit_record(*key)]]
 
 
 @dataclass
@@ -86,9 +86,9 @@ class Invariant:
     """After every step, a sealed backup without a tomb has every object that it needs."""
 
     store: MemoryStore
-    completed: set[layout.SealKey] = field(default_factory=set)
-    deleted: set[layout.SealKey] = field(default_factory=set)
-    _needs: dict[layout.SealKey, set[str]] = field(default_factory=dict)
+    completed: set[layout.CommitKey] = field(default_factory=set)
+    deleted: set[layout.CommitKey] = field(default_factory=set)
+    _needs: dict[layout.CommitKey, set[str]] = field(default_factory=dict)
     _found_right: tuple[object, ...] = ()
 
     def check(self) -> None:
@@ -100,7 +100,7 @@ class Invariant:
     def _check(self) -> None:
         objects = self.store.objects
         for key in sealed_backups(self.store):
-            if layout.tomb(*key.session) in objects:
+            if layout.tombstone(*key.session) in objects:
                 continue
             if key not in self._needs:
                 try:
@@ -111,19 +111,19 @@ class Invariant:
             if missing:
                 raise Lost(f"backup {key.backup_id} has lost {sorted(missing)}")
         for key in self.completed - self.deleted:
-            tomb = layout.tomb(*key.session)
-            if layout.seal(*key) not in objects or tomb in objects:
+            tomb = layout.tombstone(*key.session)
+            if layout.commit_record(*key) not in objects or tomb in objects:
                 raise Lost(f"backup {key.backup_id} was Completed, and is none any more")
 
 
-def needs(store: MemoryStore, key: layout.SealKey) -> set[str]:
+def needs(store: MemoryStore, key: layout.CommitKey) -> set[str]:
     """The keys of all objects that restoring a backup reads, and of their second copies."""
     site, volume, backup_id = key.site, key.volume_id, key.backup_id
     reader = BackupReader.open(store, site, backup_id)
     decisive = [layout.manifest(site, backup_id, volume)]
     for number, part in enumerate(reader.manifest.parts):
         decisive.append(layout.index_part(site, backup_id, volume, part.attempt, number))
-    found = set(redundancy.both(*decisive))
+    found = set(redundancy.both_keys(*decisive))
     for entry in reader.entries():
         if not entry.is_hole:
             found.update(each.key for each in reader.manifest.objects(entry))
@@ -180,7 +180,7 @@ def _store_whole(writer: BackupWriter, content: bytes, lent: Sequence[Iterator[S
             writer.put_chunk(encode_chunk(envelope, index, plain, allocation, key))
 
 
-def restore(store: SteppedStore, memory: MemoryStore, site: str, key: layout.SealKey) -> None:
+def restore(store: SteppedStore, memory: MemoryStore, site: str, key: layout.CommitKey) -> None:
     """A restore whose pin nobody took away finds every byte."""
     bank, reader_id = (bank_on(store, site), str(uuid.uuid5(uuid.NAMESPACE_OID, f"{site} {key.backup_id}")))
     bank.pin(*key.session, reader_id)
@@ -195,6 +195,6 @@ def restore(store: SteppedStore, memory: MemoryStore, site: str, key: layout.Sea
     bank.unpin(reader_id)
 
 
-def collection(store: ObjectStore, site: str, rules: CollectRules = RULES) -> CollectReport:
+def collection(store: ObjectStore, site: str, rules: GcRules = RULES) -> GcReport:
     StoredBank(store, site).open()
     return collect(store, site, rules=rules)

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from cinderbank.bank.store.interface import THREADS
+from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from tests.crash.bank.scheduler import Shuffled
 
 
 @pytest.fixture(autouse=True)
 def shuffled(request: pytest.FixtureRequest) -> Iterator[None]:
     chance = random.Random(request.node.name)
-    before = THREADS.set(lambda _: Shuffled(chance))
+    before = EXECUTOR_FACTORY.set(lambda _: Shuffled(chance))
     yield
-    THREADS.reset(before)
+    EXECUTOR_FACTORY.reset(before)

@@ -142,13 +142,13 @@ class Interleaving:
                 # What it wrote went under its hands: only a session that is over may say so. A late writer can
                 # bring the intent back, but not take the tombstone away.
                 has_intent = layout.intent(site, backup_id) in self.store.objects
-                assert not has_intent or state.has_tomb(self.store, site, backup_id)
+                assert not has_intent or state.has_tombstone(self.store, site, backup_id)
                 return
-            self.invariant.completed.add(layout.SealKey(site, backup_id, VOLUME))
+            self.invariant.completed.add(layout.CommitKey(site, backup_id, VOLUME))
 
         self.scheduler.start("writer", work, pace)
 
-    def _delete(self, store: SteppedStore, key: layout.SealKey) -> None:
+    def _delete(self, store: SteppedStore, key: layout.CommitKey) -> None:
         self.invariant.deleted.add(key)
         bank = bank_on(store, key.site)
         while not bank.delete(*key.session):
@@ -159,11 +159,11 @@ class Interleaving:
         bank = bank_on(store, site)
         with suppress(BrokenInvariant):
             if not bank.observe(site, backup_id).sealed:
-                self.invariant.deleted.add(layout.SealKey(site, backup_id, VOLUME))
+                self.invariant.deleted.add(layout.CommitKey(site, backup_id, VOLUME))
                 while not bank.discard(site, backup_id):
                     pass
 
-    def _restore(self, store: SteppedStore, site: str, key: layout.SealKey) -> None:
+    def _restore(self, store: SteppedStore, site: str, key: layout.CommitKey) -> None:
         restore(store, self.store, site, key)
 
     def _collect(self, store: SteppedStore, site: str) -> None:

@@ -6,10 +6,10 @@ import random
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from cinderbank.bank.data.pack_writer import PackWriter, Patched
+from cinderbank.bank.data.pack_writer import PackWriter, PendingPatch
 from cinderbank.bank.data.patching import patch_for
 from cinderbank.bank.data.writer import BackupWriter, StoredChunk, encode_chunk
-from cinderbank.bank.format.block_hashes import row_of_full
+from cinderbank.bank.format.block_hashes import hash_full_chunk
 from cinderbank.bank.format.chunk import Envelope
 from cinderbank.bank.format.index import allocation_map
 from tests.fakes.backups import CHUNK
@@ -42,8 +42,8 @@ def store_with_patches(writer: BackupWriter, content: bytes, lent: Sequence[Iter
         if base and (old := group.old_row(base)):
             base = replace(base, packs=base.packs[: len(base.packs) - base.merges])
             if (made := patch_for(envelope, index, digest, plain, old, base.objects)) and writer.makes_room(base):
-                group.add_patch(Patched(*made, base, allocation), ())
+                group.add_patch(PendingPatch(*made, base, allocation), ())
                 continue
         stored = writer.store_chunk(encode_chunk(envelope, index, plain, allocation, writer.chunk_key(index)))
-        group.add_with_row(stored, row_of_full(plain, BLOCK))
+        group.add_with_row(stored, hash_full_chunk(plain, BLOCK))
     group.leave()

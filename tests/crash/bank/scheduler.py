@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from cinderbank.bank.store.interface import THREADS, Body, DeleteFailure, Listed, joined
+from cinderbank.bank.store.interface import EXECUTOR_FACTORY, Body, DeleteFailure, ListingRow, join_body
 from cinderbank.errors import CinderbankError, Unavailable
 from tests.fakes.object_store import Crash, MemoryStore
 
@@ -99,7 +99,7 @@ class Scheduler:
         return actor
 
     def _live(self, actor: Actor) -> None:
-        THREADS.set(lambda _: Shuffled(self._order))
+        EXECUTOR_FACTORY.set(lambda _: Shuffled(self._order))
         try:
             actor.outcome = actor.work(SteppedStore(self, actor))
         except Crash:
@@ -194,7 +194,7 @@ class SteppedStore:
         return self._memory.head(key)
 
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
-        body = joined(body)
+        body = join_body(body)
         return bool(self._effect("PUT", key, lambda: self._memory.put(key, body, if_absent)))
 
     def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
@@ -206,7 +206,7 @@ class SteppedStore:
             failures += found
         return failures
 
-    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
         while True:
             self._scheduler.pause(self._actor, "LIST", prefix)
             rows = list(self._memory.list_keys(prefix, delimiter, start_after))

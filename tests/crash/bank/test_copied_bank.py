@@ -10,7 +10,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import BaseRef
-from cinderbank.bank.maintenance.repair import Kind, Repair
+from cinderbank.bank.maintenance.repair import DefectKind, Repair
 from tests.crash.bank.actors import Invariant, collection, sealed_backups, write
 from tests.crash.bank.whole_bank import DAY, PARIS, ROME, WholeBank, copy_of, make
 from tests.fakes.backups import BACKUP as OLD
@@ -84,10 +84,10 @@ def test_another_attempt_that_is_sealed_while_a_bank_comes_back_frees_nothing(ov
     write(twin, SITE, OLD, CONTENT, attempt=2)
     manifest = layout.manifest(SITE, OLD, VOLUME)
     saved = store.objects | {key: body for key, body in twin.objects.items() if "/0002" in key}
-    late = [key for key in saved if NEW in key or "/seals/" in key or key == layout.second(manifest)]
+    late = [key for key in saved if NEW in key or "/seals/" in key or key == layout.second_copy(manifest)]
     store.objects = {key: body for key, body in saved.items() if key not in late} | {manifest: twin.objects[manifest]}
     store.modified = dict.fromkeys(store.objects, store.now)
-    assert [flaw.kind for flaw in Repair(store, None, store.now, mends=True).run()] == [Kind.SEAL]
+    assert [flaw.kind for flaw in Repair(store, None, store.now, mends=True).run()] == [DefectKind.SEAL]
     assert collection(store, SITE).refusal is None
     for key in (*late, manifest):
         if overwrites or key not in store.objects:

@@ -12,7 +12,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, back_up, sample
 from tests.fakes.copies import Pair, chunk_puts, read_all
 from tests.fakes.object_store import Crash, MemoryStore
@@ -87,7 +87,7 @@ def test_killed_at_every_request_of_both_banks(when: str, incremental: bool, enc
             with suppress(Crash):
                 pair.copy(len(CHANGED), OTHER_BACKUP)
             died = has_died()
-        listed = [key.backup_id for key in listing.sealed_keys(pair.target)]
+        listed = [key.backup_id for key in listing.list_backup_keys(pair.target)]
         if OTHER_BACKUP in listed:
             assert pair.read(OTHER_BACKUP) == CHANGED, "what is listed is whole"
         own = layout.session_chunks_prefix(SITE, OTHER_BACKUP)
@@ -110,7 +110,7 @@ def nothing_is_left(pair: Pair, incremental: bool) -> bool:
         for backup_id in (BACKUP, OTHER_BACKUP) if incremental else (OTHER_BACKUP,):
             bank.delete(SITE, backup_id)
         age(store)
-        report = collect(store, SITE, bank.keys, CollectRules(max_delete_percent=100))
+        report = collect(store, SITE, bank.keys, GcRules(max_delete_percent=100))
         assert report.refusal is None
         left = [key for key in store.objects if any(part in key for part in (*ORPHAN, "/intents/"))]
         assert left == []

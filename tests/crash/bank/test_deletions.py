@@ -116,7 +116,7 @@ def test_who_frees_and_outlives_the_tomb_deletes_nothing_that_was_stored_since(
     late = scheduler.start("w", lambda s: write(s, SITE, FIRST, CONTENT, attempt=2))
     scheduler.until(late, "PUT", "/intents/")
     write(store, SITE, FIRST, CONTENT)
-    store.put(layout.tomb(SITE, FIRST), Tombstone(VOLUME).dump())
+    store.put(layout.tombstone(SITE, FIRST), Tombstone(VOLUME).dump())
     slow = scheduler.start("slow", frees)
     scheduler.until(slow, "LIST", f"/chunks/{FIRST}")
     for _ in range(3):

@@ -13,8 +13,8 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import Tombstone
-from cinderbank.bank.maintenance.gc import CollectRules, collect
-from cinderbank.stores.filesystem import TEMPORARY, FilesystemStore
+from cinderbank.bank.maintenance.gc import GcRules, collect
+from cinderbank.stores.filesystem import TEMP_DIRECTORY, FilesystemStore
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample
 from tests.fakes.copies import read_all
 from tests.fakes.system_calls import die_before, forked
@@ -22,7 +22,7 @@ from tests.sweeps import sample_and_all
 
 CONTENT = {BACKUP: sample("trz"), OTHER_BACKUP: sample("rzt", tail=9)}
 AT_ONCE = timedelta(seconds=-60)
-RULES = CollectRules(max_delete_percent=100, dead_after=AT_ONCE, ended_kept=AT_ONCE)
+RULES = GcRules(max_delete_percent=100, dead_after=AT_ONCE, ended_kept=AT_ONCE)
 
 
 def second_backup(store):
@@ -34,7 +34,7 @@ def deletion(store):
 
 
 def tombstone(store):
-    store.put(layout.tomb(SITE, OTHER_BACKUP), Tombstone(VOLUME).dump())
+    store.put(layout.tombstone(SITE, OTHER_BACKUP), Tombstone(VOLUME).dump())
 
 
 def collection(store):
@@ -67,7 +67,7 @@ def test_no_committed_backup_is_lost(tmp_path, before, work, step):
             collection(store)
             collection(store)
             assert all(read_all(bank, each) == CONTENT[each] for each in committed)
-            assert os.listdir(root / TEMPORARY) == []
+            assert os.listdir(root / TEMP_DIRECTORY) == []
         if not code:
             break
     assert number > step

@@ -9,9 +9,9 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import BaseRef, DeletionRecord, Tombstone
-from cinderbank.bank.layout import SealKey
+from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.maintenance import deletion
-from cinderbank.bank.maintenance.gc import CollectReport
+from cinderbank.bank.maintenance.gc import GcReport
 from cinderbank.errors import SourceGone
 from cinderbank.facts import BackupId
 from tests.crash.bank.actors import Invariant, collection, sealed_backups, write
@@ -26,11 +26,11 @@ FIRST = BackupId("01KAPZ5J3VQ6Z0C4M8T2R7W9AA")
 """Sorts before OLD: a page that was read does not show it."""
 CONTENT = b"".join(bytes([n]) * CHUNK for n in (1, 2, 0, 3))
 CHANGED = b"".join(bytes([n]) * CHUNK for n in (1, 9, 0, 3))
-KEY = SealKey(SITE, OLD, VOLUME)
+KEY = CommitKey(SITE, OLD, VOLUME)
 DAY = timedelta(days=1)
 
 
-def base_of(key: SealKey = KEY) -> tuple[BaseRef, ...]:
+def base_of(key: CommitKey = KEY) -> tuple[BaseRef, ...]:
     return (BaseRef(*key),)
 
 
@@ -55,7 +55,7 @@ def frees_later(store: MemoryStore, key: str) -> bool:
     return any(f"/chunks/{session}/" in other for session in over for other in store.objects)
 
 
-def collected_a_month_later(store: MemoryStore, site: str = SITE) -> CollectReport:
+def collected_a_month_later(store: MemoryStore, site: str = SITE) -> GcReport:
     """What died is ended after a day; what it left goes after a month."""
     store.now += 2 * DAY
     assert collection(store, site).refusal is None
@@ -85,7 +85,7 @@ def test_a_kill_at_every_request_leaves_no_orphans_once_collected(with_base: boo
         if writer.done:
             break
         scheduler.kill(writer)
-        sealed = SealKey(SITE, NEW, VOLUME) in sealed_backups(store)
+        sealed = CommitKey(SITE, NEW, VOLUME) in sealed_backups(store)
         assert (bank_on(store).find(NEW) is not None) == sealed
         report = collected_a_month_later(store)
         assert (bank_on(store).find(NEW) is not None) == sealed
@@ -107,7 +107,7 @@ def test_a_collection_that_is_killed_at_every_request_is_finished_by_the_next(st
         bank_on(store).open()
         write(store, SITE, OLD, CONTENT)
         write(store, SITE, NEW, CHANGED, base_of())
-        store.put(layout.tomb(SITE, OLD), Tombstone(VOLUME).dump())
+        store.put(layout.tombstone(SITE, OLD), Tombstone(VOLUME).dump())
         dead = Scheduler(store)
         half = dead.start("w", lambda s: write(s, "site-b", FIRST, CONTENT))
         dead.until(half, "PUT", "manifest")
@@ -150,14 +150,14 @@ def test_a_collection_that_outlived_the_tomb_deletes_what_was_free_and_no_more()
     bank_on(store).open()
     write(store, SITE, OLD, CONTENT)
     write(store, SITE, NEW, CHANGED, base_of())
-    store.put(layout.tomb(SITE, OLD), Tombstone(VOLUME).dump())
+    store.put(layout.tombstone(SITE, OLD), Tombstone(VOLUME).dump())
     scheduler = Scheduler(store)
     frozen = scheduler.start("gc", lambda s: collection(s, SITE))
     scheduler.until(frozen, "DELETE", "chunks")
     for _ in range(2):
         store.now += 31 * DAY
         collection(store, "site-b")
-    write(store, SITE, FIRST, CONTENT, base_of(SealKey(SITE, NEW, VOLUME)))
+    write(store, SITE, FIRST, CONTENT, base_of(CommitKey(SITE, NEW, VOLUME)))
     scheduler.finish(frozen)
     Invariant(store).check()
     assert bank_on(store).find(FIRST) is not None
@@ -206,7 +206,7 @@ def test_two_collections_at_once_lose_nothing(seed: int) -> None:
     bank_on(store).open()
     write(store, SITE, OLD, CONTENT)
     write(store, SITE, NEW, CHANGED, base_of())
-    store.put(layout.tomb(SITE, OLD), Tombstone(VOLUME).dump())
+    store.put(layout.tombstone(SITE, OLD), Tombstone(VOLUME).dump())
     scheduler = Scheduler(store, seed, page_rows=2)
     for site in (SITE, "site-b"):
         scheduler.start("gc", lambda s, site=site: collection(s, site))  # type: ignore[misc]
@@ -251,7 +251,7 @@ def test_a_collection_beside_a_deletion_reports_no_loss(deleted: BackupId, head_
     prepared = MemoryStore()
     bank_on(prepared).open()
     write(prepared, SITE, FIRST, CONTENT)
-    write(prepared, SITE, OLD, CONTENT, base_of(SealKey(SITE, FIRST, VOLUME)))
+    write(prepared, SITE, OLD, CONTENT, base_of(CommitKey(SITE, FIRST, VOLUME)))
     write(prepared, SITE, NEW, CHANGED, base_of())
     deletion.delete(prepared, SITE, FIRST)
     for before in count(stride // 2, stride):

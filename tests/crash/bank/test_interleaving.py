@@ -14,11 +14,11 @@ import pytest
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format import index
 from cinderbank.bank.format.records import BaseRef, DeletionRecord
-from cinderbank.bank.layout import SealKey
+from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.maintenance import references
 from cinderbank.bank.metadata import inventory
-from cinderbank.bank.metadata.inventory import Inventory, read_rolls
-from cinderbank.bank.store.interface import THREADS
+from cinderbank.bank.metadata.inventory import BankInventory, read_deletion_records
+from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from tests.crash.bank.actors import CHUNKS, Invariant, Lost, collection, eight_layers, restore, sealed_backups, write
 from tests.crash.bank.interleaving import Interleaving
 from tests.crash.bank.patched import BLOCK, after_nights
@@ -67,13 +67,13 @@ def test_collections_do_free_something() -> None:
 
 
 def _who_is_live_on_a_roll_is_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
-    read_all = read_rolls
+    read_all = read_deletion_records
 
     def without_live(*where: Any) -> Iterator[tuple[str, DeletionRecord]]:
         for name, roll in read_all(*where):
             yield name, DeletionRecord(frozenset(), roll.over)
 
-    monkeypatch.setattr(inventory, "read_rolls", without_live)
+    monkeypatch.setattr(inventory, "read_deletion_records", without_live)
 
 
 def test_a_collection_that_ignores_who_is_live_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -88,10 +88,10 @@ def test_a_collection_that_ignores_packs_is_caught(monkeypatch: pytest.MonkeyPat
         rows = rows.copy()
         if rows.dtype == index.WIDE_ENTRY_COLUMNS:
             rows["patches"] = 0
-        return index.named_objects(rows, with_hashes=with_hashes)
+        return index.referenced_objects(rows, with_hashes=with_hashes)
 
     schedule = Interleaving(1, has_patches=True)
-    monkeypatch.setattr(references, "named_objects", without_packs)
+    monkeypatch.setattr(references, "referenced_objects", without_packs)
     with pytest.raises(Lost):
         schedule.run()
 
@@ -129,11 +129,11 @@ def test_a_collection_that_ignores_pins_is_caught(monkeypatch: pytest.MonkeyPatc
     bank_on(store).open()
     write(store, SITE, BACKUP, sample("trs"))
     scheduler = Scheduler(store)
-    key = SealKey(SITE, BACKUP, VOLUME)
+    key = CommitKey(SITE, BACKUP, VOLUME)
     reader = scheduler.start("r", lambda s: restore(s, store, "site-b", key))
     scheduler.until(reader, "GET", "/chunks/")
     if ignored:
-        monkeypatch.setattr(Inventory, "pinned", lambda self, volume: set())
+        monkeypatch.setattr(BankInventory, "pinned", lambda self, volume: set())
     bank_on(store).delete(SITE, BACKUP)
     scheduler.run("gc", lambda s: collection(s, SITE))
     if ignored:
@@ -161,7 +161,7 @@ def test_what_an_open_session_has_borrowed_stays() -> None:
 def test_a_schedule_is_the_same_for_the_same_seed() -> None:
     def requests() -> list[str]:
         # The invariant reads packs side by side in this thread. The fixture resets this.
-        THREADS.set(lambda _: Shuffled(Random(0)))
+        EXECUTOR_FACTORY.set(lambda _: Shuffled(Random(0)))
         schedule = Interleaving(3, has_patches=True)
         schedule.run(800)
         # A probe of a store's clock has a random name.

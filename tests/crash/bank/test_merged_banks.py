@@ -7,7 +7,7 @@ import os
 import pytest
 
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
+from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
 from cinderbank.errors import InvalidSpec
 from tests.crash.bank.whole_bank import DAY, DISK, HOME, PARIS, ROME, WholeBank, chunks, numbered
 
@@ -27,12 +27,12 @@ def test_encrypted_backups_of_another_bank_are_no_damage_and_stop_nothing() -> N
         assert ours.collect(PARIS).refusal is None
     assert ours.restore(PARIS, numbered(2)) == chunks("bc")
 
-    found: dict[str, Verdict] = {}
+    found: dict[str, CheckVerdict] = {}
     Checker(
-        ours.bank(PARIS), Plan(Level.FULL), on_verdict=lambda verdict: found.update({verdict.backup_id: verdict})
+        ours.bank(PARIS), CheckPlan(Level.FULL), on_verdict=lambda verdict: found.update({verdict.backup_id: verdict})
     ).run()
-    assert found[numbered(2)].outcome is Outcome.OK
-    assert found[numbered(6)].outcome is Outcome.UNCHECKED
+    assert found[numbered(2)].outcome is CheckOutcome.OK
+    assert found[numbered(6)].outcome is CheckOutcome.UNCHECKED
     with pytest.raises(InvalidSpec, match="They are not lost") as refused:
         ours.restore(ROME, numbered(6))
     assert refused.value.reason == "BankKeyOfAnotherBank"

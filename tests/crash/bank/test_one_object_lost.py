@@ -7,7 +7,7 @@ from itertools import product
 
 import pytest
 
-from cinderbank.bank.format.chunk import Header, Holds
+from cinderbank.bank.format.chunk import EnvelopeKind, Header
 from tests.crash.bank.whole_bank import DAY, PARIS, ROME, WholeBank, copy_of, make
 from tests.fakes.object_store import MemoryStore
 from tests.sweeps import sample_and_all
@@ -46,7 +46,7 @@ def test_no_single_object_decides_over_a_backup(
 ) -> None:
     whole = make(encrypted=encrypted, has_patches=has_patches)
     holds = {Header.parse(body, key).holds for key, body in whole.store.objects.items() if "/chunks/" in key}
-    assert (holds >= {Holds.PATCHES, Holds.BLOCK_HASHES}) == has_patches
+    assert (holds >= {EnvelopeKind.PATCHES, EnvelopeKind.BLOCK_HASHES}) == has_patches
     assert len(whole.contents) == 6
     kinds = {_kind(key) for key in whole.store.objects}
     assert {"intents", "beats", "chunks", "journal", "backups", "seals", "tombs", "rolls"} <= kinds

@@ -18,10 +18,10 @@ from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry, allocation_map
 from cinderbank.bank.format.manifest import SourceHash
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcReport, GcRules, collect
 from cinderbank.bank.metadata.state import read_intent
-from cinderbank.bank.verify.check import Checker, Level, Plan
-from cinderbank.bank.verify.store_check import sign
+from cinderbank.bank.verify.check import Checker, CheckPlan, Level
+from cinderbank.bank.verify.store_check import register_writer
 from cinderbank.facts import BackupId, VolumeId
 from tests.crash.bank.patched import BLOCK, store_with_patches
 from tests.fakes.backups import CHUNK, describe
@@ -32,7 +32,7 @@ DISK, DATA, HOME = (VolumeId(f"{digit * 8}-2222-4333-8444-555555555555") for dig
 READER = "99999999-2222-4333-8444-555555555555"
 PART_ENTRIES = 3
 DAY = timedelta(days=1)
-RULES = CollectRules(max_delete_percent=100)
+RULES = GcRules(max_delete_percent=100)
 
 
 def numbered(number: int) -> BackupId:
@@ -134,7 +134,7 @@ class WholeBank:
             for entry in reader.entries()
         )
 
-    def collect(self, site: str, store: MemoryStore | None = None) -> CollectReport:
+    def collect(self, site: str, store: MemoryStore | None = None) -> GcReport:
         """What the operator of a site does every day, on its own clock."""
         store = store or self.store
         bank = self.bank(site, store)
@@ -160,7 +160,7 @@ def make(*, encrypted: bool = False, has_patches: bool = False) -> WholeBank:
     whole.collect(ROME)  # ends the session that died
     whole.back_up(PARIS, numbered(10), DATA, "000g", ends="half")
     whole.bank(ROME).pin(PARIS, numbered(2), READER)
-    sign(whole.store, ROME, READER)
+    register_writer(whole.store, ROME, READER)
     damaged = sorted(whole.needs[(ROME, numbered(7))])[0]
     body = whole.store.objects.pop(damaged)
     check(whole)
@@ -170,7 +170,7 @@ def make(*, encrypted: bool = False, has_patches: bool = False) -> WholeBank:
 
 def check(whole: WholeBank) -> None:
     bank = whole.bank(ROME)
-    Checker(bank, Plan(Level.EXISTENCE), on_verdict=lambda verdict: None).run()
+    Checker(bank, CheckPlan(Level.EXISTENCE), on_verdict=lambda verdict: None).run()
 
 
 def copy_of(store: MemoryStore) -> MemoryStore:

@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from cinderbank.api.bank_conditions import SITE_SHARED, BankFound, judge_bank, refusal
+from cinderbank.api.bank_conditions import SITE_SHARED, BankValidation, bank_not_ready_error, evaluate_bank
 from cinderbank.bank.verify.store_check import OtherWriters
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, InvalidSpec, Unavailable
 from cinderbank.facts import StoreCapabilities
 
-FOUND = BankFound(bank_id="one")
+FOUND = BankValidation(bank_id="one")
 
 
 def told(conditions: object) -> dict[str, tuple[str, str]]:
@@ -20,14 +20,14 @@ def told(conditions: object) -> dict[str, tuple[str, str]]:
 
 def test_a_good_bank_is_ready() -> None:
     for remembered in (None, "one"):
-        verdict = judge_bank(FOUND, remembered)
+        verdict = evaluate_bank(FOUND, remembered)
         assert verdict.ready
         assert verdict.found == FOUND
         assert told(verdict.conditions) == {"Ready": ("True", "Validated")}
 
 
 def test_another_bank_than_before_stops() -> None:
-    verdict = judge_bank(FOUND, "two")
+    verdict = evaluate_bank(FOUND, "two")
     assert not verdict.ready
     assert verdict.found is None
     assert told(verdict.conditions)["Stalled"] == ("True", "BankIdMismatch")
@@ -36,7 +36,7 @@ def test_another_bank_than_before_stops() -> None:
 def test_a_store_that_lies_stops_the_bank_and_is_told_all_the_same() -> None:
     lying = StoreCapabilities(True, False, True, True)
     looked = replace(FOUND, capabilities=lying, problems=("not listed",))
-    verdict = judge_bank(looked, "one")
+    verdict = evaluate_bank(looked, "one")
     assert not verdict.ready
     assert verdict.found == looked
     assert told(verdict.conditions) == {
@@ -44,7 +44,7 @@ def test_a_store_that_lies_stops_the_bank_and_is_told_all_the_same() -> None:
         "Reconciling": ("False", "BankNotConsistent"),
         "Stalled": ("True", "BankNotConsistent"),
     }
-    assert judge_bank(replace(FOUND, capabilities=replace(lying, list_after_write=True)), "one").ready
+    assert evaluate_bank(replace(FOUND, capabilities=replace(lying, list_after_write=True)), "one").ready
 
 
 OTHER = ("7b1c0f7e-0000-4000-8000-000000000001",)
@@ -66,7 +66,7 @@ def test_two_sites_of_one_name_are_told_and_nothing_stops(
     beside: tuple[str, ...], lately: tuple[str, ...], told: bool, shared: bool
 ) -> None:
     looked = replace(FOUND, others=OtherWriters(beside, lately))
-    verdict = judge_bank(looked, "one", told)
+    verdict = evaluate_bank(looked, "one", told)
     assert verdict.ready
     conditions = {c.type: c for c in verdict.conditions}
     assert (SITE_SHARED in conditions) == shared
@@ -86,7 +86,7 @@ def test_two_sites_of_one_name_are_told_and_nothing_stops(
     ],
 )
 def test_an_error_says_who_must_act(error: CinderbankError, second: str) -> None:
-    conditions = told(judge_bank(error, "one").conditions)
+    conditions = told(evaluate_bank(error, "one").conditions)
     assert conditions["Ready"] == ("False", error.reason)
     assert {name for name, (status, _) in conditions.items() if status == "True"} == {second}
 
@@ -109,7 +109,7 @@ TROUBLE = ("BucketNotFound", "there is no bucket x")
 def test_who_may_use_a_bank(
     bank_id: str | None, not_ready: tuple[str, str] | None, stalled: bool, deleting: bool, reason: str | None
 ) -> None:
-    refused = refusal("ns/main", bank_id=bank_id, not_ready=not_ready, stalled=stalled, deleting=deleting)
+    refused = bank_not_ready_error("ns/main", bank_id=bank_id, not_ready=not_ready, stalled=stalled, deleting=deleting)
     assert (refused.reason if refused else None) == reason
     if refused is not None:
         assert "ns/main" in refused.message

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from cinderbank.api.crds import crd, render_all, render_reference, schema_hash
+from cinderbank.api.crds import build_crd, render_crds, render_reference, schema_hash
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.volume_backup import VOLUME_BACKUP
 from cinderbank.cli import main
@@ -36,7 +36,7 @@ def schemas(schema: Schema, path: str) -> Iterator[tuple[str, Schema]]:
 
 
 def root(resource: Any) -> Schema:
-    found: Schema = crd(resource)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
+    found: Schema = build_crd(resource)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
     return found
 
 
@@ -62,7 +62,7 @@ def test_check_tells_a_stale_file(tmp_path: Path, capsys: pytest.CaptureFixture[
 
 def test_without_options_all_are_printed(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["crds"]) == 0
-    assert capsys.readouterr().out == "".join(render_all().values())
+    assert capsys.readouterr().out == "".join(render_crds().values())
 
 
 def test_every_schema_is_one_that_kubernetes_takes() -> None:
@@ -120,7 +120,7 @@ def test_an_unseen_object_is_not_ready() -> None:
 
 
 def test_every_kind_is_reachable_by_short_name_and_category() -> None:
-    names = {resource.kind: crd(resource)["spec"]["names"] for resource in RESOURCES}
+    names = {resource.kind: build_crd(resource)["spec"]["names"] for resource in RESOURCES}
     assert {kind: found["shortNames"] for kind, found in names.items()} == {
         "VolumeBackup": ["vbk"],
         "VolumeRestore": ["vrs"],
@@ -136,7 +136,9 @@ def test_every_kind_is_reachable_by_short_name_and_category() -> None:
 
 def test_the_hash_is_of_the_schema() -> None:
     assert len({schema_hash(resource) for resource in RESOURCES}) == len(RESOURCES)
-    assert crd(VOLUME_BACKUP)["metadata"]["annotations"]["cinderbank.io/schema-hash"] == schema_hash(VOLUME_BACKUP)
+    assert build_crd(VOLUME_BACKUP)["metadata"]["annotations"]["cinderbank.io/schema-hash"] == schema_hash(
+        VOLUME_BACKUP
+    )
 
 
 def test_the_reference_names_every_field() -> None:

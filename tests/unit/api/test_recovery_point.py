@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cinderbank.api.recovery_point import PointState, Present, plan, point_name
+from cinderbank.api.recovery_point import ExistingPoint, PointState, plan_catalog_sync, point_name
 from cinderbank.facts import BackupId, PointKey, VolumeId
 
 BANK = "main"
@@ -23,8 +23,8 @@ KEYS = st.builds(
 )
 
 
-def point(key: PointKey, state: PointState = PointState.READABLE) -> Present:
-    return Present(point_name(BANK, key), "uid", True, key, state, NOW)
+def point(key: PointKey, state: PointState = PointState.READABLE) -> ExistingPoint:
+    return ExistingPoint(point_name(BANK, key), "uid", True, key, state, NOW)
 
 
 def test_what_is_being_deleted_is_left_alone() -> None:
@@ -32,11 +32,11 @@ def test_what_is_being_deleted_is_left_alone() -> None:
     volume = VolumeId("11111111-2222-4333-8444-555555555555")
     keys = [PointKey("a", BackupId(f"0{number:025d}"), volume) for number in range(3)]
     present = [replace(point(key, PointState.UNSEEN), deleting=True) for key in keys]
-    assert plan(BANK, keys[:1], present, frozenset()) == plan(BANK, [], [], frozenset())
+    assert plan_catalog_sync(BANK, keys[:1], present, frozenset()) == plan_catalog_sync(BANK, [], [], frozenset())
 
 
 @st.composite
-def worlds(draw: st.DrawFn) -> tuple[list[PointKey], list[Present], frozenset[PointKey]]:
+def worlds(draw: st.DrawFn) -> tuple[list[PointKey], list[ExistingPoint], frozenset[PointKey]]:
     """What is wanted, what is there, and what is damaged; all of it overlapping."""
     keys = draw(st.lists(KEYS, unique=True, max_size=8))
     wanted = draw(st.lists(st.sampled_from(keys), unique=True)) if keys else []
@@ -57,10 +57,10 @@ def worlds(draw: st.DrawFn) -> tuple[list[PointKey], list[Present], frozenset[Po
 
 @given(worlds())
 def test_carried_out_it_leaves_what_is_wanted_and_touches_nothing_else(
-    world: tuple[list[PointKey], list[Present], frozenset[PointKey]],
+    world: tuple[list[PointKey], list[ExistingPoint], frozenset[PointKey]],
 ) -> None:
     wanted, present, damaged = world
-    made = plan(BANK, wanted, present, damaged)
+    made = plan_catalog_sync(BANK, wanted, present, damaged)
     assert all(each.ours for each in made.delete)
     assert all(each.ours for each, _ in made.outdated + made.unreadable)
     after = {each.name: each for each in present if each not in made.delete}
@@ -82,7 +82,7 @@ def test_carried_out_it_leaves_what_is_wanted_and_touches_nothing_else(
     mirrored = {name for name, each in after.items() if each.ours}
     assert mirrored <= expected
     assert expected - mirrored <= not_chosen
-    again = plan(BANK, [k for k in wanted if point_name(BANK, k) in after], after.values(), damaged)
+    again = plan_catalog_sync(BANK, [k for k in wanted if point_name(BANK, k) in after], after.values(), damaged)
     assert (again.delete, again.create, again.outdated, again.unreadable) == ((), (), (), ())
     assert again.kept == len(mirrored)
     assert made.taken == len({point_name(BANK, key) for key in wanted} & not_ours)
@@ -107,8 +107,8 @@ def test_the_name_stays_what_it_was() -> None:
 
 def test_the_newest_come_first_and_what_was_looked_at_longest_ago() -> None:
     keys = [PointKey("a", BackupId(f"{n:026d}"), VolumeId("v")) for n in range(4)]
-    made = plan(BANK, [keys[3], keys[2]], [], frozenset())
+    made = plan_catalog_sync(BANK, [keys[3], keys[2]], [], frozenset())
     assert [key for _, key in made.create] == [keys[3], keys[2]]
     old, never = point(keys[0], PointState.UNREADABLE), point(keys[1], PointState.UNREADABLE)
-    made = plan(BANK, keys, [old, replace(never, read_at=None)], frozenset())
+    made = plan_catalog_sync(BANK, keys, [old, replace(never, read_at=None)], frozenset())
     assert [key for _, key in made.unreadable] == [keys[1], keys[0]]

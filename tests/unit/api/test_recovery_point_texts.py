@@ -12,10 +12,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cinderbank.api.backup_bank import Catalog
-from cinderbank.api.recovery_point import RecoveryPointStatus, labels_of, shown_tags, shown_text, status_of
+from cinderbank.api.backup_bank import CatalogSpec
+from cinderbank.api.recovery_point import RecoveryPointStatus, point_labels, point_status, sanitize_tags, sanitize_text
 from cinderbank.facts import PointKey, VolumeId
-from cinderbank.ports.bank import Choice, Described, Unreadable
+from cinderbank.ports.bank import CatalogFilter, ReadableBackup, UnreadableBackup
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, describe
 
 ABOUT = describe(b"x" * 5000)
@@ -28,13 +28,13 @@ HOSTILE = st.text(max_size=300) | st.sampled_from(
 @given(HOSTILE, HOSTILE, st.dictionaries(HOSTILE, HOSTILE, max_size=40))
 def test_any_text_is_bounded_and_harmless(name: str, description: str, tags: dict[str, str]) -> None:
     about = replace(ABOUT, volume_name=name, description=description, tags=tags)
-    status = status_of(Described(about, False), False, None, 1, NOW)
+    status = point_status(ReadableBackup(about, False), False, None, 1, NOW)
     text = json.dumps(status, ensure_ascii=False)
     assert len(text.encode()) < 25 << 10
     assert not any(unicodedata.category(each)[0] == "C" for each in text)
     assert len(status.get("tags", {})) <= 32
     RecoveryPointStatus.read(status, "status")
-    labels = labels_of("main", KEY, Described(about, False))
+    labels = point_labels("main", KEY, ReadableBackup(about, False))
     assert set(labels) <= {
         f"cinderbank.io/{what}" for what in ("bank", "site", "volume-id", "backup-id", "volume-name")
     }
@@ -43,15 +43,15 @@ def test_any_text_is_bounded_and_harmless(name: str, description: str, tags: dic
 
 def test_what_a_backup_may_be_given_is_shown_as_it_is() -> None:
     tags = {f"{n:02d}{'ä' * 61}": "ö" * 65 for n in range(32)}
-    assert shown_tags(tags) == tags
-    assert list(shown_tags(dict.fromkeys(tags, "ö" * 255))) == list(tags)[:12]
-    assert shown_text("größer, 日本語 🙂", 255) == "größer, 日本語 🙂"
-    assert shown_text("x" * 256, 255) == "x" * 254 + "…"
-    assert shown_text("a\u202eb\u2028c", 255) == "a\ufffdb\ufffdc"
+    assert sanitize_tags(tags) == tags
+    assert list(sanitize_tags(dict.fromkeys(tags, "ö" * 255))) == list(tags)[:12]
+    assert sanitize_text("größer, 日本語 🙂", 255) == "größer, 日本語 🙂"
+    assert sanitize_text("x" * 256, 255) == "x" * 254 + "…"
+    assert sanitize_text("a\u202eb\u2028c", 255) == "a\ufffdb\ufffdc"
 
 
 def test_a_status_tells_what_one_chooses_by() -> None:
-    status = status_of(Described(ABOUT, True), False, None, 1, NOW)
+    status = point_status(ReadableBackup(ABOUT, True), False, None, 1, NOW)
     [ready] = status["conditions"]
     assert (ready["type"], ready["status"], ready["reason"]) == ("Ready", "True", "Mirrored")
     assert status["volumeName"] == "db"
@@ -59,34 +59,39 @@ def test_a_status_tells_what_one_chooses_by() -> None:
     assert status["snapshotTime"] == "2026-11-22T20:00:00Z"
     assert (status["sizeGiB"], status["sizeBytes"], status["encrypted"]) == (1, 5000, True)
     assert status["tags"] == {"kind": "full"}
-    assert labels_of("main", KEY, Described(ABOUT, True))["cinderbank.io/volume-name"] == "db"
+    assert point_labels("main", KEY, ReadableBackup(ABOUT, True))["cinderbank.io/volume-name"] == "db"
 
 
 @pytest.mark.parametrize(
     ("found", "degraded", "reason"),
-    [(Described(ABOUT, False), True, "DamageFound"), (Unreadable("BankKeyMissing", "no key"), False, "BankKeyMissing")],
+    [
+        (ReadableBackup(ABOUT, False), True, "DamageFound"),
+        (UnreadableBackup("BankKeyMissing", "no key"), False, "BankKeyMissing"),
+    ],
 )
-def test_what_can_not_be_restored_is_stalled(found: Described | Unreadable, degraded: bool, reason: str) -> None:
+def test_what_can_not_be_restored_is_stalled(
+    found: ReadableBackup | UnreadableBackup, degraded: bool, reason: str
+) -> None:
     """kstatus: Failed, not in progress for ever."""
-    first = status_of(found, degraded, None, 1, NOW)
+    first = point_status(found, degraded, None, 1, NOW)
     found_conditions = {each["type"]: (each["status"], each["reason"]) for each in first["conditions"]}
     assert found_conditions == {"Ready": ("False", reason), "Stalled": ("True", reason)}
-    later = status_of(found, degraded, first["conditions"], 1, datetime(2027, 1, 1, tzinfo=UTC))
+    later = point_status(found, degraded, first["conditions"], 1, datetime(2027, 1, 1, tzinfo=UTC))
     assert [each["lastTransitionTime"] for each in later["conditions"]] == ["2026-11-22T20:00:00Z"] * 2
 
 
 def test_the_spec_becomes_a_choice() -> None:
-    spec = Catalog.read(
+    spec = CatalogSpec.read(
         {"maxEntries": 5, "selector": {"sites": ["b"], "volumeIDs": [VOLUME.upper()], "maxAge": "24h"}}, "spec.catalog"
     )
     since = datetime(2026, 11, 21, 20, tzinfo=UTC)
-    assert spec.to_choice(NOW) == Choice(5, frozenset("b"), frozenset({VolumeId(VOLUME)}), since)
-    assert Catalog().to_choice(NOW) == Choice(1000)
+    assert spec.to_choice(NOW) == CatalogFilter(5, frozenset("b"), frozenset({VolumeId(VOLUME)}), since)
+    assert CatalogSpec().to_choice(NOW) == CatalogFilter(1000)
 
 
 def test_the_description_of_a_server_is_harmless_or_left_out() -> None:
     def shown(text: str) -> Any:
-        return status_of(Described(replace(ABOUT, server=text), False), False, None, 1, NOW).get("server")
+        return point_status(ReadableBackup(replace(ABOUT, server=text), False), False, None, 1, NOW).get("server")
 
     good = {"id": "s", "name": "\x1b[2Jdb", "setID": "one", "volumes": [{"volumeID": VOLUME}]}
     assert shown(json.dumps(good))["name"] == "\ufffd[2Jdb"

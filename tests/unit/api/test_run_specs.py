@@ -15,10 +15,10 @@ from cinderbank.backup.steps import BackupRequest, DeletionPolicy, Incremental
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, BackupSelector, VolumeId
 from cinderbank.model import camel_case, parse_duration
-from cinderbank.restore.placement import Wanted
-from cinderbank.restore.steps import ClaimRequest, OnDelete, RestoreRequest
+from cinderbank.restore.placement import PlacementRequest
+from cinderbank.restore.steps import OnDelete, PvcRequest, RestoreRequest
 from cinderbank.runs.pvc.interface import ReclaimPolicy, VolumeMode
-from cinderbank.runs.state import Timeouts, Transport
+from cinderbank.runs.state import RunTimeouts, Transport
 
 VOLUME = "0f6c2d7e-6d3e-4a52-9d6c-0a4e5b1f7c11"
 BACKUP = BackupId("01JD0000000000000000000000")
@@ -66,7 +66,7 @@ def test_a_full_backup() -> None:
         deletion_policy=DeletionPolicy.DELETE,
         cancel=True,
         hold=True,
-        timeouts=Timeouts(
+        timeouts=RunTimeouts(
             snapshot=timedelta(seconds=90), clone=timedelta(minutes=90), no_progress=timedelta(minutes=5)
         ),
         incremental=Incremental.FULL,
@@ -78,7 +78,7 @@ def test_a_full_backup() -> None:
 
 def test_the_schema_s_defaults_are_the_engine_s() -> None:
     request = VolumeBackupSpec.read(backup(), "spec").to_request("x")
-    assert request.timeouts == Timeouts()
+    assert request.timeouts == RunTimeouts()
     assert request.retry_limit == BackupRequest(None, "x", "x").retry_limit
 
 
@@ -89,7 +89,7 @@ def test_ids_are_lower_case_as_cinder_writes_them() -> None:
 
 def test_the_least_restore() -> None:
     spec = VolumeRestoreSpec.read(restore(), "spec")
-    wanted = Wanted(None, None, {}, {})
+    wanted = PlacementRequest(None, None, {}, {})
     assert spec.to_request(BACKUP, "main") == RestoreRequest(
         backup_id=BACKUP, volume_name="", wanted=wanted, bank_name="main"
     )
@@ -127,16 +127,16 @@ def test_a_full_restore() -> None:
         backup_id=BACKUP,
         volume_name="n",
         description="",
-        wanted=Wanted("ssd", "z", {"ssd": "nvme"}, {"a": "b"}),
+        wanted=PlacementRequest("ssd", "z", {"ssd": "nvme"}, {"a": "b"}),
         bank_name="main",
         dry_run=True,
         size_gib=7,
         metadata={"a": "b"},
         bootable=False,
-        claim=ClaimRequest("data", "", ("ReadWriteMany",), VolumeMode.BLOCK, "xfs", ReclaimPolicy.DELETE),
+        claim=PvcRequest("data", "", ("ReadWriteMany",), VolumeMode.BLOCK, "xfs", ReclaimPolicy.DELETE),
         cancel=True,
         on_delete=OnDelete.DELETE,
-        timeouts=Timeouts(image=timedelta(hours=2)),
+        timeouts=RunTimeouts(image=timedelta(hours=2)),
         salvage=True,
         retry_limit=9,
     )
@@ -168,7 +168,7 @@ def test_a_backup_of_a_claim_and_the_least_restore_into_one() -> None:
     request = VolumeBackupSpec.read(raw, "spec").to_request("nightly")
     assert (request.claim_name, request.volume_id, request.volume_name) == ("data", None, None)
     into = restore(target={"persistentVolumeClaim": {"name": "data"}})
-    assert VolumeRestoreSpec.read(into, "spec").to_request(BACKUP, "main").claim == ClaimRequest("data")
+    assert VolumeRestoreSpec.read(into, "spec").to_request(BACKUP, "main").claim == PvcRequest("data")
 
 
 def test_fields_of_a_newer_release_are_dropped() -> None:

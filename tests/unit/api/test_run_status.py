@@ -11,28 +11,28 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cinderbank.api.run_status import progress_of, shown_bytes, shown_seconds
+from cinderbank.api.run_status import format_binary_size, format_short_duration, transfer_progress_status
 from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.api.volume_restore import VolumeRestoreStatus
 from cinderbank.backup.steps import BackupMemory
 from cinderbank.errors import BrokenInvariant, InvalidSpec
 from cinderbank.facts import (
-    ChunksFound,
+    ChunkPresence,
     Condition,
+    FreeQuota,
     ImageId,
     LostRanges,
-    QuotaLeft,
-    Resolved,
+    ResolvedBackup,
+    RunWarning,
     SnapshotId,
     TransferProgress,
     VolumeFacts,
     VolumeId,
-    Warned,
 )
-from cinderbank.restore.placement import Placement, Plan, Why
+from cinderbank.restore.placement import DryRunPlan, PlacementReason, VolumePlacement
 from cinderbank.restore.steps import RestoreMemory
-from cinderbank.runs.pvc.interface import ClaimedVolume, VolumeMode
-from cinderbank.runs.state import Intent, LastError, Outcome, Phase, Report, Temporary, Transport
+from cinderbank.runs.pvc.interface import PvcVolume, VolumeMode
+from cinderbank.runs.state import Phase, RecordedError, RunOutcome, RunReport, StepIntent, TempResource, Transport
 
 NOW = datetime(2026, 11, 22, 20, 0, 0, 123456, tzinfo=UTC)
 LATER = NOW + timedelta(hours=1)
@@ -58,9 +58,9 @@ volumes = st.builds(
     metadata=mappings,
     image_metadata=mappings,
 )
-errors = st.builds(LastError, reason=words, message=words, at=some_times, retryable=st.booleans(), request_id=words)
+errors = st.builds(RecordedError, reason=words, message=words, at=some_times, retryable=st.booleans(), request_id=words)
 outcomes = st.builds(
-    Outcome,
+    RunOutcome,
     phase=st.sampled_from((Phase.COMPLETED, Phase.FAILED, Phase.CANCELED)),
     reason=words,
     message=words,
@@ -69,7 +69,7 @@ outcomes = st.builds(
 )
 object_names = st.sampled_from(["data", "pvc-1", "a.b-c"])
 claims = st.builds(
-    ClaimedVolume,
+    PvcVolume,
     name=object_names,
     persistent_volume=object_names,
     storage_class=st.sampled_from(["", "fast"]),
@@ -89,7 +89,9 @@ run_memories: dict[str, Any] = {
     "content_format": st.none() | st.sampled_from(("qcow2", "luks")),
     "transport": st.none() | st.sampled_from((Transport.RAW, Transport.QCOW2)),
     "transport_reason": st.sampled_from(("", "FirstBackup")),
-    "intents": st.lists(st.builds(Intent, step=words, at=some_times, tries=st.integers(0, 9)), max_size=4).map(tuple),
+    "intents": st.lists(st.builds(StepIntent, step=words, at=some_times, tries=st.integers(0, 9)), max_size=4).map(
+        tuple
+    ),
     "transfer_attempt": st.integers(0, 1000),
     "failures": st.integers(0, 1000),
     "next_try_at": times,
@@ -112,9 +114,9 @@ lost = st.builds(
 )
 backup_ids = st.from_regex(r"[0-7][0-9A-HJKMNP-TV-Z]{25}", fullmatch=True)
 counts = st.integers(0, 1 << 40)
-warned = st.lists(st.builds(Warned, words, words), max_size=3).map(tuple)
+warned = st.lists(st.builds(RunWarning, words, words), max_size=3).map(tuple)
 resolved = st.builds(
-    Resolved,
+    ResolvedBackup,
     backup_id=backup_ids,
     bank_name=st.sampled_from(("main", "a.b-c")),
     site=st.sampled_from(("a", "site-b")),
@@ -123,19 +125,19 @@ resolved = st.builds(
     message=words,
 )
 placements = st.builds(
-    Placement,
+    VolumePlacement,
     volume_type=st.none() | words,
-    volume_type_why=st.sampled_from(Why),
+    volume_type_why=st.sampled_from(PlacementReason),
     availability_zone=st.none() | words,
-    availability_zone_why=st.sampled_from(Why),
+    availability_zone_why=st.sampled_from(PlacementReason),
     warnings=warned,
 )
 plans = st.builds(
-    Plan,
+    DryRunPlan,
     size_gib=counts,
     bytes_to_move=counts,
-    quota_left=st.none() | st.builds(QuotaLeft, st.none() | counts, st.none() | counts),
-    chunks=st.builds(ChunksFound, counts, counts, counts, words),
+    quota_left=st.none() | st.builds(FreeQuota, st.none() | counts, st.none() | counts),
+    chunks=st.builds(ChunkPresence, counts, counts, counts, words),
     warnings=warned,
 )
 restore_memories = st.builds(
@@ -151,8 +153,8 @@ restore_memories = st.builds(
 )
 
 
-def report(phase: Phase = Phase.PENDING, *conditions: Condition, **more: Any) -> Report:
-    return Report(phase, conditions, **more)
+def report(phase: Phase = Phase.PENDING, *conditions: Condition, **more: Any) -> RunReport:
+    return RunReport(phase, conditions, **more)
 
 
 @given(backup_memories)
@@ -239,7 +241,7 @@ def test_a_condition_s_time_is_that_of_its_status() -> None:
 
 def test_a_long_message_does_not_get_the_status_refused() -> None:
     long = "x" * 100_000
-    memory = BackupMemory(last_error=LastError("R", long, NOW, True))
+    memory = BackupMemory(last_error=RecordedError("R", long, NOW, True))
     status = VolumeBackupStatus.of(memory, report(Phase.QUEUED, replace(READY, message=long)), None, 1, NOW).dump()
     assert len(status["lastError"]["message"]) == 32768
     assert len(status["conditions"][0]["message"]) == 32768
@@ -252,9 +254,9 @@ def test_a_memory_that_no_schema_holds_is_our_bug() -> None:
 
 def test_temporaries_are_told() -> None:
     found = (
-        Temporary("snapshot", SnapshotId("s1"), "n"),
-        Temporary("volume", VolumeId("v1"), ""),
-        Temporary("image", ImageId("i1"), "n"),
+        TempResource("snapshot", SnapshotId("s1"), "n"),
+        TempResource("volume", VolumeId("v1"), ""),
+        TempResource("image", ImageId("i1"), "n"),
     )
     status = VolumeBackupStatus.of(BackupMemory(), report(temporaries=found), None, 1, NOW).dump()
     assert status["temporaries"][0] == {"kind": "snapshot", "id": "s1", "name": "n"}
@@ -293,16 +295,16 @@ def test_progress_stays_to_be_seen_when_the_transfer_has_ended() -> None:
     ],
 )
 def test_progress_in_one_line(progress: TransferProgress, summary: str) -> None:
-    assert progress_of(progress).summary == summary
+    assert transfer_progress_status(progress).summary == summary
 
 
 @pytest.mark.parametrize(
     ("count", "text"), [(0, "0 B"), (1023, "1023 B"), (1024, "1.0 KiB"), (10 * 2**20, "10 MiB"), (2**50, "1024 TiB")]
 )
 def test_bytes_for_people(count: int, text: str) -> None:
-    assert shown_bytes(count) == text
+    assert format_binary_size(count) == text
 
 
 @pytest.mark.parametrize(("seconds", "text"), [(0, "0s"), (59, "59s"), (60, "1m"), (3900, "1h5m"), (183_600, "2d3h")])
 def test_seconds_for_people(seconds: int, text: str) -> None:
-    assert shown_seconds(seconds) == text
+    assert format_short_duration(seconds) == text

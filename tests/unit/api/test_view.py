@@ -7,7 +7,16 @@ import pytest
 from cinderbank.api import view as views
 from cinderbank.api.backup_bank import AccessMode
 from cinderbank.api.kinds import RESOURCES
-from cinderbank.api.view import EPOCH, BackupBank, VolumeBackup, VolumeRestore, or_empty, stored, typed, view
+from cinderbank.api.view import (
+    EPOCH,
+    BackupBank,
+    VolumeBackup,
+    VolumeRestore,
+    or_empty,
+    raw_json,
+    view_as,
+    view_by_kind,
+)
 from cinderbank.model import ApiModel, ObjectRef
 from cinderbank.runs.state import Phase
 
@@ -76,7 +85,7 @@ def as_json(value, models):
 def test_every_field_reads_as_it_is_stored(resource):
     raw = whole(resource)
     for part in ("spec", "status"):
-        assert as_json(getattr(typed(raw), part), models_below(getattr(resource, part))) == raw[part]
+        assert as_json(getattr(view_by_kind(raw), part), models_below(getattr(resource, part))) == raw[part]
 
 
 @EVERY_KIND
@@ -86,7 +95,7 @@ def test_junk_in_one_field_leaves_the_others_readable(resource):
         models = models_below(getattr(resource, part))
         for name in raw[part]:
             for junk in JUNK:
-                read = as_json(getattr(typed(raw | {part: raw[part] | {name: junk}}), part), models)
+                read = as_json(getattr(view_by_kind(raw | {part: raw[part] | {name: junk}}), part), models)
                 assert read | {name: None} == raw[part] | {name: None}
 
 
@@ -112,7 +121,7 @@ def test_what_another_release_has_written_is_kept():
     status = {"phase": "Thawing", "transport": "Nvme", "backupID": "not an id", "new": 1}
     read = VolumeRestore({"status": status}).status
     assert (read.phase, read.transport, read.backup_id) == ("Thawing", "Nvme", "not an id")
-    assert stored(read) == status
+    assert raw_json(read) == status
 
 
 def test_values_have_the_types_of_the_model():
@@ -135,16 +144,16 @@ def test_a_field_that_the_model_lacks_is_an_error():
 
 
 def test_a_missing_part_can_be_read_as_an_empty_one():
-    assert [or_empty(part, ObjectRef).name for part in (None, view(ObjectRef, {"name": "a"}))] == ["", "a"]
+    assert [or_empty(part, ObjectRef).name for part in (None, view_as(ObjectRef, {"name": "a"}))] == ["", "a"]
 
 
 def test_views_are_equal_if_their_json_is():
-    assert view(ObjectRef, {"name": "a"}) == view(ObjectRef, {"name": "a"}) != view(ObjectRef, {"name": "b"})
-    assert (stored(ObjectRef(name="a")), stored(None)) == ({"name": "a"}, {})
+    assert view_as(ObjectRef, {"name": "a"}) == view_as(ObjectRef, {"name": "a"}) != view_as(ObjectRef, {"name": "b"})
+    assert (raw_json(ObjectRef(name="a")), raw_json(None)) == ({"name": "a"}, {})
 
 
 @EVERY_KIND
 def test_each_kind_has_a_view_with_its_models(resource):
     kind = getattr(views, resource.kind)
-    assert type(typed({"kind": resource.kind})) is kind
+    assert type(view_by_kind({"kind": resource.kind})) is kind
     assert (kind.spec_model, kind.status_model) == (resource.spec, resource.status)

@@ -24,8 +24,8 @@ from cinderbank.facts import (
     VolumeId,
 )
 from cinderbank.runs import steps
-from cinderbank.runs.rules import still_there
-from cinderbank.runs.state import LastError, Memory, Outcome, Phase, Transport
+from cinderbank.runs.rules import existing_images
+from cinderbank.runs.state import Memory, Phase, RecordedError, RunOutcome, Transport
 from cinderbank.runs.steps import ChooseTransport
 from cinderbank.runs.transport.glance import UploadToImage
 from tests.builders import (
@@ -49,15 +49,15 @@ from tests.sweeps import sample_and_all
 SEALED = BankFacts(manifest=True, sealed=True)
 PLANTED = "the manifest is not encrypted, and this bank has a key"
 PLANTED_AND_SEALED = BankFacts(True, True, sealed=True, not_ours=PLANTED)
-COMPLETED = Outcome(Phase.COMPLETED, "Committed", "", LONG_AGO)
-FAILED = Outcome(Phase.FAILED, "VolumeFailed", "", LONG_AGO)
+COMPLETED = RunOutcome(Phase.COMPLETED, "Committed", "", LONG_AGO)
+FAILED = RunOutcome(Phase.FAILED, "VolumeFailed", "", LONG_AGO)
 RUNNING = JobRunning(None, moved_at=START)
 SUCCEEDED = TransferSucceeded(TransferProgress(GIB, GIB), "abc")
 JUST_NOW = START - timedelta(seconds=3)
 NEW = BackupMemory()
 
 
-def final(outcome: Outcome) -> Outcome:
+def final(outcome: RunOutcome) -> RunOutcome:
     return replace(outcome, final=True)
 
 
@@ -276,7 +276,7 @@ ROWS: list[tuple[str, dict[str, Any], type[steps.Step]]] = [
     ("manifest, operator restarted", {"memory": snapshotted(), "bank": BankFacts(intent=True, manifest=True)}, b.Seal),
     ("manifest of another size", {"memory": snapshotted(), "bank": BankFacts(intent=True, manifest=True, size_bytes=1)}, steps.Conclude),
     # back-off
-    ("backing off", {"memory": memory(next_try_at=START + timedelta(seconds=9), last_error=LastError("Unavailable", "", START, True))}, steps.Wait),
+    ("backing off", {"memory": memory(next_try_at=START + timedelta(seconds=9), last_error=RecordedError("Unavailable", "", START, True))}, steps.Wait),
     ("backed off", {"memory": memory(next_try_at=START)}, b.CreateSnapshot),
     ("canceled while backing off", {"memory": memory(next_try_at=START + timedelta(seconds=9)), **request(cancel=True)}, steps.Conclude),
 ]  # fmt: skip
@@ -473,7 +473,7 @@ def assert_safe(o: b.BackupObserved, step: steps.Step) -> None:  # noqa: C901  o
         case b.DiscardSession():
             assert o.bank is not None and not o.bank.sealed
             assert outcome is not None and outcome.phase is not Phase.COMPLETED
-            assert not (still_there(o.images) or o.volumes or o.snapshots)
+            assert not (existing_images(o.images) or o.volumes or o.snapshots)
         case b.DeleteFromBank():
             raise AssertionError("nobody asked for that")
         case steps.DeleteSnapshot():
@@ -481,13 +481,13 @@ def assert_safe(o: b.BackupObserved, step: steps.Step) -> None:  # noqa: C901  o
             assert outcome is None or not o.volumes
         case steps.DeleteVolume():
             assert outcome is not None or o.volumes[0].status.startswith("error")
-            assert outcome is None or not still_there(o.images)
+            assert outcome is None or not existing_images(o.images)
         case steps.DeleteImage():
             unwanted = o.memory.transport is Transport.RAW and o.images[0].disk_format == "vdi"
             assert outcome is not None or unwanted or o.images[0].status != "active"
         case steps.Finish():
             assert outcome is not None and not outcome.final
-            assert not (still_there(o.images) or o.volumes or o.snapshots)
+            assert not (existing_images(o.images) or o.volumes or o.snapshots)
             assert isinstance(o.transfer, JobAbsent)
         case steps.Wait():
             assert 0 < step.seconds <= 300 and step.reason and step.message

@@ -9,8 +9,8 @@ from cinderbank.controllers.runs.reconciler import RestoreReconciler
 from cinderbank.errors import Forbidden, SourceGone, Unavailable
 from cinderbank.facts import ServerFacts
 from cinderbank.kube.objects import VOLUME_RESTORE, key_of
-from cinderbank.kube.paths import claim_path, object_path, persistent_volume_path
-from cinderbank.runs.pvc.interface import CSI_DRIVER, TAG
+from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path
+from cinderbank.runs.pvc.interface import CSI_DRIVER, PVC_TAG_PREFIX
 from tests.fakes.nova import FakeNova
 from tests.unit.controllers.context.test_orphans import BACKUP, PATH, VOLUME, House
 from tests.unit.controllers.policy import test_reconciler as policies
@@ -25,7 +25,7 @@ def add_claim(kube, name="data", volume=VOLUME, *, namespace="team", mode="Files
     who, bound = {"namespace": namespace, "name": name, "uid": f"uid-{name}"}, {"status": {"phase": "Bound"}}
     both, pv = {"volumeMode": mode, "storageClassName": "fast", "accessModes": ["ReadWriteOncePod"]}, pv or f"pv-{name}"
     metadata = who | {"labels": LABELS, "annotations": ANNOTATIONS | OF_THE_CLUSTER}
-    kube.put(claim_path(namespace, name), {"metadata": metadata, "spec": both | {"volumeName": pv}} | bound)
+    kube.put(pvc_path(namespace, name), {"metadata": metadata, "spec": both | {"volumeName": pv}} | bound)
     spec = both | {"csi": {"driver": CSI_DRIVER, "volumeHandle": volume, "fsType": fs}, "claimRef": who}
     kube.put(persistent_volume_path(pv), {"metadata": {"name": pv}, "spec": spec} | bound)
 
@@ -50,8 +50,8 @@ class Site(House):
 
     def provisioned_for(self, namespace="team"):
         self.volume.metadata |= {
-            lineage.CSI_CLAIM_NAMESPACE: namespace,
-            lineage.CSI_CLAIM_NAME: "data",
+            lineage.CSI_PVC_NAMESPACE: namespace,
+            lineage.CSI_PVC_NAME: "data",
             lineage.CSI_PERSISTENT_VOLUME: "pv-data",
         }
 
@@ -68,7 +68,7 @@ class Site(House):
 
     def restore(self, name="data"):
         """Loses the claim `data`. Returns the new claim, its PersistentVolume, and the warnings."""
-        self.kube.objects.pop(claim_path("team", "data"), None)
+        self.kube.objects.pop(pvc_path("team", "data"), None)
         self.transfers.attempts.clear()
         path, runs = object_path(VOLUME_RESTORE, "team", "back"), RestoreReconciler(self.context)
         spec = {
@@ -79,7 +79,7 @@ class Site(House):
         self.kube.put(path, {"kind": VOLUME_RESTORE, "metadata": {"namespace": "team", "name": "back"}, "spec": spec})
         for _ in range(500):
             raw = self.kube.get(path)
-            if claim := self.kube.get(claim_path("team", name)):
+            if claim := self.kube.get(pvc_path("team", name)):
                 assert claim["metadata"]["labels"].pop(lineage.RESTORE_UID) == raw["metadata"]["uid"]
                 warnings = {each["reason"]: each["message"] for each in raw["status"]["placement"]["warnings"]}
                 return claim, self.kube.get(persistent_volume_path(claim["spec"]["volumeName"])), warnings
@@ -99,7 +99,7 @@ def test_the_backup_of_a_policy_gives_its_claim_back(site, mode, fs):
     for kube in (policy.kube, site.kube):
         add_claim(kube, volume=volume_id(1), mode=mode, fs=fs)
     policy.settle()
-    assert lineage.claim_of(site.back_up(**policy.children()[0]["spec"]), {}) == ("team", "data")
+    assert lineage.source_pvc(site.back_up(**policy.children()[0]["spec"]), {}) == ("team", "data")
     claim, volume, warnings = site.restore()
     spec = claim["spec"]
     assert (spec["volumeMode"], spec["storageClassName"], spec["accessModes"]) == (mode, "fast", ["ReadWriteOncePod"])
@@ -130,7 +130,7 @@ def test_a_copy_under_another_name_does_not_belong_to_the_owner_of_the_original(
 
 def test_an_annotation_that_is_too_large_is_named_by_backup_and_restore(site):
     add_claim(site.kube)
-    site.kube.objects[claim_path("team", "data")]["metadata"]["annotations"] = {"huge": "x" * 200_000, "a": "é" * 3000}
+    site.kube.objects[pvc_path("team", "data")]["metadata"]["annotations"] = {"huge": "x" * 200_000, "a": "é" * 3000}
     site.back_up()
     assert ("SourceNotDescribed", True) in site.context.said
     claim, _, warnings = site.restore()
@@ -148,7 +148,7 @@ def test_a_backup_does_not_cost_a_request_for_each_claim(site, is_static):
     else:
         site.provisioned_for()
     site.volumes_read, site.kube.lists = 0, []
-    assert site.back_up()[TAG + "name"] == "data"
+    assert site.back_up()[PVC_TAG_PREFIX + "name"] == "data"
     assert (site.volumes_read, len(site.kube.lists)) == (1, int(is_static))
 
 
@@ -156,7 +156,7 @@ def test_a_backup_does_not_cost_a_request_for_each_claim(site, is_static):
 def test_an_outage_of_kubernetes_does_not_give_a_backup_without_its_claim(site, error):
     add_claim(site.kube)
     site.refusals = [error] * 3
-    assert site.back_up()[TAG + "fs-type"] == "xfs"
+    assert site.back_up()[PVC_TAG_PREFIX + "fs-type"] == "xfs"
 
 
 def test_without_the_right_to_persistent_volumes_only_the_file_system_is_unknown(site):
@@ -174,11 +174,11 @@ def test_without_the_right_to_persistent_volumes_only_the_file_system_is_unknown
 
 def test_a_retained_volume_does_not_pass_for_its_old_claim(site):
     site.provisioned_for()
-    assert lineage.claim_of(site.back_up(), site.volume.metadata) is None
+    assert lineage.source_pvc(site.back_up(), site.volume.metadata) is None
     add_claim(site.kube, volume=volume_id(2), pv="restored")
-    assert lineage.claim_of(site.back_up(), site.volume.metadata) is None
+    assert lineage.source_pvc(site.back_up(), site.volume.metadata) is None
     add_claim(site.kube, "archive")
-    assert lineage.claim_of(site.back_up(), site.volume.metadata) == ("team", "archive")
+    assert lineage.source_pvc(site.back_up(), site.volume.metadata) == ("team", "archive")
 
 
 def test_a_claim_that_only_names_the_persistent_volume_is_not_its_claim(site):
@@ -192,7 +192,7 @@ def test_of_another_namespace_no_label_is_recorded(site):
     assert site.back_up() == {}, "it may be of another cluster"
     add_claim(site.kube, namespace="other", mode="Block")
     tags = site.back_up()
-    assert (lineage.claim_of(tags, {}), tags[TAG + "volume-mode"]) == (("other", "data"), "Block")
+    assert (lineage.source_pvc(tags, {}), tags[PVC_TAG_PREFIX + "volume-mode"]) == (("other", "data"), "Block")
     assert "helm" not in str([tags, site.kube.get(PATH)]).lower()
     site.kube.objects[persistent_volume_path("pv-data")]["status"]["phase"] = "Released"
     assert site.back_up() == {lineage.UNBOUND_TAG: "true"}
@@ -213,6 +213,6 @@ def test_an_attached_volume_knows_its_server_as_far_as_nova_answers(site):
 def test_a_claim_without_labels_is_told_from_one_whose_labels_were_not_read(site, namespace, reasons):
     site.provisioned_for(namespace)
     add_claim(site.kube, namespace=namespace)
-    site.kube.objects[claim_path(namespace, "data")]["metadata"] |= {"labels": {}, "annotations": OF_THE_CLUSTER}
+    site.kube.objects[pvc_path(namespace, "data")]["metadata"] |= {"labels": {}, "annotations": OF_THE_CLUSTER}
     site.back_up()
     assert list(site.restore()[2]) == reasons

@@ -8,7 +8,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.bank.store import redundancy
 from cinderbank.errors import SourceGone, StoreFull
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, READER, SITE, VOLUME, back_up, bank_on, sample
@@ -63,7 +63,7 @@ def chunks_of(server: S3Server, backup_id: str) -> list[str]:
 def test_a_deletion_makes_room(server: S3Server) -> None:
     bank = bank_on(server.client())
     assert bank.delete(SITE, BACKUP)
-    assert set(server.store.objects) == {*redundancy.both(layout.BANK)}
+    assert set(server.store.objects) == {*redundancy.both_keys(layout.BANK)}
 
 
 def test_a_deletion_spares_what_is_shared_and_is_completed_when_there_is_room(server: S3Server) -> None:
@@ -94,5 +94,5 @@ def test_a_collection_makes_room(server: S3Server) -> None:
     bank.unpin(READER)
     assert chunks_of(server, BACKUP)
     server.rules[:] = rules
-    report = collect(bank.store, SITE, rules=CollectRules(max_delete_percent=100))
+    report = collect(bank.store, SITE, rules=GcRules(max_delete_percent=100))
     assert (report.refusal, report.kept, chunks_of(server, BACKUP)) == (None, [], [])

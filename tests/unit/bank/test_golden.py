@@ -75,7 +75,7 @@ def test_a_golden_bank_restores(golden: Path) -> None:
     keks = [read_key_file(path) for path in key_files(golden)]
     bank = StoredBank(store, "elsewhere", read_only=True, keks=keks)
     rows = expected(golden)
-    assert [key.backup_id for key in listing.sealed_keys(store)] == [row["id"] for row in rows]
+    assert [key.backup_id for key in listing.list_backup_keys(store)] == [row["id"] for row in rows]
     for row in rows:
         content = read_all(store, bank.keys, site=row["site"], backup_id=row["id"])
         assert hashlib.sha512(content).hexdigest() == row["sha512"]
@@ -110,7 +110,7 @@ def test_stored_block_hashes_give_a_patch_if_they_match_and_else_a_full_chunk(na
 @pytest.mark.parametrize("name", ["locks/claims", "25a3c5f8/locks", "d1297eaa/locks"])
 def test_the_claims_of_locks_are_read(name) -> None:
     store = Golden(name).store
-    assert [str(each.locked_until) for each in listing.oldest_first(store)] == [
+    assert [str(each.locked_until) for each in listing.list_oldest_first(store)] == [
         "None",
         "2027-01-16 11:19:49+00:00",
         "2027-01-26 11:19:49+00:00",

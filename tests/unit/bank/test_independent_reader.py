@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encode_kek
 from cinderbank.bank.format.index import Geometry
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
@@ -61,7 +61,7 @@ def restore(
 
 def key_file(directory: Path, kek: KeyEncryptionKey) -> Path:
     path = directory / f"{kek.id}.key"
-    path.write_bytes(encoded_kek(kek))
+    path.write_bytes(encode_kek(kek))
     return path
 
 

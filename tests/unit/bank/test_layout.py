@@ -22,19 +22,19 @@ def test_the_layout() -> None:
     prefix = f"sites/site-a/backups/{VOLUME}/{BACKUP}"
     assert layout.index_part(SITE, BACKUP, VOLUME, 2, 1) == f"{prefix}/index/0002/00000001"
     assert layout.manifest(SITE, BACKUP, VOLUME) == f"{prefix}/manifest"
-    assert layout.seal(SITE, BACKUP, VOLUME) == f"sites/site-a/seals/{BACKUP}.{VOLUME}"
-    assert layout.tomb(SITE, BACKUP) == f"sites/site-a/tombs/{BACKUP}"
+    assert layout.commit_record(SITE, BACKUP, VOLUME) == f"sites/site-a/seals/{BACKUP}.{VOLUME}"
+    assert layout.tombstone(SITE, BACKUP) == f"sites/site-a/tombs/{BACKUP}"
 
 
 @pytest.mark.parametrize("site", BAD_SITES)
 def test_bad_sites_never_become_keys(site: str) -> None:
     with pytest.raises(InvalidSpec):
-        layout.tomb(site, BACKUP)
+        layout.tombstone(site, BACKUP)
 
 
 @pytest.mark.parametrize("backup_id", BAD_ULIDS)
 def test_bad_backup_ids_never_become_keys(backup_id: str) -> None:
-    for build in (layout.tomb, layout.intent, layout.seal_prefix, layout.session_chunks_prefix):
+    for build in (layout.tombstone, layout.intent, layout.commit_record_prefix, layout.session_chunks_prefix):
         with pytest.raises(InvalidSpec):
             build(SITE, backup_id)
 
@@ -42,7 +42,7 @@ def test_bad_backup_ids_never_become_keys(backup_id: str) -> None:
 @pytest.mark.parametrize("volume_id", BAD_UUIDS)
 def test_bad_volume_ids_never_become_keys(volume_id: str) -> None:
     with pytest.raises(InvalidSpec):
-        layout.seal(SITE, BACKUP, volume_id)
+        layout.commit_record(SITE, BACKUP, volume_id)
     with pytest.raises(InvalidSpec):
         layout.intent(SITE, volume_id)
 
@@ -54,8 +54,8 @@ def test_numbers_out_of_range_never_become_keys(attempt: int, index: int) -> Non
 
 
 def test_listed_keys_are_taken_apart() -> None:
-    found = layout.parse_seal(layout.seal(SITE, BACKUP, VOLUME))
-    assert found == layout.SealKey(SITE, BACKUP, VOLUME)
+    found = layout.parse_commit_key(layout.commit_record(SITE, BACKUP, VOLUME))
+    assert found == layout.CommitKey(SITE, BACKUP, VOLUME)
     assert layout.parse_site_prefix("sites/site-a/") == SITE
     assert layout.parse_intent(layout.intent(SITE, BACKUP)) == BACKUP
     assert layout.parse_intent(layout.intent(SITE, READER)) == READER
@@ -63,9 +63,9 @@ def test_listed_keys_are_taken_apart() -> None:
 
 @given(st.text(alphabet="sites/ealint.-0A\n", max_size=40))
 def test_foreign_keys_are_nobody(key: str) -> None:
-    assert layout.parse_seal(key) is None
+    assert layout.parse_commit_key(key) is None
     assert layout.parse_intent(key) is None
-    assert layout.parse_seal(f"sites/{key}/seals/{BACKUP}.{VOLUME}/x") is None
+    assert layout.parse_commit_key(f"sites/{key}/seals/{BACKUP}.{VOLUME}/x") is None
 
 
 def test_only_our_own_objects_are_swept() -> None:

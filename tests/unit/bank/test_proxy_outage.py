@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.errors import CinderbankError, Retryable
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample, write_chunks
 from tests.fakes.object_store import MemoryStore
@@ -50,7 +50,7 @@ def during(outage: Outage, work: Callable[[S3Server], object], store: MemoryStor
 
 
 def collected(server: S3Server) -> object:
-    return collect(server.client(), SITE, rules=CollectRules(max_delete_percent=100))
+    return collect(server.client(), SITE, rules=GcRules(max_delete_percent=100))
 
 
 @pytest.mark.parametrize(("lasts", "step"), [(1, 3), (1_000_000, 1)], ids=["a moment", "for good"])

@@ -7,7 +7,7 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import Tombstone
 from cinderbank.bank.maintenance import deletion
-from cinderbank.bank.maintenance.references import ENDED_KEPT
+from cinderbank.bank.maintenance.references import ENDED_SESSION_RETENTION
 from tests.fakes.backups import SITE
 from tests.fakes.far_store import Cost
 from tests.scale.aged_bank import AgedBank, backup_id, volume_id
@@ -69,7 +69,7 @@ def test_other_volumes_cost_only_checks_and_collections(new: dict[str, Cost]) ->
 
 def test_a_collection_reads_indexes_only_for_chunks_that_may_go() -> None:
     aged = AgedBank(2, 3)
-    aged.store.now += 2 * ENDED_KEPT
+    aged.store.now += 2 * ENDED_SESSION_RETENTION
     assert aged.store.cost(aged.collect).requests and not indexes_read(aged)
     given_up = layout.chunk(SITE, backup_id(1, 1), 2, 0)
     aged.store.put(given_up, b"of another attempt")
@@ -83,7 +83,7 @@ def indexes_read(aged: AgedBank) -> set[str]:
 
 
 def test_a_deletion_that_leaves_the_space_to_a_collection_reads_one_manifest(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(deletion, "MOST_INDEX_PARTS", 3)
+    monkeypatch.setattr(deletion, "MAX_PARTS_TO_READ", 3)
     aged = AgedBank(1, 8)
     aged.store.cost(lambda: aged.bank.delete(SITE, backup_id(0, 0)))
     assert sum(verb == "GET" and key.endswith("/manifest") for verb, key in aged.store.requests) == 1
@@ -94,7 +94,7 @@ def test_old_tombstones_are_deleted_together() -> None:
     aged = AgedBank(1, 1)
     before = aged.store.cost(aged.collect)
     for night in range(1, 1000):
-        aged.store.put(layout.tomb(SITE, backup_id(0, night)), Tombstone(volume_id(0)).dump())
-    aged.store.now += 2 * ENDED_KEPT
+        aged.store.put(layout.tombstone(SITE, backup_id(0, night)), Tombstone(volume_id(0)).dump())
+    aged.store.now += 2 * ENDED_SESSION_RETENTION
     assert aged.store.cost(aged.collect).requests == before.requests + 1
     assert not [key for key in aged.store.objects if "/tombs/" in key]

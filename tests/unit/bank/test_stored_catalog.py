@@ -14,14 +14,14 @@ from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.format.records import BankHeader, Seal, Tombstone
+from cinderbank.bank.format.records import BankHeader, CommitRecord, Tombstone
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.damage_reports import Damage, Report
+from cinderbank.bank.metadata.damage_reports import Damage, DamageReport
 from cinderbank.bank.metadata.state import MAX_CATALOG_MANIFEST_BYTES
 from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.facts import PointKey, VolumeId
-from cinderbank.ports.bank import Choice, Described, Unreadable
+from cinderbank.ports.bank import CatalogFilter, ReadableBackup, UnreadableBackup
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, back_up, bank_on, sample
 from tests.fakes.clock import FakeClock
 from tests.fakes.many_backups import BANK_ID, numbered, numbered_id, seal_body, seal_one
@@ -57,42 +57,42 @@ def test_a_slow_bank_is_not_listed_for_ever() -> None:
     catalog = catalog_of(store, now=clock.now)
     store.after_request = lambda count, verb, key: clock.advance(16 if verb == "LIST" else 0)
     with pytest.raises(Unavailable) as late:
-        catalog.newest(Choice(3), NONE, LATER)
+        catalog.newest(CatalogFilter(3), NONE, LATER)
     assert late.value.reason == "BankTooSlow"
     with pytest.raises(Unavailable):
         catalog.damaged(frozenset({numbered(1)}))
     assert len([verb for verb, _ in store.requests if verb == "LIST"]) == 2
     store.after_request = lambda count, verb, key: None
-    assert catalog_of(store, now=clock.now).newest(Choice(3), NONE, LATER).backups == 2
+    assert catalog_of(store, now=clock.now).newest(CatalogFilter(3), NONE, LATER).backups == 2
 
 
 def test_the_newest_of_all_sites_and_how_many_there_are() -> None:
     store = bank_of(*(numbered(n) for n in range(5)), numbered(7, "site-b"))
-    store.put(layout.tomb(SITE, numbered_id(4)), Tombstone(VOLUME).dump())
-    found = catalog_of(store).newest(Choice(3), NONE, LATER)
+    store.put(layout.tombstone(SITE, numbered_id(4)), Tombstone(VOLUME).dump())
+    found = catalog_of(store).newest(CatalogFilter(3), NONE, LATER)
     assert found.keys == (numbered(7, "site-b"), numbered(3), numbered(2))
     assert found.backups == 5
     passed = frozenset({numbered(3), numbered(1), numbered(99)})
-    found = catalog_of(store).newest(Choice(3), passed, LATER)
+    found = catalog_of(store).newest(CatalogFilter(3), passed, LATER)
     assert found.keys == (numbered(7, "site-b"), numbered(2), numbered(0))
     assert (found.backups, found.passed) == (3, passed - {numbered(99)})
-    assert catalog_of(store).newest(Choice(0), NONE, LATER).backups == 5
+    assert catalog_of(store).newest(CatalogFilter(0), NONE, LATER).backups == 5
 
 
 def test_what_is_chosen() -> None:
     other = numbered(8, "site-b", OTHER_VOLUME)
     store = bank_of(numbered(1), numbered(2, volume_id=OTHER_VOLUME), other)
     newest = catalog_of(store).newest
-    assert newest(Choice(9, sites=frozenset({"site-b", "nowhere"})), NONE, LATER).keys == (other,)
-    assert newest(Choice(9, volume_ids=frozenset({VOLUME})), NONE, LATER).keys == (numbered(1),)
+    assert newest(CatalogFilter(9, sites=frozenset({"site-b", "nowhere"})), NONE, LATER).keys == (other,)
+    assert newest(CatalogFilter(9, volume_ids=frozenset({VOLUME})), NONE, LATER).keys == (numbered(1),)
     since = NOW + timedelta(seconds=8)
-    assert newest(Choice(9, since=since), NONE, LATER).keys == (other,)
+    assert newest(CatalogFilter(9, since=since), NONE, LATER).keys == (other,)
 
 
 def test_a_clock_in_the_future_crowds_nobody_out() -> None:
     year = 365 * 86400
     store = bank_of(numbered(1), numbered(2), *(numbered(year + n, "site-b") for n in range(3)))
-    found = catalog_of(store).newest(Choice(3), NONE, LATER)
+    found = catalog_of(store).newest(CatalogFilter(3), NONE, LATER)
     assert found.keys == (numbered(2), numbered(1), numbered(year + 2, "site-b"))
 
 
@@ -110,7 +110,7 @@ def test_foreign_keys_are_never_used() -> None:
         store.put(key, b"{}")
     for site in ("UPPER", "a b", ".."):
         store.put(f"sites/{site}/seals/{numbered_id(5)}.{VOLUME}", b"{}")
-    found = catalog_of(store).newest(Choice(99), NONE, LATER)
+    found = catalog_of(store).newest(CatalogFilter(99), NONE, LATER)
     assert found.keys == (numbered(1),)
 
 
@@ -118,7 +118,7 @@ def test_a_backup_by_the_writer_is_described() -> None:
     store = MemoryStore()
     back_up(store, sample("tz"))
     found = catalog_of(store).look(PointKey(SITE, BACKUP, VOLUME))
-    assert isinstance(found, Described)
+    assert isinstance(found, ReadableBackup)
     assert (found.about.volume_name, found.about.tags) == ("db", {"kind": "full"})
     assert not found.encrypted
 
@@ -128,11 +128,11 @@ def test_an_encrypted_one_needs_its_key() -> None:
     back_up(store, sample("tz"), keks=(kek,))
     key = PointKey(SITE, BACKUP, VOLUME)
     found = catalog_of(store, keks=(kek,)).look(key)
-    assert isinstance(found, Described) and found.encrypted
+    assert isinstance(found, ReadableBackup) and found.encrypted
     reasons = []
     for keks in ((), (KeyEncryptionKey(b"w" * 32),)):
         refused = catalog_of(store, keks=keks).look(key)
-        assert isinstance(refused, Unreadable)
+        assert isinstance(refused, UnreadableBackup)
         reasons.append(refused.reason)
     assert reasons == ["BankKeyMissing", "BankKeyWrong"]
 
@@ -140,14 +140,14 @@ def test_an_encrypted_one_needs_its_key() -> None:
 def test_a_plain_one_among_encrypted_ones_is_not_believed() -> None:
     store = bank_of(numbered(1))
     found = catalog_of(store, keks=(KeyEncryptionKey(b"k" * 32),)).look(numbered(1))
-    assert isinstance(found, Unreadable)
+    assert isinstance(found, UnreadableBackup)
     assert found.reason == "BankPlainBackup"
 
 
 def test_what_is_no_backup_is_none() -> None:
     store = bank_of(numbered(1))
-    void = layout.seal(SITE, numbered_id(2), VOLUME)
-    store.put(void, Seal("VOID", f"sha256:{'0' * 64}", 0, 0).dump())
+    void = layout.commit_record(SITE, numbered_id(2), VOLUME)
+    store.put(void, CommitRecord("VOID", f"sha256:{'0' * 64}", 0, 0).dump())
     assert catalog_of(store).look(numbered(2)) is None
     assert catalog_of(store).look(numbered(3)) is None
 
@@ -213,9 +213,9 @@ def test_a_hostile_manifest_is_unreadable_and_nothing_else(name: str) -> None:
     store = bank_of(key, numbered(2))
     seal_body(store, key, HOSTILE[name](document_of(store, key)))
     found = catalog_of(store).look(key)
-    assert isinstance(found, Unreadable)
+    assert isinstance(found, UnreadableBackup)
     assert found.reason and found.message
-    assert isinstance(catalog_of(store).look(numbered(2)), Described)
+    assert isinstance(catalog_of(store).look(numbered(2)), ReadableBackup)
 
 
 def test_a_manifest_that_is_not_the_sealed_one() -> None:
@@ -224,16 +224,16 @@ def test_a_manifest_that_is_not_the_sealed_one() -> None:
     name = layout.manifest(*key)
     store.put(name, store.objects[name] + b" ")
     found = catalog_of(store).look(key)
-    assert isinstance(found, Unreadable)
+    assert isinstance(found, UnreadableBackup)
     assert found.reason == "DataCorrupt"
     del store.objects[name]
-    assert isinstance(catalog_of(store).look(key), Unreadable)
+    assert isinstance(catalog_of(store).look(key), UnreadableBackup)
 
 
 def test_a_store_that_fails_is_no_damage() -> None:
     store = bank_of(numbered(1))
     catalog = catalog_of(store)
-    catalog.newest(Choice(1), NONE, LATER)
+    catalog.newest(CatalogFilter(1), NONE, LATER)
     store.fail_next("GET")
     with pytest.raises(Unavailable):
         catalog.look(numbered(1))
@@ -245,7 +245,7 @@ def test_a_store_that_fails_is_no_damage() -> None:
 def test_what_checks_found() -> None:
     store = bank_of(numbered(1), numbered(2))
     damage = Damage(backups={layout.SessionRef(SITE, numbered_id(1)): VOLUME})
-    store.put(layout.scrub(SITE, numbered_id(50)), Report(NOW, "full", damage).dump())
+    store.put(layout.scrub(SITE, numbered_id(50)), DamageReport(NOW, "full", damage).dump())
     store.put(layout.scrub(SITE, numbered_id(51)), b"{")
     catalog = catalog_of(store)
     assert catalog.damaged(frozenset({numbered(1), numbered(2)})) == {numbered(1)}
@@ -277,7 +277,7 @@ def test_the_worst_manifest_takes_bounded_memory(item: str) -> None:
     found = catalog.look(key)
     _, peak = tracemalloc.get_traced_memory()
     tracemalloc.stop()
-    assert isinstance(found, Described)
+    assert isinstance(found, ReadableBackup)
     assert peak < 80 << 20
 
 

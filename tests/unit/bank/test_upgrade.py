@@ -11,13 +11,13 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.format.index import Geometry
-from cinderbank.bank.format.records import VOID, Intent, Tombstone, canonical
-from cinderbank.bank.maintenance.gc import CollectRules, collect
-from cinderbank.bank.maintenance.repair import Kind, Repair
+from cinderbank.bank.format.records import VOID_RECORD, SessionIntent, Tombstone, canonical_json
+from cinderbank.bank.maintenance.gc import GcRules, collect
+from cinderbank.bank.maintenance.repair import DefectKind, Repair
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import read_key_file
 from cinderbank.bank.salvage.backup import BackupSalvage, find_traces
-from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan
+from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, Level
 from cinderbank.errors import DataCorrupt
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
@@ -39,7 +39,7 @@ def numbered(number):
     return f"01KAPZ5J3VQ6Z0C4M8T2R7W9{number:02}"
 
 
-FIRST_TOMB = GOLDEN / "40f5e9e/deletion/bank" / layout.tomb(SITE, numbered(1))
+FIRST_TOMB = GOLDEN / "40f5e9e/deletion/bank" / layout.tombstone(SITE, numbered(1))
 
 
 class Golden:
@@ -60,23 +60,23 @@ class Golden:
         """Collect after each pause; returns why the last collection has kept chunks."""
         for days in pauses_days:
             self.store.now += timedelta(days=days)
-            report = collect(self.store, SITE, self.bank().keys, CollectRules(max_delete_percent=100))
+            report = collect(self.store, SITE, self.bank().keys, GcRules(max_delete_percent=100))
             assert report.refusal is None
         return [each.message for each in report.kept]
 
     def flaws(self, *, read_only=True):
         verdicts, flaws = [], []
-        checker = Checker(self.bank(read_only=read_only), Plan(Level.FULL), verdicts.append, flaws.append)
+        checker = Checker(self.bank(read_only=read_only), CheckPlan(Level.FULL), verdicts.append, flaws.append)
         checker.run()
         assert checker.problems == []
-        assert {each.outcome for each in verdicts} <= {Outcome.OK}
+        assert {each.outcome for each in verdicts} <= {CheckOutcome.OK}
         return [(each.kind, each.key) for each in flaws]
 
     def contents(self):
         keys = self.bank(read_only=True).keys
         return {
             key.session: hashlib.sha512(read_all(self.store, keys, site=key.site, backup_id=key.backup_id)).hexdigest()
-            for key in listing.sealed_keys(self.store)
+            for key in listing.list_backup_keys(self.store)
             if state.exists(self.store, key)
         }
 
@@ -88,17 +88,17 @@ class Golden:
 
     def delete_as_the_first_release(self, number, *chunks):
         """It writes a tombstone without a cause, and deletes first copies and the chunks that nothing needs."""
-        self.store.put(layout.tomb(SITE, numbered(number)), FIRST_TOMB.read_bytes())
+        self.store.put(layout.tombstone(SITE, numbered(number)), FIRST_TOMB.read_bytes())
         self.take(self.keys(f"{SITE}/seals/{numbered(number)}") + self.keys(f"{SITE}/backups/", numbered(number)))
         self.take(layout.chunk(SITE, numbered(session), 1, index) for session, index in chunks)
         del self.backups[SITE, numbered(number)]
 
     def void_as_the_first_release(self, number):
         """When it finds a manifest without the first copy of its seal, it writes a VOID seal and a tombstone."""
-        seal = json.loads(VOID.dump())
+        seal = json.loads(VOID_RECORD.dump())
         del seal["sum"]
-        self.store.put(layout.seal(SITE, numbered(number), VOLUME), canonical(seal))
-        self.store.put(layout.tomb(SITE, numbered(number)), FIRST_TOMB.read_bytes())
+        self.store.put(layout.commit_record(SITE, numbered(number), VOLUME), canonical_json(seal))
+        self.store.put(layout.tombstone(SITE, numbered(number)), FIRST_TOMB.read_bytes())
         return self.backups.pop((SITE, numbered(number)))
 
     def salvaged(self, number):
@@ -143,7 +143,7 @@ def test_maintenance_loses_nothing_and_deletions_free_everything(name):
         del golden.backups[oldest]
         assert golden.maintain(1) == golden.flaws() == []
     golden.maintain(31)
-    void_seals = [layout.seal(SITE, numbered(each), VOLUME) for each in (4, 7) if name in HISTORIES]
+    void_seals = [layout.commit_record(SITE, numbered(each), VOLUME) for each in (4, 7) if name in HISTORIES]
     assert golden.keys("sites/") + golden.keys("scrub/") == void_seals
 
 
@@ -152,16 +152,16 @@ def test_each_lost_copy_is_reported_after_the_first_maintenance(name):
     golden = Golden(name)
     golden.maintain(0)
     for second in golden.keys("second/"):
-        for key in (second, layout.first(second)):
+        for key in (second, layout.first_copy(second)):
             lost = golden.take([key])
-            assert golden.flaws() == [(Kind.COPY, key)]
+            assert golden.flaws() == [(DefectKind.COPY, key)]
             golden.store.objects |= lost
 
 
 def test_a_backup_of_a_later_release_without_any_second_copy_has_lost_them():
     golden = Golden("1ea27619/deletion")
     lost = golden.take(golden.keys("second/"))
-    assert sorted(golden.flaws()) == [(Kind.COPY, key) for key in lost]
+    assert sorted(golden.flaws()) == [(DefectKind.COPY, key) for key in lost]
 
 
 def test_an_interrupted_first_maintenance_leaves_at_most_one_backup_with_some_of_its_copies():
@@ -212,8 +212,8 @@ def test_any_trace_of_a_lost_backup_keeps_the_chunks_of_a_deletion_without_a_rol
 
 def test_repair_seals_a_backup_that_borrows_from_a_deletion_without_a_roll():
     golden = Golden("40f5e9e/deletion")
-    golden.take([layout.seal(SITE, numbered(2), VOLUME)])
-    assert Kind.SEAL in dict(golden.flaws())
+    golden.take([layout.commit_record(SITE, numbered(2), VOLUME)])
+    assert DefectKind.SEAL in dict(golden.flaws())
     assert all(flaw.mendable for flaw in Repair(golden.store, None, golden.store.now, mends=True).run())
     assert golden.contents() == golden.backups
 
@@ -226,7 +226,7 @@ def test_a_backup_that_the_first_release_has_voided_is_reported_and_kept(voided,
         golden.maintain(*earlier_pauses_days)
     digest = golden.void_as_the_first_release(voided)
     objects = golden.keys(numbered(voided))
-    reported = [(Kind.SEAL, layout.manifest(SITE, numbered(voided), VOLUME))]
+    reported = [(DefectKind.SEAL, layout.manifest(SITE, numbered(voided), VOLUME))]
     assert golden.flaws() == reported
     assert golden.maintain(0, 31, 31) == []
     assert [flaw.mendable for flaw in Repair(golden.store, None, golden.store.now, mends=True).run()] == [False]
@@ -242,7 +242,7 @@ def test_a_backup_that_the_first_release_has_voided_is_reported_and_kept(voided,
 def test_repair_seals_a_backup_that_borrows_from_one_that_the_first_release_has_voided():
     golden = Golden("40f5e9e/deletion")
     digest = golden.void_as_the_first_release(2)
-    golden.take([layout.seal(SITE, numbered(3), VOLUME)])
+    golden.take([layout.commit_record(SITE, numbered(3), VOLUME)])
     list(Repair(golden.store, None, golden.store.now, mends=True).run())
     golden.maintain(0, 31)
     assert golden.contents() == golden.backups
@@ -254,7 +254,7 @@ def test_second_copies_do_not_bring_back_what_the_first_release_deletes():
     golden.maintain(0)
     golden.delete_as_the_first_release(3, (3, 1))
     assert golden.flaws() == golden.maintain(1) == []
-    golden.take([layout.tomb(SITE, numbered(3))])  # as its collection does after 30 days
+    golden.take([layout.tombstone(SITE, numbered(3))])  # as its collection does after 30 days
     assert golden.contents() == golden.backups
     assert golden.flaws() == []
 
@@ -301,7 +301,9 @@ def test_a_backup_that_a_release_has_begun_is_completed(name):
     assert golden.contents() == golden.backups | {(SITE, numbered(7)): hashlib.sha512(data).hexdigest()}
 
 
-@pytest.mark.parametrize(("kind", "part", "field"), [(Tombstone, "tombs/", "cause"), (Intent, "intents/", "intent_id")])
+@pytest.mark.parametrize(
+    ("kind", "part", "field"), [(Tombstone, "tombs/", "cause"), (SessionIntent, "intents/", "intent_id")]
+)
 def test_only_an_object_without_a_checksum_may_lack_a_later_field(kind, part, field):
     golden = Golden("1ea27619/history")
     key = golden.keys(part)[0]

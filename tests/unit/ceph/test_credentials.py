@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from cinderbank.ceph.credentials import MOST_FILE_BYTES, CephFiles, read_access
+from cinderbank.ceph.credentials import MAX_FILE_BYTES, CephFiles, read_access
 from cinderbank.errors import InvalidSpec
 from cinderbank.ports.ceph import CephAccess
 
@@ -47,7 +47,7 @@ def test_comments_and_the_messages_of_ceph_are_skipped(tmp_path, keyring):
         ("keyring", KEYRING + KEYRING.replace("backup", "admin"), "2 [client.NAME] sections"),
         ("keyring", KEYRING.encode() + b"\xff", "line 4 is neither UTF-8"),
         ("conf", "", "generate-minimal-conf"),
-        pytest.param("conf", "#" * (MOST_FILE_BYTES + 1), "is longer than", id="long"),
+        pytest.param("conf", "#" * (MAX_FILE_BYTES + 1), "is longer than", id="long"),
     ],
 )
 def test_a_wrong_file_is_named_and_not_quoted(tmp_path, name, content, said):

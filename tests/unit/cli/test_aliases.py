@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank.cli import main, registry
-from cinderbank.cli.command import expand_abbreviations, flattened, parse, parser_of
+from cinderbank.cli.command import build_parser, expand_abbreviations, flatten_options, parse
 from cinderbank.cli.help_cache import cached_help
 
 HERE = Path(__file__).parent
@@ -33,10 +33,10 @@ def accepted_spellings(command):
 
 @pytest.mark.parametrize("command", ORIGINAL)
 def test_every_original_spelling_and_abbreviation_sets_the_same_attribute(command):
-    declared = [each for each in flattened(cached_help(command).options) if each.names[0].startswith("-")]
+    declared = [each for each in flatten_options(cached_help(command).options) if each.names[0].startswith("-")]
     for each in declared:
         each.how.pop("required", None)
-    parser = parser_of(command, "", declared)
+    parser = build_parser(command, "", declared)
     for word, flag in set(accepted_spellings(command)):
         attribute = ORIGINAL[command].get(flag) or next(each.attribute for each in declared if flag in each.names)
         how = next(each.how for each in declared if each.attribute == attribute)
@@ -47,10 +47,10 @@ def test_every_original_spelling_and_abbreviation_sets_the_same_attribute(comman
             assert {name: it for name, it in found.items() if it} == {attribute: expected}, words
 
 
-@pytest.mark.parametrize("command", registry.documented())
+@pytest.mark.parametrize("command", registry.documented_commands())
 def test_no_full_name_is_mistaken_for_an_abbreviation(command):
     declared = cached_help(command).options
-    names = [name for each in flattened(declared) for name in each.names]
+    names = [name for each in flatten_options(declared) for name in each.names]
     assert expand_abbreviations(command, declared, names) == names
 
 

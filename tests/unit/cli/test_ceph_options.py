@@ -12,7 +12,7 @@ import pytest
 from cinderbank import cli
 from cinderbank.cli.command import parse
 from cinderbank.cli.doctor import doctor
-from cinderbank.cli.suggestions import aimed
+from cinderbank.cli.suggestions import complete_commands
 from tests.unit.ceph.test_credentials import KEY, KEYRING
 from tests.unit.cli.backends.test_local import status
 from tests.unit.cli.test_lock_listings import shop
@@ -93,4 +93,4 @@ def test_doctor_fetches_no_key_from_a_cluster(shop):
 def test_the_context_is_added_to_kubectl_and_not_to_the_command_in_the_pod():
     arguments = parse("doctor", doctor, ["-n", "shop", "--context", "far"])
     advice = "`kubectl -n system exec deploy/operator{} -- cinderbank doctor --ceph`"
-    assert aimed(advice.format(""), arguments) == advice.format(" --context=far")
+    assert complete_commands(advice.format(""), arguments) == advice.format(" --context=far")

@@ -78,7 +78,7 @@ def test_gc_dead_after_hours_ends_only_sessions_that_are_silent_for_so_long(s3, 
 @pytest.mark.parametrize("is_damaged", [False, True])
 def test_forget_difference_takes_back_a_drill_only_if_the_backup_is_whole(s3, warned, is_damaged):
     back_up(s3.store, CONTENT)
-    damage_reports.report_drill(s3.store, SITE, str(uuid.uuid4()), layout.SealKey(SITE, BACKUP, VOLUME), NOW)
+    damage_reports.report_drill(s3.store, SITE, str(uuid.uuid4()), layout.CommitKey(SITE, BACKUP, VOLUME), NOW)
     if is_damaged:
         s3.store.flip(layout.chunk(SITE, BACKUP, 1, 2), 999)
     warned("check --forget-difference", "--level full", 64)

@@ -8,7 +8,7 @@ import pytest
 
 from cinderbank import cli
 from cinderbank.cli import kube_context
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import object_path
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.ui import samples
@@ -19,14 +19,16 @@ def clusters(bank_file, monkeypatch):
     """Each has a kubeconfig file and a context of its name."""
     found = {"staging": WatchedKube(), "production": WatchedKube()}
     objects = {
-        "main": merged(samples.bank(), {"spec": {"accessMode": "ReadWrite"}}),
+        "main": deep_merge(samples.bank(), {"spec": {"accessMode": "ReadWrite"}}),
         "failed": samples.backup("web", 1, fault="SnapshotFailed"),
     }
     with ExitStack() as stack:
         for context, kube in found.items():
             Path(context).write_text(json.dumps(stack.enter_context(serving(kube))).replace("here", context))
             for name, raw in objects.items():
-                kube.put(object_path(raw["kind"], "shop", name), merged(raw, {"metadata": {"name": name, "uid": name}}))
+                kube.put(
+                    object_path(raw["kind"], "shop", name), deep_merge(raw, {"metadata": {"name": name, "uid": name}})
+                )
         monkeypatch.setenv("KUBECONFIG", "staging:production")
         yield found
 

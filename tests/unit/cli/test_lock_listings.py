@@ -9,7 +9,7 @@ import pytest
 from cinderbank import cli
 from cinderbank.api.recovery_point import BACKUP_ID_LABEL, BANK_LABEL
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.paths import object_path
 from tests.fakes.kube_server import WatchedKube, serving
@@ -29,14 +29,14 @@ class Shop:
         self.kube, self._capsys = kube, capsys
 
     def put(self, raw, name, **changes):
-        raw = merged(merged(raw, changes), {"metadata": {"name": name, "uid": name}})
+        raw = deep_merge(deep_merge(raw, changes), {"metadata": {"name": name, "uid": name}})
         self.kube.put(object_path(raw["kind"], "shop", name), raw)
 
     def bank(self, name="main", **spec):
         self.put(samples.bank(), name, spec={"accessMode": "ReadWrite", **spec})
 
     def backup(self, until=None, name="db", **changes):
-        self.put(merged(samples.made("db", 2), {"status": {"lockedUntil": until}}), name, **changes)
+        self.put(deep_merge(samples.made("db", 2), {"status": {"lockedUntil": until}}), name, **changes)
 
     def point(self, until=None, bank="main", name=None):
         labels = {BANK_LABEL: bank, BACKUP_ID_LABEL: ID}

@@ -2,9 +2,9 @@
 
 import pytest
 
-from cinderbank.cli.object_lookup import named_objects, names_of
-from cinderbank.client.cluster import Cluster, new
-from cinderbank.client.retry import repeats_of
+from cinderbank.cli.object_lookup import find_objects, names_of
+from cinderbank.client.cluster import Cluster, new_object
+from cinderbank.client.retry import plan_retries
 from cinderbank.kube.objects import VOLUME_BACKUP
 from cinderbank.kube.paths import GROUP_VERSION_PATH, object_path
 from tests.fakes.kube import FakeKube
@@ -27,19 +27,19 @@ def pending(body):
 
 def test_the_newest_backup_of_a_volume_may_not_have_begun():
     last_night = samples.backup(NAME, 24)
-    cluster = cluster_with(last_night, pending(new(VOLUME_BACKUP, NAME, last_night["spec"], NAME)))
-    [found] = named_objects(cluster, [NAME], by_volume=True)
+    cluster = cluster_with(last_night, pending(new_object(VOLUME_BACKUP, NAME, last_night["spec"], NAME)))
+    [found] = find_objects(cluster, [NAME], by_volume=True)
     assert found["metadata"]["name"] == "tonight"
 
 
 def test_the_status_replaces_the_noted_name():
     begun = samples.backup("renamed", 1)
-    begun["metadata"] |= new(VOLUME_BACKUP, NAME, begun["spec"], NAME)["metadata"]
+    begun["metadata"] |= new_object(VOLUME_BACKUP, NAME, begun["spec"], NAME)["metadata"]
     assert names_of(begun) & {NAME, "renamed"} == {"renamed"}
 
 
 @pytest.mark.parametrize(("fields", "is_found"), [([], True), ([("source.volumeID", samples.volume_id("b"))], False)])
 def test_a_repeat_has_the_name_only_if_it_is_of_the_same_volume(fields, is_found):
     failed = samples.backup(NAME, 1, fault="VolumeBusy")
-    [body] = repeats_of(cluster_with(failed), [failed], fields).bodies
+    [body] = plan_retries(cluster_with(failed), [failed], fields).bodies
     assert (NAME in names_of(pending(body))) is is_found

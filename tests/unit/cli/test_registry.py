@@ -12,7 +12,7 @@ from itertools import takewhile
 import pytest
 
 from cinderbank.cli import main, registry
-from cinderbank.cli.command import options_of, parse, parser_of
+from cinderbank.cli.command import build_parser, options_of, parse
 from cinderbank.cli.exit_codes import exit_code
 from cinderbank.cli.help_cache import cached_help
 from cinderbank.errors import InvalidSpec
@@ -59,7 +59,9 @@ def test_a_command_imports_only_what_it_needs(name, unneeded):
     code = f"import sys; from cinderbank.cli import table; table.load({name!r}); print(*sys.modules)"
     path = os.pathsep.join(filter(None, sys.path))
     loaded = subprocess.check_output([sys.executable, "-c", code], env={"PYTHONPATH": path}, text=True).split()
-    others = {f"cinderbank.cli.{registry.COMMANDS[each].module}" for each in registry.documented() if each != name}
+    others = {
+        f"cinderbank.cli.{registry.COMMANDS[each].module}" for each in registry.documented_commands() if each != name
+    }
     assert {*unneeded.split(), *others}.isdisjoint(loaded)
 
 
@@ -87,8 +89,8 @@ def test_help_and_the_completion_of_words_import_no_library(words):
 def test_the_stored_help_is_that_of_the_command(name):
     """If not, run `make crds`."""
     function = registry.load(name)
-    real = parser_of(name, inspect.getdoc(function), vars(function)["options"])
-    assert parser_of(name, *cached_help(name)).format_help() == real.format_help()
+    real = build_parser(name, inspect.getdoc(function), vars(function)["options"])
+    assert build_parser(name, *cached_help(name)).format_help() == real.format_help()
 
 
 def test_what_changes_something_has_a_dry_run_and_takes_yes():
@@ -108,7 +110,7 @@ def test_the_help_begins_with_the_everyday_commands(capsys):
     assert commands[:4] == ["backup", "restore", "rollback", "schedule"]
 
 
-@pytest.mark.parametrize("name", [*registry.GROUPS, *registry.documented()])
+@pytest.mark.parametrize("name", [*registry.GROUPS, *registry.documented_commands()])
 def test_every_help_has_examples_that_parse(name, bank_file, capsys):
     assert ended(*name.split(), "--help") == 0
     examples = capsys.readouterr().out.partition("\nExamples:\n")[2].partition("\n\n")[0]
@@ -126,6 +128,6 @@ def test_every_help_has_examples_that_parse(name, bank_file, capsys):
     assert capsys.readouterr().err == ""
 
 
-@pytest.mark.parametrize("name", registry.documented())
+@pytest.mark.parametrize("name", registry.documented_commands())
 def test_every_argument_has_a_help_text(name):
     assert [each.names for each in options_of(registry.load(name)) if not each.how.get("help")] == []

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.client.advice import advice, problems
-from cinderbank.client.reasons import FLAWED_SUCCESS, PASSING
+from cinderbank.client.advice import advice_for, find_problems
+from cinderbank.client.reasons import FLAWED_SUCCESS, TRANSIENT_REASONS
 
 NOTHING, WAITS, PROBLEM = [], [True], [False]
 
@@ -14,7 +14,7 @@ def passing(reason, conditions, message="text", **status):
     pairs = (each.split("=") for each in conditions.split())
     listed = [{"type": kind, "status": value, "reason": reason, "message": message} for kind, value in pairs]
     raw = {"kind": "VolumeBackup", "metadata": {}, "status": {"conditions": listed, **status}}
-    return [each.passes for each in problems(raw)]
+    return [each.passes for each in find_problems(raw)]
 
 
 @pytest.mark.parametrize(
@@ -43,4 +43,4 @@ def test_no_wait_helps_a_run_that_has_failed_and_still_cleans_up():
 
 
 def test_the_page_has_advice_for_what_is_shown():
-    assert [each for each in PASSING | FLAWED_SUCCESS if not advice(each)] == []
+    assert [each for each in TRANSIENT_REASONS | FLAWED_SUCCESS if not advice_for(each)] == []

@@ -9,8 +9,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from cinderbank.client.times import boundary, past_time, told
-from cinderbank.durations import duration_text, read_duration
+from cinderbank.client.times import format_local_and_utc, parse_boundary, parse_past_time
+from cinderbank.durations import format_spec_duration, read_duration
 from cinderbank.errors import InvalidSpec
 
 PARIS = ZoneInfo("Europe/Paris")
@@ -47,7 +47,7 @@ NOW = datetime(2026, 10, 25, 12, 0, tzinfo=UTC)
     ],
 )
 def test_a_time(given: str, utc: str) -> None:
-    assert past_time(given, NOW, PARIS) == datetime.fromisoformat(f"2026-{utc}Z")
+    assert parse_past_time(given, NOW, PARIS) == datetime.fromisoformat(f"2026-{utc}Z")
 
 
 @pytest.mark.parametrize(
@@ -69,7 +69,11 @@ def test_a_time(given: str, utc: str) -> None:
     ],
 )
 def test_all_options_read_the_same(given, utc):
-    assert past_time(given, NOW, PARIS) == boundary(given, NOW, PARIS) == datetime.fromisoformat(f"2026-{utc}Z")
+    assert (
+        parse_past_time(given, NOW, PARIS)
+        == parse_boundary(given, NOW, PARIS)
+        == datetime.fromisoformat(f"2026-{utc}Z")
+    )
 
 
 @pytest.mark.parametrize(
@@ -83,12 +87,12 @@ def test_all_options_read_the_same(given, utc):
     ],
 )
 def test_a_period_begins_with_its_day_and_its_dates_are_in_utc(given, utc):
-    assert boundary(given, NOW, PARIS) == datetime.fromisoformat(f"{utc}Z")
+    assert parse_boundary(given, NOW, PARIS) == datetime.fromisoformat(f"{utc}Z")
 
 
 def test_an_abbreviation_of_another_zone_is_not_guessed():
     with pytest.raises(InvalidSpec, match=r"'CST'.*this machine.*offset"):
-        past_time("yesterday 18:00 CST", NOW, PARIS)
+        parse_past_time("yesterday 18:00 CST", NOW, PARIS)
 
 
 def test_any_text_is_a_time_or_refused():
@@ -129,7 +133,9 @@ def test_any_text_is_a_time_or_refused():
     for _ in range(5000):
         given = "".join(rng.choices(parts, k=rng.randint(1, 7)))
         with suppress(InvalidSpec):
-            read += bool(told(boundary(given, NOW, PARIS)) and past_time(given, NOW, PARIS) <= NOW)
+            read += bool(
+                format_local_and_utc(parse_boundary(given, NOW, PARIS)) and parse_past_time(given, NOW, PARIS) <= NOW
+            )
     assert read
 
 
@@ -138,7 +144,7 @@ def test_any_text_is_a_time_or_refused():
     [("90s", "1m30s"), ("1h 30m", "1h30m"), ("30min", "30m"), ("1.5h", "1h30m"), ("2 Weeks", "14d"), ("1y6mo", "552d")],
 )
 def test_a_duration(given, stored):
-    assert duration_text(read_duration(given)) == stored
+    assert format_spec_duration(read_duration(given)) == stored
 
 
 @pytest.mark.parametrize("given", ["", "5", "-1s", "5ms", "1,5h", "h", "1h x", "9999999y", "1s" * 100])
@@ -151,4 +157,4 @@ def test_no_duration(given):
 )
 def test_a_time_that_is_unclear_or_in_the_future_is_refused(given: str) -> None:
     with pytest.raises(InvalidSpec, match=repr(given)):
-        past_time(given, NOW, PARIS)
+        parse_past_time(given, NOW, PARIS)

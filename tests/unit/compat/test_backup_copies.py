@@ -16,7 +16,7 @@ from cinderbank.kube.objects import key_of
 from cinderbank.kube.paths import crd_path, namespace_path, object_path
 from cinderbank.kube.status_writer import StatusWriter
 from cinderbank.model import FINALIZER
-from cinderbank.runs.state import Phase, Report
+from cinderbank.runs.state import Phase, RunReport
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import BACKUP, SITE, VOLUME, back_up, bank_on, sample
@@ -114,7 +114,7 @@ class House:
         return [each["status"] for each in self.status["conditions"] if each["type"] == "Copied"]
 
     def has(self, name):
-        return state.committed(self.stores[name], SITE, BACKUP, VOLUME) is not None
+        return state.read_live_commit(self.stores[name], SITE, BACKUP, VOLUME) is not None
 
 
 @pytest.mark.parametrize("copy_to", [None, "third"])
@@ -130,7 +130,7 @@ def test_each_bank_gets_a_copy_whatever_its_own_bank_copies_to(copy_to):
 def test_a_tick_of_the_backup_keeps_the_copies_in_its_status():
     house = House("far")
     house.settle()
-    memory, report = VolumeBackupStatus.remembered(house.status), Report(Phase.COMPLETED, ())
+    memory, report = VolumeBackupStatus.remembered(house.status), RunReport(Phase.COMPLETED, ())
     written = VolumeBackupStatus.of(memory, report, house.status, 2, house.context.clock.now()).dump()
     assert (written["copies"], [each["type"] for each in written["conditions"]]) == (house.status["copies"], ["Copied"])
 

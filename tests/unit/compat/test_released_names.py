@@ -16,7 +16,7 @@ import pytest
 
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.cli import registry
-from cinderbank.cli.command import expand_abbreviations, flattened
+from cinderbank.cli.command import expand_abbreviations, flatten_options
 from cinderbank.cli.help_cache import cached_help
 from tests.stage.releases import RELEASES
 
@@ -61,7 +61,9 @@ def test_every_abbreviation_of_a_release_means_the_same_option(release):
     """If a new option takes one away, add the abbreviation to cli/abbreviations.py."""
     released = re.findall(r"^option cinderbank (.+) (--[\w-]+)$", (FOLDER / f"{release}.txt").read_text(), re.M)
     for command in {command for command, _ in released} - set(registry.GROUPS):
-        meanings = {flag: each.attribute for each in flattened(cached_help(command).options) for flag in each.names}
+        meanings = {
+            flag: each.attribute for each in flatten_options(cached_help(command).options) for flag in each.names
+        }
         was = abbreviations({flag: meanings[flag] for of, flag in released if of == command} | {"--help": "help"})
         accepted = abbreviations(meanings | {"--help": "help"})
         expanded = expand_abbreviations(command, cached_help(command).options, list(was))

@@ -10,14 +10,14 @@ import pytest
 from cinderbank.cli.command import parse
 from cinderbank.cli.restore.command import restore
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.dry_run import PlannedRestore
 from cinderbank.errors import InvalidSpec
 from tests.fakes.kube import FakeKube
 
 agreement, swaps = resolve_name("cinderbank.cli.agreement"), resolve_name("cinderbank.cli.swap")
 RESTORE = {"kind": "VolumeRestore", "metadata": {"name": "plan"}, "spec": {}}
-GOOD = Planned("good", RESTORE | {"status": {"conditions": [{"type": "Ready", "status": "True"}]}})
-BAD = Planned("bad", RESTORE)
+GOOD = PlannedRestore("good", RESTORE | {"status": {"conditions": [{"type": "Ready", "status": "True"}]}})
+BAD = PlannedRestore("bad", RESTORE)
 
 
 def agreed(plans, *words):

@@ -3,7 +3,7 @@
 import pytest
 
 from cinderbank.api.kinds import RESOURCES
-from cinderbank.kube.summaries import known_of
+from cinderbank.kube.summaries import summarize
 from tests.stage.releases import RELEASES, stored
 
 KINDS = {each.kind: each for each in RESOURCES}
@@ -32,4 +32,4 @@ def test_every_value_of_every_kind_is_read(release):
 def test_what_has_completed_needs_no_tick(release):
     completed = [each for each in stored(release, "cluster") if each["status"].get("phase") == "Completed"]
     assert {each["kind"] for each in completed} == {"VolumeBackup", "VolumeRestore", "BankCheck"}
-    assert all(known_of(each).finished for each in completed)
+    assert all(summarize(each).finished for each in completed)

@@ -14,7 +14,7 @@ from cinderbank.kube.paths import object_path
 from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.restore.steps import RestoreContext
 from cinderbank.runs.state import Phase
-from cinderbank.ui.object_cache import FORBIDDEN_RETRY_SECONDS, Collection
+from cinderbank.ui.object_cache import FORBIDDEN_RETRY_SECONDS, KindCache
 from tests.crash.simulation import RestoreSimulation, run
 from tests.fakes.context import FakeContext
 from tests.fakes.kube_server import WatchedKube, serving
@@ -57,7 +57,7 @@ def test_a_command_for_standbys_fails(kube, words):
 @pytest.mark.parametrize("everywhere", [False, True])
 def test_the_web_ui_has_an_empty_list_and_no_error(kube, everywhere):
     api, _ = connect_as_user("kubeconfig", None)
-    standbys = Collection(Cluster(api, "shop"), VOLUME_STANDBY, everywhere=everywhere)
+    standbys = KindCache(Cluster(api, "shop"), VOLUME_STANDBY, everywhere=everywhere)
     assert standbys.run_once() >= FORBIDDEN_RETRY_SECONDS
     assert (standbys.is_served, standbys.error, standbys.items) == (False, None, {})
     kube.refused_plurals.clear()

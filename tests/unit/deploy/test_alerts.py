@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from cinderbank.metrics import Metrics, metrics_reference
+from cinderbank.metrics import Metrics, render_metrics_reference
 from tests.stage.prometheus import QUERIES, RULES
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -27,7 +27,7 @@ def test_metrics_and_labels_exist(rule: dict[str, Any]) -> None:
 def test_the_metrics_of_the_dashboard_exist() -> None:
     used = re.findall(r"\b(cinderbank_\w+?)(?:_count|_bucket)?\b", " ".join(each["expr"] for each in QUERIES))
     assert used
-    assert set(used) <= set(re.findall(r"`(\w+)`", metrics_reference()))
+    assert set(used) <= set(re.findall(r"`(\w+)`", render_metrics_reference()))
 
 
 def test_every_alert_has_its_section_and_every_section_its_alert() -> None:

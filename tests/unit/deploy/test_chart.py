@@ -7,7 +7,7 @@ from pathlib import Path
 
 import yaml
 
-from cinderbank.config import Settings, variable_name
+from cinderbank.config import Settings, env_variable_name
 
 ROOT = Path(__file__).resolve().parents[3]
 CHART = ROOT / "deploy/chart"
@@ -20,7 +20,7 @@ def test_each_value_that_advice_names_exists():
     named = {each for text in texts for each in re.findall(r"""chart's value["\s]+(?:f" )?`?(\w+(?:\.\w+)*)""", text)}
     assert {"jobs.resources.limits.memory", "replaceClaims", "settings.CINDERBANK_CSI_AUTH_URLS"} <= named
     values = yaml.safe_load((CHART / "values.yaml").read_text())
-    values["settings"] = dict.fromkeys(map(variable_name, Settings.model_fields))
+    values["settings"] = dict.fromkeys(map(env_variable_name, Settings.model_fields))
     for name in named:
         found = values
         for key in name.split("."):

@@ -14,7 +14,7 @@ import yaml
 
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.config import load_settings
-from cinderbank.kube.leader_election import NAME
+from cinderbank.kube.leader_election import LEASE_NAME
 
 ROOT = Path(__file__).resolve().parents[3]
 DEPLOY = ROOT / "deploy"
@@ -218,7 +218,7 @@ def test_the_operator_may_hold_its_lease_and_touch_no_other() -> None:
     rules = named("Role", "cinderbank-lease")["rules"]
     assert [(each["verbs"], each.get("resourceNames")) for each in rules] == [
         (["create"], None),
-        (["get", "patch"], [NAME]),
+        (["get", "patch"], [LEASE_NAME]),
     ]
 
 

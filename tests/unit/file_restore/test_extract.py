@@ -12,14 +12,14 @@ import tarfile
 import pytest
 
 from cinderbank.errors import DataCorrupt, InvalidSpec
-from cinderbank.file_restore.archive import Member, as_tar, attribute_field, name_of, shown
+from cinderbank.file_restore.archive import TarMember, decode_name, escape_name, stream_tar, xattr_field
 from cinderbank.file_restore.extract import write_file, write_tree
 
 
 def member(name, content=b"", kind=tarfile.REGTYPE, to="", mode=0o644):
     info = tarfile.TarInfo(name)
     info.type, info.linkname, info.size, info.mode, info.mtime = kind, str(to), len(content), mode, 1_000_000.5
-    return Member(info, (content[at : at + 5000] for at in range(0, len(content), 5000)))
+    return TarMember(info, (content[at : at + 5000] for at in range(0, len(content), 5000)))
 
 
 def folder(name, mode=0o755):
@@ -38,7 +38,7 @@ def tree(top):
 
 
 SPARSE = bytes(1 << 20) + b"x" + bytes(1 << 20)
-ODD = name_of(b"caf\xe9 \n'\"\\")
+ODD = decode_name(b"caf\xe9 \n'\"\\")
 
 
 def sample():
@@ -65,7 +65,7 @@ def test_a_tree_comes_as_it_was(tmp_path):
 
 
 def test_gnu_tar_reads_the_archive_without_a_word(tmp_path):
-    done = subprocess.run(["tar", "-x", "-C", tmp_path], input=b"".join(as_tar(sample())), capture_output=True)
+    done = subprocess.run(["tar", "-x", "-C", tmp_path], input=b"".join(stream_tar(sample())), capture_output=True)
     assert (done.returncode, done.stderr) == (0, b"")
     assert (tmp_path / "top/hard").read_bytes() == b"odd" and (tmp_path / "top/sparse").read_bytes() == SPARSE
 
@@ -74,8 +74,8 @@ def test_gnu_tar_reads_the_archive_without_a_word(tmp_path):
 def test_no_archive_has_a_name_that_leads_out(name):
     for hostile in (member(name), link("top/x", name, tarfile.LNKTYPE)):
         with pytest.raises(DataCorrupt):
-            list(as_tar([folder("top"), hostile]))
-    with tarfile.open(fileobj=io.BytesIO(b"".join(as_tar([member("..x")])))) as tar:
+            list(stream_tar([folder("top"), hostile]))
+    with tarfile.open(fileobj=io.BytesIO(b"".join(stream_tar([member("..x")])))) as tar:
         assert tar.getnames() == ["..x"]
 
 
@@ -137,8 +137,8 @@ def test_an_error_at_the_very_end_leaves_nothing(tmp_path):
 
 def test_a_name_is_shown_as_a_shell_takes_it():
     name = b"gr\xc3\xb6\xc3\x9fe \xe9\n\x1b[2J\\x41\xe2\x80\xae"
-    assert shown(name) == r"größe \xe9\x0a\x1b[2J\\x41\xe2\x80\xae"
-    assert subprocess.check_output(["bash", "-c", f"printf %s $'{shown(name)}'"]) == name
+    assert escape_name(name) == r"größe \xe9\x0a\x1b[2J\\x41\xe2\x80\xae"
+    assert subprocess.check_output(["bash", "-c", f"printf %s $'{escape_name(name)}'"]) == name
 
 
 def test_attributes_and_nanoseconds(tmp_path):
@@ -146,13 +146,13 @@ def test_attributes_and_nanoseconds(tmp_path):
 
     def one():
         found = member("top", b"content")
-        found.info.pax_headers = {attribute_field(name): name_of(value) for name, value in attributes.items()}
+        found.info.pax_headers = {xattr_field(name): decode_name(value) for name, value in attributes.items()}
         found.info.pax_headers["mtime"] = "1700000000.999999999"
         return [found]
 
     write_tree(tmp_path / "tree", one(), pytest.fail)
     subprocess.run(
-        ["tar", "-x", "--xattrs", "-C", tmp_path], input=b"".join(as_tar(one())), check=True, capture_output=True
+        ["tar", "-x", "--xattrs", "-C", tmp_path], input=b"".join(stream_tar(one())), check=True, capture_output=True
     )
     assert {name: os.getxattr(tmp_path / "tree", name) for name in attributes} == attributes
     assert os.getxattr(tmp_path / "top", "user.a=b%3D") == b"\xff"

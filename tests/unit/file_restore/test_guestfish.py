@@ -8,7 +8,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 from cinderbank.errors import SourceGone
-from cinderbank.file_restore.filesystems import Volume
+from cinderbank.file_restore.filesystems import GuestVolume
 from cinderbank.file_restore.guestfish import Guestfish, GuestfishError
 
 ONE_EMPTY_DISK = """
@@ -68,14 +68,14 @@ def test_the_cause_of_an_end_is_reported_whenever_it_was_written(started, tmp_pa
 def test_an_end_is_not_taken_for_a_fact_about_the_volume(started, command, said):
     fish = started(ONE_EMPTY_DISK % (command, ENDS[said]))
     with pytest.raises(GuestfishError, match=said) as ended:
-        volume = Volume(fish, [])
+        volume = GuestVolume(fish, [])
         volume.mount()
         volume.find(b"/file")
     assert ended.value.reason == "GuestfishFailed" and not fish.is_usable
 
 
 def test_the_error_of_an_earlier_command_is_not_given_as_the_cause(started):
-    volume = Volume(started(ONE_EMPTY_DISK % ("ls0", "kill -9 $$")), [])
+    volume = GuestVolume(started(ONE_EMPTY_DISK % ("ls0", "kill -9 $$")), [])
     with pytest.raises(SourceGone, match="has no /none"):
         volume.find(b"/none")
     assert volume.is_usable

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from cinderbank.api.crds import KEPT
+from cinderbank.api.crds import KEEP_ANNOTATIONS
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.model import API_VERSION
 from tests.gitops import argocd, flux
@@ -55,7 +55,7 @@ def test_the_docs_name_files_that_are_there() -> None:
 
 
 def test_a_sync_leaves_the_crds() -> None:
-    kept = {name: value for name, value in KEPT.items() if not name.startswith("helm.sh/")}
+    kept = {name: value for name, value in KEEP_ANNOTATIONS.items() if not name.startswith("helm.sh/")}
     assert kept["argocd.argoproj.io/sync-options"] == "Prune=false,Delete=false"
     assert kept["kustomize.toolkit.fluxcd.io/prune"] == "disabled"
     [keep_off] = [each for each in EXAMPLES if set(each) == {"metadata"}]

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from cinderbank.api.crds import crd
+from cinderbank.api.crds import build_crd
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.model import API_VERSION, Resource
 from tests.gitops import argocd, flux, kstatus
@@ -19,7 +19,7 @@ HEALTH = {CURRENT: "Healthy", IN_PROGRESS: "Progressing", FAILED: "Degraded", TE
 
 
 def status_schema(resource: Resource) -> dict[str, Any]:
-    schema = crd(resource)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
+    schema = build_crd(resource)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
     found: dict[str, Any] = schema["properties"]["status"]
     return found
 

@@ -15,7 +15,7 @@ import pytest
 
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.facts import JobFailed, JobRunning
-from cinderbank.jobs.credential_renewal import renewed_file
+from cinderbank.jobs.credential_renewal import job_file_with_new_keys
 from cinderbank.jobs.job import CHECK, TRANSFER, Job, JobAccess
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.kube.jobs import IDENTITY_VOLUME, KubeJobs
@@ -57,9 +57,11 @@ def test_only_stored_keys_change_and_only_for_the_same_place():
     old = replace(access(OLD), target=access(OLD, THERE).bank)
     file = Job(request=REQUEST, access=old).model_dump_json().encode()
     for other in (old, access(NEW, THERE), access(IDENTITY)):
-        assert renewed_file(file, other) is None
+        assert job_file_with_new_keys(file, other) is None
     new = replace(access(OLD, read_only=True), target=access(NEW, THERE, read_only=True).bank)
-    assert Job.model_validate_json(renewed_file(file, new)).access == replace(old, target=access(NEW, THERE).bank)
+    assert Job.model_validate_json(job_file_with_new_keys(file, new)).access == replace(
+        old, target=access(NEW, THERE).bank
+    )
 
 
 @pytest.fixture

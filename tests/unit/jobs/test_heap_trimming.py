@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from cinderbank.jobs.processes import MALLOC
+from cinderbank.jobs.processes import MALLOC_ENV
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs glibc")
 
@@ -32,7 +32,7 @@ print(json.dumps(found))
 
 
 def resident_mib(chunk_count):
-    environment = {"PYTHONPATH": os.pathsep.join(filter(None, sys.path)), **MALLOC}
+    environment = {"PYTHONPATH": os.pathsep.join(filter(None, sys.path)), **MALLOC_ENV}
     return json.loads(subprocess.check_output([sys.executable, "-c", PROGRAM, str(chunk_count)], env=environment))
 
 

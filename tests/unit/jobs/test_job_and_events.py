@@ -14,28 +14,28 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.facts import JobFailed, JobRunning, LostRanges, TransferProgress, TransferSucceeded
 from cinderbank.jobs.job import (
     CHECK,
-    FAILED,
+    FAILURE_ADAPTER,
     MAX_MESSAGE_CHARACTERS,
     MAX_TERMINATION_MESSAGE_BYTES,
     TRANSFER,
-    Events,
     Job,
     JobAccess,
     JobCloud,
+    JobEventReader,
     Request,
     Result,
-    load,
-    tell,
+    load_job,
     termination_message,
+    write_event,
 )
 from cinderbank.ports.jobs import (
     CheckEnded,
     CheckProgress,
     CheckRequest,
-    CollectionRequest,
     CompareTransfer,
     CopyTransfer,
     DamagedBackup,
+    GcRequest,
     RestoreTransfer,
 )
 from cinderbank.stores.config import BankConfig
@@ -59,7 +59,7 @@ REQUESTS = [
     CompareTransfer(SITE, BACKUP, IMAGE, 4, 8),
     CopyTransfer(SITE, BACKUP, OTHER_BACKUP, 4, allow_plain=True),
     CheckRequest("sample", BACKUP, 7, 42),
-    CollectionRequest(30),
+    GcRequest(30),
 ]
 
 
@@ -68,7 +68,7 @@ def test_jobs_round_trip(request_: Request, tmp_path: Path) -> None:
     job = Job(request=request_, access=ACCESS)
     path = tmp_path / "job.json"
     path.write_text(job.model_dump_json())
-    assert load(path) == job
+    assert load_job(path) == job
 
 
 @pytest.mark.parametrize(
@@ -94,7 +94,7 @@ def test_wrong_jobs_are_named_and_not_quoted(change: Any, text: str, tmp_path: P
     path = tmp_path / "job.json"
     path.write_text(json.dumps(job))
     with pytest.raises(InvalidSpec, match=text) as caught:
-        load(path)
+        load_job(path)
     assert caught.value.reason == "InvalidJob"
     assert SECRET not in caught.value.message
     assert caught.value.__context__ is None, "a traceback would quote it"
@@ -105,9 +105,9 @@ def test_what_is_no_job(tmp_path: Path) -> None:
     for content in (b"", b"[]", b"\xff", b"[" * 100_000):
         path.write_bytes(content)
         with pytest.raises(InvalidSpec):
-            load(path)
+            load_job(path)
     with pytest.raises(InvalidSpec):
-        load(tmp_path / "none")
+        load_job(tmp_path / "none")
 
 
 class Clock:
@@ -135,13 +135,13 @@ def test_progress_comes_at_most_twice_a_second_and_knows_its_rate() -> None:
 
 def test_whoever_reads_the_events_again_comes_to_the_same_facts(capfdbinary: pytest.CaptureFixture[bytes]) -> None:
     """As after a restart of the operator, from the log of a Pod; the last lines are enough."""
-    tell(TransferProgress(10, 5))
-    tell(TransferProgress(10, 9))
-    tell(done := TransferSucceeded(TransferProgress(10, 10), "ab"))
+    write_event(TransferProgress(10, 5))
+    write_event(TransferProgress(10, 9))
+    write_event(done := TransferSucceeded(TransferProgress(10, 10), "ab"))
     lines = capfdbinary.readouterr().out.splitlines()
     assert len(lines) == 3
     for start in range(3):
-        events = Events(TRANSFER, ())
+        events = JobEventReader(TRANSFER, ())
         for line in lines[start:]:
             events.read(line)
         assert isinstance(events.facts, JobRunning), "not before the job is gone"
@@ -150,7 +150,7 @@ def test_whoever_reads_the_events_again_comes_to_the_same_facts(capfdbinary: pyt
 
 
 def test_an_event_is_one_line_whatever_is_in_it(capfdbinary: pytest.CaptureFixture[bytes]) -> None:
-    tell(JobFailed("X", "größer\n\udc80", retryable=False))
+    write_event(JobFailed("X", "größer\n\udc80", retryable=False))
     out = capfdbinary.readouterr().out
     assert (out.count(b"\n"), json.loads(out)["message"]) == (1, "größer\n?")
 
@@ -171,7 +171,7 @@ MANY = tuple((10**15 + each, 10**15 + each) for each in range(100))
 def test_the_last_event_fits_into_a_termination_message(said: Result | JobFailed) -> None:
     line = termination_message(said)
     assert len(line) <= MAX_TERMINATION_MESSAGE_BYTES
-    kind = {JobFailed: FAILED, CheckEnded: CHECK.result}.get(type(said), TRANSFER.result)
+    kind = {JobFailed: FAILURE_ADAPTER, CheckEnded: CHECK.result}.get(type(said), TRANSFER.result)
     heard = kind.validate_python(json.loads(line))
     assert type(heard) is type(said)
     if isinstance(said, TransferSucceeded):

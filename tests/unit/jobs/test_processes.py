@@ -17,21 +17,14 @@ from typing import Any
 
 import pytest
 
-from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encode_kek
 from cinderbank.errors import Conflict, Unavailable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning, LostRanges, TransferProgress, TransferSucceeded
 from cinderbank.jobs import job as of_jobs
 from cinderbank.jobs.job import JobAccess, JobCloud, Request
 from cinderbank.jobs.processes import JobProcesses, job_command
 from cinderbank.ports.ceph import CephAccess, RbdVolume
-from cinderbank.ports.jobs import (
-    CheckEnded,
-    CheckProgress,
-    CheckRequest,
-    CollectionEnded,
-    CollectionRequest,
-    DamagedBackup,
-)
+from cinderbank.ports.jobs import CheckEnded, CheckProgress, CheckRequest, DamagedBackup, GcEnded, GcRequest
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from tests.fakes.backups import BACKUP, SITE, VOLUME, backup_transfer
@@ -41,8 +34,8 @@ KEK = KeyEncryptionKey(os.urandom(32))
 BANK = BankConfig(S3Location("http://127.0.0.1:9", "bucket"), S3Credentials("user", SECRET), SITE, keks=(KEK,))
 CLOUD = JobCloud("cloud", b"clouds: {cloud: {auth: {password: pass-word-1}}}\n", b"-----CA-----")
 ACCESS = JobAccess(BANK, CLOUD)
-TRANSFER, CHECK, COLLECTION = backup_transfer(b"1234"), CheckRequest("full"), CollectionRequest(50)
-KINDS = ((TRANSFER, of_jobs.TRANSFER), (CHECK, of_jobs.CHECK), (COLLECTION, of_jobs.COLLECTION))
+TRANSFER, CHECK, COLLECTION = backup_transfer(b"1234"), CheckRequest("full"), GcRequest(50)
+KINDS = ((TRANSFER, of_jobs.TRANSFER), (CHECK, of_jobs.CHECK), (COLLECTION, of_jobs.GC))
 BLOCKS = "signal.pause()"
 
 
@@ -113,7 +106,7 @@ def programs(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Program
 def saying(said: object, code: int = 0) -> str:
     """A program that writes what the real one writes to tell this."""
     with redirect_stdout(io.TextIOWrapper(io.BytesIO())) as stdout:
-        of_jobs.tell(said)
+        of_jobs.write_event(said)
     return f"os.write(1, {stdout.buffer.getvalue()!r})\n" + (f"sys.exit({code})" if code else "")
 
 
@@ -148,8 +141,8 @@ def test_progress_then_success(programs: Programs) -> None:
         (TRANSFER, FAILED),
         (CHECK, CheckEnded(CHECKED, ("größer",))),
         (CHECK, JobFailed("BankUnavailable", "away", retryable=True)),
-        (COLLECTION, CollectionEnded(12, 3400, 1, complete=True)),
-        (COLLECTION, CollectionEnded(0, 0, 0, True, 2, "run `cinderbank bank repair`")),
+        (COLLECTION, GcEnded(12, 3400, 1, complete=True)),
+        (COLLECTION, GcEnded(0, 0, 0, True, 2, "run `cinderbank bank repair`")),
     ],
 )
 def test_what_a_job_says_is_heard_as_it_was_said(programs: Programs, of: Request, said: object) -> None:
@@ -167,7 +160,7 @@ def test_a_check_tells_what_it_found_while_it_runs(programs: Programs) -> None:
         (f"print('nonsense\\n[]\\n' + '['*99999, flush=True)\n{saying(FAILED)}", FAILED),
         (saying(DONE, 1), "code 1 and without a result"),
         ('print(\'{"event":"result"}\')', "code 0 and without a result"),
-        (saying(CollectionEnded(0, 0, 0, True)), "code 0 and without a result"),
+        (saying(GcEnded(0, 0, 0, True)), "code 0 and without a result"),
         ("pass", "code 0 and without a result"),
         ("os.kill(os.getpid(),9)", "SIGKILL; it may have run out of memory"),
         ("os.kill(os.getpid(),11)", "SIGSEGV"),
@@ -198,7 +191,7 @@ def test_the_output_of_a_job_holds_no_ceph_key(programs: Programs) -> None:
 def test_whatever_a_job_shouts_holds_no_secret(programs: Programs) -> None:
     other = "another-secret-key-9876543210"
     far = replace(BANK, credentials=S3Credentials("user", other, "token-123456"), keks=())
-    kek = encoded_kek(KEK).decode().strip()
+    kek = encode_kek(KEK).decode().strip()
     shouted = f"{SECRET} {other} token-123456 {kek}"
     access = JobAccess(BANK, target=far)
     for program in (f"raise SystemExit({shouted!r})", saying(JobFailed("X", shouted, retryable=False))):
@@ -281,7 +274,7 @@ def test_a_copy_counts_in_both_banks(programs: Programs) -> None:
 
 
 def test_one_that_ignores_sigterm_is_ended(programs: Programs, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cinderbank.jobs.processes.TERM_SECONDS", 0.2)
+    monkeypatch.setattr("cinderbank.jobs.processes.TERM_GRACE_SECONDS", 0.2)
     programs.run(f"signal.signal(signal.SIGTERM, signal.SIG_IGN)\n{saying(TransferProgress(4, 2))}\ntime.sleep(600)")
     programs.wait(has_progress)
     process = programs.processes._children["one"].process
@@ -355,7 +348,7 @@ def test_a_slot_that_nobody_takes_is_offered_again(tmp_path: Path, monkeypatch: 
     programs.woken("third/1")
     with pytest.raises(Unavailable, match="is ahead in the queue"):
         programs.run(BLOCKS, "noisy/3")
-    monkeypatch.setattr("cinderbank.jobs.job.CLAIM_SECONDS", 0)
+    monkeypatch.setattr("cinderbank.jobs.job.SLOT_OFFER_SECONDS", 0)
     timers[-1]()
     programs.woken("noisy/3")
     programs.run(BLOCKS, "noisy/3")

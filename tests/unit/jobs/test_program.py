@@ -18,12 +18,12 @@ import pytest
 
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.layout import ulid
-from cinderbank.cli.job import do
+from cinderbank.cli.job import run_job
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import TransferSucceeded
 from cinderbank.jobs.job import Job, JobAccess, Request
-from cinderbank.jobs.processes import environment, job_command
-from cinderbank.ports.jobs import CheckEnded, CheckRequest, CollectionEnded, CollectionRequest, CopyTransfer
+from cinderbank.jobs.processes import job_command, job_environment
+from cinderbank.ports.jobs import CheckEnded, CheckRequest, CopyTransfer, GcEnded, GcRequest
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import S3Store
@@ -42,7 +42,7 @@ COPY = CopyTransfer(SITE, BACKUP, BACKUP, len(CONTENT))
 def start(job: Path) -> subprocess.Popen[bytes]:
     return subprocess.Popen(
         job_command(job),
-        env={**environment(job.parent), "PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
+        env={**job_environment(job.parent), "PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
@@ -134,7 +134,7 @@ def test_a_bank_without_an_end_ends_the_job_alone(tmp_path: Path, limit: str, re
         server.rules.append(endless)
         job = check_of(tmp_path, server.url)
         code = f"from cinderbank.cli import job; job.{limit}; job.run([{str(job)!r}])"
-        env = {**environment(tmp_path), "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
+        env = {**job_environment(tmp_path), "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
         ended = subprocess.run([sys.executable, "-c", code], env=env, capture_output=True, timeout=300)
     said = json.loads(ended.stdout.splitlines()[-1])
     assert (ended.returncode, said["reason"], said["retryable"]) == (75, reason, True), said
@@ -167,7 +167,7 @@ def users(server: S3Server) -> set[str]:
 
 
 def done(request: Request, access: JobAccess) -> Any:
-    return do(Job(request=request, access=access))
+    return run_job(Job(request=request, access=access))
 
 
 def test_a_copy_opens_each_bank_with_its_own_keys_and_authorities(near: S3Server, tmp_path: Path) -> None:
@@ -221,4 +221,4 @@ def test_a_check_tells_what_is_damaged(near: S3Server) -> None:
 
 
 def test_a_collection_tells_what_it_freed(near: S3Server) -> None:
-    assert done(CollectionRequest(50), JobAccess(bank(near, "near"))) == CollectionEnded(0, 0, 0, True)
+    assert done(GcRequest(50), JobAccess(bank(near, "near"))) == GcEnded(0, 0, 0, True)

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from cinderbank.errors import Unavailable
-from cinderbank.jobs.job import CHECK, Running, Slots
+from cinderbank.jobs.job import CHECK, RunningJobs, Slots
 from tests.unit.jobs.test_processes import ACCESS
 
 
-def waiting(running: Running, *keys: str) -> Slots[str]:
+def waiting(running: RunningJobs, *keys: str) -> Slots[str]:
     """The first letter of a key is its namespace."""
     slots = Slots[str](CHECK, 1, lambda key: key[0])
     for key in keys:

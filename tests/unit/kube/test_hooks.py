@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from cinderbank.api.volume_backup import Hook
-from cinderbank.backup.sets import Answer, Problem, Target
+from cinderbank.api.volume_backup import HookSpec
+from cinderbank.backup.sets import HookContainer, HookState, SnapshotProblem
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.hooks import FOLDER, PodHooks
 from tests.fakes.kube import FakeKube
@@ -32,7 +32,9 @@ class Container(FakeKube):
 
     def define(self, **changes: Any) -> None:
         usual = {"name": "db", "before": "echo before >>ran", "after": "echo after >>ran", "timeout": "2m"}
-        self.hook = Hook.read({**usual, "podSelector": {"matchLabels": {"app": "db"}}, **changes}, "hook").to_domain()
+        self.hook = HookSpec.read(
+            {**usual, "podSelector": {"matchLabels": {"app": "db"}}, **changes}, "hook"
+        ).to_domain()
 
     def execute(self, pod: str, container: str, command: Sequence[str]) -> str:
         shared_memory = self.folder if pod.endswith("/db-0") else self.folder / "other"
@@ -40,10 +42,10 @@ class Container(FakeKube):
         words = [str(shared_memory) if each == FOLDER else each for each in command]
         return subprocess.run(words, cwd=self.folder, capture_output=True, text=True, check=True).stdout
 
-    def ask(self, request: str, token: str = "A") -> Answer:
-        return getattr(self.hooks, request)(token, self.hook, [Target("db", "db-0", "db")])[0]
+    def ask(self, request: str, token: str = "A") -> HookState:
+        return getattr(self.hooks, request)(token, self.hook, [HookContainer("db", "db-0", "db")])[0]
 
-    def result(self, request: str, token: str = "A") -> Problem | None:
+    def result(self, request: str, token: str = "A") -> SnapshotProblem | None:
         until(lambda: self.ask(request, token).is_over, 120, request)
         return self.ask(request, token).problem
 
@@ -144,7 +146,7 @@ def test_a_set_that_waits_for_the_first_pod_leaves_the_second_to_the_other_set(c
     hooks, hook = container.hooks, container.hook
     container.result("freeze")
     assert not any(each.is_over for each in hooks.freeze("B", hook, hooks.targets(hook)))
-    until(lambda: hooks.freeze("A", hook, hooks.targets(hook)) == [Answer(True)] * 2, 120, "the freeze of both Pods")
+    until(lambda: hooks.freeze("A", hook, hooks.targets(hook)) == [HookState(True)] * 2, 120, "the freeze of both Pods")
 
 
 def test_a_pod_that_is_being_deleted_is_thawed_but_not_frozen(container: Container) -> None:
@@ -157,7 +159,7 @@ def test_a_pod_that_is_being_deleted_is_thawed_but_not_frozen(container: Contain
 def test_only_containers_that_the_pod_names_are_used(container: Container) -> None:
     add_pod(container, "db-1", "db")["status"]["phase"] = "Pending"
     add_pod(container, "web-0", "web")
-    assert container.hooks.targets(container.hook) == [Target("db", "db-0", "db")]
+    assert container.hooks.targets(container.hook) == [HookContainer("db", "db-0", "db")]
     container.define(container="proxy")
     with pytest.raises(InvalidSpec, match=r'container "proxy".*annotation'):
         container.hooks.targets(container.hook)
@@ -166,7 +168,7 @@ def test_only_containers_that_the_pod_names_are_used(container: Container) -> No
 
 
 def test_a_check_runs_no_command_and_leaves_nothing(container: Container) -> None:
-    assert (container.ask("check"), container.ran(), os.listdir(container.folder)) == (Answer(True), [], ["ran"])
+    assert (container.ask("check"), container.ran(), os.listdir(container.folder)) == (HookState(True), [], ["ran"])
     container.result("freeze")
     assert "another backup" in container.ask("check", "B").problem.message
 

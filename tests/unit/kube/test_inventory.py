@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from cinderbank.facts import VolumeId
-from cinderbank.kube.inventory import Inventory
+from cinderbank.kube.inventory import ResourceInventory
 from cinderbank.kube.objects import BACKUP_BANK, BANK_CHECK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, key_of
-from cinderbank.kube.summaries import known_of
-from cinderbank.policy.volume_selection import child_name, labels_of
+from cinderbank.kube.summaries import summarize
+from cinderbank.policy.volume_selection import child_labels, child_name
 from tests.fakes.clock import START
 
 VOLUME = VolumeId("11111111-2222-4333-8444-555555555555")
@@ -34,7 +34,7 @@ READY = {"conditions": [{"type": "Ready", "status": "True"}]}
 
 
 def test_our_own_status_writes_are_no_reason_to_run() -> None:
-    known = Inventory()
+    known = ResourceInventory()
     assert known.see(raw()).must_run
     assert not known.see(raw(status={"phase": "Imaging"})).must_run
     assert known.see(raw(generation=2)).must_run
@@ -42,7 +42,7 @@ def test_our_own_status_writes_are_no_reason_to_run() -> None:
 
 
 def test_a_re_created_object_is_another_one() -> None:
-    known = Inventory()
+    known = ResourceInventory()
     known.see(raw())
     assert known.see(raw(uid="u-2")).must_run
     assert len(known.keys()) == 2
@@ -50,14 +50,14 @@ def test_a_re_created_object_is_another_one() -> None:
 
 def test_finished_objects_rest() -> None:
     status = {"phase": "Completed", "outcome": {"final": True}, "observedGeneration": 1}
-    known = Inventory()
+    known = ResourceInventory()
     assert not known.see(raw(status=status)).must_run
     assert known.see(raw(status=status, generation=2)).must_run
     assert known.see(raw(status=status, deletionTimestamp="now")).must_run
 
 
 def test_a_bank_that_becomes_ready_wakes_who_needs_it() -> None:
-    known = Inventory()
+    known = ResourceInventory()
     waiting = key_of(raw(spec={"bankRef": {"name": "main"}}))
     known.see(raw(spec={"bankRef": {"name": "main"}}))
     known.see(raw(name="other", uid="u-2", spec={"bankRef": {"name": "second"}}))
@@ -72,18 +72,18 @@ def test_a_bank_that_becomes_ready_wakes_who_needs_it() -> None:
 def test_restores_name_their_bank_or_their_backup() -> None:
     by_id = {"source": {"bank": {"bankRef": {"name": "main"}}}}
     by_object = {"source": {"backupRef": {"name": "nightly"}}}
-    assert known_of(raw(spec=by_id)).references == ((BACKUP_BANK, "main"),)
-    assert known_of(raw(spec=by_object)).references == ((VOLUME_BACKUP, "nightly"),)
+    assert summarize(raw(spec=by_id)).references == ((BACKUP_BANK, "main"),)
+    assert summarize(raw(spec=by_object)).references == ((VOLUME_BACKUP, "nightly"),)
 
 
 def test_nonsense_in_a_status_harms_nothing() -> None:
     for status in ({"conditions": 7}, {"phase": []}, {"conditions": [None]}, {"outcome": "x"}):
-        known_of(raw(status=status))
-    known_of({**raw(), "status": None, "spec": None})
+        summarize(raw(status=status))
+    summarize({**raw(), "status": None, "spec": None})
 
 
 def test_what_a_list_does_not_show_any_more_is_found() -> None:
-    known = Inventory()
+    known = ResourceInventory()
     kept, lost = raw(), raw(name="lost", uid="u-2")
     known.see(kept)
     known.see(lost)
@@ -94,7 +94,7 @@ def test_what_a_list_does_not_show_any_more_is_found() -> None:
 
 
 def test_phases_are_counted_with_their_zeros() -> None:
-    known = Inventory()
+    known = ResourceInventory()
     known.see(raw())
     known.see(raw(uid="u-2", status={"phase": "Completed"}))
     counted = known.phases(VOLUME_BACKUP)
@@ -103,7 +103,7 @@ def test_phases_are_counted_with_their_zeros() -> None:
 
 
 def test_a_bank_is_as_intact_as_its_last_check_found_it() -> None:
-    known = Inventory()
+    known = ResourceInventory()
 
     def check(day: int, intact: str, phase: str = "Completed", **spec: str) -> None:
         status = {
@@ -128,7 +128,7 @@ def test_a_bank_is_as_intact_as_its_last_check_found_it() -> None:
 
 
 def test_who_needs_another_object_now_is_woken_by_that_one_only() -> None:
-    known = Inventory()
+    known = ResourceInventory()
     waiting = key_of(raw())
     known.see(raw(spec={"bankRef": {"name": "main"}}))
     known.see(raw(spec={"bankRef": {"name": "second"}}, generation=2))
@@ -139,9 +139,9 @@ def test_who_needs_another_object_now_is_woken_by_that_one_only() -> None:
 
 
 def test_what_a_policy_has_made_is_known_until_it_goes_or_loses_its_labels() -> None:
-    known = Inventory()
+    known = ResourceInventory()
     name = child_name("daily", VOLUME, START)
-    labels = labels_of("daily", VOLUME, START)
+    labels = child_labels("daily", VOLUME, START)
     policy = raw(VOLUME_BACKUP_POLICY, "daily", "p-1")
     known.see(policy)
     first, second = raw(name=name, labels=labels), raw(name=name, uid="u-2", labels=labels)
@@ -160,7 +160,7 @@ def test_what_a_policy_has_made_is_known_until_it_goes_or_loses_its_labels() -> 
 def test_one_secret_may_have_the_keys_and_the_certificate() -> None:
     both = {"credentialsSecretRef": {"name": "s3"}, "caSecretRef": {"name": "s3"}}
     bank = {"kind": "BackupBank", "metadata": {"namespace": "team", "name": "main", "uid": "u"}, "spec": {"s3": both}}
-    inventory = Inventory()
+    inventory = ResourceInventory()
     [secret] = inventory.see(bank).secrets
     changed = inventory.see({**bank, "spec": {"s3": both, "copyTo": {"name": "far"}}})
     inventory.forget(changed.key)

@@ -137,7 +137,7 @@ def test_an_unknown_state_is_never_an_end(
 
 
 def test_a_pod_that_does_not_start_says_why(cluster: Cluster, jobs: KubeJobs, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(runner, "START_SECONDS", -1.0)
+    monkeypatch.setattr(runner, "MAX_START_SECONDS", -1.0)
     jobs.of(KEY, ACCESS).start(REQUEST)
     cluster.pod("Pending", {"waiting": {"reason": "ImagePullBackOff", "message": "no such image"}})
     facts = jobs.of(KEY, ACCESS).observe()
@@ -189,7 +189,7 @@ def test_a_job_keeps_the_template_and_never_runs_twice(cluster: Cluster, jobs: K
 def test_a_deletion_waits_for_a_pod_that_may_run_or_has_a_device(cluster, jobs, state, has_device, expected) -> None:
     jobs.start(KEY, ACCESS, REQUEST)
     if has_device:
-        cluster.objects[JOB]["metadata"]["annotations"][runner.VOLUME_ID] = "volume"
+        cluster.objects[JOB]["metadata"]["annotations"][runner.VOLUME_ANNOTATION] = "volume"
     if state:
         cluster.pod("Running", state)
     jobs.forget(KEY)
@@ -252,9 +252,9 @@ def test_the_runner_follows_from_the_setting_and_the_place(
     settings = load_settings({"CINDERBANK_JOB_RUNNER": setting, "CINDERBANK_LISTEN_PORT": "0"})
     operator = Operator(settings, Cluster(), tmp_path, threading.Event())
     operator._probes._server.server_close()
-    for jobs in operator._jobs:
+    for jobs in operator._runners:
         jobs.close()
-    assert [type(jobs) for jobs in operator._jobs] == [expected] * 3
+    assert [type(jobs) for jobs in operator._runners] == [expected] * 3
 
 
 def test_a_free_slot_is_kept_for_the_object_that_was_notified(

@@ -9,7 +9,7 @@ import yaml
 from kubernetes.client import Configuration
 
 from cinderbank.errors import InvalidSpec
-from cinderbank.kube.client import own_configuration
+from cinderbank.kube.client import load_operator_configuration
 from cinderbank.kube.kubeconfig import Kubeconfig
 from tests.fakes.kubeconfigs import MERGES, write_kubeconfigs
 
@@ -34,7 +34,7 @@ def test_the_first_file_wins(paths, caplog):
     context, file, disagree = MERGES[paths]
     chosen = Kubeconfig(paths)
     assert (chosen.context, repr(context) in chosen.warning) == (context, disagree)
-    assert own_configuration(paths)[0].host == f"{URL}/{file}"
+    assert load_operator_configuration(paths)[0].host == f"{URL}/{file}"
     assert caplog.messages == [chosen.warning] * disagree
 
 

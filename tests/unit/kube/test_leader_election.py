@@ -14,7 +14,7 @@ from kubernetes.client import ApiClient, Configuration
 
 from cinderbank.errors import CinderbankError, Unavailable
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.leader_election import LEASE_SECONDS, LOOK_SECONDS, RENEW_SECONDS, Lease, may_hold
+from cinderbank.kube.leader_election import LEASE_SECONDS, POLL_SECONDS, RENEW_SECONDS, LeaderLease, may_hold
 from tests.fakes.kube import FakeKube, Object
 from tests.sweeps import sampled
 
@@ -54,11 +54,11 @@ class Process:
     next_at: float
     ends_at: float = float("inf")
     busy: bool = False
-    lease: Lease = field(init=False)
+    lease: LeaderLease = field(init=False)
 
     def __post_init__(self) -> None:
         api = Requests(self)
-        self.lease = Lease(api, "here", lambda: self.world.now + self.clock_offset, self.end_after)  # type: ignore[arg-type]
+        self.lease = LeaderLease(api, "here", lambda: self.world.now + self.clock_offset, self.end_after)  # type: ignore[arg-type]
 
     def end_after(self, seconds: float) -> None:
         self.ends_at = self.world.now + seconds if seconds else float("inf")
@@ -69,7 +69,7 @@ class Process:
 
     def act(self) -> None:
         """As the loops of `Lease`."""
-        self.busy, seconds = True, LOOK_SECONDS
+        self.busy, seconds = True, POLL_SECONDS
         try:
             if self.lease.hold():
                 seconds = RENEW_SECONDS
@@ -173,13 +173,13 @@ def test_a_standby_takes_over() -> None:
     assert world.leaders == [first]
 
     first.ends_at = world.now  # kill -9
-    world.pass_time(LEASE_SECONDS + 2 * LOOK_SECONDS)
+    world.pass_time(LEASE_SECONDS + 2 * POLL_SECONDS)
     [leader] = [each for each in (second, third) if each.works]
 
     leader.busy = True  # its thread that renews has ended
     leader.lease.release()
     leader.busy, leader.ends_at = False, world.now
-    world.pass_time(2 * LOOK_SECONDS)
+    world.pass_time(2 * POLL_SECONDS)
     assert len(world.leaders) == 3
 
 
@@ -217,7 +217,7 @@ def test_only_a_leader_ends_when_its_time_is_over(monkeypatch):
 
     exits, kube, now = [], FakeKube(), 0.0
     monkeypatch.setattr("os._exit", exits.append)
-    lease = Lease(kube, "here", lambda: now, lambda seconds: None)
+    lease = LeaderLease(kube, "here", lambda: now, lambda seconds: None)
     with monkeypatch.context() as outage, pytest.raises(Unavailable):
         outage.setattr(kube, "create", refuse)
         lease.hold()

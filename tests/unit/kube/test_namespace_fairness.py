@@ -16,7 +16,7 @@ import pytest
 from cinderbank.app import Operator
 from cinderbank.config import Settings
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_STANDBY
-from cinderbank.kube.paths import collection_path, secret_path
+from cinderbank.kube.paths import kind_path, secret_path
 from cinderbank.metrics import GAUGES
 from tests.fakes.kube import FakeKube, Object
 from tests.fakes.volumes import VOLUME
@@ -45,7 +45,7 @@ class Cluster(FakeKube):
     def backup(self, name: str, **status: Any) -> None:
         credentials = {"secretName": "cloud", "cloudName": "here"}
         self.put(
-            f"{collection_path(VOLUME_BACKUP, 'team')}/{name}",
+            f"{kind_path(VOLUME_BACKUP, 'team')}/{name}",
             {
                 "kind": VOLUME_BACKUP,
                 "metadata": {"namespace": "team", "name": name},
@@ -91,7 +91,7 @@ def test_a_missing_secret_is_asked_for_once_for_all_and_wakes_them(cluster: Clus
     operator._resync.run_once()
     operator._workers.start()
     assert cluster.reasons(MANY) == dict.fromkeys(names, "SecretNotFound")
-    secret, objects = secret_path("team", "cloud"), collection_path(VOLUME_BACKUP, "team")
+    secret, objects = secret_path("team", "cloud"), kind_path(VOLUME_BACKUP, "team")
     ticks = {name: cluster.read[f"{objects}/{name}"] for name in names}
     asked = cluster.read[secret]
     operator._resync.run_once()
@@ -136,4 +136,4 @@ def test_a_scrape_has_every_gauge(operator: Operator) -> None:
     policy = {"namespace": "team", "name": "daily", "uid": "1"}
     operator._context.inventory.see({"kind": VOLUME_BACKUP_POLICY, "metadata": policy})
     operator._context.inventory.see({"kind": VOLUME_STANDBY, "metadata": policy | {"uid": "2"}})
-    assert operator._gauges().keys() == GAUGES.keys()
+    assert operator._collect_gauges().keys() == GAUGES.keys()

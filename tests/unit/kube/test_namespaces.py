@@ -9,13 +9,13 @@ from contextlib import contextmanager
 import pytest
 
 from cinderbank.app import Operator
-from cinderbank.client.advice import problems
+from cinderbank.client.advice import find_problems
 from cinderbank.config import Settings
 from cinderbank.controllers.error_status import NOT_RECONCILED, ErrorReporter
 from cinderbank.errors import Forbidden
 from cinderbank.kube import watch
 from cinderbank.kube.client import connect
-from cinderbank.kube.namespaces import PATIENCE
+from cinderbank.kube.namespaces import GRACE_PERIOD
 from cinderbank.kube.objects import BACKUP_BANK, BANK_CHECK, VOLUME_BACKUP, key_of
 from cinderbank.kube.paths import object_path
 from tests.fakes.kube_server import WatchedKube, serving
@@ -117,9 +117,9 @@ def test_objects_of_a_lost_namespace_rest_before_they_give_up_what_they_hold(kub
     operator._resync.run_once()
     kube.refused["blog"] = 403
     operator._resync.run_once()
-    assert operator._work(key) > 0 and inventory.keys() == {key}
-    operator._namespaces._lost_at["blog"] -= PATIENCE
-    assert operator._work(key) is None and not inventory.keys()
+    assert operator._process_key(key) > 0 and inventory.keys() == {key}
+    operator._namespaces._lost_at["blog"] -= GRACE_PERIOD
+    assert operator._process_key(key) is None and not inventory.keys()
     kube.refused.clear()
     operator._namespaces.check("blog")
     assert inventory.keys() == {key}
@@ -144,16 +144,16 @@ def test_the_start_still_waits_for_the_crds(kube, operator):
 )
 def test_a_status_that_cannot_be_read_says_so_until_it_is_corrected(kube, operator, kind, spec, field, ready):
     key = kube.add("shop", "db", kind, spec, status={field: 7, "conditions": [GREEN]})
-    assert operator._work(key)
-    [problem] = problems(kube.raw(key))
+    assert operator._process_key(key)
+    [problem] = find_problems(kube.raw(key))
     assert f"status.{field}" in problem.message and condition(kube.raw(key), "Ready")["status"] == ready
     assert NOT_RECONCILED in json.dumps(kube.raw(key))
     assert kube.raw(key)["status"].pop(field) == 7
-    operator._work(key)
+    operator._process_key(key)
     assert NOT_RECONCILED not in json.dumps(kube.raw(key))
 
 
 def test_a_bug_shows_in_the_status(kube, operator):
     key = kube.add("shop", "main", BACKUP_BANK, BANK, status={"conditions": [GREEN]})
     ErrorReporter(operator._context).run(lambda key, raw: raw["typo"], key, kube.raw(key))
-    assert [(each.reason, each.passes) for each in problems(kube.raw(key))] == [("InternalError", False)]
+    assert [(each.reason, each.passes) for each in find_problems(kube.raw(key))] == [("InternalError", False)]

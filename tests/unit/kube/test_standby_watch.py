@@ -3,7 +3,7 @@
 import pytest
 
 from cinderbank.errors import Forbidden, SourceGone, Unavailable
-from cinderbank.kube.pvc.watch import AGAIN_SECONDS, FAILED_SECONDS
+from cinderbank.kube.pvc.watch import FAILED_RETRY_SECONDS, RESTART_SECONDS
 from cinderbank.kube.standby_watch import StandbyWatch
 
 A, B, C = ({"metadata": {"resourceVersion": version}} for version in "789")
@@ -36,7 +36,7 @@ def watching(namespace="team"):
 def test_it_reports_every_page_and_change_and_continues_at_the_bookmark(namespace, scope):
     server, watch, told = watching(namespace)
     server.events = [("MODIFIED", A), ("DELETED", B), ("BOOKMARK", C)]
-    assert watch.run_once() == AGAIN_SECONDS
+    assert watch.run_once() == RESTART_SECONDS
     assert told == [(False, A), (False, B), (False, A), (True, B)]
     watch.run_once()
     assert server.requests == ["list", "watch 7", "watch 9"]
@@ -47,11 +47,11 @@ def test_it_reports_every_page_and_change_and_continues_at_the_bookmark(namespac
 def test_a_missing_rule_or_crd_is_logged_once_and_needs_no_restart(caplog, error):
     server, watch, told = watching()
     server.errors["list"] = error
-    assert [watch.run_once(), watch.run_once()] == [FAILED_SECONDS] * 2
+    assert [watch.run_once(), watch.run_once()] == [FAILED_RETRY_SECONDS] * 2
     assert [each.levelname for each in caplog.records] == ["WARNING"] and not told
     assert all(each in caplog.text for each in ("VolumeStandby", "CRD", "RBAC"))
     server.errors.clear()
-    assert watch.run_once() == AGAIN_SECONDS and len(told) == 2
+    assert watch.run_once() == RESTART_SECONDS and len(told) == 2
     server.errors["watch 7"] = error
     watch.run_once()
     assert caplog.messages.count(caplog.messages[0]) == 2
@@ -70,4 +70,4 @@ def test_after_another_error_it_lists_again(caplog, error):
 def test_a_namespace_that_is_not_served_at_all_gets_no_second_warning(caplog):
     server, watch, _ = watching("lost")
     server.errors["list"] = Forbidden("no", status_code=403)
-    assert watch.run_once() == FAILED_SECONDS and not caplog.records
+    assert watch.run_once() == FAILED_RETRY_SECONDS and not caplog.records

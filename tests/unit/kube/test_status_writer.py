@@ -16,9 +16,9 @@ from kubernetes.client import ApiClient, Configuration
 from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.errors import SourceGone, Unavailable
 from cinderbank.facts import TransferProgress
-from cinderbank.kube.client import KubeApi, error_of
+from cinderbank.kube.client import KubeApi, api_error
 from cinderbank.kube.status_writer import KubeEvents, KubeRecords, StatusWriter
-from cinderbank.runs.state import Memory, Phase, Report
+from cinderbank.runs.state import Memory, Phase, RunReport
 
 
 def test_every_character_reaches_the_api_server_which_reads_an_apply_as_yaml() -> None:
@@ -100,9 +100,9 @@ def target(status: object = None, version: str = "1", finalizers: list[str] | No
     return {"kind": "VolumeBackup", "metadata": metadata, "status": status or {}}
 
 
-def report(percent: float | None = None, phase: Phase = Phase.TRANSFERRING) -> Report:
+def report(percent: float | None = None, phase: Phase = Phase.TRANSFERRING) -> RunReport:
     progress = None if percent is None else TransferProgress(1000, int(percent * 10))
-    return Report(phase, (), progress)
+    return RunReport(phase, (), progress)
 
 
 class Bench:
@@ -126,7 +126,7 @@ class Bench:
             now=lambda: datetime(2026, 11, 22, tzinfo=UTC),
         )
 
-    def publish(self, what: Report) -> bool:
+    def publish(self, what: RunReport) -> bool:
         """One tick; whether it wrote."""
         before = len(self.api.applied)
         self.records().publish(Memory(), what)
@@ -161,7 +161,7 @@ def test_a_new_phase_is_written_at_once() -> None:
 )
 def test_a_status_that_is_refused_is_told_elsewhere_and_tried_ever_less_often(status_code: int, text: str) -> None:
     bench = Bench()
-    refusal = error_of(status_code, json.dumps({"message": text}).encode(), "PATCH", "/x")
+    refusal = api_error(status_code, json.dumps({"message": text}).encode(), "PATCH", "/x")
     waits = []
     for _ in range(8):
         bench.api.error = refusal
@@ -182,7 +182,7 @@ def test_a_status_that_is_refused_is_told_elsewhere_and_tried_ever_less_often(st
 def test_an_outage_of_the_api_server_is_no_refusal() -> None:
     bench = Bench()
     for status_code in (409, 429, 500, 503):
-        bench.api.error = error_of(status_code, b"{}", "PATCH", "/x")
+        bench.api.error = api_error(status_code, b"{}", "PATCH", "/x")
         with pytest.raises(type(bench.api.error)) as caught:
             bench.publish(report())
         assert caught.value is bench.api.error

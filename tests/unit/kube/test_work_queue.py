@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.watch import Informer
-from cinderbank.kube.work_queue import LONGEST_RETRY_SECONDS, Workers, WorkQueue
+from cinderbank.kube.work_queue import MAX_RETRY_SECONDS, Workers, WorkQueue
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.stage.cloud import until
 
@@ -84,7 +84,7 @@ def test_nothing_runs_twice_at_once_and_nothing_is_lost(actions: list[tuple[str,
     # everything that was wished for comes once the time has passed and the runs have ended
     for key in running:
         queue.done(key)
-    clock.now += 2 * LONGEST_RETRY_SECONDS
+    clock.now += 2 * MAX_RETRY_SECONDS
     assert queue.depth() == len(wished)
     offered = set()
     while (taken := queue.take_due()) is not None:
@@ -143,7 +143,7 @@ def test_back_off_grows_and_ends() -> None:
         clock.now += delays[-1]
     # each is up to a fifth shorter or longer, so that not all objects come at once
     assert delays[:4] == pytest.approx([1, 2, 4, 8], rel=0.201)
-    assert delays[-1] == pytest.approx(LONGEST_RETRY_SECONDS, rel=0.201)
+    assert delays[-1] == pytest.approx(MAX_RETRY_SECONDS, rel=0.201)
     assert queue.take_due() == "a"
     queue.done("a", 0)
     assert queue.take_due() == "a"

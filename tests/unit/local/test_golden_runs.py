@@ -64,7 +64,7 @@ def test_the_same_command_finds_its_record_with_all_intents(runs, verb):
 @pytest.mark.usefixtures("preloaded")
 def test_a_backup_is_completed_from_the_snapshot_that_it_has(runs, tmp_path):
     record, store, cloud = repeat(runs, "backup", tmp_path)
-    [key] = listing.sealed_keys(store)
+    [key] = listing.list_backup_keys(store)
     assert key == (SITE, record["status"]["backupID"], VOLUME)
     reader = BackupReader.open(store, *key.session)
     chunks = [bytes(reader.read_chunk(entry)) for entry in reader.entries() if not entry.is_hole]

@@ -13,7 +13,7 @@ import pytest
 from cinderbank.errors import Conflict, InvalidSpec, Unavailable
 from cinderbank.local.records import FileRecords, Raw, RunFolder
 from cinderbank.runs.intents import LOST
-from cinderbank.runs.state import Intent, Outcome, Phase, Report
+from cinderbank.runs.state import Phase, RunOutcome, RunReport, StepIntent
 from tests.stage.site import backup, restore
 
 NOW = datetime(2026, 12, 25, tzinfo=UTC)
@@ -33,8 +33,10 @@ def folder(tmp_path: Path) -> Iterator[RunFolder]:
         yield found
 
 
-def end(run: FileRecords, phase: Phase, *intents: Intent) -> None:
-    run.remember(replace(run.memory, outcome=Outcome(phase, "Why", "", NOW, True), intents=intents), Report(phase, ()))
+def end(run: FileRecords, phase: Phase, *intents: StepIntent) -> None:
+    run.remember(
+        replace(run.memory, outcome=RunOutcome(phase, "Why", "", NOW, True), intents=intents), RunReport(phase, ())
+    )
 
 
 def test_a_run_has_one_owner(folder: RunFolder, tmp_path: Path) -> None:
@@ -63,7 +65,7 @@ def test_of_ended_runs_only_a_completed_restore_is_not_repeated(
 def test_a_run_with_an_unanswered_request_stays_only_for_its_clean_up(folder: RunFolder) -> None:
     clean, unsure = runs = folder.begin([DB, RESTORE])
     end(clean, Phase.COMPLETED)
-    end(unsure, Phase.COMPLETED, Intent(f"{LOST}image", NOW))
+    end(unsure, Phase.COMPLETED, StepIntent(f"{LOST}image", NOW))
     folder.retire(runs)
     folder.close()
     assert [(run.name, run.is_over) for run in folder.idle()] == [(unsure.name, True)]

@@ -10,11 +10,11 @@ from contextlib import closing
 import pytest
 
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.maintenance.gc import CollectRules, collect
-from cinderbank.bank.store.interface import for_each
+from cinderbank.bank.maintenance.gc import GcRules, collect
+from cinderbank.bank.store.interface import map_parallel
 from cinderbank.errors import InvalidSpec
 from cinderbank.nbd.cached_disk import CACHE_BYTES, CachedDisk
-from cinderbank.nbd.server import served
+from cinderbank.nbd.server import serve_backup
 from tests.fakes.backups import BACKUP, CHUNK, SITE, back_up, bank_on, sample
 from tests.fakes.nbd_client import READ, SIMPLE, request
 from tests.fakes.object_store import MemoryStore
@@ -43,7 +43,9 @@ def test_any_range_of_a_patched_backup_from_many_threads(is_encrypted):
     content = volume.content
     ranges = [(at, rng.randint(1, min(3 * CHUNK, len(content) - at))) for at in rng.sample(range(len(content)), 300)]
     with closing(CachedDisk(BackupReader.open(volume.store, SITE, BACKUPS[2], volume.bank().keys))) as disk:
-        assert for_each(lambda each: read(disk, *each), ranges) == [content[at : at + length] for at, length in ranges]
+        assert map_parallel(lambda each: read(disk, *each), ranges) == [
+            content[at : at + length] for at, length in ranges
+        ]
         for at, length in ranges:
             extents, offset = disk.extents(at, length), at
             assert 0 < sum(each.length_bytes for each in extents) <= length
@@ -103,7 +105,7 @@ def test_the_cache_is_bounded(large, disk):
 def serve():
     bank = back_up(MemoryStore(), sample("tr"))
     reader = BackupReader.open(bank.store, SITE, BACKUP)
-    return bank, lambda path: served(bank, reader, path, pytest.fail)
+    return bank, lambda path: serve_backup(bank, reader, path, pytest.fail)
 
 
 def test_a_backup_that_is_deleted_meanwhile_is_served_to_the_end(serve, tmp_path, monkeypatch):
@@ -112,12 +114,12 @@ def test_a_backup_that_is_deleted_meanwhile_is_served_to_the_end(serve, tmp_path
     with serving(path.relative_to(tmp_path)), socket.socket(socket.AF_UNIX) as client:
         assert stat.S_IMODE(path.stat().st_mode) == 0o600
         bank.delete(SITE, BACKUP)
-        collect(bank.store, SITE, None, CollectRules(max_delete_percent=100))
+        collect(bank.store, SITE, None, GcRules(max_delete_percent=100))
         client.connect("s")
         client.sendall(SIMPLE + request(READ, 0, 2 * CHUNK))
         client.shutdown(socket.SHUT_WR)
         assert client.makefile("rb").read().endswith(sample("tr"))
-    collect(bank.store, SITE, None, CollectRules(max_delete_percent=100))
+    collect(bank.store, SITE, None, GcRules(max_delete_percent=100))
     assert not path.exists() and not [key for key in bank.store.objects if "/chunks/" in key or "/intents/" in key]
 
 

@@ -12,7 +12,13 @@ from typing import Any
 import pytest
 import urllib3
 
-from cinderbank.address_filter import LOOPBACK, checked, denied, deny, is_denied
+from cinderbank.address_filter import (
+    LOOPBACK_NETWORKS,
+    deny_networks,
+    install_address_filter,
+    is_denied,
+    list_denied_networks,
+)
 from cinderbank.errors import Unavailable
 from cinderbank.stores.s3.signed_http import S3Location
 from cinderbank.stores.s3.store import S3Store
@@ -24,7 +30,7 @@ from tests.unit.openstack.conftest import Connect
 def network() -> Iterator[None]:
     """What a test denies is denied to the whole process."""
     yield
-    deny([])
+    deny_networks([])
 
 
 @pytest.fixture
@@ -42,20 +48,20 @@ def server() -> Iterator[S3Server]:
 )  # fmt: skip
 def test_metadata_is_denied_always_and_in_each_form(address: str) -> None:
     assert is_denied(address)
-    deny([])
+    deny_networks([])
     assert is_denied(address)
 
 
 def test_what_the_owner_denies() -> None:
     assert not any(map(is_denied, ("127.0.0.1", "::1", "10.96.0.1", "192.0.2.1")))
-    deny(["10.96.0.0/12", *LOOPBACK])
+    deny_networks(["10.96.0.0/12", *LOOPBACK_NETWORKS])
     for address in ("127.0.0.1", "127.9.9.9", "::1", "0.0.0.0", "::", "::ffff:127.0.0.1", "10.96.0.1"):
         assert is_denied(address)
     assert not is_denied("10.95.255.255") and not is_denied("192.0.2.1")
-    told = denied()
-    deny([])
-    deny(told)  # as a job does
-    assert denied() == told
+    told = list_denied_networks()
+    deny_networks([])
+    deny_networks(told)  # as a job does
+    assert list_denied_networks() == told
 
 
 def test_the_address_counts_that_a_name_leads_to(server: S3Server, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -72,7 +78,7 @@ def test_the_address_counts_that_a_name_leads_to(server: S3Server, monkeypatch: 
 
     monkeypatch.setattr(socket, "getaddrinfo", lookup)
     location = S3Location(server.url.replace("127.0.0.1", "evil.test"), "bucket")
-    deny(["127.0.0.5"])
+    deny_networks(["127.0.0.5"])
     store = S3Store(location, CREDENTIALS)
     store.put("bank.json", b"1")
     assert server.requests[0].headers["Host"].startswith("evil.test:") and len(resolved) == 1
@@ -85,7 +91,7 @@ def test_the_address_counts_that_a_name_leads_to(server: S3Server, monkeypatch: 
 
 
 def test_a_cloud_is_held_to_it_too(connect_to: Connect) -> None:
-    deny(["127.0.0.0/8"])
+    deny_networks(["127.0.0.0/8"])
     with pytest.raises(Unavailable, match=r"127.0.0.1 .* 127.0.0.1.*does not connect"):
         connect_to()
 
@@ -96,7 +102,7 @@ def test_a_cloud_is_held_to_it_too(connect_to: Connect) -> None:
     ids=["headers", "body"],
 )
 def test_an_answer_that_comes_byte_by_byte_is_given_up(start: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cinderbank.address_filter.PATIENCE_SECONDS", 0.0)
+    monkeypatch.setattr("cinderbank.address_filter.RESPONSE_TIMEOUT_SECONDS", 0.0)
 
     def drip(listener: socket.socket) -> None:
         with listener.accept()[0] as client, suppress(OSError):
@@ -107,5 +113,8 @@ def test_an_answer_that_comes_byte_by_byte_is_given_up(start: bytes, monkeypatch
 
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as threads:
         threads.submit(drip, listener)
-        with checked(urllib3.PoolManager(retries=False)) as pools, pytest.raises(urllib3.exceptions.ReadTimeoutError):
+        with (
+            install_address_filter(urllib3.PoolManager(retries=False)) as pools,
+            pytest.raises(urllib3.exceptions.ReadTimeoutError),
+        ):
             pools.request("GET", f"http://127.0.0.1:{listener.getsockname()[1]}/")

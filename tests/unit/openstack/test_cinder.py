@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from cinderbank import errors as ours
-from cinderbank.facts import ImageId, QuotaLeft, SnapshotFacts, SnapshotId, VolumeId, VolumeTypeFacts
+from cinderbank.facts import FreeQuota, ImageId, SnapshotFacts, SnapshotId, VolumeId, VolumeTypeFacts
 from cinderbank.openstack.cinder import OpenStackCinder
 from tests.unit.openstack.cloud import PROJECT, REQUEST_ID, Answer, Cloud, Reset, Silence
 from tests.unit.openstack.conftest import Connect
@@ -396,13 +396,13 @@ class TestWhatTheProjectMayUse:
     @pytest.mark.parametrize(
         ("absolute", "left"),
         [
-            ((10, 3, 1000, 990), QuotaLeft(7, 10)),
-            ((-1, 3, 1000, 2000), QuotaLeft(None, 0)),
-            ((10, 3, None, None), QuotaLeft(7, None)),
+            ((10, 3, 1000, 990), FreeQuota(7, 10)),
+            ((-1, 3, 1000, 2000), FreeQuota(None, 0)),
+            ((10, 3, None, None), FreeQuota(7, None)),
         ],
     )
     def test_quota(
-        self, cloud: Cloud, cinder: OpenStackCinder, absolute: tuple[int | None, ...], left: QuotaLeft
+        self, cloud: Cloud, cinder: OpenStackCinder, absolute: tuple[int | None, ...], left: FreeQuota
     ) -> None:
         names = ("maxTotalVolumes", "totalVolumesUsed", "maxTotalVolumeGigabytes", "totalGigabytesUsed")
         limits = {"absolute": dict(zip(names, absolute, strict=True)), "rate": []}

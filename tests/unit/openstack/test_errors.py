@@ -13,7 +13,7 @@ from keystoneauth1 import exceptions as keystone
 from openstack import exceptions as sdk
 
 from cinderbank import errors as ours
-from cinderbank.openstack.http import TEXT_LIMIT, Call, mapped, refusal
+from cinderbank.openstack.http import MAX_QUOTED_CHARS, Call, error_for_response, translate_errors
 
 READ = Call("read", "volume v")
 MAKE = Call("create", "volume v", makes=True)
@@ -52,7 +52,7 @@ QCOW2 = Call("upload", "volume v to a qcow2 image", makes=True, disk_format="qco
     ],
 )
 def test_a_disk_format_that_the_cloud_does_not_take_is_told_apart(answer: requests.Response) -> None:
-    error = refusal(answer, QCOW2)
+    error = error_for_response(answer, QCOW2)
     assert isinstance(error, ours.Unsupported)
     assert error.reason == "ImageFormatRefused"
 
@@ -115,7 +115,7 @@ def test_a_disk_format_that_the_cloud_does_not_take_is_told_apart(answer: reques
     ids=lambda it: f"{it.status_code}" if isinstance(it, requests.Response) else None,
 )
 def test_answers(answer: requests.Response, call: Call, kind: type[ours.CinderbankError]) -> None:
-    error = refusal(answer, call)
+    error = error_for_response(answer, call)
     assert type(error) is kind
     assert error.status_code == answer.status_code
     assert error.request_id == "req-1"
@@ -125,18 +125,18 @@ def test_answers(answer: requests.Response, call: Call, kind: type[ours.Cinderba
 def test_over_quota_has_cinders_words_and_no_haste() -> None:
     text = "VolumeSizeExceedsAvailableQuota: Requested 5000G, quota is 1000G and 3G has been consumed."
     body = {"overLimit": {"code": 413, "message": text, "retryAfter": "0"}}
-    error = refusal(response(413, body, Retry_After="0"), MAKE)
+    error = error_for_response(response(413, body, Retry_After="0"), MAKE)
     assert type(error) is ours.OverQuota
     assert text in error.message
     assert error.retry_after_seconds is None
-    assert refusal(response(413, body, Retry_After="30"), MAKE).retry_after_seconds == 30
-    assert refusal(response(503, Retry_After="Fri, 01 Jan"), READ).retry_after_seconds is None
+    assert error_for_response(response(413, body, Retry_After="30"), MAKE).retry_after_seconds == 30
+    assert error_for_response(response(503, Retry_After="Fri, 01 Jan"), READ).retry_after_seconds is None
 
 
 def test_a_404_that_is_not_the_services_proves_nothing() -> None:
     answer = response(404, b"<h1>default backend - 404</h1>", Content_Type="text/html")
     del answer.headers["x-openstack-request-id"]
-    error = refusal(answer, READ)
+    error = error_for_response(answer, READ)
     assert type(error) is ours.Unavailable
     assert error.reason == "UnexpectedAnswer"
 
@@ -159,14 +159,14 @@ def test_a_404_that_is_not_the_services_proves_nothing() -> None:
     ],
 )
 def test_texts(body: Any, content_type: str, says: str) -> None:
-    assert says in refusal(response(409, body, Content_Type=content_type), READ).message
+    assert says in error_for_response(response(409, body, Content_Type=content_type), READ).message
 
 
 def test_no_secrets_and_no_endless_texts() -> None:
     token = "gAAAAA" + "b" * 100
     text = f"token {token} X-Auth-Token: {token} password='open sesame' https://u:pw@host/ " + "x" * 1_000_000
-    message = refusal(response(500, {"message": text}), READ).message
-    assert len(message) < TEXT_LIMIT + 100
+    message = error_for_response(response(500, {"message": text}), READ).message
+    assert len(message) < MAX_QUOTED_CHARS + 100
     for secret in (token, "bbbbbb", "sesame'", "u:pw"):
         assert secret not in message
 
@@ -229,7 +229,7 @@ LATE = requests.exceptions.ReadTimeout("read timed out")
 def test_exceptions(exc: Exception, makes: bool, kind: type[ours.CinderbankError]) -> None:
     with (
         pytest.raises(ours.CinderbankError, match="cannot create volume v") as refused,
-        mapped(Call("create", "volume v", makes)),
+        translate_errors(Call("create", "volume v", makes)),
     ):
         raise exc
     assert type(refused.value) is kind
@@ -237,16 +237,19 @@ def test_exceptions(exc: Exception, makes: bool, kind: type[ours.CinderbankError
 
 
 def test_a_certificate_that_is_not_trusted_says_where_the_ca_belongs() -> None:
-    with pytest.raises(ours.Unavailable, match="under the key `cacert`") as refused, mapped(Call("log in to", "it")):
+    with (
+        pytest.raises(ours.Unavailable, match="under the key `cacert`") as refused,
+        translate_errors(Call("log in to", "it")),
+    ):
         raise raised(untrusted(), keystone.SSLError("no"))
     assert refused.value.reason == "TLSNotTrusted"
 
 
 def test_a_bug_stays_a_bug() -> None:
-    with pytest.raises(KeyError), mapped(READ):
+    with pytest.raises(KeyError), translate_errors(READ):
         raise KeyError("ours")
 
 
 def test_an_error_of_ours_passes() -> None:
-    with pytest.raises(ours.DataCorrupt), mapped(READ):
+    with pytest.raises(ours.DataCorrupt), translate_errors(READ):
         raise ours.DataCorrupt("sizes differ")

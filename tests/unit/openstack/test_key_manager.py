@@ -11,7 +11,7 @@ from openstack.connection import Connection
 
 from cinderbank import errors as ours
 from cinderbank.openstack.key_manager import OpenStackKeyManager
-from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, Secret
+from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, KeyManagerSecret
 from tests.unit.openstack.cloud import Answer, Cloud, Reset
 
 ID = "aaaaaaaa-1111-4222-8333-444444444444"
@@ -19,7 +19,7 @@ OTHER = "bbbbbbbb-1111-4222-8333-444444444444"
 PAYLOAD = bytes(range(32))
 TEXT = base64.b64encode(PAYLOAD).decode()
 ABOUT = {"secret_type": "symmetric", "algorithm": "aes", "bit_length": 256, "status": "ACTIVE"}
-SECRET = Secret(PAYLOAD, "symmetric", "aes", 256)
+SECRET = KeyManagerSecret(PAYLOAD, "symmetric", "aes", 256)
 
 
 @pytest.fixture

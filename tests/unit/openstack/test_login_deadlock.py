@@ -8,8 +8,8 @@ from queue import Queue
 import pytest
 
 from cinderbank.errors import AuthRefused, CinderbankError, Unavailable
-from cinderbank.openstack.http import Call, mapped
-from cinderbank.openstack.session import LogIns, connect, parse_cloud
+from cinderbank.openstack.http import Call, translate_errors
+from cinderbank.openstack.session import LoginLimiter, connect, parse_cloud
 from cinderbank.openstack.token import Token
 from tests.unit.openstack.cloud import PASSWORD, PROJECT, Answer, Silence
 
@@ -30,7 +30,7 @@ def outcomes(work, threads=3):
 
     def run():
         try:
-            with mapped(Call("use", "the cloud")):
+            with translate_errors(Call("use", "the cloud")):
                 results.put(work())
         except CinderbankError as error:
             results.put(error)
@@ -45,7 +45,7 @@ def outcomes(work, threads=3):
 def test_a_401_for_every_request_is_an_error_that_names_auth_url(cloud, auth_type, path):
     cloud.outages[path.split("/")[0]] = deque([REFUSED] * 100)
     content = cloud.clouds_yaml(auth_type=auth_type, auth=AUTH[auth_type] | {"auth_url": f"{cloud.url}/{path}"})
-    entry, logins = parse_cloud(json.dumps(content).encode(), "here"), LogIns(1)
+    entry, logins = parse_cloud(json.dumps(content).encode(), "here"), LoginLimiter(1)
 
     def as_the_operator():
         return connect(entry, cacert=None, watch=lambda plugin: logins.watch(plugin, entry, "Secret", "uid", "1"))

@@ -13,11 +13,11 @@ from typing import Any
 import pytest
 
 from cinderbank.controllers.context import clouds
-from cinderbank.controllers.context.clouds import Clouds
+from cinderbank.controllers.context.clouds import CloudCache
 from cinderbank.errors import AuthRefused
-from cinderbank.kube.client import Secret
+from cinderbank.kube.client import KubeSecret
 from cinderbank.openstack.rate_limit import RateLimiter
-from cinderbank.openstack.session import LogIns
+from cinderbank.openstack.session import LoginLimiter
 from tests.unit.openstack.cloud import Answer, Cloud
 
 REFUSED = Answer(401, {"error": {"code": 401, "message": "The request you have made requires authentication."}})
@@ -31,22 +31,22 @@ class House:
         self.seconds = 0.0
         self.versions: dict[str, str] = {}
         self.passwords: dict[str, str] = {}
-        usual = LogIns
-        monkeypatch.setattr(clouds, "LogIns", lambda size: usual(size, lambda: self.seconds))
+        usual = LoginLimiter
+        monkeypatch.setattr(clouds, "LoginLimiter", lambda size: usual(size, lambda: self.seconds))
         self.outcomes: Counter[str] = Counter()
         budget = RateLimiter(10, lambda outcome: self.outcomes.update([outcome]), lambda: self.seconds, self.wait)
-        self.clouds = Clouds(self, 64, folder, budget)  # type: ignore[arg-type]
+        self.clouds = CloudCache(self, 64, folder, budget)  # type: ignore[arg-type]
 
     def wait(self, seconds: float) -> None:
         self.seconds += seconds
 
-    def find(self, namespace: str, name: str) -> Secret:
+    def find(self, namespace: str, name: str) -> KubeSecret:
         entry: dict[str, Any] = self.cloud.clouds_yaml()
         entry["clouds"]["here"]["auth"]["password"] = self.passwords.get(namespace, "old")
         data = {"clouds.yaml": json.dumps(entry).encode()}
-        return Secret(namespace, name, f"uid of {namespace}", self.versions.get(namespace, "1"), data)
+        return KubeSecret(namespace, name, f"uid of {namespace}", self.versions.get(namespace, "1"), data)
 
-    def open(self, namespace: str = "team") -> clouds.Cloud:
+    def open(self, namespace: str = "team") -> clouds.CloudClients:
         return self.clouds.open(namespace, "openstack", "here")
 
     def refused(self, namespace: str = "team") -> AuthRefused:

@@ -8,12 +8,12 @@ from collections.abc import Callable
 import pytest
 from openstack.connection import Connection
 
-from cinderbank.backup.server_metadata import AttachedVolume, Flavor, Port, Server
+from cinderbank.backup.server_metadata import AttachedVolume, Flavor, Port, ServerDescription
 from cinderbank.cli.servers import server_backups
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import Attachment, ServerFacts, VolumeId
 from cinderbank.jobs.job import JobCloud
-from cinderbank.openstack.nova import ATTACHED, OpenStackNova
+from cinderbank.openstack.nova import ATTACHED_VOLUMES_KEY, OpenStackNova
 from cinderbank.runs.intents import BACKUP_TAG, UNFINISHED
 from tests.unit.openstack.cloud import PROJECT, Answer, Cloud
 from tests.unit.openstack.test_cinder import VOLUME as IN_CINDER
@@ -28,7 +28,7 @@ SERVER = {
     "status": "ACTIVE",
     "OS-EXT-AZ:availability_zone": "az1",
     "metadata": {"backup": "daily"},
-    ATTACHED: [{"id": VOLUME}],
+    ATTACHED_VOLUMES_KEY: [{"id": VOLUME}],
 }
 
 
@@ -139,7 +139,7 @@ def test_a_server_that_shows_an_image_may_boot_from_a_volume(cloud, nova, root, 
 
 def test_a_stored_description_with_an_image_gets_its_boot_volume():
     volumes = AttachedVolume(volume_id=OTHER, device="/dev/vdaa"), AttachedVolume(volume_id=VOLUME, device="/dev/vda")
-    found = Server(id=ID, name="db", set_id="one", image="debian", volumes=volumes).with_boot_volume()
+    found = ServerDescription(id=ID, name="db", set_id="one", image="debian", volumes=volumes).with_boot_volume()
     assert (found.image, [(it.volume_id, it.boot) for it in found.volumes]) == (None, [(VOLUME, True), (OTHER, False)])
 
 
@@ -152,6 +152,6 @@ def test_one_of_several_volumes_does_not_get_the_description_of_its_server(cloud
 
 def test_the_only_volume_of_a_server_is_a_complete_set(cloud, nova):
     answer_with(cloud, DETAILS, "/dev/vda")
-    assert Server.from_text(nova.attachment(ID, VOLUME, "one").whole_server) == nova.describe(
+    assert ServerDescription.from_text(nova.attachment(ID, VOLUME, "one").whole_server) == nova.describe(
         nova.find_server(ID), "one"
     )

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cinderbank.facts import QuotaLeft
+from cinderbank.facts import FreeQuota
 from tests.unit.openstack.cloud import PROJECT, Answer
 
 PATH = f"/os-quota-sets/{PROJECT}"
@@ -16,7 +16,7 @@ def quota_set(**rows):
 def test_reserved_amounts_count_and_a_negative_usage_does_not(cloud, cinder):
     rows = {"volumes_ssd": (5, 9, 0), "volumes_hdd": (-1, 1, 0), "backup_gigabytes": (1, 1, 0)}
     cloud.cinder("GET", PATH, quota_set(volumes=(10, 3, 2), gigabytes=(-1, 5, 0), snapshots=(10, -2, 0), **rows))
-    assert cinder.quota_left() == QuotaLeft(5, None, 10, of_types={"volumes_ssd": 0})
+    assert cinder.quota_left() == FreeQuota(5, None, 10, of_types={"volumes_ssd": 0})
 
 
 @pytest.mark.parametrize("answer", [Answer(403, {}), Answer(body={"quota_set": {"gigabytes": 1000}})])
@@ -24,7 +24,7 @@ def test_the_limits_serve_if_the_quota_set_does_not(cloud, cinder, answer):
     cloud.cinder("GET", PATH, answer)
     absolute = {"maxTotalSnapshots": 10, "totalSnapshotsUsed": -1}
     cloud.cinder("GET", "/limits", Answer(body={"limits": {"absolute": absolute}}))
-    assert cinder.quota_left() == QuotaLeft(None, None, 10)
+    assert cinder.quota_left() == FreeQuota(None, None, 10)
 
 
 @pytest.mark.parametrize(("count", "gib", "take"), [(2, 30, False), (2, 20, True), (3, 30, None), (2, 40, None)])

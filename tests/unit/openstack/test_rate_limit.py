@@ -20,7 +20,7 @@ import requests
 from cinderbank.errors import Unavailable
 from cinderbank.openstack.rate_limit import RateLimiter
 from cinderbank.runs.intents import BACKUP_TAG, TEMPORARY
-from cinderbank.runs.steps import TickContext
+from cinderbank.runs.steps import ReconcileContext
 from tests.crash.simulation import BackupSimulation
 from tests.crash.test_backup import assert_backed_up
 from tests.unit.openstack.cloud import PROJECT, Answer, Cloud, Request, Reset, Silence
@@ -94,7 +94,7 @@ class MeteredBackup(BackupSimulation):
         super().__init__()
         self._backups = backups
 
-    def world(self) -> TickContext:
+    def world(self) -> ReconcileContext:
         world = super().world()
         cinder, glance = (Metered(each, self._backups) for each in (world.cinder, world.glance))
         return replace(world, cinder=cinder, glance=glance)  # type: ignore[arg-type]
@@ -207,7 +207,7 @@ def test_all_who_wait_share_one_list_and_absence_is_asked_for_alone(
         assert cloud.is_asked.wait(20)
         others = [threads.submit(names, number) for number in range(1, 8)]
         shared = getattr(teams[0].cinder._lists, kind)
-        while shared._next is None or len(shared._next.wanted) < 7:
+        while shared._next is None or len(shared._next.tags) < 7:
             assert not any(each.done() for each in others)
             time.sleep(0.001)
         cloud.go.set()

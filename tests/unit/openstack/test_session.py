@@ -19,11 +19,11 @@ from cinderbank.openstack import http
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.session import (
-    LARGE_ANSWERS_BYTES,
-    PARSED_LIMIT_BYTES,
-    SMALL_BYTES,
-    _LargeAnswers,
-    parsed_bytes,
+    MAX_PARSED_BYTES,
+    MAX_TOTAL_PARSED_BYTES,
+    SMALL_RESPONSE_BYTES,
+    _ResponseBudget,
+    estimate_parsed_bytes,
 )
 from tests.unit.openstack.cloud import PASSWORD, Answer, Cloud, Silence
 from tests.unit.openstack.conftest import Connect
@@ -92,7 +92,7 @@ def test_a_keystone_that_is_not_there(connect_to: Connect) -> None:
 def test_an_answer_of_keystone_without_end_is_not_read_to_its_end(
     cloud: Cloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("cinderbank.openstack.session.ANSWER_LIMIT_BYTES", 100_000)
+    monkeypatch.setattr("cinderbank.openstack.session.MAX_RESPONSE_BYTES", 100_000)
     cloud.login = Answer(201, b"x" * 200_000)
     with pytest.raises(Unavailable, match="longer than 100000 bytes"):
         connect_to()
@@ -216,16 +216,16 @@ def test_small_things_do_not_become_hundreds_of_mebibytes(cloud: Cloud, connect_
 
 def test_large_answers_have_room_as_long_as_few_are_at_work(monkeypatch: pytest.MonkeyPatch) -> None:
     """Eight hostile clouds at once are no more than one, and no reason to refuse what is of the usual size."""
-    large, held = _LargeAnswers(), []
+    large, held = _ResponseBudget(), []
     for _ in range(20):
         response = Response()
-        if large.has_room(response, PARSED_LIMIT_BYTES // 2):
+        if large.try_reserve(response, MAX_PARSED_BYTES // 2):
             held.append(response)
-    assert len(held) == LARGE_ANSWERS_BYTES // (PARSED_LIMIT_BYTES // 2)
-    assert large.has_room(Response(), SMALL_BYTES)
+    assert len(held) == MAX_TOTAL_PARSED_BYTES // (MAX_PARSED_BYTES // 2)
+    assert large.try_reserve(Response(), SMALL_RESPONSE_BYTES)
     held.pop()
-    assert large.has_room(response, PARSED_LIMIT_BYTES // 2)
-    assert not _LargeAnswers().has_room(response, PARSED_LIMIT_BYTES + 1)
+    assert large.try_reserve(response, MAX_PARSED_BYTES // 2)
+    assert not _ResponseBudget().try_reserve(response, MAX_PARSED_BYTES + 1)
 
 
 @pytest.mark.parametrize(
@@ -244,13 +244,13 @@ def test_no_json_becomes_more_than_was_judged(item: Callable[[int], str]) -> Non
     finally:
         tracemalloc.stop()
     assert parsed
-    assert peak_bytes <= parsed_bytes(body)
+    assert peak_bytes <= estimate_parsed_bytes(body)
 
 
 def test_the_metadata_of_all_volumes_is_bounded_in_memory(
     cloud: Cloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(cinder_module, "KEPT_LIMIT_BYTES", 100_000)
+    monkeypatch.setattr(cinder_module, "MAX_METADATA_BYTES", 100_000)
     metadata = {f"k{number}": "v" for number in range(500)}
     volumes = [
         {"id": f"aaaaaaaa-1111-4222-8333-{number:012}", "status": "available", "size": 1, "metadata": metadata}
@@ -264,7 +264,7 @@ def test_the_metadata_of_all_volumes_is_bounded_in_memory(
 
 
 def test_a_list_of_many_long_pages_ends(cloud: Cloud, connect_to: Connect, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(http, "LISTING_LIMIT_BYTES", 1 << 20)
+    monkeypatch.setattr(http, "MAX_LISTING_BYTES", 1 << 20)
     connection = connect_to()
     for number in range(20):
         item = {"id": f"t{number}", "name": "ssd", "description": "x" * 100_000}

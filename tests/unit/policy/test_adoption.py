@@ -10,15 +10,15 @@ from cinderbank import lineage
 from cinderbank.backup.steps import BackupRequest
 from cinderbank.bank import layout, owners
 from cinderbank.bank.bank import StoredBank
-from cinderbank.controllers.backup_origins import earlier_of
+from cinderbank.controllers.backup_origins import find_earlier_backup
 from cinderbank.controllers.policy.reconciler import PolicyReconciler
 from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupId, PointKey
-from cinderbank.kube.inventory import Project
+from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import Key
-from cinderbank.policy.adoption import Home, predecessor
+from cinderbank.policy.adoption import NamespaceIdentity, find_predecessor
 from cinderbank.policy.volume_selection import child_name, run_label
-from cinderbank.ports.bank import Made
+from cinderbank.ports.bank import BackupProvenance
 from tests.fakes.clock import START
 from tests.fakes.many_backups import seal_body, seal_one
 from tests.unit.controllers.policy.test_reconciler import API, BACKUPS, HOUR, TEMPLATE, House
@@ -94,12 +94,12 @@ def test_earlier_backups_are_counted_and_stay(namespace):
 
 def test_backups_of_others_are_not_its_own():
     house = rebuilt(adopt="Prune")
-    claim = {lineage.CLAIM_NAMESPACE_TAG: "other", lineage.CLAIM_NAME_TAG: "data"}
+    claim = {lineage.PVC_NAMESPACE_TAG: "other", lineage.PVC_NAME_TAG: "data"}
     stored(house, -1, namespace="other")
     stored(house, -2, policy="hourly")
     stored(house, -3, site="b")
     stored(house, -4, tags={lineage.RUN_TAG: ""})  # a user's object with such a name
-    stored(house, -5, namespace="", tags=claim | {f"{lineage.CLAIM_METADATA_TAG}0": "{}"})
+    stored(house, -5, namespace="", tags=claim | {f"{lineage.PVC_METADATA_TAG}0": "{}"})
     stored(house, -6, 7, namespace="", tags=claim)
     house.settle()
     assert "earlierBackups" not in house.status and not house.children()
@@ -130,10 +130,10 @@ def test_a_clone_does_not_adopt_the_backups_of_the_policy_next_door(sign):
     house = rebuilt(adopt="Prune")
     marks, other = {lineage.ORIGIN: volume_id(1)}, Key("VolumeBackupPolicy", "other", "nightly", "uid")
     house.clouds.found = [volume(2, metadata=marks), replace(volume(3, metadata=marks), name="theirs")]
-    claim = {lineage.CLAIM_NAMESPACE_TAG: "other", lineage.CLAIM_NAME_TAG: "data"}
+    claim = {lineage.PVC_NAMESPACE_TAG: "other", lineage.PVC_NAME_TAG: "data"}
     stored(house, -1, namespace="", tags=claim if sign == "claim" else None)
     if sign == "restored":
-        house.inventory.select(other, Project("other", "cloud", "cloud"), frozenset({volume_id(3)}))
+        house.inventory.select(other, ProjectKey("other", "cloud", "cloud"), frozenset({volume_id(3)}))
     elif sign == "not listed yet":
         house.inventory.keep_selection(other)
     house.settle()
@@ -191,7 +191,7 @@ def test_a_backup_that_was_deleted_since_the_search_gets_no_object():
     house = rebuilt()
     gone = stored(house, -1)
     house.settle()
-    house.store.put(layout.tomb("a", gone), b"")
+    house.store.put(layout.tombstone("a", gone), b"")
     house.change(retention={"adopt": "Keep"})
     later(house, 5)
     later(house, 5)
@@ -199,7 +199,7 @@ def test_a_backup_that_was_deleted_since_the_search_gets_no_object():
 
 
 def test_a_search_is_sliced_shared_and_not_repeated(monkeypatch):
-    monkeypatch.setattr(owners, "SLICE_READ", 10)
+    monkeypatch.setattr(owners, "MAX_SLICE_READS", 10)
     house = rebuilt()
     for days in range(-45, 0):
         stored(house, days, policy="nightly" if days % 2 else "second")
@@ -236,7 +236,7 @@ def test_after_a_restart_backups_with_an_object_are_not_read():
 
 
 def test_one_slice_lists_a_limited_number_of_backups(monkeypatch):
-    monkeypatch.setattr(owners, "SLICE_LISTED", 4)
+    monkeypatch.setattr(owners, "MAX_SLICE_KEYS", 4)
     house, survey = rebuilt(), owners.OwnerScan(lambda name: "all")
     ids = [stored(house, days) for days in range(-10, 0)]
     for is_left in (True, True, False):
@@ -264,12 +264,12 @@ def test_a_round_tries_only_some_unreadable_backups_again(monkeypatch):
     for days in range(-10, 0):
         seal_body(house.store, key_at(START + days * DAY), b"unreadable")
     survey.advance(house.context.open_bank().bank, lambda _: False, START)
-    monkeypatch.setattr(owners, "SLICE_READ", 3)
+    monkeypatch.setattr(owners, "MAX_SLICE_READS", 3)
     house.store.requests.clear()
     for _ in range(2):
         survey.advance(house.context.open_bank().bank, lambda _: False, START)
     assert not survey.is_reading and len(survey.group("")) == 10
-    read = {layout.first(key) for verb, key in house.store.requests if verb == "GET" and "/seals/" in key}
+    read = {layout.first_copy(key) for verb, key in house.store.requests if verb == "GET" and "/seals/" in key}
     assert len(read) == 3
 
 
@@ -280,7 +280,7 @@ def test_a_late_run_takes_its_snapshot_even_while_the_store_is_down():
 
     def asked(created_at):
         raw["metadata"]["creationTimestamp"] = created_at.isoformat()
-        return earlier_of(house.context, house.context.open_bank().bank, raw, REQUEST, None)
+        return find_earlier_backup(house.context, house.context.open_bank().bank, raw, REQUEST, None)
 
     created_at = house.clock.now()
     house.store.fail_next("LIST")
@@ -293,7 +293,7 @@ def test_a_late_run_takes_its_snapshot_even_while_the_store_is_down():
         asked(house.clock.now())
 
 
-HOME = Home("team", "new", START)
+HOME = NamespaceIdentity("team", "new", START)
 REQUEST = BackupRequest(volume_id=None, volume_name="db", backup_name="before-upgrade")
 TAGGED = {"is_tagged": True, "namespace": "team", "namespace_uid": "old"}
 
@@ -316,9 +316,11 @@ TAGGED = {"is_tagged": True, "namespace": "team", "namespace_uid": "old"}
 def test_which_backup_an_object_from_git_may_mean(backups, is_certain):
     def made(hours, fields):
         at = START + timedelta(hours=hours)
-        return Made(key_at(at).backup_id, volume_id(1), at, at, "before-upgrade", **{"volume_name": "db"} | fields)
+        return BackupProvenance(
+            key_at(at).backup_id, volume_id(1), at, at, "before-upgrade", **{"volume_name": "db"} | fields
+        )
 
-    found = predecessor(HOME, "before-upgrade", REQUEST, [made(*each) for each in backups])
+    found = find_predecessor(HOME, "before-upgrade", REQUEST, [made(*each) for each in backups])
     assert (found and found.is_certain) == is_certain
 
 
@@ -327,7 +329,9 @@ def from_git(house, **metadata):
     metadata |= {"namespace": "team", "name": "before-upgrade", "uid": "object"}
     raw = {"metadata": metadata | {"creationTimestamp": house.clock.now().isoformat()}}
     request = BackupRequest(volume_id=volume_id(1), volume_name=None, backup_name="before-upgrade")
-    return earlier_of(house.context, house.context.open_bank().bank, raw, request, Home("team", volume_id(9), START))
+    return find_earlier_backup(
+        house.context, house.context.open_bank().bank, raw, request, NamespaceIdentity("team", volume_id(9), START)
+    )
 
 
 @pytest.mark.parametrize(
@@ -358,4 +362,4 @@ def test_a_late_run_takes_its_snapshot_although_its_policy_is_gone():
     [raw] = house.children()
     raw["metadata"]["creationTimestamp"] = house.clock.now().isoformat()
     del house.kube.objects[f"{API}/volumebackuppolicies/nightly"]
-    assert earlier_of(house.context, house.context.open_bank().bank, raw, REQUEST, None) is None
+    assert find_earlier_backup(house.context, house.context.open_bank().bank, raw, REQUEST, None) is None

@@ -5,8 +5,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from cinderbank.policy.retention import Retention, Why, needed_together
-from cinderbank.policy.volume_selection import Attempt, ChildState
+from cinderbank.policy.retention import RetentionReason, RetentionRules, backups_in_kept_groups
+from cinderbank.policy.volume_selection import ChildState, RetryAttempt
 from tests.unit.controllers.policy.test_reconciler import HOUR, TEMPLATE, House
 from tests.unit.controllers.policy.test_servers import DB, OF_DB, with_servers
 from tests.unit.policy.children import child, volume, volume_id
@@ -134,8 +134,10 @@ def test_consistent_does_not_speak_of_older_backups_than_the_newest():
 
 
 def test_a_run_that_a_repeat_has_completed_is_kept_for_same_run():
-    repeat = replace(child(2.1, of=2), attempt=Attempt(child(2).run_at, 1))
+    repeat = replace(child(2.1, of=2), attempt=RetryAttempt(child(2).run_at, 1))
     made = [child(1), child(1, of=2), child(2), child(2, ChildState.FAILED, of=2), repeat, child(3)]
     lines = {volume_id(each): volume_id(each) for each in (1, 2)}
-    needed = needed_together(Retention({Why.LAST: 1}), [replace(it, run_size=2) for it in made], ZoneInfo("UTC"), lines)
+    needed = backups_in_kept_groups(
+        RetentionRules({RetentionReason.LAST: 1}), [replace(it, run_size=2) for it in made], ZoneInfo("UTC"), lines
+    )
     assert needed.keys() == {each.name for each in (child(1), child(1, of=2), child(2), repeat)}

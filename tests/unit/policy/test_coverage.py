@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from cinderbank.api.volume_backup_policy import MAX_LISTED
-from cinderbank.lineage import CSI_CLAIM_NAME, CSI_CLAIM_NAMESPACE, RESTORE_UID, marks_of_restored
+from cinderbank.lineage import CSI_PVC_NAME, CSI_PVC_NAMESPACE, RESTORE_UID, restored_volume_metadata
 from tests.unit.controllers.policy.test_pvcs import LABELS, claim
 from tests.unit.controllers.policy.test_reconciler import POLICIES, House
 from tests.unit.controllers.policy.test_servers import DB, OF_DB, with_servers
@@ -13,7 +13,7 @@ from tests.unit.policy.children import volume, volume_id
 from tests.unit.policy.failing_runs import kept, later, nights
 
 BY_CLAIM = {"persistentVolumeClaims": {"matchLabels": LABELS}}
-DATA = {CSI_CLAIM_NAMESPACE: "team", CSI_CLAIM_NAME: "data"}
+DATA = {CSI_PVC_NAMESPACE: "team", CSI_PVC_NAME: "data"}
 
 
 def lost(house):
@@ -34,7 +34,7 @@ def with_claims(selector=BY_CLAIM):
 
 
 def restore(house, number, name="", metadata=DATA):
-    marks = marks_of_restored(volume_id(1), {}, house.clock.now())
+    marks = restored_volume_metadata(volume_id(1), {}, house.clock.now())
     house.clouds.found.append(volume(number, name, metadata=metadata | marks, created_at=house.clock.now()))
 
 

@@ -7,7 +7,7 @@ import pytest
 from cinderbank import lineage
 from cinderbank.bank.bank import StoredBank
 from cinderbank.errors import InvalidSpec
-from cinderbank.facts import BackupSelector, NoneChosen
+from cinderbank.facts import BackupSelector, SelectionFailure
 from cinderbank.policy.age import parse_age
 from tests.fakes.clock import START
 from tests.fakes.many_backups import seal_one
@@ -20,11 +20,11 @@ from tests.unit.policy.test_adoption import key_at
 
 LABELS = {"app": "db"}
 BY_CLAIM = {"persistentVolumeClaims": {"matchLabels": LABELS}}
-CSI = {lineage.CSI_CLAIM_NAMESPACE: "team", lineage.CSI_CLAIM_NAME: "data"}
+CSI = {lineage.CSI_PVC_NAMESPACE: "team", lineage.CSI_PVC_NAME: "data"}
 
 
 def restored(days=0):
-    return {lineage.RESTORE_UID: "r", **lineage.marks_of_restored(volume_id(1), {}, START + days * DAY)}
+    return {lineage.RESTORE_UID: "r", **lineage.restored_volume_metadata(volume_id(1), {}, START + days * DAY)}
 
 
 def test_ages():
@@ -171,7 +171,7 @@ def test_with_include_replaced_an_undo_ends_the_common_history():
     assert (kept(house), kept(house, 2)) == ([5, 6], [3])
 
 
-OF_CLAIM = {lineage.CLAIM_NAMESPACE_TAG: "team", lineage.CLAIM_NAME_TAG: "data"}
+OF_CLAIM = {lineage.PVC_NAMESPACE_TAG: "team", lineage.PVC_NAME_TAG: "data"}
 
 
 def chosen(selector, *history):
@@ -182,7 +182,7 @@ def chosen(selector, *history):
         key = key_at(START + days * DAY, number)
         seal_one(bank.store, key, tags=OF_CLAIM, volume_metadata=CSI | metadata, volume_name="db")
     found = bank.select(selector)
-    if isinstance(found, NoneChosen):
+    if isinstance(found, SelectionFailure):
         assert volume_id(3) in found.message  # it names the volumes to choose from
         return None
     return int(bank.find(found.backup_id).volume_id[:8], 16)

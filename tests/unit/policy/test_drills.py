@@ -9,8 +9,8 @@ from itertools import pairwise
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cinderbank.policy.drills import DrillPlan, drilled, plan_drills
-from cinderbank.policy.volume_selection import Child, ChildState, child_name, drill_name, is_child, labels_of
+from cinderbank.policy.drills import DrillPlan, drilled_condition, plan_drills
+from cinderbank.policy.volume_selection import Child, ChildState, child_labels, child_name, drill_name, is_child
 from tests.fakes.clock import START
 from tests.unit.policy.children import DAY, child, volume_id
 
@@ -29,7 +29,7 @@ def plan(days: int, children: list[Child], drills: list[Child], most_at_once: in
 
 def test_the_name_and_the_labels_are_the_proof() -> None:
     backup = child(1)
-    labels = labels_of("nightly", V1, backup.run_at)
+    labels = child_labels("nightly", V1, backup.run_at)
     assert is_child(drill_name(backup.name), labels, drill=True)
     assert not is_child(backup.name, labels, drill=True)
     assert not is_child(drill_name(backup.name), labels)
@@ -41,7 +41,7 @@ def test_every_name_is_one_that_kubernetes_takes() -> None:
     for length in (1, 27, 28, 29, 33, 34, 35, 63, 253):
         for day in range(3):
             at = child(day).run_at
-            labels = labels_of("p" * length, V1, at)
+            labels = child_labels("p" * length, V1, at)
             name = drill_name(child_name("p" * length, V1, at))
             assert len(name) <= 63 and is_child(name, labels, drill=True) and name.endswith("-drill")
             names.add(name)
@@ -114,7 +114,7 @@ def test_what_stays_and_what_goes() -> None:
 def test_a_drill_that_is_stuck_is_reported_when_the_next_one_of_its_volume_is_due() -> None:
     drills = [drill_of(child(0)), drill_of(child(10), ChildState.WORKING, "QuotaExceeded")]
     found = plan(2, [child(20)], drills)
-    assert (found.start, drilled(drills, {V1}, found.waiting).reason) == ((), "DrillWaits")
+    assert (found.start, drilled_condition(drills, {V1}, found.waiting).reason) == ((), "DrillWaits")
 
 
 def test_the_condition() -> None:
@@ -124,7 +124,7 @@ def test_the_condition() -> None:
     stuck = drill_of(child(3), ChildState.WORKING, "QuotaExceeded")
 
     def told(*drills: Child, waiting: int = 0) -> tuple[str, str]:
-        found = drilled(drills, {V1}, waiting)
+        found = drilled_condition(drills, {V1}, waiting)
         return found.status, found.reason
 
     assert told() == ("Unknown", "NoDrillYet")

@@ -7,9 +7,9 @@ import pytest
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.crypto import parse_kek
-from cinderbank.controllers.policy.objects import MOST_PROOFS
+from cinderbank.controllers.policy.objects import MAX_BANK_LOOKUPS
 from cinderbank.errors import Forbidden, InvalidSpec, Unavailable
-from cinderbank.policy.drills import drilled
+from cinderbank.policy.drills import drilled_condition
 from tests.fakes.backups import back_up, bank_on
 from tests.fakes.object_store import MemoryStore
 from tests.unit.controllers.policy.test_reconciler import HOUR, POLICIES, House
@@ -110,15 +110,15 @@ def test_plain_backups_count_only_while_the_bank_reads_them():
 
 def test_many_backups_are_confirmed_in_parts_and_once():
     house = House(rpo="26h")
-    house.clouds.found = [volume(n) for n in range(MOST_PROOFS + 5)]
-    for number in range(MOST_PROOFS + 5):
+    house.clouds.found = [volume(n) for n in range(MAX_BANK_LOOKUPS + 5)]
+    for number in range(MAX_BANK_LOOKUPS + 5):
         house.put_child(number, house.clock.now(), "G")
     house.tick()
     assert house.condition("RPOMet") == ("Unknown", "NotConfirmed")
     later(house, 400)
-    assert (house.condition("RPOMet")[0], len(house.asked)) == ("True", MOST_PROOFS + 5)
+    assert (house.condition("RPOMet")[0], len(house.asked)) == ("True", MAX_BANK_LOOKUPS + 5)
 
 
 def test_drilled_waits_for_every_volume():
-    found = drilled([child(1)], {volume_id(1), volume_id(2)}, 0)
+    found = drilled_condition([child(1)], {volume_id(1), volume_id(2)}, 0)
     assert found.status == "Unknown" and volume_id(2) in found.message

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cinderbank.controllers.policy.reconciler import BATCH, PolicyReconciler
+from cinderbank.controllers.policy.reconciler import BATCH_SIZE, PolicyReconciler
 from cinderbank.errors import Forbidden
 from tests.unit.controllers.policy.test_reconciler import HOUR, POLICIES, House
 from tests.unit.controllers.policy.test_servers import with_servers
@@ -72,14 +72,14 @@ def test_repeats_displace_no_night_and_do_not_pile_up():
 
 def test_a_repeat_continues_after_a_restart():
     house = House(template=HOOKED)
-    house.clouds.found = [volume(n) for n in range(BATCH + 5)]
+    house.clouds.found = [volume(n) for n in range(BATCH_SIZE + 5)]
     nights(house, 1, {2})
     house.clock.advance(HOUR)
     house.tick()
     house.runs = PolicyReconciler(house.context)
     later(house)
     sets = [each["spec"]["set"] for each in running(house).values()]
-    assert sets == [{"name": sets[0]["name"], "size": BATCH + 5}] * (BATCH + 5)
+    assert sets == [{"name": sets[0]["name"], "size": BATCH_SIZE + 5}] * (BATCH_SIZE + 5)
 
 
 def test_a_refused_repeat_is_not_tried_without_end():

@@ -5,37 +5,37 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import timedelta
 
-from cinderbank.policy.schedule import Run, RunMemory, RunRules, ended, judge_runs, plan_run, read_timetable
+from cinderbank.policy.schedule import Run, RunMemory, RunRules, decide_run, parse_schedule, plan_run, with_run_ended
 from cinderbank.policy.volume_selection import ChildState, trigger_digest
 from tests.fakes.clock import START
 from tests.unit.policy.children import DAY, child, made_at, volume_id
 
-RULES = RunRules(read_timetable("0 12 * * *", "Etc/UTC"))  # START is noon
+RULES = RunRules(parse_schedule("0 12 * * *", "Etc/UTC"))  # START is noon
 V1, V2 = volume_id(1), volume_id(2)
 
 
 def test_a_run_begins_once() -> None:
-    first = judge_runs(RULES, RunMemory(), [], START, START + DAY)
+    first = decide_run(RULES, RunMemory(), [], START, START + DAY)
     assert first.began
     assert first.memory.run == Run(START + DAY)
-    again = judge_runs(RULES, first.memory, [], START, START + DAY)
+    again = decide_run(RULES, first.memory, [], START, START + DAY)
     assert not again.began
-    after = judge_runs(RULES, ended(first.memory), [], START, START + DAY)
+    after = decide_run(RULES, with_run_ended(first.memory), [], START, START + DAY)
     assert not after.began and after.memory.run is None
     assert after.next_at == START + 2 * DAY
 
 
 def test_nothing_of_the_time_before_the_policy_was_made_is_missed() -> None:
-    found = judge_runs(RULES, RunMemory(), [], START + 5 * DAY, START + 5.5 * DAY)
+    found = decide_run(RULES, RunMemory(), [], START + 5 * DAY, START + 5.5 * DAY)
     assert (found.began, found.missed) == (False, 0)
 
 
 def test_missed_runs_are_told() -> None:
-    found = judge_runs(RULES, RunMemory(), [], START, START + 4.5 * DAY)
+    found = decide_run(RULES, RunMemory(), [], START, START + 4.5 * DAY)
     assert (found.began, found.missed, found.memory.missed) == (True, 3, 3)
     assert found.memory.run == Run(START + 4 * DAY)
     rules = replace(RULES, starting_deadline=timedelta(hours=1))
-    late = judge_runs(rules, RunMemory(), [], START, START + 4.5 * DAY)
+    late = decide_run(rules, RunMemory(), [], START, START + 4.5 * DAY)
     assert (late.began, late.memory.missed) == (False, 4)
     assert late.memory.last_missed_at == START + 4 * DAY
 
@@ -43,52 +43,52 @@ def test_missed_runs_are_told() -> None:
 def test_a_trigger_runs_once_also_while_suspended() -> None:
     now = START + timedelta(hours=3)
     rules = replace(RULES, suspend=True, trigger="before the upgrade")
-    found = judge_runs(rules, RunMemory(), [], START, now)
+    found = decide_run(rules, RunMemory(), [], START, now)
     assert found.memory.run == Run(now, "before the upgrade")
-    memory = ended(found.memory)
+    memory = with_run_ended(found.memory)
     assert memory.last_trigger == "before the upgrade"
-    assert not judge_runs(rules, memory, [], START, now + DAY).began
+    assert not decide_run(rules, memory, [], START, now + DAY).began
     other = replace(rules, trigger="after it")
-    assert judge_runs(other, memory, [], START, now + DAY).began
+    assert decide_run(other, memory, [], START, now + DAY).began
 
 
 def test_a_trigger_at_the_time_of_the_schedule_is_one_run() -> None:
     rules = replace(RULES, trigger="x")
-    found = judge_runs(rules, RunMemory(), [], START, START + 1.2 * DAY)
+    found = decide_run(rules, RunMemory(), [], START, START + 1.2 * DAY)
     assert found.memory.run == Run(START + DAY, "x")
-    assert not judge_runs(rules, ended(found.memory), [], START, START + 1.2 * DAY).began
+    assert not decide_run(rules, with_run_ended(found.memory), [], START, START + 1.2 * DAY).began
 
 
 def test_a_clock_that_was_ahead_once_stops_nothing() -> None:
-    ahead = judge_runs(RULES, RunMemory(), [], START, START + 365 * DAY)
-    memory, now = ended(ahead.memory), START + 1.5 * DAY
+    ahead = decide_run(RULES, RunMemory(), [], START, START + 365 * DAY)
+    memory, now = with_run_ended(ahead.memory), START + 1.5 * DAY
     made = [made_at(START + DAY, ChildState.GOOD), made_at(START + 365 * DAY, ChildState.GOOD)]
-    back = judge_runs(RULES, memory, made, START, now)
+    back = decide_run(RULES, memory, made, START, now)
     assert (back.began, back.missed) == (False, 0)
     assert (back.ahead_until, back.next_at) == (START + 365 * DAY, START + 2 * DAY)
-    after = judge_runs(RULES, back.memory, made, START, START + 2 * DAY)
+    after = decide_run(RULES, back.memory, made, START, START + 2 * DAY)
     assert (after.memory.run, after.ahead_until) == (Run(START + 2 * DAY), None)
-    lost = judge_runs(RULES, RunMemory(), made, START, now)
+    lost = decide_run(RULES, RunMemory(), made, START, now)
     assert lost.next_at == START + 2 * DAY, "nor what is found again from the children"
-    under_way = judge_runs(RULES, ahead.memory, made, START, now)
+    under_way = decide_run(RULES, ahead.memory, made, START, now)
     assert (under_way.memory.run, under_way.next_at) == (ahead.memory.run, START + 2 * DAY)
 
 
 def test_a_lost_status_is_found_again_from_the_children() -> None:
     made = [made_at(START + 3 * DAY, ChildState.GOOD), child(2)]
-    found = judge_runs(RULES, RunMemory(), made, START + 3.5 * DAY, START + 3.6 * DAY)
+    found = decide_run(RULES, RunMemory(), made, START + 3.5 * DAY, START + 3.6 * DAY)
     assert (found.began, found.missed) == (False, 0)
     triggered = replace(made_at(START + 3.2 * DAY, ChildState.GOOD), trigger=trigger_digest("x"))
-    again = judge_runs(replace(RULES, trigger="x"), RunMemory(), [triggered], START, START + 3.3 * DAY)
+    again = decide_run(replace(RULES, trigger="x"), RunMemory(), [triggered], START, START + 3.3 * DAY)
     assert (again.began, again.memory.last_trigger) == (False, "x")
-    assert judge_runs(replace(RULES, trigger="y"), RunMemory(), [triggered], START, START + 3.3 * DAY).began
+    assert decide_run(replace(RULES, trigger="y"), RunMemory(), [triggered], START, START + 3.3 * DAY).began
 
 
 def test_another_schedule_begins_now() -> None:
-    memory = ended(judge_runs(RULES, RunMemory(), [], START, START + DAY).memory)
-    hourly = replace(RULES, timetable=read_timetable("0 * * * *", "Etc/UTC"))
+    memory = with_run_ended(decide_run(RULES, RunMemory(), [], START, START + DAY).memory)
+    hourly = replace(RULES, timetable=parse_schedule("0 * * * *", "Etc/UTC"))
     now = START + 1.99 * DAY
-    found = judge_runs(hourly, memory, [], START, now)
+    found = decide_run(hourly, memory, [], START, now)
     assert (found.began, found.missed) == (False, 0)
     assert found.next_at == START + 2 * DAY
 
@@ -110,26 +110,26 @@ def test_an_earlier_one_at_work() -> None:
 
 
 def test_with_nothing_selected_no_run_begins_and_it_is_told() -> None:
-    found = judge_runs(RULES, RunMemory(), [], START, START + 2.5 * DAY, selected=False)
+    found = decide_run(RULES, RunMemory(), [], START, START + 2.5 * DAY, selected=False)
     assert (found.began, found.missed, found.memory.missed) == (False, 2, 2)
     assert (found.memory.last_run_at, found.memory.last_missed_at) == (None, START + 2 * DAY)
-    again = judge_runs(RULES, found.memory, [], START, START + 2.6 * DAY, selected=False)
+    again = decide_run(RULES, found.memory, [], START, START + 2.6 * DAY, selected=False)
     assert (again.missed, again.next_at) == (0, START + 3 * DAY)
     rules = replace(RULES, trigger="now")
-    waits = judge_runs(rules, again.memory, [], START, START + 2.7 * DAY, selected=False)
+    waits = decide_run(rules, again.memory, [], START, START + 2.7 * DAY, selected=False)
     assert not waits.began and waits.memory.last_trigger is None
-    runs = judge_runs(rules, waits.memory, [], START, START + 2.8 * DAY)
+    runs = decide_run(rules, waits.memory, [], START, START + 2.8 * DAY)
     assert runs.memory.run == Run(START + 2.8 * DAY, "now"), "a trigger waits"
 
 
 def test_a_run_whose_volumes_disappear_before_it_has_made_any_backup_was_none() -> None:
-    scheduled = judge_runs(RULES, RunMemory(), [], START, START + DAY).memory
-    gone = judge_runs(RULES, scheduled, [], START, START + DAY, selected=False)
+    scheduled = decide_run(RULES, RunMemory(), [], START, START + DAY).memory
+    gone = decide_run(RULES, scheduled, [], START, START + DAY, selected=False)
     assert (gone.memory.run, gone.missed, gone.memory.last_missed_at) == (None, 1, START + DAY)
     made = [made_at(START + DAY, ChildState.WORKING)]
-    assert judge_runs(RULES, scheduled, made, START, START + DAY, selected=False).memory.run == scheduled.run
+    assert decide_run(RULES, scheduled, made, START, START + DAY, selected=False).memory.run == scheduled.run
     rules = replace(RULES, trigger="now")
-    triggered = judge_runs(rules, RunMemory(), [], START, START + DAY / 2).memory
-    waits = judge_runs(rules, triggered, [], START, START + DAY / 2, selected=False)
+    triggered = decide_run(rules, RunMemory(), [], START, START + DAY / 2).memory
+    waits = decide_run(rules, triggered, [], START, START + DAY / 2, selected=False)
     assert (waits.memory.run, waits.missed, waits.memory.last_trigger) == (None, 0, None)
-    assert judge_runs(rules, waits.memory, [], START, START + 0.6 * DAY).memory.run == Run(START + 0.6 * DAY, "now")
+    assert decide_run(rules, waits.memory, [], START, START + 0.6 * DAY).memory.run == Run(START + 0.6 * DAY, "now")

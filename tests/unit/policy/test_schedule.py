@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from cinderbank.errors import InvalidSpec
-from cinderbank.policy.schedule import MOST_MISSED, due, jitter_of, read_timetable
+from cinderbank.policy.schedule import MAX_MISSED_RUNS, evaluate_schedule, jitter_of, parse_schedule
 from tests.unit.policy.zones import SlowCron, jumps, zones_with_daylight_saving
 
 NIGHTLY = "CINDERBANK_NIGHTLY" in os.environ
@@ -25,7 +25,7 @@ def at(text: str) -> datetime:
 
 def between(cron: str, zone: str, start: str, end: str) -> list[str]:
     """Times in (start, end], as the clock of the zone shows them."""
-    table = read_timetable(cron, zone)
+    table = parse_schedule(cron, zone)
     found = takewhile(lambda time: time <= at(end), table.times_after(at(start)))
     return [time.astimezone(table.zone).isoformat()[5:] for time in found]
 
@@ -71,7 +71,7 @@ def test_when_the_clock_is_put_back(cron: str, expected: list[str]) -> None:
     ],
 )
 def test_odd_zones(zone: str, start: str, expected: str) -> None:
-    table = read_timetable("15 2 * * *", zone)
+    table = parse_schedule("15 2 * * *", zone)
     assert table.next_after(at(start)).astimezone(table.zone).isoformat()[5:] == expected
 
 
@@ -101,7 +101,7 @@ def around_a_jump(draw: st.DrawFn) -> tuple[str, datetime]:
 def test_around_every_jump_of_every_zone(cron: SlowCron, where: tuple[str, datetime]) -> None:
     zone, jump = where
     start, end = jump - DAY, jump + DAY
-    table = read_timetable(str(cron), zone)
+    table = parse_schedule(str(cron), zone)
     found = list(takewhile(lambda time: time <= end, table.times_after(start)))
     assert found == cron.times(zone, start, end)
     # asked from anywhere in between, the answers are the same ones
@@ -122,7 +122,7 @@ def test_a_year_in_every_zone(zone: str) -> None:
     ):
         start = datetime(2026, 1, 1, tzinfo=UTC)
         end = start + 366 * DAY
-        table = read_timetable(str(cron), zone)
+        table = parse_schedule(str(cron), zone)
         found = list(takewhile(end.__ge__, table.times_after(start)))
         assert found == cron.times(zone, start, end)
 
@@ -137,7 +137,7 @@ def test_a_year_in_every_zone(zone: str) -> None:
 )  # fmt: skip
 def test_a_wrong_schedule_says_so(cron: str) -> None:
     with pytest.raises(InvalidSpec, match=r"spec\.schedule.*such as") as caught:
-        read_timetable(cron, "Etc/UTC")
+        parse_schedule(cron, "Etc/UTC")
     assert caught.value.reason == "InvalidSchedule"
     assert len(caught.value.message) < 500
 
@@ -145,7 +145,7 @@ def test_a_wrong_schedule_says_so(cron: str) -> None:
 @given(st.text("0123456789*/,-#LW ADEFJMNORSTU@", max_size=40))
 def test_any_text_is_a_timetable_or_a_wrong_schedule(cron: str) -> None:
     try:
-        table = read_timetable(cron, "America/New_York")
+        table = parse_schedule(cron, "America/New_York")
     except InvalidSpec as error:
         assert error.reason == "InvalidSchedule"
         return
@@ -160,7 +160,7 @@ def test_any_text_is_a_timetable_or_a_wrong_schedule(cron: str) -> None:
 )
 def test_an_unknown_zone_says_so(zone: str) -> None:
     with pytest.raises(InvalidSpec, match=r"spec\.timeZone.*Europe/Paris") as caught:
-        read_timetable("@daily", zone)
+        parse_schedule("@daily", zone)
     assert caught.value.reason == "UnknownTimeZone"
 
 
@@ -173,56 +173,56 @@ def test_jitter_is_stable_and_spread() -> None:
     assert jitter_of("uid", timedelta()) == timedelta()
 
 
-TABLE = read_timetable("0 3 * * *", "Etc/UTC")
+TABLE = parse_schedule("0 3 * * *", "Etc/UTC")
 SINCE = at("2026-11-01T12:00:00Z")
 
 
 def test_nothing_is_due_before_its_time() -> None:
-    found = due(TABLE, SINCE, at("2026-11-02T02:59:59Z"))
+    found = evaluate_schedule(TABLE, SINCE, at("2026-11-02T02:59:59Z"))
     assert (found.at, found.missed, found.judged_until) == (None, 0, SINCE)
     assert found.next_at == at("2026-11-02T03:00:00Z")
 
 
 def test_jitter_puts_off() -> None:
     jitter = timedelta(minutes=5)
-    assert due(TABLE, SINCE, at("2026-11-02T03:04:59Z"), jitter=jitter).at is None
-    found = due(TABLE, SINCE, at("2026-11-02T03:05:00Z"), jitter=jitter)
+    assert evaluate_schedule(TABLE, SINCE, at("2026-11-02T03:04:59Z"), jitter=jitter).at is None
+    found = evaluate_schedule(TABLE, SINCE, at("2026-11-02T03:05:00Z"), jitter=jitter)
     assert found.at == at("2026-11-02T03:00:00Z")
     assert found.next_at == at("2026-11-03T03:00:00Z")
 
 
 def test_after_an_outage_the_last_one_runs_and_the_others_are_told() -> None:
-    found = due(TABLE, SINCE, at("2026-11-05T10:00:00Z"))
+    found = evaluate_schedule(TABLE, SINCE, at("2026-11-05T10:00:00Z"))
     assert (found.at, found.missed) == (at("2026-11-05T03:00:00Z"), 3)
-    assert due(TABLE, found.judged_until, at("2026-11-05T10:00:01Z")).at is None
+    assert evaluate_schedule(TABLE, found.judged_until, at("2026-11-05T10:00:01Z")).at is None
 
 
 def test_what_is_too_late_is_missed() -> None:
-    found = due(TABLE, SINCE, at("2026-11-05T05:00:01Z"), deadline=2 * HOUR)
+    found = evaluate_schedule(TABLE, SINCE, at("2026-11-05T05:00:01Z"), deadline=2 * HOUR)
     assert (found.at, found.missed) == (None, 4)
-    assert due(TABLE, SINCE, at("2026-11-05T05:00:00Z"), deadline=2 * HOUR).missed == 3
+    assert evaluate_schedule(TABLE, SINCE, at("2026-11-05T05:00:00Z"), deadline=2 * HOUR).missed == 3
 
 
 def test_a_suspension_is_no_miss() -> None:
-    found = due(TABLE, SINCE, at("2026-11-05T10:00:00Z"), suspended=True)
+    found = evaluate_schedule(TABLE, SINCE, at("2026-11-05T10:00:00Z"), suspended=True)
     assert (found.at, found.missed) == (None, 0)
     assert found.judged_until == at("2026-11-05T03:00:00Z")
 
 
 def test_a_long_outage_of_a_busy_schedule_is_bounded() -> None:
-    table = read_timetable("* * * * *", "Etc/UTC")
-    found = due(table, SINCE, SINCE + 300 * DAY)
-    assert (found.at, found.missed) == (SINCE + 300 * DAY, MOST_MISSED)
+    table = parse_schedule("* * * * *", "Etc/UTC")
+    found = evaluate_schedule(table, SINCE, SINCE + 300 * DAY)
+    assert (found.at, found.missed) == (SINCE + 300 * DAY, MAX_MISSED_RUNS)
 
 
 def test_a_clock_that_was_put_back_runs_nothing_twice() -> None:
-    first = due(TABLE, SINCE, at("2026-11-02T03:00:00Z"))
-    again = due(TABLE, first.judged_until, at("2026-11-02T02:30:00Z"))
+    first = evaluate_schedule(TABLE, SINCE, at("2026-11-02T03:00:00Z"))
+    again = evaluate_schedule(TABLE, first.judged_until, at("2026-11-02T02:30:00Z"))
     assert (again.at, again.judged_until) == (None, first.judged_until)
 
 
 def test_rare_schedules() -> None:
-    table = read_timetable("0 0 29 2 *", "Etc/UTC")
+    table = parse_schedule("0 0 29 2 *", "Etc/UTC")
     assert table.next_after(SINCE) == at("2028-02-29T00:00:00Z")
     assert table.latest(at("2020-01-01T00:00:00Z"), SINCE) == at("2024-02-29T00:00:00Z")
     assert table.latest(at("2025-01-01T00:00:00Z"), SINCE) is None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.policy.retention import Why
+from cinderbank.policy.retention import RetentionReason
 from tests.unit.policy.year import Year
 from tests.unit.policy.zones import zones_with_daylight_saving
 
@@ -26,7 +26,7 @@ def test_a_year_in_paris() -> None:
 def test_the_years_see_what_they_should() -> None:
     """That the checks above are not about nothing."""
     years = [Year(seed, ZONES[seed % len(ZONES)], days=0) for seed in range(200)]
-    assert any(year.retention.keep.get(Why.LAST) for year in years)
+    assert any(year.retention.keep.get(RetentionReason.LAST) for year in years)
     assert any(year.rules.jitter for year in years)
 
 

@@ -14,13 +14,13 @@ from cinderbank.policy.volume_selection import (
     RUN_LABEL,
     VOLUME_LABEL,
     Pattern,
+    child_labels,
     child_name,
     is_child,
-    is_foreign_label,
-    labels_of,
-    protectable,
-    select,
-    within,
+    is_reserved_label,
+    limit_volumes,
+    protectable_ids,
+    select_volumes,
 )
 from cinderbank.runs.intents import BACKUP_TAG, RESTORE_TAG
 from tests.fakes.clock import START
@@ -51,7 +51,7 @@ ALL = [WEB, TEMPORARY, LEAVING, DB2, RESTORED, DB1]
     ],
 )
 def test_select(include: Pattern, exclude: Pattern, expected: list[object]) -> None:
-    assert list(select(ALL, include, exclude).volumes) == expected
+    assert list(select_volumes(ALL, include, exclude).volumes) == expected
 
 
 some_volumes = st.frozensets(st.integers(0, 30))
@@ -66,7 +66,7 @@ def test_what_is_backed_up_already_is_never_given_up_for_what_is_new(
     before: tuple[VolumeId, ...] = ()
     for run in range(runs + 1):
         volumes = [volume(n) for n in sorted(there | (appearing if run else frozenset()))]
-        chosen = within(volumes, most, known)
+        chosen = limit_volumes(volumes, most, known)
         assert len(chosen) == min(most, len(volumes))
         assert set(before) <= set(chosen) <= {each.id for each in volumes}
         assert list(chosen) == sorted(chosen)
@@ -75,12 +75,12 @@ def test_what_is_backed_up_already_is_never_given_up_for_what_is_new(
 
 
 def test_ids_that_are_not_there_are_told() -> None:
-    found = select(ALL, Pattern(frozenset({DB1.id, volume_id(9), LEAVING.id})), Pattern())
+    found = select_volumes(ALL, Pattern(frozenset({DB1.id, volume_id(9), LEAVING.id})), Pattern())
     assert (found.volumes, found.absent) == ((DB1,), (volume_id(9),))
 
 
 def test_our_temporaries_are_no_volumes_to_protect() -> None:
-    assert protectable(ALL) == {DB1.id, DB2.id, WEB.id, RESTORED.id}
+    assert protectable_ids(ALL) == {DB1.id, DB2.id, WEB.id, RESTORED.id}
 
 
 def test_names() -> None:
@@ -98,14 +98,14 @@ policies = st.from_regex(re.compile(r"[a-z0-9]([a-z0-9.-]{0,60}[a-z0-9])?"), ful
 def test_every_name_is_a_label_that_is_known_again(policy: str, number: int) -> None:
     name = child_name(policy, volume_id(number), START)
     assert re.fullmatch("[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", name)
-    labels = labels_of(policy, volume_id(number), START)
+    labels = child_labels(policy, volume_id(number), START)
     assert is_child(name, labels)
     assert all(len(value) <= 63 for value in labels.values())
     assert not is_child(name + "x", labels)
 
 
 def test_a_label_alone_makes_no_child() -> None:
-    labels = labels_of("nightly", DB1.id, START)
+    labels = child_labels("nightly", DB1.id, START)
     name = child_name("nightly", DB1.id, START)
     assert not is_child("mine", labels)
     assert not is_child(name, {})
@@ -127,4 +127,4 @@ def test_a_label_alone_makes_no_child() -> None:
     ],
 )
 def test_labels_of_gitops_tools_are_not_given_on(key: str, foreign: bool) -> None:
-    assert is_foreign_label(key) is foreign
+    assert is_reserved_label(key) is foreign

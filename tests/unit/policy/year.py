@@ -12,17 +12,17 @@ from datetime import datetime, timedelta
 from itertools import takewhile
 
 from cinderbank.facts import VolumeId
-from cinderbank.policy.retention import Retention, Why, judge
+from cinderbank.policy.retention import RetentionReason, RetentionRules, evaluate_retention
 from cinderbank.policy.schedule import (
-    MOST_MISSED,
+    MAX_MISSED_RUNS,
     Run,
     RunMemory,
     RunRules,
-    ended,
+    decide_run,
     jitter_of,
-    judge_runs,
+    parse_schedule,
     plan_run,
-    read_timetable,
+    with_run_ended,
 )
 from cinderbank.policy.volume_selection import Child, ChildState, child_name
 from tests.unit.policy.children import volume_id
@@ -56,13 +56,20 @@ class Year:
         chance = self.chance
         jitter = jitter_of(str(self.seed), timedelta(minutes=chance.choice([0, 5, 50])))
         self.rules = RunRules(
-            read_timetable(chance.choice(CRONS), self.zone),
+            parse_schedule(chance.choice(CRONS), self.zone),
             jitter,
             chance.choice([None, timedelta(minutes=20), timedelta(hours=5)]),
         )
-        kinds = [Why.LAST, Why.HOURLY, Why.DAILY, Why.WEEKLY, Why.MONTHLY, Why.YEARLY]
+        kinds = [
+            RetentionReason.LAST,
+            RetentionReason.HOURLY,
+            RetentionReason.DAILY,
+            RetentionReason.WEEKLY,
+            RetentionReason.MONTHLY,
+            RetentionReason.YEARLY,
+        ]
         keep = {why: chance.randint(0, 4) for why in chance.sample(kinds, chance.randint(0, 4))}
-        self.retention = Retention(keep, chance.randint(1, 3), chance.randint(0, 2), chance.choice([None, 2, 8]))
+        self.retention = RetentionRules(keep, chance.randint(1, 3), chance.randint(0, 2), chance.choice([None, 2, 8]))
         # near the days when the clock is put on or back, or anywhere
         self.now = YEAR + timedelta(minutes=chance.randrange(60 * 24))
         if self.days < 300:
@@ -84,7 +91,7 @@ class Year:
         self._time_passes()
         children = list(self.children.values())
         volumes = self._selected()
-        judged = judge_runs(self.rules, self.memory, children, self.created_at, self.now, selected=bool(volumes))
+        judged = decide_run(self.rules, self.memory, children, self.created_at, self.now, selected=bool(volumes))
         if self.chance.random() < 0.05:
             return self.now  # killed before the status was written: as if it had never looked
         if self.memory.run is not None and judged.memory.run is None:
@@ -119,7 +126,7 @@ class Year:
         for volume in plan.create[:BATCH]:
             self._create(volume, run.at)
         if len(plan.create) <= BATCH:
-            self.memory = ended(self.memory)
+            self.memory = with_run_ended(self.memory)
 
     def _create(self, volume: VolumeId, at: datetime) -> None:
         name = child_name("nightly", volume, at)
@@ -143,7 +150,7 @@ class Year:
     def _prune(self) -> None:
         self.changed = False
         before = list(self.children.values())
-        verdicts = judge(self.retention, before, self.rules.timetable.zone, self.memory.deleted_in_run)
+        verdicts = evaluate_retention(self.retention, before, self.rules.timetable.zone, self.memory.deleted_in_run)
         going = [v.child for v in verdicts if not v.kept]
         for child in going:
             assert not child.hold and child.state in (ChildState.GOOD, ChildState.FAILED)
@@ -160,7 +167,7 @@ class Year:
         left = [c for c in good if c not in going]
         assert len(left) >= min(self.retention.min_good, len(good))
         assert left[-1:] == good[-1:]
-        assert set(left) >= set(good[-self.retention.keep.get(Why.LAST, 0) or len(good) :])
+        assert set(left) >= set(good[-self.retention.keep.get(RetentionReason.LAST, 0) or len(good) :])
         failed = [c for c in before if c.state is ChildState.FAILED]
         if good and failed and max(c.point_at for c in failed) > good[-1].point_at:
             assert left == good, "something went after a failure"
@@ -172,5 +179,5 @@ class Year:
         times = list(takewhile(lambda at: at <= until, self.rules.timetable.times_after(self.created_at)))
         assert len(set(self.runs)) == len(self.runs)
         assert set(self.runs) <= set(times)
-        assert self.missed == self.memory.missed < MOST_MISSED * 10
+        assert self.missed == self.memory.missed < MAX_MISSED_RUNS * 10
         assert len(self.runs) + self.missed == len(times)

@@ -14,15 +14,15 @@ from cinderbank.facts import (
     GIB,
     BackupId,
     BackupSelector,
-    Chosen,
-    ChunksFound,
+    ChunkPresence,
+    FreeQuota,
     JobAbsent,
     JobFailed,
     JobRunning,
     LostRanges,
-    NoneChosen,
-    QuotaLeft,
-    Resolved,
+    ResolvedBackup,
+    SelectedBackup,
+    SelectionFailure,
     TransferProgress,
     TransferSucceeded,
     UserMessage,
@@ -30,13 +30,13 @@ from cinderbank.facts import (
 )
 from cinderbank.restore import steps as r
 from cinderbank.restore.image_properties import DeleteImageMetadata, NoteLosses, SetBootable, SetImageMetadata
-from cinderbank.restore.placement import Placement, Plan, Survey, Wanted, Why
+from cinderbank.restore.placement import DryRunPlan, PlacementReason, PlacementRequest, PreflightFacts, VolumePlacement
 from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.steps import OnDelete, RestoreMemory
 from cinderbank.runs import steps
 from cinderbank.runs.intents import BACKUP_TAG, RESTORE_TAG
-from cinderbank.runs.rules import still_there
-from cinderbank.runs.state import Outcome, Phase, Transport
+from cinderbank.runs.rules import existing_images
+from cinderbank.runs.state import Phase, RunOutcome, Transport
 from tests.builders import (
     LONG_AGO,
     found_backup,
@@ -51,8 +51,8 @@ from tests.builders import (
 )
 from tests.fakes.clock import START
 
-COMPLETED = Outcome(Phase.COMPLETED, "Restored", "", LONG_AGO)
-FAILED = Outcome(Phase.FAILED, "VolumeFailed", "", LONG_AGO)
+COMPLETED = RunOutcome(Phase.COMPLETED, "Restored", "", LONG_AGO)
+FAILED = RunOutcome(Phase.FAILED, "VolumeFailed", "", LONG_AGO)
 RUNNING = JobRunning(None, moved_at=START)
 SUCCEEDED = TransferSucceeded(TransferProgress(GIB, GIB), b"data".hex())
 JUST_NOW = START - timedelta(seconds=3)
@@ -60,11 +60,11 @@ NEW = RestoreMemory()
 HANDED_OVER = restore_memory(outcome=replace(COMPLETED, final=True), created_volume_id=VolumeId("new"))
 STARTED = intent("transfer", resource_id="image")
 PROVEN: dict[str, Any] = {"memory": restore_memory(seen("image"), STARTED, image_proven="image"), "images": [image()]}
-CHOSEN = Chosen(BackupId("01JD0000000000000000000009"), "site-a", LONG_AGO, "looked at 3")
+CHOSEN = SelectedBackup(BackupId("01JD0000000000000000000009"), "site-a", LONG_AGO, "looked at 3")
 BY_SELECTOR = {"request": restore_request(selector=BackupSelector(volume_id=VolumeId("old")))}
 DRY = {"request": restore_request(dry_run=True), "identity": identity(has_finalizer=False)}
-SURVEY = Survey(QuotaLeft(1, 5), ChunksFound(256, 256, 0))
-PLAN = Plan(1, 4096, SURVEY.quota_left, SURVEY.chunks, ())
+SURVEY = PreflightFacts(FreeQuota(1, 5), ChunkPresence(256, 256, 0))
+PLAN = DryRunPlan(1, 4096, SURVEY.quota_left, SURVEY.chunks, ())
 
 
 def made(status: str = "available", **changes: Any) -> Any:
@@ -79,7 +79,7 @@ def with_volume(*volumes: Any, **changes: Any) -> dict[str, Any]:
 
 LINUX = volume(image_metadata={"os_type": "linux"})
 HAD = {"memory": restore_memory(seen("image"), seen("volume"), source=LINUX)}
-RESOLVED = Resolved(CHOSEN.backup_id, "main", "site-a", LONG_AGO, "NewestThatFits", "")
+RESOLVED = ResolvedBackup(CHOSEN.backup_id, "main", "site-a", LONG_AGO, "NewestThatFits", "")
 QCOW2 = {"transport": Transport.QCOW2}
 ASKED = {"request": restore_request(transport=Transport.QCOW2)}
 AS_QCOW2 = {"memory": restore_memory(seen("image"), seen("volume"), image_proven="image", **QCOW2)}
@@ -119,10 +119,10 @@ ROWS: list[tuple[str, dict[str, Any], type[steps.Step]]] = [
     ("too small", {"memory": NEW, "found": found_backup(size_bytes=2 * GIB), "request": restore_request(size_gib=1)}, steps.Conclude),
     ("new", {"memory": NEW, "found": found_backup(), "identity": identity(has_finalizer=False)}, steps.AddFinalizer),
     ("found", {"memory": NEW, "found": found_backup()}, r.PinBackup),
-    ("type that is not here", {"memory": NEW, "found": found_backup(), "request": restore_request(wanted=Wanted(volume_type="x"))}, steps.Conclude),
+    ("type that is not here", {"memory": NEW, "found": found_backup(), "request": restore_request(wanted=PlacementRequest(volume_type="x"))}, steps.Conclude),
     ("selector, something fits", {"memory": NEW, "selected": CHOSEN, **BY_SELECTOR}, r.Resolve),
     ("selector, something fits, no finalizer", {"memory": NEW, "selected": CHOSEN, **BY_SELECTOR, "identity": identity(has_finalizer=False)}, r.Resolve),
-    ("selector, nothing fits", {"memory": NEW, "selected": NoneChosen("NoBackupFits", "x"), **BY_SELECTOR}, steps.Conclude),
+    ("selector, nothing fits", {"memory": NEW, "selected": SelectionFailure("NoBackupFits", "x"), **BY_SELECTOR}, steps.Conclude),
     ("selector, not looked", {"memory": NEW, **BY_SELECTOR}, steps.Wait),
     ("selector, resolved", {"memory": replace(NEW, resolved=RESOLVED), "found": found_backup(), **BY_SELECTOR}, r.PinBackup),
     ("selector, resolved and deleted since", {"memory": replace(NEW, resolved=RESOLVED), **BY_SELECTOR}, steps.Conclude),
@@ -262,7 +262,7 @@ def test_the_new_volume_is_like_the_old_one() -> None:
             image_proven="image",
             source=source,
             size_bytes=3 * GIB,
-            placement=Placement("ssd", Why.SAME_NAME, None, Why.DEFAULT),
+            placement=VolumePlacement("ssd", PlacementReason.SAME_NAME, None, PlacementReason.DEFAULT),
         ),
         images=[image(size_bytes=3 * GIB)],
     )
@@ -275,11 +275,11 @@ def test_what_was_asked_for_wins() -> None:
     asked = restore_request(
         volume_name="db-copy",
         description="",
-        wanted=Wanted("nvme", "az2"),
+        wanted=PlacementRequest("nvme", "az2"),
         size_gib=9,
         metadata={"app": "drill", RESTORE_TAG: "forged"},
     )
-    placed = Placement("nvme", Why.REQUESTED, "az2", Why.REQUESTED)
+    placed = VolumePlacement("nvme", PlacementReason.REQUESTED, "az2", PlacementReason.REQUESTED)
     step = created(request=asked, memory=restore_memory(image_proven="image", placement=placed))
     assert (step.name, step.description, step.size_gib) == ("db-copy", "", 9)
     assert (step.volume_type, step.availability_zone) == ("nvme", "az2")
@@ -287,7 +287,7 @@ def test_what_was_asked_for_wins() -> None:
 
 
 def test_a_dry_run_tells_what_it_found() -> None:
-    short = Survey(QuotaLeft(0, 0), ChunksFound(256, 256, 3))
+    short = PreflightFacts(FreeQuota(0, 0), ChunkPresence(256, 256, 3))
     look = restore_observed(memory=NEW, found=found_backup(data_bytes=4096), survey=short, **DRY)
     pinned = next_step(look)
     assert isinstance(pinned, r.PinBackup) and pinned.plan is not None
@@ -384,7 +384,7 @@ def assert_safe(o: r.RestoreObserved, step: steps.Step, leaving: bool) -> None:
         assert not isinstance(step, creates)
     match step:
         case r.CreateImage():
-            assert not still_there(o.images)
+            assert not existing_images(o.images)
         case r.StartTransfer():
             assert isinstance(o.transfer, JobAbsent)
         case r.CreateVolume():
@@ -396,7 +396,7 @@ def assert_safe(o: r.RestoreObserved, step: steps.Step, leaving: bool) -> None:
             proven = o.memory.image_proven == step.resource_id
             assert outcome is not None or not proven or o.images[0].status != "active"
         case steps.Finish():
-            assert outcome is not None and not still_there(o.images)
+            assert outcome is not None and not existing_images(o.images)
             assert outcome.phase is Phase.COMPLETED or not o.volumes
         case steps.Wait():
             assert 0 < step.seconds <= 300 and step.reason and step.message

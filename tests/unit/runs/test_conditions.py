@@ -10,8 +10,8 @@ from cinderbank.backup.reconcile import BACKUP, backup_conditions
 from cinderbank.backup.steps import BackupMemory
 from cinderbank.facts import Condition
 from cinderbank.restore.reconcile import RESTORE, restore_conditions
-from cinderbank.runs.conditions import Situation, phase_of
-from cinderbank.runs.state import LastError, Memory, Outcome, Phase, Temporary
+from cinderbank.runs.conditions import ConditionInputs, phase_of
+from cinderbank.runs.state import Memory, Phase, RecordedError, RunOutcome, TempResource
 from tests.builders import (
     LONG_AGO,
     backup_request,
@@ -25,18 +25,18 @@ from tests.builders import (
 from tests.fakes.clock import START
 from tests.gitops.kstatus import verdict
 
-NO_SLOT = LastError("NoTransferSlot", "all transfer slots are in use", START, True)
-OUTAGE = LastError("Unavailable", "Cinder does not answer", START, True)
-REFUSED = LastError("Forbidden", "403", START, False)
-LOCKED_OUT = LastError("AuthenticationFailed", "401", START, True)
-BUG = LastError("InternalError", "oops", START, True)
+NO_SLOT = RecordedError("NoTransferSlot", "all transfer slots are in use", START, True)
+OUTAGE = RecordedError("Unavailable", "Cinder does not answer", START, True)
+REFUSED = RecordedError("Forbidden", "403", START, False)
+LOCKED_OUT = RecordedError("AuthenticationFailed", "401", START, True)
+BUG = RecordedError("InternalError", "oops", START, True)
 
 
-def outcome(phase: Phase, *, final: bool) -> Outcome:
-    return Outcome(phase, "SomeReason", "some message", LONG_AGO, final)
+def outcome(phase: Phase, *, final: bool) -> RunOutcome:
+    return RunOutcome(phase, "SomeReason", "some message", LONG_AGO, final)
 
 
-def situation(mem: Memory, **changes: Any) -> Situation:
+def situation(mem: Memory, **changes: Any) -> ConditionInputs:
     known: dict[str, Any] = {
         "memory": mem,
         "deleting": False,
@@ -44,7 +44,7 @@ def situation(mem: Memory, **changes: Any) -> Situation:
         "working_message": "image x is saving",
         **changes,
     }
-    return Situation(**known)
+    return ConditionInputs(**known)
 
 
 def kstatus(conditions: tuple[Condition, ...]) -> str:
@@ -53,7 +53,7 @@ def kstatus(conditions: tuple[Condition, ...]) -> str:
     return verdict({"metadata": {}, "status": {"conditions": told}})
 
 
-ROWS: list[tuple[str, Situation, str]] = [
+ROWS: list[tuple[str, ConditionInputs, str]] = [
     ("new", situation(BackupMemory()), "InProgress"),
     ("under way", situation(snapshotted()), "InProgress"),
     ("outage", situation(memory(failures=9, last_error=OUTAGE)), "InProgress"),
@@ -87,7 +87,7 @@ ROWS: list[tuple[str, Situation, str]] = [
 
 
 @pytest.mark.parametrize(("told", "expected"), [r[1:] for r in ROWS], ids=[r[0] for r in ROWS])
-def test_kstatus(told: Situation, expected: str) -> None:
+def test_kstatus(told: ConditionInputs, expected: str) -> None:
     for conditions in (backup_conditions(told, backup_request()), restore_conditions(told, restore_request())):
         assert kstatus(conditions) == expected
         assert len({c.type for c in conditions}) == len(conditions)
@@ -97,7 +97,7 @@ def test_kstatus(told: Situation, expected: str) -> None:
 
 
 def test_leftovers_are_named_by_id() -> None:
-    left = Temporary("volume", temporary_volume().id, "cinderbank")
+    left = TempResource("volume", temporary_volume().id, "cinderbank")
     told = situation(memory(outcome=outcome(Phase.FAILED, final=False)), temporaries=(left,))
     (cleaned,) = [c for c in backup_conditions(told, backup_request()) if c.type == "CleanedUp"]
     assert cleaned.status == "False" and "volume temp" in cleaned.message

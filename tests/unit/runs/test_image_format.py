@@ -42,13 +42,13 @@ BACKUPS = [
 
 @pytest.mark.parametrize(("asked", "previous", "chosen", "reason"), BACKUPS)
 def test_of_a_backup(asked: Transport, previous: BackupDescription | None, chosen: Transport, reason: str) -> None:
-    choice = t.for_backup(asked, previous)
+    choice = t.choose_backup_format(asked, previous)
     assert (choice.transport, choice.reason) == (chosen, reason)
     assert choice.message
 
 
 def test_most_of_an_empty_volume_is_nothing() -> None:
-    assert t.for_backup(AUTO, last(0, 0)).transport is VDI
+    assert t.choose_backup_format(AUTO, last(0, 0)).transport is VDI
 
 
 RESTORES = [
@@ -71,7 +71,7 @@ RESTORES = [
 def test_of_a_restore(
     asked: Transport, data: int | None, content: str | None, gib: int, chosen: Transport, reason: str
 ) -> None:
-    choice = t.for_restore(asked, size_bytes=4 * GIB, data_bytes=data, content_format=content, target_gib=gib)
+    choice = t.choose_restore_format(asked, size_bytes=4 * GIB, data_bytes=data, content_format=content, target_gib=gib)
     assert (choice.transport, choice.reason) == (chosen, reason)
     assert choice.message
 
@@ -92,23 +92,25 @@ def test_what_can_not_be_restored_is_refused_with_a_way_out(
     asked: Transport, data: int | None, content: str | None, reason: str, way_out: str
 ) -> None:
     with pytest.raises(InvalidSpec) as refused:
-        t.for_restore(asked, size_bytes=4 * GIB, data_bytes=data, content_format=content, target_gib=4)
+        t.choose_restore_format(asked, size_bytes=4 * GIB, data_bytes=data, content_format=content, target_gib=4)
     assert refused.value.reason == reason
     assert way_out in refused.value.message
-    mended = t.for_restore(QCOW2, size_bytes=4 * GIB, data_bytes=data, content_format=content, target_gib=5)
+    mended = t.choose_restore_format(QCOW2, size_bytes=4 * GIB, data_bytes=data, content_format=content, target_gib=5)
     assert mended.transport is QCOW2
 
 
 @pytest.mark.parametrize("asked", [AUTO, Transport.GLANCE])
 def test_a_size_that_qcow2_cannot_have_is_restored_as_raw_at_once(asked: Transport) -> None:
-    choice = t.for_restore(asked, size_bytes=MIB + 1, data_bytes=0, content_format=None, target_gib=1)
+    choice = t.choose_restore_format(asked, size_bytes=MIB + 1, data_bytes=0, content_format=None, target_gib=1)
     assert (choice.transport, choice.reason) == (RAW, "SizeNotInSectors")
 
 
 def test_auto_is_qcow2_as_long_as_the_image_fits_the_volume() -> None:
     """Cinder compares the image's length, rounded up to GiB, with the volume's size."""
     for data_mib in range(0, 1025, 64):
-        choice = t.for_restore(AUTO, size_bytes=GIB, data_bytes=data_mib * MIB, content_format=None, target_gib=1)
+        choice = t.choose_restore_format(
+            AUTO, size_bytes=GIB, data_bytes=data_mib * MIB, content_format=None, target_gib=1
+        )
         fits = max_qcow2_length_bytes(GIB, data_mib * MIB) <= GIB
         assert (choice.transport is QCOW2) is fits
 
@@ -126,7 +128,7 @@ def test_auto_is_qcow2_as_long_as_the_image_fits_the_volume() -> None:
     ],
 )
 def test_only_auto_falls_back_and_only_to_raw(asked: Transport, now: Transport | None, falls_back: bool) -> None:
-    choice = t.fallback(asked, now, "ConversionFailed", "it failed")
+    choice = t.raw_fallback(asked, now, "ConversionFailed", "it failed")
     assert (choice is not None) is falls_back
     if choice is not None:
         assert (choice.transport, choice.reason) == (RAW, "ConversionFailed")
@@ -134,9 +136,9 @@ def test_only_auto_falls_back_and_only_to_raw(asked: Transport, now: Transport |
 
 def test_a_fallback_forgets_tries_and_nothing_else() -> None:
     memory = restore_memory(seen("image", tries=3), seen("volume", tries=2), transport=QCOW2)
-    choice = t.fallback(AUTO, QCOW2, "ConversionFailed", "it failed")
+    choice = t.raw_fallback(AUTO, QCOW2, "ConversionFailed", "it failed")
     assert choice is not None
-    after = t.fallen_back(memory, choice)
+    after = t.with_fallback(memory, choice)
     assert (after.transport, after.transport_reason) == (RAW, "ConversionFailed")
     assert [(i.step, i.tries, i.seen) for i in after.intents] == [
         ("pin", 1, True),

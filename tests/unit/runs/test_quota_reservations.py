@@ -7,15 +7,15 @@ from datetime import UTC, datetime
 import pytest
 
 from cinderbank.client.diagnostics.doctor import quota_finding
-from cinderbank.facts import QuotaLeft, VolumeFacts
+from cinderbank.facts import FreeQuota, VolumeFacts
 from cinderbank.runs.intents import BACKUP_TAG
-from cinderbank.runs.quota import Need, Part, Question, Standing
+from cinderbank.runs.quota import Allocation, QuotaNeed, QuotaRequest, QuotaState
 from cinderbank.runs.quota_reservations import Reservations
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
-NEW = Standing(Need(10, volume=Part.LATER))
-MEMBER = Standing(Need(10, snapshot=Part.HELD, volume=Part.LATER), has_begun=True)
-RUNNING = Standing(Need(10, snapshot=Part.HELD, volume=Part.HELD), has_begun=True)
+NEW = QuotaState(QuotaNeed(10, volume=Allocation.LATER))
+MEMBER = QuotaState(QuotaNeed(10, snapshot=Allocation.HELD, volume=Allocation.LATER), has_begun=True)
+RUNNING = QuotaState(QuotaNeed(10, snapshot=Allocation.HELD, volume=Allocation.HELD), has_begun=True)
 
 
 @pytest.fixture
@@ -24,7 +24,7 @@ def quota():
 
 
 def volumes_left(count, project="p"):
-    return Question(project, NEW, NOW, lambda: QuotaLeft(count, None))
+    return QuotaRequest(project, NEW, NOW, lambda: FreeQuota(count, None))
 
 
 @pytest.mark.parametrize("standing", [NEW, MEMBER])
@@ -33,26 +33,26 @@ def test_threads_that_read_the_same_quota_share_it(quota, standing):
 
     def read():
         all_read.wait(60)
-        return QuotaLeft(3, None)
+        return FreeQuota(3, None)
 
     with ThreadPoolExecutor(8) as pool:
-        answers = [*pool.map(lambda key: quota.ask(key, Question("p", standing, NOW, read)), range(8))]
+        answers = [*pool.map(lambda key: quota.ask(key, QuotaRequest("p", standing, NOW, read)), range(8))]
     assert [each.passes for each in answers if each] == [True] * 5
 
 
 def test_a_volume_that_is_created_during_the_reading_still_counts(quota):
     def read():
         quota.see("first", {"p": RUNNING}, NOW)
-        return QuotaLeft(1, None)
+        return FreeQuota(1, None)
 
     assert quota.ask("first", volumes_left(1)) is None
-    assert quota.ask("second", Question("p", NEW, NOW, read)).passes
+    assert quota.ask("second", QuotaRequest("p", NEW, NOW, read)).passes
 
 
 def test_nobody_waits_for_a_run_that_is_stuck(quota):
     quota.see("first", {"p": RUNNING}, NOW)
     assert quota.ask("second", volumes_left(0)).passes
-    quota.see("first", {"p": Standing(RUNNING.need, has_begun=True, is_stuck=True)}, NOW)
+    quota.see("first", {"p": QuotaState(RUNNING.need, has_begun=True, is_stuck=True)}, NOW)
     assert not quota.ask("second", volumes_left(0)).passes
 
 
@@ -69,11 +69,11 @@ TEMPORARY = VolumeFacts("2", "", "available", 100, volume_type="ssd", metadata={
 @pytest.mark.parametrize(
     ("left", "volumes", "level", "text"),
     [
-        (QuotaLeft(9, 900, of_types={"gigabytes_ssd": 199}), [DB], "warning", "gigabytes_ssd has 199 free of the 200"),
-        (QuotaLeft(9, 900, of_types={"volumes_hdd": 0}), [DB], "ok", "0 volumes_hdd"),
-        (QuotaLeft(9, 900, per_volume_gib=50), [DB], "warning", "per_volume_gigabytes allows 50 GiB"),
-        (QuotaLeft(1, 100, snapshots_take_gib=False), [DB], "ok", "100 GiB"),
-        (QuotaLeft(0, 0, 0), [DB, TEMPORARY], "ok", "0 volumes"),
+        (FreeQuota(9, 900, of_types={"gigabytes_ssd": 199}), [DB], "warning", "gigabytes_ssd has 199 free of the 200"),
+        (FreeQuota(9, 900, of_types={"volumes_hdd": 0}), [DB], "ok", "0 volumes_hdd"),
+        (FreeQuota(9, 900, per_volume_gib=50), [DB], "warning", "per_volume_gigabytes allows 50 GiB"),
+        (FreeQuota(1, 100, snapshots_take_gib=False), [DB], "ok", "100 GiB"),
+        (FreeQuota(0, 0, 0), [DB, TEMPORARY], "ok", "0 volumes"),
     ],
 )
 def test_doctor_calculates_as_a_backup_does(left, volumes, level, text):
@@ -84,10 +84,10 @@ def test_doctor_calculates_as_a_backup_does(left, volumes, level, text):
 def test_a_tick_that_changes_nothing_wakes_nobody():
     woken = []
     quota = Reservations(woken.append)
-    unanswered = Standing(Need(10, snapshot=Part.HELD, volume=Part.WANTED), has_begun=True)
+    unanswered = QuotaState(QuotaNeed(10, snapshot=Allocation.HELD, volume=Allocation.WANTED), has_begun=True)
     quota.see("first", {"p": RUNNING}, NOW)
     for _ in range(2):
         woken.clear()
-        assert quota.ask("second", Question("p", MEMBER, NOW, lambda: QuotaLeft(0, None))).passes
+        assert quota.ask("second", QuotaRequest("p", MEMBER, NOW, lambda: FreeQuota(0, None))).passes
         quota.see("second", {"p": unanswered}, NOW)
     assert woken == []

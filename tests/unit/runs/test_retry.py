@@ -10,8 +10,8 @@ import pytest
 
 from cinderbank import errors
 from cinderbank.runs import intents, retry
-from cinderbank.runs.retry import again_seconds, delay_seconds, jittered, poll_seconds
-from cinderbank.runs.state import Memory, Outcome, Phase
+from cinderbank.runs.retry import delay_seconds, poll_seconds, repeat_delay_seconds, with_jitter
+from cinderbank.runs.state import Memory, Phase, RunOutcome
 from tests.fakes.clock import START
 
 LATER = START + timedelta(seconds=31)
@@ -44,49 +44,49 @@ def test_retry_after_is_honoured_up_to_ten_minutes() -> None:
 
 
 def test_jitter_is_a_function_of_its_seed() -> None:
-    assert jittered(10, "a") == jittered(10, "a") != jittered(10, "b")
+    assert with_jitter(10, "a") == with_jitter(10, "a") != with_jitter(10, "b")
 
 
 def test_polls_get_rarer() -> None:
     assert [poll_seconds(age) for age in (0, 60, 9999)] == [0.25, 3, 30]
-    assert again_seconds(1, "u") < again_seconds(9, "u") <= 720
+    assert repeat_delay_seconds(1, "u") < repeat_delay_seconds(9, "u") <= 720
 
 
 def test_an_intent_settles() -> None:
-    memory = intents.begun(Memory(), "volume", START, creates=True)
+    memory = intents.mark_begun(Memory(), "volume", START, creates=True)
     assert intents.unsettled_seconds(memory, "volume", START) == 30
     assert intents.unsettled_seconds(memory, "volume", LATER) == 0
     assert intents.unsettled_seconds(memory, "volume", START - timedelta(days=1)) == 30
-    answered = intents.answered(memory, "volume", "v1")
+    answered = intents.record_id(memory, "volume", "v1")
     assert intents.unsettled_seconds(answered, "volume", START) == 30, "a listing may lag"
-    sighted = intents.listed(answered, "volume", ["v1"])
+    sighted = intents.record_listing(answered, "volume", ["v1"])
     assert intents.unsettled_seconds(sighted, "volume", START) == 0
 
 
 def test_an_older_one_does_not_settle_the_newer() -> None:
-    memory = intents.begun(Memory(), "volume", START, creates=True)
-    memory = intents.answered(memory, "volume", "v2")
-    assert intents.listed(memory, "volume", ["v1"]) == memory
-    assert intents.listed(memory, "image", ["v1"]) == memory
+    memory = intents.mark_begun(Memory(), "volume", START, creates=True)
+    memory = intents.record_id(memory, "volume", "v2")
+    assert intents.record_listing(memory, "volume", ["v1"]) == memory
+    assert intents.record_listing(memory, "image", ["v1"]) == memory
 
 
 def test_only_what_made_something_counts_as_a_try() -> None:
-    memory = intents.begun(Memory(), "volume", START, creates=True)
-    memory = intents.begun(memory, "volume", LATER, creates=True)
-    assert intents.tries(memory, "volume") == 1, "the first never arrived"
-    memory = intents.begun(intents.answered(memory, "volume", "v"), "volume", LATER, creates=True)
-    assert intents.tries(memory, "volume") == 2
+    memory = intents.mark_begun(Memory(), "volume", START, creates=True)
+    memory = intents.mark_begun(memory, "volume", LATER, creates=True)
+    assert intents.count_tries(memory, "volume") == 1, "the first never arrived"
+    memory = intents.mark_begun(intents.record_id(memory, "volume", "v"), "volume", LATER, creates=True)
+    assert intents.count_tries(memory, "volume") == 2
 
 
 def test_repeated_deletes_of_one_resource_are_counted() -> None:
-    memory = intents.delete_begun(Memory(), "delete-volume", "a", START)
-    memory = intents.delete_begun(memory, "delete-volume", "a", START)
-    assert intents.tries(memory, "delete-volume") == 2
-    memory = intents.delete_begun(memory, "delete-volume", "b", START)
-    assert intents.tries(memory, "delete-volume") == 1
+    memory = intents.mark_delete_begun(Memory(), "delete-volume", "a", START)
+    memory = intents.mark_delete_begun(memory, "delete-volume", "a", START)
+    assert intents.count_tries(memory, "delete-volume") == 2
+    memory = intents.mark_delete_begun(memory, "delete-volume", "b", START)
+    assert intents.count_tries(memory, "delete-volume") == 1
 
 
-OUTCOME = Outcome(Phase.COMPLETED, "Committed", "", START)
+OUTCOME = RunOutcome(Phase.COMPLETED, "Committed", "", START)
 
 
 @pytest.mark.parametrize(
@@ -118,16 +118,16 @@ def test_the_same_trouble_again_too_early_changes_nothing() -> None:
     error = errors.Unavailable("x")
     noted = retry.with_error(Memory(), error, now=START, seed="u", performing=False)
     assert retry.with_error(noted, error, now=START, seed="u", performing=False) is noted
-    assert retry.recovered(noted, START) is noted
-    assert retry.recovered(noted, LATER).failures == 0
+    assert retry.reset_backoff(noted, START) is noted
+    assert retry.reset_backoff(noted, LATER).failures == 0
 
 
 def test_the_back_off_after_an_outage_grows_until_a_transfer_ran_long() -> None:
     memory = Memory()
     for _ in range(5):
-        memory = intents.begun(memory, intents.TRANSFER, START, creates=True)
-        memory = retry.transfer_ended(memory, errors.Unavailable("x"), counts=False, now=START, seed="u")
+        memory = intents.mark_begun(memory, intents.TRANSFER, START, creates=True)
+        memory = retry.with_failed_transfer(memory, errors.Unavailable("x"), counts=False, now=START, seed="u")
     assert memory.failures == 5
     much_later = START + timedelta(hours=1)
-    memory = retry.transfer_ended(memory, errors.Unavailable("x"), counts=False, now=much_later, seed="u")
+    memory = retry.with_failed_transfer(memory, errors.Unavailable("x"), counts=False, now=much_later, seed="u")
     assert memory.failures == 1

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, VOLUME, back_up, bank_on, sample
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import BACKUPS, database
@@ -40,7 +40,7 @@ class Gate:
     """What audits ask of a gate."""
 
     def __init__(self, *did: tuple[str, str]) -> None:
-        self._did = (*did, ("PUT", layout.tomb("site-a", BACKUP)))
+        self._did = (*did, ("PUT", layout.tombstone("site-a", BACKUP)))
 
     def done(self, verb: str, part: str) -> Counter[str]:
         keys = (f"/bank/prefix/{key}" for did, key in self._did if did == verb)
@@ -62,7 +62,7 @@ def store() -> MemoryStore:
     back_up(made, CONTENT, site="site-a")
     back_up(made, CONTENT, site="site-b", backup_id=OTHER_BACKUP)
     bank_on(made, "site-b").delete("site-b", OTHER_BACKUP)
-    assert collect(made, "site-a", rules=CollectRules(max_delete_percent=100)).refusal is None
+    assert collect(made, "site-a", rules=GcRules(max_delete_percent=100)).refusal is None
     return made
 
 
@@ -108,13 +108,13 @@ def test_what_is_lost(store: MemoryStore, ledger: Ledger, tmp_path: Path) -> Non
 
 
 def test_a_backup_that_is_none_any_more(store: MemoryStore, ledger: Ledger, tmp_path: Path) -> None:
-    store.lose(layout.seal("site-a", BACKUP, VOLUME))
+    store.lose(layout.commit_record("site-a", BACKUP, VOLUME))
     with pytest.raises(AssertionError):
         audited(store, ledger, tmp_path)
 
 
 def test_copies_that_differ(store: MemoryStore, ledger: Ledger, tmp_path: Path) -> None:
-    store.objects[layout.second(layout.seal("site-a", BACKUP, VOLUME))] = b"{}"
+    store.objects[layout.second_copy(layout.commit_record("site-a", BACKUP, VOLUME))] = b"{}"
     with pytest.raises(AssertionError, match="the copies differ"):
         audited(store, ledger, tmp_path)
 
@@ -131,26 +131,26 @@ def traced(ledger: Ledger, *did: tuple[str, str]) -> int:
 
 
 def test_what_the_other_has_deleted_may_be_freed(ledger: Ledger) -> None:
-    tomb = layout.tomb("site-b", OTHER_BACKUP)
-    seal = layout.seal("site-b", OTHER_BACKUP, VOLUME)
+    tomb = layout.tombstone("site-b", OTHER_BACKUP)
+    seal = layout.commit_record("site-b", OTHER_BACKUP, VOLUME)
     manifest = layout.manifest("site-b", OTHER_BACKUP, VOLUME)
     did = [("PUT", tomb), ("DELETE", CHUNK), ("DELETE", seal), ("DELETE", manifest)]
     assert traced(ledger, *did) == 3
 
 
 def test_a_second_copy_may_be_restored(ledger: Ledger) -> None:
-    assert traced(ledger, ("PUT", layout.second(layout.seal("site-b", BACKUP, VOLUME)))) == 0
+    assert traced(ledger, ("PUT", layout.second_copy(layout.commit_record("site-b", BACKUP, VOLUME)))) == 0
 
 
 @pytest.mark.parametrize(
     "did",
     [
         ("DELETE", layout.chunk("site-b", BACKUP, 1, 0)),
-        ("DELETE", layout.tomb("site-b", OTHER_BACKUP)),
+        ("DELETE", layout.tombstone("site-b", OTHER_BACKUP)),
         ("DELETE", layout.intent("site-b", OTHER_BACKUP)),
-        ("PUT", layout.tomb("site-b", BACKUP)),
+        ("PUT", layout.tombstone("site-b", BACKUP)),
         ("PUT", CHUNK),
-        ("PUT", layout.seal("site-b", BACKUP, VOLUME)),
+        ("PUT", layout.commit_record("site-b", BACKUP, VOLUME)),
         ("PUT", layout.writer("site-b", VOLUME)),
     ],
     ids=str,

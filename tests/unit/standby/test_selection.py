@@ -9,7 +9,7 @@ from tests.unit.bank.catalog.test_run_choice import Bank, run
 
 
 def test_a_pvc_is_followed_to_its_next_volume():
-    pvc = {lineage.CLAIM_NAMESPACE_TAG: "shop", lineage.CLAIM_NAME_TAG: "data"}
+    pvc = {lineage.PVC_NAMESPACE_TAG: "shop", lineage.PVC_NAME_TAG: "data"}
     targets = Bank(run(1, "a", 1, pvc) + run(2, "b", 1, pvc)).scan([]).targets
     assert {source: each.volume_name for source, each in targets.items()} == {"shop/data": "b"}
 

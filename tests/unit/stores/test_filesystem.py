@@ -13,10 +13,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from cinderbank.bank.store.interface import Listed
+from cinderbank.bank.store.interface import ListingRow
 from cinderbank.errors import Forbidden, InvalidSpec, StoreFull, Unavailable
 from cinderbank.stores import filesystem
-from cinderbank.stores.filesystem import TEMPORARY, FilesystemStore
+from cinderbank.stores.filesystem import TEMP_DIRECTORY, FilesystemStore
 from tests.contract.bank.test_bank import (  # noqa: F401
     test_an_empty_place_is_no_bank_for_a_reader,
     test_discarding,
@@ -84,9 +84,9 @@ def test_short_reads_and_writes_are_continued(store, monkeypatch):
         assert store.get("k", 10) == b"0123456789"
 
 
-@pytest.mark.parametrize("page_names", [2, filesystem.PAGE_NAMES])
+@pytest.mark.parametrize("page_names", [2, filesystem.MAX_PAGE_NAMES])
 def test_listings_are_those_of_a_bucket(store, monkeypatch, page_names):
-    monkeypatch.setattr(filesystem, "PAGE_NAMES", page_names)
+    monkeypatch.setattr(filesystem, "MAX_PAGE_NAMES", page_names)
     chance, bucket = random.Random(1), MemoryStore()
     folders, files = ("a", "a-", "a.b", "a0", "B"), ("a-b", "a.", "a1", "b", "é")
     for _ in range(50):
@@ -137,7 +137,7 @@ def test_a_listing_leaves_out_what_is_deleted_meanwhile(store):
     rows = store.list_keys("")
     next(rows)
     store.delete_many(["b", "c/d"])
-    assert list(rows) == [Listed("e")]
+    assert list(rows) == [ListingRow("e")]
 
 
 @pytest.mark.parametrize("key", ["../x", "/x", "a/../../x", "a//b", "a/", "", ".cinderbank.lock", "a/\0"])
@@ -242,7 +242,7 @@ def test_a_failed_write_keeps_the_old_object_and_leaves_no_file(store, root, mon
     with monkeypatch.context() as patch, pytest.raises(kind, match=f"cannot write k: {os.strerror(code)}"):
         failing(patch, call, code)
         store.put("k", b"new")
-    assert (store.get("k", 9), os.listdir(root / TEMPORARY)) == (b"old", [])
+    assert (store.get("k", 9), os.listdir(root / TEMP_DIRECTORY)) == (b"old", [])
 
 
 def test_a_file_that_may_not_be_deleted_is_reported(store, monkeypatch):
@@ -259,7 +259,7 @@ def test_the_file_is_synced_before_it_gets_its_name_and_its_directories_after(st
     (root / "a").mkdir()  # by a writer that was killed before it synced
     with recorded("fsync", "rename", "link", "unlink") as calls:
         store.put("a/b/1", b"x")
-    assert calls[0][0] == "fsync" and f"/{TEMPORARY}/" in calls[0][1] and calls[1][0] == "rename"
+    assert calls[0][0] == "fsync" and f"/{TEMP_DIRECTORY}/" in calls[0][1] and calls[1][0] == "rename"
     assert {path for call, path in calls[2:] if call == "fsync"} == {str(root / each) for each in ("", "a", "a/b")}
     with recorded("fsync", "link") as calls:
         assert not store.put("a/b/1", b"y", if_absent=True)

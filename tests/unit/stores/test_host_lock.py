@@ -14,7 +14,7 @@ import pytest
 
 from cinderbank.errors import Forbidden
 from cinderbank.stores import mounts
-from cinderbank.stores.filesystem import TEMPORARY, FilesystemStore
+from cinderbank.stores.filesystem import TEMP_DIRECTORY, FilesystemStore
 from cinderbank.stores.host_lock import LOCK_FILE, Host
 from tests.fakes.system_calls import die_before, forked
 
@@ -61,9 +61,9 @@ def test_a_killed_writer_needs_no_unlocking_and_its_temporary_file_is_removed(on
         on(PARIS).put("k", b"x")
 
     assert forked(write)() == -signal.SIGKILL
-    assert len(os.listdir(tmp_path / TEMPORARY)) == 1 and list(on(successor).list_keys("")) == []
+    assert len(os.listdir(tmp_path / TEMP_DIRECTORY)) == 1 and list(on(successor).list_keys("")) == []
     on(successor).claim()
-    assert os.listdir(tmp_path / TEMPORARY) == []
+    assert os.listdir(tmp_path / TEMP_DIRECTORY) == []
 
 
 def test_the_temporary_file_of_a_running_writer_stays(on, monkeypatch):

@@ -221,4 +221,4 @@ def test_without_an_intent_nothing_is_read_or_stored() -> None:
     with pytest.raises(SourceGone) as caught:
         run_backup(backup_transfer(CONTENT), bank, glance_with(CONTENT).api(), meter)
     assert caught.value.reason == "SessionBroken"
-    assert set(store.objects) == set(redundancy.both(layout.BANK))
+    assert set(store.objects) == set(redundancy.both_keys(layout.BANK))

@@ -9,7 +9,7 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.data.stamps import stamp_of
 from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
-from cinderbank.bank.verify.check import Checker, Level, Plan
+from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.errors import DataCorrupt, Unavailable
 from tests.fakes.backups import CHUNK, SITE, VOLUME, reseal, rotate_kek
 from tests.fakes.locked_site import KEK
@@ -138,7 +138,7 @@ def test_all_data_from_a_lost_index_part_on_is_read(volume):
 def test_an_unchanged_chunk_that_must_not_be_reused_is_read_and_stored_again(volume, harm):
     HARMS[harm](volume.store, layout.chunk(SITE, BACKUPS[0], 1, 5))
     if harm == "flipped":
-        Checker(volume.bank(), Plan(Level.FULL), lambda _: None).run()
+        Checker(volume.bank(), CheckPlan(Level.FULL), lambda _: None).run()
     assert volume.chunks_read_by(1) == [1, 5]
     assert [full.number for full, *_ in volume.objects(1) if full.ref.backup_id == BACKUPS[1]] == [5]
 

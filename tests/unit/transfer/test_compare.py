@@ -13,7 +13,7 @@ from cinderbank.errors import CinderbankError
 from cinderbank.facts import LostRanges
 from cinderbank.ports.jobs import CompareTransfer
 from cinderbank.transfer.progress import ProgressMeter
-from cinderbank.transfer.restore import Restored, run_compare
+from cinderbank.transfer.restore import RestoredContent, run_compare
 from tests.fakes.backups import BACKUP, CHUNK, IMAGE, SITE, VOLUME, back_up, bank_on, content_hash_of, sample
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.object_store import MemoryStore
@@ -22,14 +22,14 @@ CONTENT = sample("tzrszzrt", tail=1000)
 TRANSFER = CompareTransfer(SITE, BACKUP, IMAGE, len(CONTENT), len(CONTENT))
 
 
-def compare(image: bytes, transfer: CompareTransfer = TRANSFER, content: bytes = CONTENT) -> Restored:
+def compare(image: bytes, transfer: CompareTransfer = TRANSFER, content: bytes = CONTENT) -> RestoredContent:
     store, glance = MemoryStore(), FakeGlance()
     back_up(store, content)
     glance.add(IMAGE, image)
     return compared(store, glance, transfer)
 
 
-def compared(store: MemoryStore, glance: FakeGlance, transfer: CompareTransfer = TRANSFER) -> Restored:
+def compared(store: MemoryStore, glance: FakeGlance, transfer: CompareTransfer = TRANSFER) -> RestoredContent:
     meter = ProgressMeter(transfer.size_bytes, lambda progress: None)
     before = dict(store.objects)
     found = run_compare(transfer, bank_on(store, "site-b", read_only=True), glance.api(), meter)
@@ -39,7 +39,7 @@ def compared(store: MemoryStore, glance: FakeGlance, transfer: CompareTransfer =
 
 
 def test_the_same_bytes() -> None:
-    assert compare(CONTENT) == Restored(content_hash_of(CONTENT), None)
+    assert compare(CONTENT) == RestoredContent(content_hash_of(CONTENT), None)
 
 
 @pytest.mark.parametrize("at", [0, CHUNK - 1, CHUNK + 7, 4 * CHUNK + 100, len(CONTENT) - 1])

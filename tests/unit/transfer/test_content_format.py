@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cinderbank.transfer.content_format import LOOKED_AT_BYTES, content_format, keep_first
-from cinderbank.transfer.image_reader import Extent
+from cinderbank.transfer.content_format import INSPECTED_BYTES, capture_first_bytes, detect_format
+from cinderbank.transfer.image_reader import DataExtent
 
 
-def at(offset: int, mark: bytes, length: int = LOOKED_AT_BYTES) -> bytes:
+def at(offset: int, mark: bytes, length: int = INSPECTED_BYTES) -> bytes:
     return (bytes(offset) + mark).ljust(length, b"\0")
 
 
@@ -25,7 +25,7 @@ VMDK_TEXT = b'# Disk DescriptorFile\nversion=1\nCID=fffffffe\ncreateType="monoli
     ("first", "expected"),
     [
         (b"", None),
-        (bytes(LOOKED_AT_BYTES), None),
+        (bytes(INSPECTED_BYTES), None),
         (b"all work and no play " * 4000, None),
         (MBR, None),
         (at(32 * 1024, b"\x01CD001\x01"), None),
@@ -41,29 +41,29 @@ VMDK_TEXT = b'# Disk DescriptorFile\nversion=1\nCID=fffffffe\ncreateType="monoli
     ],
 )
 def test_formats(first: bytes, expected: str | None) -> None:
-    assert content_format(first) == expected
+    assert detect_format(first) == expected
     # A disk image in a volume with a partition table of its own is still one.
     if expected == "qcow2":
-        assert content_format(first[:400].ljust(510, b"\0") + b"U\xaa") == "qcow2"
+        assert detect_format(first[:400].ljust(510, b"\0") + b"U\xaa") == "qcow2"
 
 
 @given(st.binary(max_size=1024), st.sampled_from([b"", b"QFI\xfb", b"KDMV", b"vhdxfile", b"LUKS"]))
 def test_whatever_the_bytes_it_never_raises(noise: bytes, mark: bytes) -> None:
-    content_format(mark + noise)
+    detect_format(mark + noise)
 
 
-@pytest.mark.parametrize("block", [1, 7, 512, LOOKED_AT_BYTES, 1 << 20])
+@pytest.mark.parametrize("block", [1, 7, 512, INSPECTED_BYTES, 1 << 20])
 def test_it_looks_on_while_extents_pass(block: int) -> None:
-    content = QCOW2.ljust(LOOKED_AT_BYTES + 100, b"x")[: max(2000, block)]
-    extents = [Extent(first, content[first : first + block]) for first in range(0, len(content), block)]
+    content = QCOW2.ljust(INSPECTED_BYTES + 100, b"x")[: max(2000, block)]
+    extents = [DataExtent(first, content[first : first + block]) for first in range(0, len(content), block)]
     first = bytearray()
-    assert list(keep_first(iter(extents), first)) == extents
-    assert content_format(first) == "qcow2"
+    assert list(capture_first_bytes(iter(extents), first)) == extents
+    assert detect_format(first) == "qcow2"
 
 
 def test_gaps_are_zeros_and_what_comes_later_is_not_kept() -> None:
     first = bytearray()
-    extents = [Extent(0x40, b"\x7f\x10\xda\xbe"), Extent(1 << 40, b"y" * 100)]
-    assert list(keep_first(extents, first)) == extents
-    assert content_format(first) == "vdi"
+    extents = [DataExtent(0x40, b"\x7f\x10\xda\xbe"), DataExtent(1 << 40, b"y" * 100)]
+    assert list(capture_first_bytes(extents, first)) == extents
+    assert detect_format(first) == "vdi"
     assert len(first) < 100

@@ -22,12 +22,12 @@ from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import Manifest, SourceHash
 from cinderbank.bank.format.records import BankHeader
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcReport, GcRules, collect
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import Body
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.copy import fresh_attempt
+from cinderbank.transfer.copy import unused_attempt_number
 from cinderbank.transfer.pipeline import limits_for
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import (
@@ -231,7 +231,7 @@ def test_what_is_allowed_to_be_plain_is_never_sealed_by_us_in_a_bank_with_a_key(
     target = banks.bank_b(accepts_plain=True)
     target.open()
     back_up(banks.target, CHANGED)
-    banks.target.lose(layout.seal(SITE, BACKUP, VOLUME))
+    banks.target.lose(layout.commit_record(SITE, BACKUP, VOLUME))
     with pytest.raises(DataCorrupt) as raised:
         banks.copy(len(CONTENT), allow_plain=True, target=target)
     assert raised.value.reason == "ManifestNotEncrypted"
@@ -254,7 +254,7 @@ def seals_and_data(banks: Pair) -> dict[str, bytes]:
     return {key: body for key, body in found.items() if any(kind in key for kind in kinds)}
 
 
-HEADER = set(redundancy.both(layout.BANK))
+HEADER = set(redundancy.both_keys(layout.BANK))
 
 
 def refused(banks: Pair, **options: object) -> CinderbankError:
@@ -355,7 +355,7 @@ def test_a_target_without_room_spoils_nothing_and_is_gone_on_with() -> None:
     banks.target.before_request = full
     with pytest.raises(Unavailable):
         banks.copy(len(CONTENT))
-    assert list(listing.sealed_keys(banks.bank_b().store)) == []
+    assert list(listing.list_backup_keys(banks.bank_b().store)) == []
     assert read_all(banks.bank_a(), BACKUP) == CONTENT
     banks.target.before_request = lambda count, verb, key: None
     banks.source.requests.clear()
@@ -366,13 +366,12 @@ def test_a_target_without_room_spoils_nothing_and_is_gone_on_with() -> None:
 
 def test_a_collection_takes_nothing_of_a_copy_under_way_in_either_bank() -> None:
     banks = pair()
-    reports: list[CollectReport] = []
+    reports: list[GcReport] = []
 
     def collecting(count: int, verb: str, key: str) -> None:
         if verb == "PUT" and "/chunks/" in key:
             reports.extend(
-                collect(store, SITE, rules=CollectRules(max_delete_percent=100))
-                for store in (banks.source, banks.target)
+                collect(store, SITE, rules=GcRules(max_delete_percent=100)) for store in (banks.source, banks.target)
             )
 
     banks.target.after_request = collecting
@@ -424,7 +423,7 @@ def test_two_copiers_of_one_backup_end_with_one_copy(at: str) -> None:
     assert [banks.copy(len(CONTENT))] == others
     assert banks.read() == CONTENT
     store.now += timedelta(days=31)
-    collect(store, SITE, rules=CollectRules(max_delete_percent=100))
+    collect(store, SITE, rules=GcRules(max_delete_percent=100))
     assert banks.read() == CONTENT
     named = {key for key in store.objects if "/chunks/" in key}
     assert len(named) == 5, "what the slower one stored is garbage, and gone a month later"
@@ -494,7 +493,7 @@ def test_a_number_is_never_one_that_an_object_has() -> None:
     ):
         banks.target.objects[f"{prefix}{number:04x}/00000000"] = b""
     draws = iter([5 - 2, 7 - 2, 9 - 2, 4 - 2])
-    assert fresh_attempt(banks.target, session, VOLUME, lambda _: next(draws)) == 4
+    assert unused_attempt_number(banks.target, session, VOLUME, lambda _: next(draws)) == 4
 
 
 def test_the_beats_of_a_long_copy_keep_its_session() -> None:
@@ -507,7 +506,7 @@ def test_the_beats_of_a_long_copy_keep_its_session() -> None:
             for each in list(banks.target.modified):
                 banks.target.modified[each] = banks.target.now.replace(day=20)
             banks.target.modified[layout.heartbeat(SITE, BACKUP)] = banks.target.now
-            collect(banks.target, SITE, rules=CollectRules(max_delete_percent=100))
+            collect(banks.target, SITE, rules=GcRules(max_delete_percent=100))
 
     banks.target.after_request = long_ago
     banks.copy(len(CONTENT), target=target)

@@ -17,7 +17,7 @@ from cinderbank.bank.format.index import Geometry
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Retryable, Unsupported
 from cinderbank.facts import ENCRYPTION_TAG, MIB, Device, LostRanges
 from cinderbank.ports.jobs import CompareTransfer, CopyTransfer, RestoreTransfer
-from cinderbank.runs.transport.disk_size import MOST_EXTRA_BYTES
+from cinderbank.runs.transport.disk_size import MAX_EXTRA_DISK_BYTES
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.progress import ProgressMeter
@@ -104,7 +104,7 @@ def test_a_comparison_finds_one_changed_bit(path: Path, at: int | None) -> None:
 
 
 def test_a_device_that_is_not_the_volume_is_refused(path: Path) -> None:
-    too_much = CONTENT + bytes(MOST_EXTRA_BYTES + 4096)
+    too_much = CONTENT + bytes(MAX_EXTRA_DISK_BYTES + 4096)
     assert backed_up(device(path, too_much)).find(BACKUP).size_bytes == len(CONTENT)
     for content in (CONTENT[:-4096], too_much + b"x" * 4096):
         with pytest.raises(Unsupported) as raised:

@@ -13,7 +13,7 @@ import requests
 from cinderbank.bank import layout
 from cinderbank.bank.format.index import Geometry
 from cinderbank.errors import CinderbankError, DataCorrupt, Unavailable
-from cinderbank.openstack.glance import CONTINUATIONS, OpenStackGlance
+from cinderbank.openstack.glance import MAX_DOWNLOAD_RESUMES, OpenStackGlance
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import BACKUP, CHUNK, IMAGE, SITE, VOLUME, backup_transfer, bank_on, sample
@@ -174,4 +174,4 @@ def test_a_connection_that_breaks_without_a_byte_is_not_tried_for_ever() -> None
     glance = BreakingGlance([1000] * 50)
     with pytest.raises(Unavailable):
         back_up(glance)
-    assert len(glance.starts) <= CONTINUATIONS + 1
+    assert len(glance.starts) <= MAX_DOWNLOAD_RESUMES + 1

@@ -22,7 +22,7 @@ from cinderbank.bank.format.manifest import EscrowedKey
 from cinderbank.bank.format.records import Fields
 from cinderbank.errors import BrokenInvariant, CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import VolumeEncryption
-from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, Secret
+from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, KeyManagerSecret
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
@@ -40,7 +40,7 @@ CONTENT = LUKS + sample("tzrszt", tail=1000)[len(LUKS) :]
 PAYLOAD = bytes(range(64, 96))
 KEY_ID = "aaaaaaaa-1111-4222-8333-444444444444"
 ENCRYPTION = VolumeEncryption("luks", "aes-xts-plain64", 256, "front-end", KEY_ID)
-SECRET = Secret(PAYLOAD, "symmetric", "aes", 256)
+SECRET = KeyManagerSecret(PAYLOAD, "symmetric", "aes", 256)
 KEY = EscrowedKey(replace(ENCRYPTION, key_id=""), SECRET)
 
 
@@ -50,7 +50,7 @@ class Keys:
 
     read: list[str] = field(default_factory=list)
 
-    def read_secret(self, secret_id: str) -> Secret:
+    def read_secret(self, secret_id: str) -> KeyManagerSecret:
         self.read.append(secret_id)
         if secret_id != KEY_ID:
             raise SourceGone("no such secret", reason="EncryptionKeyNotFound")
@@ -59,7 +59,7 @@ class Keys:
     def marked_secrets(self, mark: str) -> Sequence[str]:
         raise NotImplementedError
 
-    def create_secret(self, mark: str, secret: Secret) -> str:
+    def create_secret(self, mark: str, secret: KeyManagerSecret) -> str:
         raise NotImplementedError
 
     def delete_secret(self, secret_id: str) -> None:

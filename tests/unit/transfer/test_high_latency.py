@@ -16,8 +16,8 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.store.interface import Body
 from cinderbank.bank.store.parallel import RequestLimiter
-from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
-from cinderbank.cli.bank.export import Export, open_sink, pieces_of
+from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
+from cinderbank.cli.bank.export import Export, iter_pieces, open_sink
 from cinderbank.cli.bank_config.file import BankFile
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import Device
@@ -25,7 +25,7 @@ from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.stores.s3.store import Retries, S3Store
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.image_writer import RawBody
-from cinderbank.transfer.pipeline import MOST, limits_for
+from cinderbank.transfer.pipeline import MAX_CHUNKS_IN_FLIGHT, limits_for
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_restore
 from tests.fakes.backups import BACKUP, CHUNK, SITE, VOLUME, back_up, backup_transfer, bank_on
@@ -84,8 +84,8 @@ def device(folder: Path, content: bytes) -> Device:
     return Device(VOLUME, "", len(content), path=str(folder / "device"))
 
 
-def checked(store: MemoryStore, plan: Plan) -> list[Outcome]:
-    verdicts: list[Verdict] = []
+def checked(store: MemoryStore, plan: CheckPlan) -> list[CheckOutcome]:
+    verdicts: list[CheckVerdict] = []
     Checker(bank_on(store), plan, verdicts.append).run()
     return [each.outcome for each in verdicts]
 
@@ -124,13 +124,13 @@ def copy_from_it(store: Distant, folder: Path) -> None:
 
 
 def check(store: Distant, folder: Path) -> None:
-    assert checked(store, Plan(Level.FULL, workers=None)) == [Outcome.OK]
+    assert checked(store, CheckPlan(Level.FULL, workers=None)) == [CheckOutcome.OK]
 
 
 def export(store: Distant, folder: Path, workers: int | None = None) -> None:
     reader = BackupReader.open(store, SITE, BACKUP)
     with open_sink(str(folder / "file"), len(CONTENT), overwrite=False) as sink:
-        Export(reader.geometry, pieces_of(reader), sink, workers or reader.flight(6)).write_all(lambda done: None)
+        Export(reader.geometry, iter_pieces(reader), sink, workers or reader.flight(6)).write_all(lambda done: None)
         sink.keep()
     assert (folder / "file").read_bytes() == CONTENT
 
@@ -142,7 +142,7 @@ READERS = [restore_to_an_image, restore_to_a_device, copy_from_it, check, export
 @pytest.mark.parametrize("job", WRITERS + READERS)
 @pytest.mark.parametrize(
     ("round_trip_seconds", "cap", "fewest", "most"),
-    [(0.001, None, 4, MOST), (0.080, None, MANY, 64), (0.080, 3, 3, 3)],
+    [(0.001, None, 4, MAX_CHUNKS_IN_FLIGHT), (0.080, None, MANY, 64), (0.080, 3, 3, 3)],
     ids=["near", "far", "capped"],
 )
 def test_requests_follow_the_distance(
@@ -168,7 +168,7 @@ def test_workers_are_as_many_at_any_distance(tmp_path: Path) -> None:
     back_up(store, CONTENT)
     store.expect(3, 0.080)
     export(store, tmp_path, workers=3)
-    assert checked(store, Plan(Level.FULL, workers=3)) == [Outcome.OK]
+    assert checked(store, CheckPlan(Level.FULL, workers=3)) == [CheckOutcome.OK]
     assert store.most_at_once == 3
 
 
@@ -182,7 +182,7 @@ def test_one_worker_fetches_a_chunk_and_all_its_packs_side_by_side() -> None:
     store.expect(4, 0.080)
     assert volume.read(3) == volume.content
     store.expect(4, 0.080)
-    assert checked(store, Plan(Level.FULL, backup_id=BACKUPS[3], workers=1)) == [Outcome.OK]
+    assert checked(store, CheckPlan(Level.FULL, backup_id=BACKUPS[3], workers=1)) == [CheckOutcome.OK]
 
 
 def test_an_s3_store_tells_its_line_of_answers_and_of_slow_down_but_not_of_failures() -> None:

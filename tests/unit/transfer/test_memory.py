@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from cinderbank.jobs.processes import MALLOC
+from cinderbank.jobs.processes import MALLOC_ENV
 from tests.sweeps import sample_and_all
 
 PROGRAM = Path(__file__).with_name("virtual_backup.py")
@@ -24,7 +24,7 @@ STATED_MIB = 64
 def measured(program: Path, *arguments: str, seconds: float = 280) -> dict[str, float]:
     path = os.pathsep.join(entry for entry in sys.path if entry)
     # As the operator starts its children.
-    environment = {"PYTHONPATH": path, "PATH": "", **MALLOC}
+    environment = {"PYTHONPATH": path, "PATH": "", **MALLOC_ENV}
     done = subprocess.run(
         [sys.executable, str(program), *arguments], env=environment, capture_output=True, check=True, timeout=seconds
     )

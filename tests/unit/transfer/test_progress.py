@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from cinderbank.api.run_status import progress_of
+from cinderbank.api.run_status import transfer_progress_status
 from cinderbank.facts import JobRunning, TransferProgress
 from cinderbank.runs.state import Phase
 from cinderbank.transfer.progress import ProgressMeter
@@ -43,7 +43,7 @@ def test_a_short_transfer_has_none() -> None:
 
 def test_the_time_before_the_first_byte_does_not_count() -> None:
     told = reports((30, 0), (60, 100))
-    assert progress_of(told[0][1]).summary == "0 %"
+    assert transfer_progress_status(told[0][1]).summary == "0 %"
     assert [each.rate_bytes_per_second for _, each in told[1:]] == pytest.approx([100 * MIB] * (len(told) - 1))
     found = estimates((30, 0), (60, 100))
     assert max(found) > 45 and [*found.values()] == pytest.approx([*found])
@@ -99,4 +99,4 @@ def test_the_status_has_none_while_a_job_stalls_or_repeats_an_earlier_attempt(
     simulation.transfers.observe = lambda: job  # type: ignore[method-assign]
     report = simulation.tick().report
     assert report.phase is Phase.TRANSFERRING and report.progress
-    assert progress_of(report.progress).summary == summary
+    assert transfer_progress_status(report.progress).summary == summary

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from cinderbank.bank.format.index import Geometry, allocation_map
 from cinderbank.errors import BrokenInvariant, DataCorrupt, Unsupported
 from cinderbank.runs.qcow2_layout import CLUSTER_CHOICES, max_qcow2_length_bytes, refcount_clusters
-from cinderbank.transfer.image_writer import Layout
+from cinderbank.transfer.image_writer import Qcow2Layout
 from tests.fakes.disk_images import cut, qcow2_with, volume_in
 
 GIB = 1 << 30
@@ -30,9 +30,9 @@ def volume_of(size_bytes: int, random: Random) -> bytes:
     return bytes(volume)
 
 
-def layout_of(volume: bytes, chunk_bytes: int) -> Layout:
+def layout_of(volume: bytes, chunk_bytes: int) -> Qcow2Layout:
     maps = [allocation_map(c.ljust(chunk_bytes, b"\0")) for c in cut(volume, chunk_bytes)]
-    return Layout(len(volume), chunk_bytes, np.array(maps, np.uint64))
+    return Qcow2Layout(len(volume), chunk_bytes, np.array(maps, np.uint64))
 
 
 @settings(max_examples=30, deadline=None)
@@ -58,11 +58,11 @@ def test_the_same_maps_give_the_same_bytes() -> None:
     assert qcow2_with(volume, 1 << 16) == qcow2_with(volume, 1 << 16)
 
 
-def sparse(size_bytes: int, chunk_bytes: int, held: dict[int, int]) -> Layout:
+def sparse(size_bytes: int, chunk_bytes: int, held: dict[int, int]) -> Qcow2Layout:
     maps = np.zeros(Geometry(size_bytes, chunk_bytes).chunk_count, np.uint64)
     for index, value in held.items():
         maps[index] = value
-    return Layout(size_bytes, chunk_bytes, maps)
+    return Qcow2Layout(size_bytes, chunk_bytes, maps)
 
 
 @pytest.mark.parametrize(
@@ -105,7 +105,7 @@ def test_bits_behind_the_end_are_no_clusters() -> None:
 def test_a_full_volume_is_longer_than_itself_and_as_long_as_told(gib: int) -> None:
     size = gib * GIB
     maps = np.full(size // (4 << 20), FULL, np.uint64)
-    layout = Layout(size, 4 << 20, maps)
+    layout = Qcow2Layout(size, 4 << 20, maps)
     assert layout.data_bytes == size
     assert size < layout.length_bytes <= max_qcow2_length_bytes(size, size)
     assert layout.length_bytes - size < size // 4000 + (1 << 19)
@@ -113,7 +113,7 @@ def test_a_full_volume_is_longer_than_itself_and_as_long_as_told(gib: int) -> No
 
 def test_metadata_of_a_full_tebibyte_comes_piece_by_piece() -> None:
     size = 1 << 40
-    layout = Layout(size, 4 << 20, np.full(size // (4 << 20), FULL, np.uint64))
+    layout = Qcow2Layout(size, 4 << 20, np.full(size // (4 << 20), FULL, np.uint64))
     lengths = [len(piece) for piece in layout.metadata()]
     assert sum(lengths) == layout.length_bytes - layout.data_bytes
     assert max(lengths) <= 1 << 20
@@ -146,8 +146,8 @@ def test_what_cannot_be_an_image() -> None:
         sparse(GIB + 1, 4 << 20, {})
     assert raised.value.reason == "SizeNotInSectors"
     with pytest.raises(BrokenInvariant):
-        Layout(GIB, 4 << 20, np.zeros(255, np.uint64))
+        Qcow2Layout(GIB, 4 << 20, np.zeros(255, np.uint64))
     with pytest.raises(BrokenInvariant):
-        Layout(GIB, 4 << 20, np.zeros(256, np.int64))  # type: ignore[arg-type]
+        Qcow2Layout(GIB, 4 << 20, np.zeros(256, np.int64))  # type: ignore[arg-type]
     with pytest.raises(DataCorrupt):
-        Layout(GIB, 5000, np.zeros(1, np.uint64))
+        Qcow2Layout(GIB, 5000, np.zeros(1, np.uint64))

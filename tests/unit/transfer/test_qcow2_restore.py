@@ -13,7 +13,7 @@ from cinderbank.errors import DataCorrupt, Unsupported
 from cinderbank.facts import LostRanges
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.progress import ProgressMeter
-from cinderbank.transfer.restore import Restored, run_restore
+from cinderbank.transfer.restore import RestoredContent, run_restore
 from tests.fakes.backups import BACKUP, CHUNK, IMAGE, SITE, VOLUME, back_up, bank_on, content_hash_of, sample
 from tests.fakes.disk_images import qcow2_with, volume_in
 from tests.fakes.glance_images import FakeGlance, Image
@@ -22,7 +22,7 @@ from tests.fakes.object_store import MemoryStore
 CONTENT = sample("tzrszzzzt" * 3, tail=1024)
 
 
-def restore(store: MemoryStore, glance: FakeGlance, content: bytes = CONTENT, salvage: bool = False) -> Restored:
+def restore(store: MemoryStore, glance: FakeGlance, content: bytes = CONTENT, salvage: bool = False) -> RestoredContent:
     transfer = RestoreTransfer(SITE, BACKUP, 1, IMAGE, len(content), salvage)
     meter = ProgressMeter(len(content), lambda progress: None)
     bank = bank_on(store, "site-b", read_only=True)
@@ -65,7 +65,7 @@ def test_a_restore(sealed: Sealed, algo: str) -> None:
 
 def test_a_manifest_of_billions_of_chunks_takes_no_memory(sealed: Sealed, monkeypatch: pytest.MonkeyPatch) -> None:
     store, glance = sealed
-    monkeypatch.setattr("cinderbank.transfer.image_writer.MOST_CHUNKS", 1)
+    monkeypatch.setattr("cinderbank.transfer.image_writer.MAX_QCOW2_CHUNKS", 1)
     store.requests.clear()
     with pytest.raises(Unsupported) as caught:
         restore(store, glance)

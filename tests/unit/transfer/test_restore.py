@@ -10,7 +10,7 @@ from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, OverQuota,
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.image_writer import RawBody
 from cinderbank.transfer.progress import ProgressMeter
-from cinderbank.transfer.restore import Restored, run_restore
+from cinderbank.transfer.restore import RestoredContent, run_restore
 from tests.fakes.backups import BACKUP, IMAGE, SITE, back_up, bank_on, content_hash_of, sample
 from tests.fakes.glance_images import FakeGlance, Image
 from tests.fakes.object_store import MemoryStore
@@ -30,7 +30,7 @@ def run(store: MemoryStore, glance: FakeGlance, size: int = len(CONTENT)) -> Pro
     transfer = RestoreTransfer(SITE, BACKUP, 1, IMAGE, size)
     bank = bank_on(store, "site-b", read_only=True)
     done = run_restore(transfer, bank, glance.api(), meter, sleep=lambda seconds: None)
-    assert done == Restored(content_hash_of(CONTENT))
+    assert done == RestoredContent(content_hash_of(CONTENT))
     return meter
 
 

@@ -10,12 +10,12 @@ from dataclasses import dataclass, field
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.bank.store import redundancy
 from cinderbank.errors import DataCorrupt, SourceGone
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.progress import ProgressMeter
-from cinderbank.transfer.restore import Restored, run_restore
+from cinderbank.transfer.restore import RestoredContent, run_restore
 from tests.fakes.backups import BACKUP, IMAGE, READER, SITE, VOLUME, back_up, bank_on, content_hash_of, sample
 from tests.fakes.glance_images import FakeGlance, Image
 from tests.fakes.object_store import MemoryStore
@@ -28,7 +28,7 @@ def delete_and_collect(store: MemoryStore) -> None:
     bank = bank_on(store, SITE)
     while not bank.delete(SITE, BACKUP):
         pass
-    report = collect(store, SITE, rules=CollectRules(max_delete_percent=100))
+    report = collect(store, SITE, rules=GcRules(max_delete_percent=100))
     assert report.refusal is None
 
 
@@ -66,7 +66,7 @@ class Trial:
             assert gone.reason == "BackupNotFound"
             assert BACKUP in gone.message
         else:
-            assert done == Restored(content_hash_of(CONTENT))
+            assert done == RestoredContent(content_hash_of(CONTENT))
             assert self.glance.images[IMAGE].data == CONTENT
             self.restored = True
         bank.unpin(READER)
@@ -111,8 +111,8 @@ def test_without_a_pin_it_says_that_the_backup_is_gone(salvage: bool) -> None:
 def test_what_was_deleted_is_gone_when_nobody_reads_any_more() -> None:
     for trial in trials():
         trial.store.before_request = lambda count, verb, key: None
-        collect(trial.store, SITE, rules=CollectRules(max_delete_percent=100))
-        assert set(trial.store.objects) == {*redundancy.both(layout.BANK), layout.tomb(SITE, BACKUP)}
+        collect(trial.store, SITE, rules=GcRules(max_delete_percent=100))
+        assert set(trial.store.objects) == {*redundancy.both_keys(layout.BANK), layout.tombstone(SITE, BACKUP)}
 
 
 def test_what_is_damaged_and_not_deleted_is_damaged() -> None:

@@ -12,7 +12,7 @@ from cinderbank.facts import MAX_LOST_RANGES, LostRanges
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.image_writer import RangeCollector
 from cinderbank.transfer.progress import ProgressMeter
-from cinderbank.transfer.restore import Restored, run_restore
+from cinderbank.transfer.restore import RestoredContent, run_restore
 from tests.fakes.backups import BACKUP, CHUNK, IMAGE, SITE, VOLUME, back_up, bank_on, content_hash_of, sample
 from tests.fakes.glance_images import FakeGlance, Image
 from tests.fakes.object_store import MemoryStore
@@ -33,7 +33,7 @@ def zeroed(*indexes: int) -> bytes:
     return bytes(content)
 
 
-def restore(store: MemoryStore, glance: FakeGlance, salvage: bool = True) -> Restored:
+def restore(store: MemoryStore, glance: FakeGlance, salvage: bool = True) -> RestoredContent:
     transfer = RestoreTransfer(SITE, BACKUP, 1, IMAGE, len(CONTENT), salvage)
     meter = ProgressMeter(len(CONTENT), lambda progress: None)
     bank = bank_on(store, "site-b", read_only=True)
@@ -68,7 +68,7 @@ def test_lost_chunks_are_zeros_and_are_listed(algo: str) -> None:
     done = restore(store, glance)
     assert glance.images[IMAGE].data == zeroed(0, 1, 5, 9)
     ranges = ((0, 2 * CHUNK - 1), (5 * CHUNK, 6 * CHUNK - 1), (9 * CHUNK, 9 * CHUNK + 999))
-    assert done == Restored(DIGEST, LostRanges(3, 3 * CHUNK + 1000, ranges))
+    assert done == RestoredContent(DIGEST, LostRanges(3, 3 * CHUNK + 1000, ranges))
 
 
 def test_a_hole_between_lost_chunks_is_not_lost() -> None:
@@ -87,7 +87,7 @@ def test_a_lost_index_part_loses_its_chunks_only() -> None:
 
 def test_a_whole_backup_salvages_to_a_plain_restore() -> None:
     store, glance = damaged(lose())
-    assert restore(store, glance) == Restored(DIGEST)
+    assert restore(store, glance) == RestoredContent(DIGEST)
     assert glance.images[IMAGE].data == CONTENT
 
 
@@ -113,7 +113,7 @@ def test_an_outage_is_never_taken_for_loss() -> None:
 
 def test_a_deleted_backup_is_not_salvaged() -> None:
     store, glance = damaged(lose(1))
-    store.lose(layout.seal(SITE, BACKUP, VOLUME))
+    store.lose(layout.commit_record(SITE, BACKUP, VOLUME))
     with pytest.raises(SourceGone):
         restore(store, glance)
 

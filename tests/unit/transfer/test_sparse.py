@@ -11,7 +11,7 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.backup import run_backup
-from cinderbank.transfer.image_writer import Layout
+from cinderbank.transfer.image_writer import Qcow2Layout
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_restore
 from tests.fakes.backups import BACKUP, IMAGE, SITE, VOLUME, backup_transfer, bank_on
@@ -45,7 +45,7 @@ def restored() -> bytes:
     maps = np.zeros(TIB // CHUNK, np.uint64)
     for index, allocation in USED.items():
         maps[index] = allocation
-    made = Layout(TIB, CHUNK, maps)
+    made = Qcow2Layout(TIB, CHUNK, maps)
     data = [noise(index)[a:b] for index in USED for a, b in made.runs(index)]
     return b"".join([*made.metadata(), *data])
 

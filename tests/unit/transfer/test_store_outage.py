@@ -22,8 +22,8 @@ from cinderbank.jobs.job import Job, JobAccess, JobCloud
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import Retries, S3Store
-from cinderbank.transfer.image_reader import Extent, cut
-from cinderbank.transfer.pipeline import Limits, Pipeline, UploadSlots
+from cinderbank.transfer.image_reader import DataExtent, split_into_chunks
+from cinderbank.transfer.pipeline import Pipeline, TransferLimits, UploadSlots
 from tests.fakes.backups import BACKUP, CHUNK, SITE, VOLUME, backup_transfer, sample
 from tests.fakes.http_server import LoopbackServer
 
@@ -124,17 +124,17 @@ def test_each_upload_gives_up_after_its_tries_and_nothing_queues_up(storm: Storm
     store = S3Store(S3Location(storm.url, "bucket"), S3Credentials("a", "s"), retries, uploads.slow_down)
     content = sample("r" * 200)
     writer = BackupWriter(store, SessionRef(SITE, BACKUP), VOLUME, 1, Geometry(len(content), CHUNK))
-    pipeline = Pipeline(writer, lambda *counts: None, Limits(2, most), uploads)
+    pipeline = Pipeline(writer, lambda *counts: None, TransferLimits(2, most), uploads)
     read = 0
 
-    def extents() -> Iterator[Extent]:
+    def extents() -> Iterator[DataExtent]:
         nonlocal read
         for at in range(0, len(content), CHUNK):
             read += 1
-            yield Extent(at, content[at : at + CHUNK])
+            yield DataExtent(at, content[at : at + CHUNK])
 
     with pytest.raises(Unavailable):
-        pipeline.run(cut(extents(), writer.geometry))
+        pipeline.run(split_into_chunks(extents(), writer.geometry))
     store.close()
     assert not [t for t in threading.enumerate() if t.name.startswith(("chunk-", "image-hash"))]
     # One request at a time for each that may run, and one chunk each is tried to the end.

@@ -10,18 +10,18 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry
 from cinderbank.errors import DataCorrupt
-from cinderbank.facts import MIB, Device, Updated
+from cinderbank.facts import MIB, Device, StandbyUpdateResult
 from cinderbank.ports.jobs import UpdateTransfer
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
-from cinderbank.transfer.transport.update import SAMPLES
+from cinderbank.transfer.transport.update import SAMPLE_STRIDE
 from cinderbank.transfer.update import run_update
 from tests.fakes.backups import SITE, VOLUME, backup_transfer, bank_on
 from tests.fakes.object_store import Crash, MemoryStore
 from tests.fakes.volumes import BACKUPS
 
 CHUNK, BLOCK = MIB // 4, 4096
-CHANGES_ONLY = Updated(compared_all=False)
+CHANGES_ONLY = StandbyUpdateResult(compared_all=False)
 
 
 class Standby:
@@ -93,7 +93,7 @@ def standby(request, tmp_path):
 
 def test_the_first_fill_leaves_no_old_data(standby):
     standby.tamper(0, b"\xee" * 11 * CHUNK)
-    assert standby.update(0, base_id=None) == Updated(compared_all=True)
+    assert standby.update(0, base_id=None) == StandbyUpdateResult(compared_all=True)
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -158,7 +158,7 @@ def test_with_an_expired_base_all_is_compared_and_only_the_changes_are_fetched(s
     standby.change(5 * CHUNK, CHUNK)
     standby.back_up()
     standby.bank.delete(SITE, BACKUPS[0])
-    assert standby.update(1) == Updated(compared_all=True)
+    assert standby.update(1) == StandbyUpdateResult(compared_all=True)
     assert standby.fetched() == {*standby.keys(1, 1)[1:], *standby.keys(1, 5)}
 
 
@@ -169,24 +169,24 @@ def test_a_base_with_another_hash_is_not_used(standby):
 
 def test_another_chunk_size(standby):
     standby.change(3 * CHUNK)
-    assert standby.update(standby.back_up(2 * CHUNK)) == Updated(compared_all=True)
+    assert standby.update(standby.back_up(2 * CHUNK)) == StandbyUpdateResult(compared_all=True)
     assert standby.fetched() == set(standby.keys(1, 1))
-    assert standby.update(0) == Updated(compared_all=True)
+    assert standby.update(0) == StandbyUpdateResult(compared_all=True)
 
 
-@pytest.mark.parametrize("changes", [{"sample": 2}, {"sample": SAMPLES + 9}, {"is_untouched": False}])
+@pytest.mark.parametrize("changes", [{"sample": 2}, {"sample": SAMPLE_STRIDE + 9}, {"is_untouched": False}])
 def test_a_sample_or_an_attachment_leads_to_the_repair_of_all_foreign_writes(standby, changes):
     for index in (2, 5, 9):
         standby.tamper(index * CHUNK + 7)
     assert standby.run(0, sample=3).update == CHANGES_ONLY
-    assert standby.update(0, **changes) == Updated(compared_all=True, foreign_bytes=3 * CHUNK)
+    assert standby.update(0, **changes) == StandbyUpdateResult(compared_all=True, foreign_bytes=3 * CHUNK)
 
 
 def test_a_foreign_write_in_a_patched_chunk_leads_to_a_full_comparison(standby):
     standby.change(CHUNK)
     for index in (1, 5):
         standby.tamper(index * CHUNK + 9 * BLOCK)
-    assert standby.update(standby.back_up()) == Updated(compared_all=True, foreign_bytes=2 * CHUNK)
+    assert standby.update(standby.back_up()) == StandbyUpdateResult(compared_all=True, foreign_bytes=2 * CHUNK)
 
 
 @pytest.mark.parametrize("then", [0, 1])

@@ -6,8 +6,8 @@ import threading
 
 import pytest
 
-from cinderbank.bank.store.concurrency import FEWEST, RECOVERY_SECONDS
-from cinderbank.transfer.pipeline import MOST, REFUSALS_SECONDS, UploadSlots
+from cinderbank.bank.store.concurrency import MIN_REQUESTS, RECOVERY_SECONDS
+from cinderbank.transfer.pipeline import MAX_CHUNKS_IN_FLIGHT, SLOW_DOWN_WINDOW_SECONDS, UploadSlots
 
 
 class Clock:
@@ -20,13 +20,13 @@ class Clock:
 def test_a_refusal_halves_it_once_for_all_that_were_on_their_way() -> None:
     clock = Clock()
     slots = UploadSlots(clock=clock)
-    for _ in range(MOST):
+    for _ in range(MAX_CHUNKS_IN_FLIGHT):
         slots.slow_down()
-    assert slots.limit == MOST // 2
+    assert slots.limit == MAX_CHUNKS_IN_FLIGHT // 2
     for _ in range(10):
-        clock.now += REFUSALS_SECONDS
+        clock.now += SLOW_DOWN_WINDOW_SECONDS
         slots.slow_down()
-    assert slots.limit == FEWEST
+    assert slots.limit == MIN_REQUESTS
 
 
 def test_without_refusals_it_grows_by_one_to_what_it_was() -> None:

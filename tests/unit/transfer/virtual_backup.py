@@ -29,9 +29,9 @@ from cinderbank.bank.format.manifest import SourceHash
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.store.interface import Body, Buffer
 from cinderbank.facts import ImageFacts, ImageId
-from cinderbank.transfer.image_reader import HashThread, ImageHash, cut, raw_extents
+from cinderbank.transfer.image_reader import HashThread, ImageHash, raw_extents, split_into_chunks
 from cinderbank.transfer.image_writer import RawBody
-from cinderbank.transfer.pipeline import Known, Pipeline, UploadSlots, limits_for
+from cinderbank.transfer.pipeline import FindStoredChunks, Pipeline, UploadSlots, limits_for
 from cinderbank.transfer.progress import ProgressMeter
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, describe
 from tests.fakes.object_store import MemoryStore
@@ -82,7 +82,7 @@ def slowly(source: Iterator[bytes]) -> Iterator[bytes]:
         yield block
 
 
-def lent(mib: int) -> Known:
+def lent(mib: int) -> FindStoredChunks:
     """A base of the same content, of which every chunk is there."""
     chunk = b"".join(blocks(4, "pattern"))
     session = SessionRef(SITE, OTHER_BACKUP)
@@ -116,7 +116,7 @@ def main() -> None:
     idle = peak_rss_mib()
     wall, cpu = time.perf_counter(), time.process_time()
     with HashThread(hashes) as hasher:
-        pipeline.run(cut(raw_extents(hasher.through(source), size), writer.geometry))
+        pipeline.run(split_into_chunks(raw_extents(hasher.through(source), size), writer.geometry))
     wall, cpu = time.perf_counter() - wall, time.process_time() - cpu
     if how == "restore":
         wall = time.perf_counter()

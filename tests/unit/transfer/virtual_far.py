@@ -28,9 +28,9 @@ from cinderbank.bank.data.patching import BLOCK_BYTES
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry
-from cinderbank.bank.store.interface import Body, Listed, body_bytes
+from cinderbank.bank.store.interface import Body, ListingRow, body_bytes
 from cinderbank.bank.store.parallel import RequestLimiter
-from cinderbank.bank.verify.check import Checker, Level, Plan
+from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.facts import MIB, Device
 from cinderbank.jobs import heap_trimming
 from cinderbank.ports.jobs import CopyTransfer, RestoreTransfer
@@ -86,7 +86,7 @@ class FarFiles(MemoryStore):
             received[0] = len(body)
         return body
 
-    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
         for row in super().list_keys(prefix, delimiter, start_after):
             is_file = "/chunks/" in row.key and not row.is_prefix
             yield replace(row, size_bytes=self._file(row.key).stat().st_size) if is_file else row
@@ -97,7 +97,7 @@ def noise(size_bytes: int) -> bytes:
 
 
 def main() -> None:
-    heap_trimming.watch()
+    heap_trimming.start_trimming()
     os.chdir(sys.argv[1])
     geometry, device = Geometry(SIZE_BYTES, int(sys.argv[2]) * MIB), Device(VOLUME, "", SIZE_BYTES, path="device")
     stores, meter = (FarFiles("one"), FarFiles("other")), ProgressMeter(SIZE_BYTES, lambda progress: None)
@@ -137,7 +137,7 @@ def main() -> None:
     far("a night", lambda: back_up(LAYERS))
     restore("all layers", LAYERS)
     last = BACKUPS[LAYERS]
-    far("a check", Checker(bank, Plan(Level.FULL, backup_id=last, workers=None), lambda verdict: None).run)
+    far("a check", Checker(bank, CheckPlan(Level.FULL, backup_id=last, workers=None), lambda verdict: None).run)
     far("a copy", lambda: run_copy(CopyTransfer(SITE, last, last, SIZE_BYTES), bank, other, meter))
     layers = min(len(each.packs) for each in reader(bank, LAYERS).entries())
     print(json.dumps({**found, "rss_mib": peak_rss_mib(), "layers": layers, "most_requests": stores[0].most_requests}))

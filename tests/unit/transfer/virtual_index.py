@@ -11,7 +11,7 @@ import json
 import sys
 from dataclasses import replace
 
-from cinderbank.bank.data.incremental import Base
+from cinderbank.bank.data.incremental import BaseBackup
 from cinderbank.bank.data.reader import BackupReader, ChunkListing
 from cinderbank.bank.data.writer import BackupWriter, StoredChunk
 from cinderbank.bank.format.index import Entry, Geometry
@@ -41,7 +41,9 @@ def main() -> None:
     manifest = writer.finish(about, "bank", 0, SourceHash())
     entries = sum(1 for _ in BackupReader(store, SITE, manifest).entries())
     assert entries == geometry.chunk_count
-    lent = sum(1 for _ in Base(BackupReader(store, SITE, manifest), geometry, Damage(), ChunkListing(store)).lent())
+    lent = sum(
+        1 for _ in BaseBackup(BackupReader(store, SITE, manifest), geometry, Damage(), ChunkListing(store)).lent()
+    )
     assert lent == geometry.chunk_count
     print(json.dumps({"rss_mib": peak_rss_mib(), "requests": len(store.requests)}))
 

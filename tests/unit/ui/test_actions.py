@@ -2,7 +2,7 @@
 
 import pytest
 
-from cinderbank.ui.actions import Form
+from cinderbank.ui.actions import RestoreForm
 from tests.ui.samples import backup_id
 
 BACKUP = {"namespace": "shop", "bank": "main", "site": "paris", "backupID": backup_id("db", 2)}
@@ -10,5 +10,5 @@ BACKUP = {"namespace": "shop", "bank": "main", "site": "paris", "backupID": back
 
 @pytest.mark.parametrize(("is_practice", "mode"), [(True, "Never"), (False, None)])
 def test_only_a_practice_restore_leaves_the_standby_alone(is_practice, mode):
-    form = Form.read({"backup": BACKUP, "credentials": "openstack", "keepStandby": is_practice}, "request")
+    form = RestoreForm.read({"backup": BACKUP, "credentials": "openstack", "keepStandby": is_practice}, "request")
     assert form.to_spec().get("standby") == mode

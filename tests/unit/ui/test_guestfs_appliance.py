@@ -18,7 +18,7 @@ from cinderbank.cli.ui import open_volume
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.ui.downloads import Downloads
 from cinderbank.ui.file_browser import FileBrowser
-from cinderbank.ui.guestfs_appliance import Appliance, NotYet
+from cinderbank.ui.guestfs_appliance import Appliance, ApplianceNotReady
 from tests.fakes.backups import BACKUP, SITE
 
 SOURCE = {"namespace": "shop", "bank": "main", "site": SITE, "backupID": BACKUP}
@@ -59,7 +59,7 @@ def test_one_runs_at_a_time_and_a_lent_one_is_not_ended() -> None:
             pass
         with machine.lent("a", 60) as second:
             machine.choose("b")
-            with pytest.raises(NotYet) as refused, machine.lent("b", 0.05):
+            with pytest.raises(ApplianceNotReady) as refused, machine.lent("b", 0.05):
                 pass
             assert (first is second, refused.value.reason) == (True, "Busy")
             assert starts.next(1) == ["start a"] and starts.events.empty()

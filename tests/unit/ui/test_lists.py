@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from cinderbank import lineage
-from cinderbank.kube.summaries import known_of
-from cinderbank.ui.lists import Lists, lists_of
-from cinderbank.ui.object_cache import item_of
+from cinderbank.kube.summaries import summarize
+from cinderbank.ui.lists import Lists, build_lists
+from cinderbank.ui.object_cache import to_cached_object
 from tests.stage.namespace import Object
 from tests.ui.samples import (
     MAIN,
@@ -27,7 +27,7 @@ from tests.ui.samples import (
 
 
 def lists(*objects: Object) -> Lists:
-    return lists_of(map(item_of, objects), NOW.timestamp())
+    return build_lists(map(to_cached_object, objects), NOW.timestamp())
 
 
 def synced(hours: float, backups: int) -> Object:
@@ -151,7 +151,7 @@ def test_it_says_what_it_cannot_list() -> None:
 
 def test_a_volume_is_found_by_its_claim():
     made, mirrored = backup("pvc-1", 2), point("pvc-2", 2)
-    made["status"]["source"]["metadata"] = {lineage.CSI_CLAIM_NAMESPACE: "shop", lineage.CSI_CLAIM_NAME: "data-0"}
+    made["status"]["source"]["metadata"] = {lineage.CSI_PVC_NAMESPACE: "shop", lineage.CSI_PVC_NAME: "data-0"}
     mirrored["status"]["claim"] = "shop/data-1"
     for name in ("volumes", "backups"):
         rows = lists(made, mirrored, GOOD).page(name, "shop/data", 0, 9)["rows"]
@@ -170,7 +170,7 @@ def test_what_is_newer_than_the_offered_backup_is_named():
 
 def test_a_replaced_volume_points_to_the_restored_one():
     restored = point("restored-1", 0)
-    restored["status"]["lineage"] = lineage.marks_of_restored(GOOD["status"]["source"]["volumeID"], {}, NOW)
+    restored["status"]["lineage"] = lineage.restored_volume_metadata(GOOD["status"]["source"]["volumeID"], {}, NOW)
     said = {row["volume"]: " ".join(row["warnings"]) for row in lists(GOOD, restored).rows["volumes"]}
     assert restored["spec"]["backupID"] in said["db"] and not said["restored-1"]
 
@@ -233,7 +233,7 @@ def test_an_object_with_junk_in_any_field_is_listed(case):
             # A problem is shown as long as its condition can be read.
             if name != "problems" or raw["status"] == good["status"]:
                 assert good["metadata"]["name"] in [row["name"] for row in rows[name]], raw
-            assert known_of(raw).generation == 1
+            assert summarize(raw).generation == 1
 
 
 @pytest.mark.parametrize("make", [backup, point])

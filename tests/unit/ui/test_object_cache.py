@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from cinderbank.errors import Forbidden, SourceGone, Unavailable
-from cinderbank.ui.object_cache import FORBIDDEN_RETRY_SECONDS, RETRY_SECONDS, Collection
+from cinderbank.ui.object_cache import FORBIDDEN_RETRY_SECONDS, RETRY_SECONDS, KindCache
 
 CHECK = {"kind": "BankCheck", "metadata": {"namespace": "team", "name": "a", "uid": "a", "resourceVersion": "8"}}
 
@@ -31,7 +31,7 @@ class Server:
 
 
 def collection_of(server):
-    return Collection(SimpleNamespace(api=server, namespace="team"), "BankCheck", everywhere=False)
+    return KindCache(SimpleNamespace(api=server, namespace="team"), "BankCheck", everywhere=False)
 
 
 def test_it_lists_once_and_continues_at_the_last_event():

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from cinderbank.errors import InvalidSpec
-from cinderbank.ui.server import FILES, Server
+from cinderbank.ui.server import FILES, UiServer
 from tests.rig import loopback
 from tests.ui.command import post
 
@@ -16,7 +16,7 @@ from tests.ui.command import post
 class Served:
     def __init__(self) -> None:
         self.links: list[str] = []
-        self.server = Server(0, {"echo": lambda request: request}, self.links.append)
+        self.server = UiServer(0, {"echo": lambda request: request}, self.links.append)
         self.url, self.code = self.links[0].split("/#code=")
 
     def echo(self, request: object, **headers: str) -> tuple[int, object]:
@@ -85,4 +85,4 @@ def test_they_are_replaced_in_a_tuple_too(served: Served) -> None:
 def test_a_port_that_cannot_be_used(served: Served) -> None:
     for port in (served.server.server_address[1], 70_000):
         with pytest.raises(InvalidSpec, match=f"--port {port}"):
-            Server(port, {}, print)
+            UiServer(port, {}, print)

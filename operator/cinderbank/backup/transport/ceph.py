@@ -4,15 +4,22 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from cinderbank.backup.snapshot import available_snapshot
+from cinderbank.backup.snapshot import ensure_snapshot
 from cinderbank.backup.steps import BackupMemory, BackupObserved, Incremental, StartTransfer
-from cinderbank.facts import GIB, JobAbsent, JobFailed, Warned
+from cinderbank.facts import GIB, JobAbsent, JobFailed, RunWarning
 from cinderbank.ports.ceph import CEPH_UNUSABLE, CHANGE_MISSED, RbdVolume
 from cinderbank.runs import intents
-from cinderbank.runs.rules import missing_manifest
-from cinderbank.runs.state import Transport, TransportChoice, known
-from cinderbank.runs.steps import CancelTransfer, Step, TickContext
-from cinderbank.runs.transport.ceph import ENCRYPTED, GiveUpCeph, after_job, ceph_choice, with_keys, without_keys
+from cinderbank.runs.rules import retry_missing_manifest
+from cinderbank.runs.state import Transport, TransportChoice, required
+from cinderbank.runs.steps import CancelTransfer, ReconcileContext, Step
+from cinderbank.runs.transport.ceph import (
+    ENCRYPTED_OBSTACLE,
+    GiveUpCeph,
+    ceph_choice,
+    ceph_transfer_step,
+    give_up_without_keys,
+    with_ceph_keys,
+)
 
 NAME = Transport.CEPH
 _FOREIGN_SNAPSHOT = "the Ceph transport reads only snapshots that the backup has created, not spec.source.snapshotID"
@@ -27,24 +34,24 @@ class DistrustStamps(Step):
 
     message: str
 
-    def perform(self, o: BackupObserved, context: TickContext, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
         context.records.event(CHANGE_MISSED, f"{self.message}. This backup reads the whole volume", warning=True)
-        return replace(intents.done(memory, intents.TRANSFER), missed_change=self.message)
+        return replace(intents.mark_done(memory, intents.TRANSFER), missed_change=self.message)
 
 
-def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
-    return with_keys(seen, context, _obstacle(seen), writes=False)
+def observe(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
+    return with_ceph_keys(seen, context, _ceph_obstacle(seen), writes=False)
 
 
-def _obstacle(o: BackupObserved) -> str:
-    if known(o.memory.source or o.source).encrypted:
-        return ENCRYPTED
+def _ceph_obstacle(o: BackupObserved) -> str:
+    if required(o.memory.source or o.source).encrypted:
+        return ENCRYPTED_OBSTACLE
     if o.request.snapshot_id:
         return _FOREIGN_SNAPSHOT
     return _HAS_VOLUME if intents.find(o.memory, intents.VOLUME) else ""
 
 
-def observe_for_job(seen: BackupObserved, context: TickContext) -> BackupObserved:
+def observe_for_job(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Add the Ceph keys and the IDs of the snapshots that they may be used for, if a job has yet to start."""
     if not isinstance(seen.transfer, JobAbsent) or (seen.bank is not None and seen.bank.manifest):
         return seen
@@ -67,14 +74,14 @@ def choose(o: BackupObserved) -> TransportChoice | None:
 
 
 def prepare(o: BackupObserved) -> Step:
-    snapshot = missing_manifest(o) or without_keys(o) or available_snapshot(o)
+    snapshot = retry_missing_manifest(o) or give_up_without_keys(o) or ensure_snapshot(o)
     if isinstance(snapshot, Step):
         return snapshot
-    if snapshot.id not in o.own_snapshot_ids or snapshot.volume_id != known(o.memory.source).id:
+    if snapshot.id not in o.own_snapshot_ids or snapshot.volume_id != required(o.memory.source).id:
         message = (
             f"Cinder does not show that this backup has taken snapshot {snapshot.id} of its unencrypted source volume"
         )
-        return GiveUpCeph(Warned(CEPH_UNUSABLE, message))
+        return GiveUpCeph(RunWarning(CEPH_UNUSABLE, message))
     reads_everything = o.memory.missed_change is not None or o.request.incremental is Incremental.FULL
     return StartTransfer(RbdVolume(snapshot.volume_id, snapshot.size_gib * GIB, o.ceph, snapshot.id, reads_everything))
 
@@ -86,7 +93,7 @@ def check_job(o: BackupObserved) -> Step | None:
             return DistrustStamps(job.message)
         if intents.is_done(o.memory, intents.TRANSFER):
             return CancelTransfer()
-    return after_job(o)
+    return ceph_transfer_step(o)
 
 
 def clean_up(o: BackupObserved) -> Step | None:

@@ -4,51 +4,55 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from cinderbank.backup.snapshot import temporary_volume
+from cinderbank.backup.snapshot import ensure_clone
 from cinderbank.backup.steps import BackupObserved, StartTransfer
 from cinderbank.errors import SourceGone
 from cinderbank.facts import ImageFacts
 from cinderbank.runs import intents
-from cinderbank.runs.image_format import ENCRYPTED_AS_RAW, for_backup
-from cinderbank.runs.rules import delete_images, missing_manifest
-from cinderbank.runs.state import Transport, TransportChoice, known
-from cinderbank.runs.steps import FallBack, Step, TickContext
+from cinderbank.runs.image_format import ENCRYPTED_AS_RAW, choose_backup_format
+from cinderbank.runs.rules import delete_images, retry_missing_manifest
+from cinderbank.runs.state import Transport, TransportChoice, required
+from cinderbank.runs.steps import FallBack, ReconcileContext, Step
 from cinderbank.runs.transport.glance import (
-    Upload,
+    ImageUpload,
     UploadToImage,
-    finished_image,
-    not_readable,
-    not_the_volume,
-    upload_stage,
+    await_image,
+    check_image_size,
+    handle_wrong_image,
+    upload_step,
 )
 
 NAME = Transport.GLANCE
 
 
-def observe(seen: BackupObserved, context: TickContext) -> BackupObserved:
+def observe(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Add the volume's last backup, if the image format depends on it."""
-    source = known(seen.memory.source)
+    source = required(seen.memory.source)
     if seen.can_attach or source.encrypted or not seen.request.transport.allows_any_format:
         return seen
-    return replace(seen, previous=context.bank.previous(known(seen.memory.site), source.id))
+    return replace(seen, previous=context.bank.previous(required(seen.memory.site), source.id))
 
 
 def choose(o: BackupObserved) -> TransportChoice:
-    return ENCRYPTED_AS_RAW if known(o.memory.source).encrypted else for_backup(o.request.transport, o.previous)
+    return (
+        ENCRYPTED_AS_RAW
+        if required(o.memory.source).encrypted
+        else choose_backup_format(o.request.transport, o.previous)
+    )
 
 
 def prepare(o: BackupObserved) -> Step:
     if o.memory.transport is Transport.QCOW2:  # chosen by an earlier release
         message = "transport Qcow2 is deprecated for backups; continuing with a raw image"
         return FallBack(TransportChoice(Transport.RAW, "Deprecated", message))
-    volume = read_image(o) or temporary_volume(o)
+    volume = read_image(o) or ensure_clone(o)
     if isinstance(volume, Step):
         return volume
-    return upload_stage(o, UploadToImage(volume, intents.image_name(known(o.memory.backup_id)), _upload(o)))
+    return upload_step(o, UploadToImage(volume, intents.image_name(required(o.memory.backup_id)), _upload_settings(o)))
 
 
 def check_job(o: BackupObserved) -> Step | None:
-    return not_readable(o, _upload(o))
+    return handle_wrong_image(o, _upload_settings(o))
 
 
 def clean_up(o: BackupObserved) -> Step | None:
@@ -57,16 +61,18 @@ def clean_up(o: BackupObserved) -> Step | None:
 
 def read_image(o: BackupObserved) -> Step | None:
     """Return the next step towards a job that reads the image, or None if there is no image."""
-    image = finished_image(o, _upload(o), o.images)
+    image = await_image(o, _upload_settings(o), o.images)
     if not isinstance(image, ImageFacts):
         return image
-    if step := missing_manifest(o) or not_the_volume(o, _upload(o), image, known(o.memory.size_bytes)):
+    if step := retry_missing_manifest(o) or check_image_size(
+        o, _upload_settings(o), image, required(o.memory.size_bytes)
+    ):
         return step
-    if known(o.memory.source).encryption is not None and image.encryption_key_id is None:
+    if required(o.memory.source).encryption is not None and image.encryption_key_id is None:
         message = f"image {image.id} of the encrypted volume names no key, so the backup could not be decrypted"
         raise SourceGone(message, reason="EncryptionKeyNotFound")
     return StartTransfer(image)
 
 
-def _upload(o: BackupObserved) -> Upload:
-    return Upload(intents.IMAGE, intents.TRANSFER, o.request.transport, known(o.memory.transport))
+def _upload_settings(o: BackupObserved) -> ImageUpload:
+    return ImageUpload(intents.IMAGE, intents.TRANSFER, o.request.transport, required(o.memory.transport))

@@ -23,21 +23,21 @@ from functools import partial
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import volume_listing
 from cinderbank.bank.catalog.selector import Point
-from cinderbank.bank.catalog.volume_listing import Ids, TooManyError, VolumeListing
-from cinderbank.bank.format.records import SEAL_VOID
-from cinderbank.bank.layout import SealKey
+from cinderbank.bank.catalog.volume_listing import PackedIds, SiteTooLargeError, VolumeListing
+from cinderbank.bank.format.records import COMMIT_VOID
+from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, OutOfTime, for_each, run_parallel
+from cinderbank.bank.store.interface import ObjectStore, OutOfTime, map_parallel, run_parallel
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import VolumeId
 
-MOST_BETWEEN = 2_000
-MOST_OF_MOVED = 20_000
+MAX_MIDDLE_MANIFESTS = 2_000
+MAX_MOVED_MANIFESTS = 20_000
 """Limit for the manifests that are read of volumes that have moved between PVCs."""
 READERS = 16
 
-Claim = tuple[str, str]
+PvcKey = tuple[str, str]
 
 
 class _DoubtError(Exception):
@@ -45,65 +45,67 @@ class _DoubtError(Exception):
 
 
 @dataclass(frozen=True)
-class Absence:
+class AbsenceProof:
     """One attempt to prove that the PVC `claim` has no backup. `read` reads a manifest, and raises if it cannot."""
 
     store: ObjectStore
-    claim: Claim
-    read: Callable[[SealKey], Point]
+    claim: PvcKey
+    read: Callable[[CommitKey], Point]
     now: datetime
 
     def doubt(self) -> str:
         """Return why the PVC may have a backup, or "" if it has none. Failures of the store itself are raised."""
         try:
-            self._prove([volume for site in state.sites(self.store) for volume in self._sealed(site)])
+            self._check_volumes(
+                [volume for site in state.list_sites(self.store) for volume in self._list_and_check_site(site)]
+            )
         except _DoubtError as doubt:
             return str(doubt)
-        except TooManyError as error:
+        except SiteTooLargeError as error:
             return f"the bank cannot be searched completely: {error.message}"
         except OutOfTime as error:
             return f"the bank was not searched completely: {error.message}"
         return ""
 
-    def _sealed(self, site: str) -> Iterable[VolumeListing]:
+    def _list_and_check_site(self, site: str) -> Iterable[VolumeListing]:
         """Return the committed backups of a site by volume, after checking that no uncommitted one names the PVC."""
         # List in the order of a session's writes, so one that ends meanwhile is seen as running, committed or deleted.
-        stored = list(_stored(self.store, site))
-        running = volume_listing.running(self.store, site)
-        found = volume_listing.of_site(self.store, site, self.now)
+        stored = list(_list_stored_sessions(self.store, site))
+        running = volume_listing.running_sessions(self.store, site)
+        found = volume_listing.list_site(self.store, site, self.now)
 
-        def uncommitted_keys() -> Iterator[SealKey]:
+        def uncommitted_keys() -> Iterator[CommitKey]:
             for volume_id, ids in stored:
                 for backup_id in sorted(set(ids).difference(found.shelf(volume_id).ids)):
-                    key = SealKey(site, backup_id, volume_id)
+                    key = CommitKey(site, backup_id, volume_id)
                     if backup_id not in found.deleted and (
                         backup_id not in running or state.has_manifest(self.store, key)
                     ):
                         yield key
 
-        self._look_at(dict.fromkeys(uncommitted_keys()))
+        self._check_backups(dict.fromkeys(uncommitted_keys()))
         return found.volumes.values()
 
-    def _prove(self, volumes: list[VolumeListing]) -> None:
+    def _check_volumes(self, volumes: list[VolumeListing]) -> None:
         several = [each for each in volumes if len(each.ids) > 1]
-        self._look_at(each.key(0) for each in volumes if len(each.ids) == 1)
-        newest = self._look_at(each.key(len(each.ids) - 1) for each in several)
-        oldest = self._look_at(each.key(0) for each in several)
+        self._check_backups(each.key(0) for each in volumes if len(each.ids) == 1)
+        newest = self._check_backups(each.key(len(each.ids) - 1) for each in several)
+        oldest = self._check_backups(each.key(0) for each in several)
         moved, steady = list[VolumeListing](), list[VolumeListing]()
         for volume, first, last in zip(several, oldest, newest, strict=True):
             (steady if first is not None and first == last else moved).append(volume)
-        if (count := _count_between(moved)) > MOST_OF_MOVED:
+        if (count := _count_middle_backups(moved)) > MAX_MOVED_MANIFESTS:
             raise _DoubtError(
                 f"volumes such as {moved[0].volume_id} (site {moved[0].site}) have moved between PVCs, and have"
-                f" {count} more backups; at most {MOST_OF_MOVED} are read"
+                f" {count} more backups; at most {MAX_MOVED_MANIFESTS} are read"
             )
-        rest = moved + steady if _count_between(steady) <= MOST_BETWEEN else moved
-        self._look_at(each.key(index) for each in rest for index in range(1, len(each.ids) - 1))
+        rest = moved + steady if _count_middle_backups(steady) <= MAX_MIDDLE_MANIFESTS else moved
+        self._check_backups(each.key(index) for each in rest for index in range(1, len(each.ids) - 1))
 
-    def _look_at(self, keys: Iterable[SealKey]) -> list[tuple[Claim | None, ...] | None]:
-        return for_each(self._claims, keys, READERS)
+    def _check_backups(self, keys: Iterable[CommitKey]) -> list[tuple[PvcKey | None, ...] | None]:
+        return map_parallel(self._check_backup, keys, READERS)
 
-    def _claims(self, key: SealKey) -> tuple[Claim | None, ...] | None:
+    def _check_backup(self, key: CommitKey) -> tuple[PvcKey | None, ...] | None:
         """Return the PVC of a backup and the one its volume was created for. Raise `_DoubtError` if either may be the
         wanted PVC, unless the backup is void or deleted: then return None."""
         try:
@@ -113,39 +115,39 @@ class Absence:
             verb = "belongs" if point.claim == self.claim else "is of a volume that once belonged"
             doubt = f"{point}, {verb} to PVC {'/'.join(self.claim)}"
         except CinderbankError as error:
-            if state.is_of_store(error):
+            if state.is_store_failure(error):
                 raise
             doubt = (
                 f"backup {key.backup_id} of volume {key.volume_id} (site {key.site}) may belong to this PVC, and"
                 f" cannot be read ({error.reason}): {error.message[:500]}"
             )
-        commit = state.seal_state(self.store, key)
-        if commit == SEAL_VOID or state.has_tomb(self.store, *key.session):
+        commit = state.commit_state(self.store, key)
+        if commit == COMMIT_VOID or state.has_tombstone(self.store, *key.session):
             return None
         raise _DoubtError(
             doubt if commit else f"{doubt}. It has no commit record: it is still being written, or the record is lost"
         )
 
 
-def _count_between(volumes: Iterable[VolumeListing]) -> int:
+def _count_middle_backups(volumes: Iterable[VolumeListing]) -> int:
     return sum(len(each.ids) - 2 for each in volumes)
 
 
-def _stored(store: ObjectStore, site: str) -> Iterator[tuple[VolumeId, Ids]]:
+def _list_stored_sessions(store: ObjectStore, site: str) -> Iterator[tuple[VolumeId, PackedIds]]:
     """Yield the sessions that have a manifest or an index part, by volume, once for each of the two copies."""
     prefixes = [
-        folder + digit for folder in redundancy.both(layout.backups_prefix(site)) for digit in "0123456789abcdef"
+        folder + digit for folder in redundancy.both_keys(layout.backups_prefix(site)) for digit in "0123456789abcdef"
     ]
-    with closing(run_parallel((partial(_stored_below, store, each) for each in prefixes), READERS)) as listing:
+    with closing(run_parallel((partial(_list_sessions_below, store, each) for each in prefixes), READERS)) as listing:
         for found in map(Future.result, listing):
             yield from found.items()
 
 
-def _stored_below(store: ObjectStore, prefix: str) -> dict[VolumeId, Ids]:
-    found: dict[VolumeId, Ids] = {}
+def _list_sessions_below(store: ObjectStore, prefix: str) -> dict[VolumeId, PackedIds]:
+    found: dict[VolumeId, PackedIds] = {}
     last = None
     for row in store.list_keys(prefix):
-        if (part := layout.parse_backup_object(layout.first(row.key))) and part.backup != last:
+        if (part := layout.parse_backup_object(layout.first_copy(row.key))) and part.backup != last:
             last = part.backup
-            found.setdefault(last.volume_id, Ids()).append(last.backup_id)
+            found.setdefault(last.volume_id, PackedIds()).append(last.backup_id)
     return found

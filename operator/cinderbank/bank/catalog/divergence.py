@@ -6,38 +6,38 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from itertools import takewhile
 
-from cinderbank.bank.catalog.name_resolution import Holder, State, differ, is_younger
+from cinderbank.bank.catalog.name_resolution import DataState, Namesake, data_differs, is_younger
 
-MOST_SHOWN = 4
+MAX_RIVALS_SHOWN = 4
 
 
-def described(rivals: Sequence[Holder], kind: str) -> str:
+def describe_divergence(rivals: Sequence[Namesake], kind: str) -> str:
     """Describe when these related volumes or servers diverged, and which of them have changed since."""
     rivals = sorted(rivals, key=lambda each: each.last_at, reverse=True)
-    shown = rivals[:MOST_SHOWN]
-    forked_at, base = _fork(shown)
-    by_owner = options(rivals).startswith("--tag")
+    shown = rivals[:MAX_RIVALS_SHOWN]
+    forked_at, base = _find_fork(shown)
+    by_owner = format_choice_options(rivals).startswith("--tag")
     places = [f"{each.site} (--tag {each.owners[0]})" if by_owner else each.site for each in shown]
     details = "; ".join(
-        f"{'restored ' * each.is_restored}{kind} {each.id} at {place} {_change(each, base, forked_at)} (last backup"
-        f" {_shown(each.last_at)})"
+        f"{'restored ' * each.is_restored}{kind} {each.id} at {place} {_describe_change(each, base, forked_at)} (last backup"
+        f" {_format_utc(each.last_at)})"
         for each, place in zip(shown, places, strict=True)
     )
-    since = f"Compared with the backup of {_shown(base.at)}" if base else "No earlier backup is known"
+    since = f"Compared with the backup of {_format_utc(base.at)}" if base else "No earlier backup is known"
     more = f"; and {len(rivals) - len(shown)} more" if len(rivals) > len(shown) else ""
-    return f"They diverged with a restore at {_shown(forked_at)}. {since}: {details}{more}"
+    return f"They diverged with a restore at {_format_utc(forked_at)}. {since}: {details}{more}"
 
 
-def options(rivals: Sequence[Holder]) -> str:
+def format_choice_options(rivals: Sequence[Namesake]) -> str:
     """Return the options of `cinderbank restore` that choose one of the rivals, or "" if only an ID does."""
     if len(sites := sorted({each.site for each in rivals})) > 1:
-        return " or ".join(f"--site {each}" for each in sites[:MOST_SHOWN])
+        return " or ".join(f"--site {each}" for each in sites[:MAX_RIVALS_SHOWN])
     if all(each.owners for each in rivals) and len(owners := sorted({each.owners[0] for each in rivals})) > 1:
-        return " or ".join(f"--tag {each}" for each in owners[:MOST_SHOWN])
+        return " or ".join(f"--tag {each}" for each in owners[:MAX_RIVALS_SHOWN])
     return ""
 
 
-def _fork(rivals: Sequence[Holder]) -> tuple[datetime, State | None]:
+def _find_fork(rivals: Sequence[Namesake]) -> tuple[datetime, DataState | None]:
     """Return the time of the restore that separated the rivals, and their common ancestor's last backup before it."""
     paths = [[each, *each.ancestors()] for each in rivals]
     common = next((each for each in paths[0] if all(each in path for path in paths)), None)
@@ -48,16 +48,16 @@ def _fork(rivals: Sequence[Holder]) -> tuple[datetime, State | None]:
     return forked_at, common.state_at(forked_at)
 
 
-def _change(rival: Holder, base: State | None, forked_at: datetime) -> str:
+def _describe_change(rival: Namesake, base: DataState | None, forked_at: datetime) -> str:
     later = [each for each in rival.states if each.at >= forked_at and each != base]
     has_changed = rival.differs_from(base)
     if has_changed is False:
         return "is unchanged"
-    has_changed = has_changed or any(differ(later[0], each) for each in later[1:])
-    same = list(takewhile(lambda each: differ(later[0], each) is False, later))
-    idle = f", but not since {_shown(same[-1].at)}" if len(same) > 1 else ""
+    has_changed = has_changed or any(data_differs(later[0], each) for each in later[1:])
+    same = list(takewhile(lambda each: data_differs(later[0], each) is False, later))
+    idle = f", but not since {_format_utc(same[-1].at)}" if len(same) > 1 else ""
     return ("has changed" if has_changed else "may have changed") + idle
 
 
-def _shown(moment: datetime) -> str:
+def _format_utc(moment: datetime) -> str:
     return f"{moment.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"

@@ -21,22 +21,22 @@ from itertools import groupby, islice
 from operator import attrgetter, itemgetter
 
 from cinderbank.bank import layout
-from cinderbank.bank.layout import SealKey
+from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import Keyring
-from cinderbank.bank.store.interface import Listed, ObjectStore, OutOfTime, run_parallel
+from cinderbank.bank.store.interface import ListingRow, ObjectStore, OutOfTime, run_parallel
 from cinderbank.errors import CinderbankError, DataCorrupt, Permanent, Unsupported
 from cinderbank.facts import BackupCount, BackupId, VolumeId
 
-FUTURE = timedelta(days=1)
+MAX_ID_CLOCK_SKEW = timedelta(days=1)
 """The time in an ID that is further in the future is not trusted: the clocks of sites differ by less."""
-_BEGUN = attrgetter("backup_id")
+_BY_START_TIME = attrgetter("backup_id")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _LAST_MILLISECOND = int((datetime.max.replace(tzinfo=UTC) - _EPOCH).total_seconds() * 1000) - 1
 
 
 @dataclass(frozen=True, slots=True)
-class Filter:
+class BackupFilter:
     """Selects backups; None means any. Times are those when the backup was started, `until` excluded."""
 
     site: str | None = None
@@ -73,67 +73,69 @@ def first_id(moment: datetime) -> str:
     return layout.ulid(max(0, int((moment - _EPOCH) / timedelta(milliseconds=1))) << 80)
 
 
-def sealed_keys(store: ObjectStore, wanted: Filter = Filter()) -> Iterator[SealKey]:
+def list_backup_keys(store: ObjectStore, wanted: BackupFilter = BackupFilter()) -> Iterator[CommitKey]:
     """Yield the keys of commit records without a tombstone, oldest first over all sites. Sends LISTs only. Void records
     are included, because only the body shows the state (`read_entry`)."""
-    sites = [wanted.site] if wanted.site is not None else list(state.sites(store))
-    streams = (map(itemgetter(0), dated_of_site(store, site, wanted)) for site in sites)
-    return heapq.merge(*streams, key=_BEGUN)
+    sites = [wanted.site] if wanted.site is not None else list(state.list_sites(store))
+    streams = (map(itemgetter(0), list_dated_keys(store, site, wanted)) for site in sites)
+    return heapq.merge(*streams, key=_BY_START_TIME)
 
 
-def dated_of_site(store: ObjectStore, site: str, wanted: Filter) -> Iterator[tuple[SealKey, datetime | None]]:
+def list_dated_keys(store: ObjectStore, site: str, wanted: BackupFilter) -> Iterator[tuple[CommitKey, datetime | None]]:
     """Yield the keys of a site's commit records without a tombstone, with the time when the store received each."""
     first = "" if wanted.since is None else first_id(wanted.since)[:10]
     end = None if wanted.until is None else first_id(wanted.until)
-    tombstones = Tombstones(store, site, first)
-    for key, committed_at in list_seals(store, site, first):
+    tombstones = TombstoneCursor(store, site, first)
+    for key, committed_at in list_commit_records(store, site, first):
         if key and end and key.backup_id >= end:
             return
         if key and wanted.volume_id in (None, key.volume_id) and not tombstones.has(key.backup_id):
             yield key, committed_at
 
 
-def list_seals(store: ObjectStore, site: str, after: str = "") -> Iterator[tuple[SealKey | None, datetime | None]]:
+def list_commit_records(
+    store: ObjectStore, site: str, after: str = ""
+) -> Iterator[tuple[CommitKey | None, datetime | None]]:
     """Yield the key of each commit record of a site that has at least one copy and whose ID sorts after `after`, with
     the time when the store received it. The key is None for a foreign object."""
     prefix = layout.folder(site, "seals")
     # "/" sorts after the "." that follows a complete id, and before the next digit of an incomplete one.
-    rows = both_copies(store, prefix, after and f"{prefix}{after}/")
-    for name, copies in groupby(rows, lambda row: layout.first(row.key)):
-        yield layout.parse_seal(name), next(copies).last_modified
+    rows = list_both_copies(store, prefix, after and f"{prefix}{after}/")
+    for name, copies in groupby(rows, lambda row: layout.first_copy(row.key)):
+        yield layout.parse_commit_key(name), next(copies).last_modified
 
 
-def both_copies(store: ObjectStore, prefix: str, start: str) -> Iterator[Listed]:
+def list_both_copies(store: ObjectStore, prefix: str, start: str) -> Iterator[ListingRow]:
     """Yield both copies of the objects below a prefix, in the order of the keys of their first copies."""
-    after = layout.second(start) if start else ""
+    after = layout.second_copy(start) if start else ""
     return heapq.merge(
         store.list_keys(prefix, start_after=start),
-        store.list_keys(layout.second(prefix), start_after=after),
-        key=lambda row: layout.first(row.key),
+        store.list_keys(layout.second_copy(prefix), start_after=after),
+        key=lambda row: layout.first_copy(row.key),
     )
 
 
-class Tombstones:
+class TombstoneCursor:
     """Looks up the tombstones of one site, in ascending order of ids."""
 
     def __init__(self, store: ObjectStore, site: str, first: str = "") -> None:
-        self._ids = (backup_id for backup_id, _ in state.tombs(store, site, first and f"{first}/"))
-        self._at: str | None = ""
+        self._ids = (backup_id for backup_id, _ in state.list_tombstones(store, site, first and f"{first}/"))
+        self._current_id: str | None = ""
 
     def has(self, backup_id: str) -> bool:
-        while self._at is not None and self._at < backup_id:
-            self._at = next(self._ids, None)
-        return self._at == backup_id
+        while self._current_id is not None and self._current_id < backup_id:
+            self._current_id = next(self._ids, None)
+        return self._current_id == backup_id
 
 
-def entry(store: ObjectStore, key: SealKey) -> CatalogEntry | None:
+def read_entry(store: ObjectStore, key: CommitKey) -> CatalogEntry | None:
     """Read a commit record with one GET. Return None if it is void or was deleted. An unreadable record becomes an
     entry with a `problem`, so that it does not hide the other backups. Failures of the store itself are raised."""
     begun = begun_at(key.backup_id)
     try:
-        committed = state.read_ok_seal(store, *key)
+        committed = state.read_ok_commit(store, *key)
     except CinderbankError as error:
-        if state.is_of_store(error):
+        if state.is_store_failure(error):
             raise
         return CatalogEntry(*key, begun, problem=error.message)
     if committed is None:
@@ -142,33 +144,35 @@ def entry(store: ObjectStore, key: SealKey) -> CatalogEntry | None:
     return CatalogEntry(*key, begun, record.size_bytes, record.stored_bytes, locked_until=record.locked_until)
 
 
-def oldest_first(store: ObjectStore, wanted: Filter = Filter()) -> Iterator[CatalogEntry]:
+def list_oldest_first(store: ObjectStore, wanted: BackupFilter = BackupFilter()) -> Iterator[CatalogEntry]:
     """Yield all backups at constant memory, with one GET for each."""
-    yield from filter(None, (entry(store, key) for key in sealed_keys(store, wanted)))
+    yield from filter(None, (read_entry(store, key) for key in list_backup_keys(store, wanted)))
 
 
-def newest_first(store: ObjectStore, limit: int, wanted: Filter = Filter()) -> tuple[list[CatalogEntry], bool]:
+def list_newest_first(
+    store: ObjectStore, limit: int, wanted: BackupFilter = BackupFilter()
+) -> tuple[list[CatalogEntry], bool]:
     """Return the newest `limit` backups, and whether there may be more. Lists all keys, but reads only `limit`."""
-    keys = sealed_keys(store, wanted)
-    newest = heapq.nlargest(limit + 1, keys, key=_BEGUN)
-    found = [each for key in newest[:limit] if (each := entry(store, key)) is not None]
+    keys = list_backup_keys(store, wanted)
+    newest = heapq.nlargest(limit + 1, keys, key=_BY_START_TIME)
+    found = [each for key in newest[:limit] if (each := read_entry(store, key)) is not None]
     return found, len(newest) > limit
 
 
-MOST_SEALS = 100_000
+MAX_COUNTED_BACKUPS = 100_000
 """Limit for the commit records that `count_backups` lists, with 200 requests. For a larger bank it reports this number
 and no newest backup, because S3 lists from the oldest on."""
-SEALS_AT_ONCE = 1000
+MAX_READS_PER_COUNT = 1000
 READERS = 8
 
 
 @dataclass(slots=True)
-class SealSizes:
+class BackupSizeCache:
     """Caches in `known` the stored bytes from each commit record of a bank, or None if it is void or foreign. An entry
     takes about 200 bytes, and is removed when its record is no longer listed. Use from one thread at a time."""
 
-    known: dict[SealKey, int | None] = field(default_factory=dict)
-    snapshots: dict[SealKey, datetime | None] = field(default_factory=dict)
+    known: dict[CommitKey, int | None] = field(default_factory=dict)
+    snapshots: dict[CommitKey, datetime | None] = field(default_factory=dict)
     """Snapshot times of the newest backups; None when the manifest is damaged, which no key can change."""
 
 
@@ -178,33 +182,33 @@ class BankCounts:
     our_site: BackupCount
 
 
-def count(
-    store: ObjectStore, site: str, sizes: SealSizes, keys: Keyring | None = None, seals: ObjectStore | None = None
+def count_backups(
+    store: ObjectStore, site: str, sizes: BackupSizeCache, keys: Keyring | None = None, seals: ObjectStore | None = None
 ) -> BankCounts:
     """Count the backups of all sites, and those of our `site`. `sizes` is the cache of earlier calls and is updated.
     Commit records are read through the store `seals`, if given: a `TimedStore` limits the time, and the next call
     continues there. Raises what the store raises."""
-    listed, is_complete = _listed(store)
+    listed, is_complete = _list_keys_to_count(store)
     sizes.known = {key: sizes.known[key] for key in listed if key in sizes.known}
-    unknown = sorted((key for key in listed if key not in sizes.known), key=_BEGUN, reverse=True)
-    batch = unknown[:SEALS_AT_ONCE]
-    calls = (partial(entry, seals or store, key) for key in batch)
+    unknown = sorted((key for key in listed if key not in sizes.known), key=_BY_START_TIME, reverse=True)
+    batch = unknown[:MAX_READS_PER_COUNT]
+    calls = (partial(read_entry, seals or store, key) for key in batch)
     with closing(run_parallel(calls, READERS)) as reading, suppress(OutOfTime):
         for key, found in zip(batch, map(Future.result, reading), strict=True):
             # A commit record that cannot be read counts as a backup without stored bytes; a check reports it.
             sizes.known[key] = None if found is None else found.stored_bytes or 0
     backups = [key for key in listed if sizes.known.get(key, 0) is not None]
     ours = [key for key in backups if key.site == site]
-    newest = {max(each, key=_BEGUN) for each in (backups, ours) if each and is_complete}
+    newest = {max(each, key=_BY_START_TIME) for each in (backups, ours) if each and is_complete}
     sizes.snapshots = {key: sizes.snapshots[key] for key in newest if key in sizes.snapshots}
     for key in newest - sizes.snapshots.keys():
         with suppress(Permanent):  # retried next time: a key or a permission may be added later
-            sizes.snapshots[key] = _snapshot_at(store, key, keys)
-    return BankCounts(_counted(backups, sizes, is_complete), _counted(ours, sizes, is_complete))
+            sizes.snapshots[key] = _read_snapshot_time(store, key, keys)
+    return BankCounts(_sum_backups(backups, sizes, is_complete), _sum_backups(ours, sizes, is_complete))
 
 
-def _counted(backups: list[SealKey], sizes: SealSizes, is_complete: bool) -> BackupCount:
-    newest = max(backups, key=_BEGUN, default=None) if is_complete else None
+def _sum_backups(backups: list[CommitKey], sizes: BackupSizeCache, is_complete: bool) -> BackupCount:
+    newest = max(backups, key=_BY_START_TIME, default=None) if is_complete else None
     all_known = is_complete and all(key in sizes.known for key in backups)
     return BackupCount(
         backups=len(backups),
@@ -214,22 +218,22 @@ def _counted(backups: list[SealKey], sizes: SealSizes, is_complete: bool) -> Bac
     )
 
 
-def _listed(store: ObjectStore) -> tuple[list[SealKey], bool]:
+def _list_keys_to_count(store: ObjectStore) -> tuple[list[CommitKey], bool]:
     """Return the keys of commit records without a tombstone, and False if `MAX_COUNTED_BACKUPS` cut the list short."""
-    listed: list[SealKey] = []
+    listed: list[CommitKey] = []
     scanned = 0
-    for site in state.sites(store):
-        tombstones = Tombstones(store, site)
-        for key, _ in islice(list_seals(store, site), MOST_SEALS - scanned):
+    for site in state.list_sites(store):
+        tombstones = TombstoneCursor(store, site)
+        for key, _ in islice(list_commit_records(store, site), MAX_COUNTED_BACKUPS - scanned):
             scanned += 1
             if key is not None and not tombstones.has(key.backup_id):
                 listed.append(key)
-        if scanned >= MOST_SEALS:
+        if scanned >= MAX_COUNTED_BACKUPS:
             break
-    return listed, scanned < MOST_SEALS
+    return listed, scanned < MAX_COUNTED_BACKUPS
 
 
-def _snapshot_at(store: ObjectStore, key: SealKey, keys: Keyring | None) -> datetime | None:
+def _read_snapshot_time(store: ObjectStore, key: CommitKey, keys: Keyring | None) -> datetime | None:
     try:
         manifest = state.open_manifest(store, key, keys, state.MAX_CATALOG_MANIFEST_BYTES)
     except (DataCorrupt, Unsupported):

@@ -59,9 +59,11 @@ def membership_of(backup: BackupDescription) -> Membership:
     tags = backup.tags
     namespace, _, object_name = tags.get(lineage.OBJECT_TAG, "")[:320].partition("/")
     set_name, set_size = tags.get(lineage.SET_TAG, "")[:63], lineage.read_count(tags, lineage.SET_SIZE_TAG)
-    policy_run = lineage.run_of({}, set_name or object_name) or lineage.run_of({}, set_name or backup.backup_name)
+    policy_run = lineage.run_id_from_tags({}, set_name or object_name) or lineage.run_id_from_tags(
+        {}, set_name or backup.backup_name
+    )
     server_id, server_set, server_volumes = _read_server(backup)
-    run = original = policy_run or lineage.run_of(tags, "") or server_set or backup.backup_id
+    run = original = policy_run or lineage.run_id_from_tags(tags, "") or server_set or backup.backup_id
     size, policy, group = lineage.read_count(tags, lineage.RUN_SIZE_TAG), "", ""
     if policy_run:
         name, _, time = policy_run.partition("/")
@@ -77,7 +79,10 @@ def membership_of(backup: BackupDescription) -> Membership:
     else:
         size = (size or 1) if lineage.BATCH_TAG in tags else 1
     group, volumes = (group, ()) if group or not server_id else (f"server/{server_id}", server_volumes)
-    owner, number = "/".join((backup.site, *lineage.maker_of(tags))), lineage.read_count(tags, lineage.RUN_NUMBER_TAG)
+    owner, number = (
+        "/".join((backup.site, *lineage.creator_from_tags(tags))),
+        lineage.read_count(tags, lineage.RUN_NUMBER_TAG),
+    )
     return Membership(backup.volume_id, run, original, group, size, volumes, policy, owner, number, set_name, set_size)
 
 

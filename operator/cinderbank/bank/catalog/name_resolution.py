@@ -27,16 +27,16 @@ from typing import NamedTuple
 
 from cinderbank import lineage
 
-SAME_RUN = timedelta(seconds=59)
+SAME_RUN_WINDOW = timedelta(seconds=59)
 """Snapshots that are this close say nothing about which volume came first."""
-COPY_ENDED = timedelta(hours=12)
+MAX_COPY_LAG = timedelta(hours=12)
 """A restored volume counts as gone once its backups are this far behind: it has missed a daily run."""
-ORIGINAL_ENDED = timedelta(hours=36)
+MAX_ORIGINAL_LAG = timedelta(hours=36)
 """The same for the older volume. It must miss two runs, so that one failed backup does not hand its name to a copy."""
 NEVER = datetime.min.replace(tzinfo=UTC)
 
 
-class State(NamedTuple):
+class DataState(NamedTuple):
     """The data of a volume or server in one backup."""
 
     at: datetime
@@ -44,13 +44,13 @@ class State(NamedTuple):
     """See `Manifest.fingerprint`. Empty if it is not known."""
 
 
-def differ(one: State, other: State) -> bool | None:
+def data_differs(one: DataState, other: DataState) -> bool | None:
     """Return whether two backups have different data, or None if their fingerprints cannot be compared."""
     method, other_method = (each.fingerprint.partition(":")[0] for each in (one, other))
     return one.fingerprint != other.fingerprint if method and method == other_method else None
 
 
-def combined(fingerprints: Iterable[str]) -> str:
+def combine_fingerprints(fingerprints: Iterable[str]) -> str:
     """Return the fingerprint of a server from those of its volumes, or "" if one of them is unknown."""
     parts = sorted(each.partition(":") for each in fingerprints)
     methods = {each[0] for each in parts}
@@ -58,7 +58,7 @@ def combined(fingerprints: Iterable[str]) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Holder:
+class Namesake:
     """One of the volumes or servers that share a name, as its backups show it. `claim` is its PVC."""
 
     site: str
@@ -78,24 +78,24 @@ class Holder:
     sources: frozenset[str] = frozenset()
     """The IDs of the volumes from which `volumes` were restored."""
     owners: tuple[str, ...] = ()
-    """The namespaces or projects (`lineage.owner_of`) of its known backups, the newest first."""
-    states: tuple[State, ...] = ()
+    """The namespaces or projects (`lineage.owner_tag`) of its known backups, the newest first."""
+    states: tuple[DataState, ...] = ()
     """The data of its known backups, the newest first."""
-    parent: Holder | None = field(default=None, compare=False, repr=False)
+    parent: Namesake | None = field(default=None, compare=False, repr=False)
     """The namesake from which it was restored, if `link_lineages` has found one."""
 
-    def ancestors(self) -> Iterator[Holder]:
+    def ancestors(self) -> Iterator[Namesake]:
         each = self.parent
         while each:
             yield each
             each = each.parent
 
-    def state_at(self, moment: datetime) -> State | None:
+    def state_at(self, moment: datetime) -> DataState | None:
         return next((each for each in self.states if each.at.replace(microsecond=0) <= moment), None)
 
-    def differs_from(self, state: State | None) -> bool | None:
+    def differs_from(self, state: DataState | None) -> bool | None:
         """Return whether the newest backup has other data than `state`, or None if that is not known."""
-        return differ(self.states[0], state) if state and self.states else None
+        return data_differs(self.states[0], state) if state and self.states else None
 
     @property
     def born_at(self) -> datetime:
@@ -107,14 +107,16 @@ class Holder:
         return self.is_restored and self.restored_at is None
 
 
-def holder_of(site: str, own_id: str, times: Sequence[datetime], volumes: Mapping[str, Mapping[str, str]]) -> Holder:
+def build_namesake(
+    site: str, own_id: str, times: Sequence[datetime], volumes: Mapping[str, Mapping[str, str]]
+) -> Namesake:
     """Describe a volume or server from the `times` of its backups and the metadata of its `volumes`, by ID."""
-    origins = frozenset(lineage.origin_of(*each) for each in volumes.items())
+    origins = frozenset(lineage.origin_volume_id(*each) for each in volumes.items())
     is_restored = any(each.keys() & {lineage.RESTORE_UID, lineage.RESTORED_FROM} for each in volumes.values())
     restored_at = max(filter(None, map(_restored_at, volumes.values())), default=None)
     sources = frozenset(filter(None, (each.get(lineage.RESTORED_FROM) for each in volumes.values())))
     first, last, own = min(times), max(times), frozenset(volumes)
-    return Holder(site, own_id, first, last, origins, is_restored, restored_at, volumes=own, sources=sources)
+    return Namesake(site, own_id, first, last, origins, is_restored, restored_at, volumes=own, sources=sources)
 
 
 def _restored_at(metadata: Mapping[str, str]) -> datetime | None:
@@ -124,15 +126,17 @@ def _restored_at(metadata: Mapping[str, str]) -> datetime | None:
     return None
 
 
-def joined(namesakes: Iterable[Holder]) -> list[Holder]:
+def link_lineages(namesakes: Iterable[Namesake]) -> list[Namesake]:
     """Return the namesakes, oldest first, with `parent` set. One with an unknown source, and what was restored from it,
     joins the lineage that had the name before, if there is exactly one."""
-    found = sorted(namesakes, key=_age)
+    found = sorted(namesakes, key=_creation_order)
     for orphan in [each for each in found if each.has_unknown_source]:
-        before = [it.origins for it in found if is_younger(orphan, it) and it.born_at - orphan.born_at <= SAME_RUN]
+        before = [
+            it.origins for it in found if is_younger(orphan, it) and it.born_at - orphan.born_at <= SAME_RUN_WINDOW
+        ]
         if before and (origins := frozenset.intersection(*before)):
             found = [replace(it, origins=it.origins | origins) if it.origins & orphan.origins else it for it in found]
-    older: dict[str, Holder] = {}
+    older: dict[str, Namesake] = {}
     for index, each in enumerate(found):
         if parents := [older[source] for source in sorted(each.sources) if source in older]:
             found[index] = replace(each, parent=parents[0])
@@ -140,95 +144,95 @@ def joined(namesakes: Iterable[Holder]) -> list[Holder]:
     return found
 
 
-def current(namesakes: Sequence[Holder]) -> Holder | None:
+def current_namesake(namesakes: Sequence[Namesake]) -> Namesake | None:
     """Return the namesake that has replaced all others, directly or through others. None if a person must choose."""
     for one in namesakes:
         if all(one is other or replaces(one, other) for other in namesakes):
             return one
-    if len(reached := not_replaced(namesakes)) != 1:
+    if len(reached := without_replaced(namesakes)) != 1:
         return None
     remaining = [each for each in namesakes if each is not reached[0]]
     for one in reached:
         replaced = [each for each in remaining if replaces(one, each)]
         remaining = [each for each in remaining if each not in replaced]
         # A copy whose backups have ended never had the name, so it passes nothing on.
-        reached += [it for it in replaced if are_related(one, it) and (is_younger(one, it) or share_claim(one, it))]
+        reached += [it for it in replaced if are_related(one, it) and (is_younger(one, it) or share_pvc(one, it))]
     return None if remaining else reached[0]
 
 
-def not_replaced(namesakes: Sequence[Holder]) -> list[Holder]:
+def without_replaced(namesakes: Sequence[Namesake]) -> list[Namesake]:
     """Return the namesakes that no other has replaced. To scale, compare only those of the same lineage or PVC."""
-    groups: dict[object, list[Holder]] = {}
+    groups: dict[object, list[Namesake]] = {}
     for each in namesakes:
         for shared in filter(None, (*each.origins, each.claim)):
             groups.setdefault(shared, []).append(each)
 
-    def is_replaced(one: Holder) -> bool:
+    def is_replaced(one: Namesake) -> bool:
         near = (other for shared in (*one.origins, one.claim) for other in groups.get(shared, ()))
         return any(other is not one and replaces(other, one) for other in near)
 
     return [each for each in namesakes if not is_replaced(each)]
 
 
-def are_related(one: Holder, other: Holder) -> bool:
+def are_related(one: Namesake, other: Namesake) -> bool:
     """Return True if restores connect the two. The same ID at two sites proves nothing: any site can write any ID."""
     return one.id != other.id and bool(one.origins & other.origins) and (one.is_restored or other.is_restored)
 
 
-def share_claim(one: Holder, other: Holder) -> bool:
+def share_pvc(one: Namesake, other: Namesake) -> bool:
     """Return True if both had the same PVC, which has one volume at a time."""
     return one.claim is not None and (one.site, one.claim) == (other.site, other.claim)
 
 
-def is_younger(one: Holder, other: Holder) -> bool:
-    return _age(one) > _age(other)
+def is_younger(one: Namesake, other: Namesake) -> bool:
+    return _creation_order(one) > _creation_order(other)
 
 
-def replaces(one: Holder, other: Holder) -> bool:
+def replaces(one: Namesake, other: Namesake) -> bool:
     """Return True if the name that both have means `one`. The module's docstring has the rules."""
     if not are_related(one, other):
-        return share_claim(one, other) and one.is_restored and _claimed_at(one) > (other.bound_at or other.last_at)
+        return share_pvc(one, other) and one.is_restored and _had_pvc_at(one) > (other.bound_at or other.last_at)
     is_order_unknown = all(it.has_unknown_source and not it.bound_at for it in (one, other))
     is_one_place = not are_apart(one, other)
-    if share_claim(one, other) and is_one_place and not is_order_unknown:
-        return (_claimed_at(one), _age(one)) > (_claimed_at(other), _age(other))
+    if share_pvc(one, other) and is_one_place and not is_order_unknown:
+        return (_had_pvc_at(one), _creation_order(one)) > (_had_pvc_at(other), _creation_order(other))
     older, younger = (other, one) if is_younger(one, other) else (one, other)
-    first = _first_apart(younger, older)
+    first = _first_copy_elsewhere(younger, older)
     base = older.state_at(first.born_at)
-    if not _lived_on(older, first) or (_is_failback(first) and older.differs_from(base) is False):
+    if not _has_coexisted(older, first) or (_is_failback(first) and older.differs_from(base) is False):
         return one is younger and not _bypasses(younger, older)
     # Once the common backup has expired, each is compared with its own oldest one.
     has_changed, other_has_changed = (it.differs_from(base or min(it.states, default=None)) for it in (one, other))
     if not is_one_place or (has_changed is False and other_has_changed):
         return False
-    return one.last_at - other.last_at > (ORIGINAL_ENDED if one is younger else COPY_ENDED)
+    return one.last_at - other.last_at > (MAX_ORIGINAL_LAG if one is younger else MAX_COPY_LAG)
 
 
-def have_diverged(one: Holder, other: Holder) -> bool:
+def have_diverged(one: Namesake, other: Namesake) -> bool:
     """Return True if both descend from one volume, are in two places, and neither has replaced the other."""
     return are_related(one, other) and are_apart(one, other) and not replaces(one, other) and not replaces(other, one)
 
 
-def are_apart(one: Holder, other: Holder) -> bool:
+def are_apart(one: Namesake, other: Namesake) -> bool:
     """Return True if the sites, namespaces or projects differ. A namespace cannot be compared with a project."""
     kinds, other_kinds = ({owner.partition("=")[0] for owner in each.owners} for each in (one, other))
     return one.site != other.site or (bool(kinds & other_kinds) and set(one.owners).isdisjoint(other.owners))
 
 
-def _first_apart(younger: Holder, older: Holder) -> Holder:
+def _first_copy_elsewhere(younger: Namesake, older: Namesake) -> Namesake:
     """Return the ancestor of `younger`, or itself, whose restore took the data out of the place of `older`. Later
     restores elsewhere, such as a rollback, do not settle which of the two places has the right data."""
     path = takewhile(lambda it: are_apart(it, older) and is_younger(it, older), (younger, *younger.ancestors()))
     return [younger, *path][-1]
 
 
-def _is_failback(namesake: Holder) -> bool:
+def _is_failback(namesake: Namesake) -> bool:
     """Return True if this restore brought the data from another site back to the site of the original."""
     path = list(namesake.ancestors())
     return bool(path) and not path[-1].is_restored and path[-1].site == namesake.site != path[0].site
 
 
-def _bypasses(younger: Holder, older: Holder) -> bool:
+def _bypasses(younger: Namesake, older: Namesake) -> bool:
     """Return True if both were restored in different places, and the younger's data is not from the older's place.
     Within a site it must have stayed in its own place: a cluster that is rebuilt again may start from any backup."""
     if not older.is_restored or not are_apart(older, younger):
@@ -242,22 +246,22 @@ def _bypasses(younger: Holder, older: Holder) -> bool:
     return is_other_site and bool(last.sources & ((older.sources | older.origins) - older.volumes))
 
 
-def succeeds(one: Holder, other: Holder) -> bool:
+def is_successor(one: Namesake, other: Namesake) -> bool:
     return is_younger(one, other) and replaces(one, other)
 
 
-def _lived_on(older: Holder, younger: Holder) -> bool:
+def _has_coexisted(older: Namesake, younger: Namesake) -> bool:
     """Return True if the older one was backed up while the younger one existed."""
     if younger.restored_at is None:
-        return younger.born_at - older.last_at <= SAME_RUN
+        return younger.born_at - older.last_at <= SAME_RUN_WINDOW
     return older.last_at.replace(microsecond=0) > younger.born_at
 
 
-def _claimed_at(namesake: Holder) -> datetime:
+def _had_pvc_at(namesake: Namesake) -> datetime:
     """Return the last time at which the volume is known to have had its PVC. The metadata of the CSI driver outlasts
     the binding, so it proves the binding only for the moment of a restore."""
     return namesake.bound_at or (namesake.born_at if namesake.is_restored else NEVER)
 
 
-def _age(namesake: Holder) -> tuple[bool, datetime, datetime]:
+def _creation_order(namesake: Namesake) -> tuple[bool, datetime, datetime]:
     return namesake.is_restored, namesake.born_at, namesake.first_at

@@ -21,7 +21,7 @@ Histories = Mapping[str, Sequence[RunBackup]]
 """The usable backups of each requested volume, newest first. The key is the name that messages use."""
 
 
-class Mode(Enum):
+class RunChoiceMode(Enum):
     GROUPS = auto()
     """Each consistency group gets its newest complete run, and every other volume its newest backup."""
     SAME_RUN = auto()
@@ -33,7 +33,7 @@ class Mode(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class HeldBack:
+class HeldBackVolumes:
     """Volumes that do not get the newest run. They have no backup in the choice if no run is complete."""
 
     names: Sequence[str]
@@ -46,28 +46,28 @@ class RunChoice:
     backups: dict[str, RunBackup]
     groups: list[Sequence[str]] = field(default_factory=list)
     """The volumes that were chosen together because they need each other."""
-    held_back: list[HeldBack] = field(default_factory=list)
+    held_back: list[HeldBackVolumes] = field(default_factory=list)
     related: list[Sequence[str]] = field(default_factory=list)
     """The volumes that share a policy, a run or a group. A plan mixes runs if their backups are of different ones."""
 
 
-def choose_backups(histories: Histories, mode: Mode = Mode.GROUPS) -> RunChoice:
+def choose_backups(histories: Histories, mode: RunChoiceMode = RunChoiceMode.GROUPS) -> RunChoice:
     """Choose a backup for each volume according to `mode`. Every history must have at least one backup."""
     choice = RunChoice({name: history[0] for name, history in histories.items()})
     groups = _current_groups(histories)
-    if mode is Mode.ONE_RUN:
-        _go_back(choice, histories, _common_run(histories, lambda _: True), is_limited=False)
-    elif mode is not Mode.MIXED:
-        for names in _connected(groups):
+    if mode is RunChoiceMode.ONE_RUN:
+        _fall_back_to_run(choice, histories, _common_run(histories, lambda _: True), is_limited=False)
+    elif mode is not RunChoiceMode.MIXED:
+        for names in _connected_names(groups):
             _choose_for_group(choice, {name: histories[name] for name in names})
-    if mode is Mode.SAME_RUN:
+    if mode is RunChoiceMode.SAME_RUN:
         _choose_same_run(choice, {name: history for name, history in histories.items() if not groups[name]})
     runs = {each.run_key for each in choice.backups.values()}
     links: dict[str, set[Hashable]] = {
         name: {*groups[name], backup.policy or backup.run_key, *runs.intersection(it.run_key for it in histories[name])}
         for name, backup in choice.backups.items()
     }
-    choice.related = [*_connected(links)]
+    choice.related = [*_connected_names(links)]
     return choice
 
 
@@ -117,9 +117,9 @@ def _choose_for_group(choice: RunChoice, group: Histories) -> None:
             if has_all or not history[0].is_restored
             if not any(each.group and (is_usable(each) or each.volume_id in last.members) for each in history)
         }
-        _go_back(choice, joined, {}, group=group)
+        _fall_back_to_run(choice, joined, {}, group=group)
         group = {name: history for name, history in group.items() if name not in joined}
-    _go_back(choice, group, _common_run(group, is_usable))
+    _fall_back_to_run(choice, group, _common_run(group, is_usable))
     choice.groups.append([*group])
 
 
@@ -132,8 +132,8 @@ def _choose_same_run(choice: RunChoice, histories: Histories) -> None:
         if backup and last_complete.get((backup.site, backup.policy), backup).original_run == backup.original_run:
             runs[backup.site, backup.policy, backup.original_run][name] = backup
     for run in runs.values():
-        if _runs_back(histories, run) <= MAX_RUNS_BACK:
-            _go_back(choice, {name: histories[name] for name in run}, run)
+        if _count_runs_back(histories, run) <= MAX_RUNS_BACK:
+            _fall_back_to_run(choice, {name: histories[name] for name in run}, run)
 
 
 def _common_run(histories: Histories, is_usable: Callable[[RunBackup], bool]) -> dict[str, RunBackup]:
@@ -144,7 +144,7 @@ def _common_run(histories: Histories, is_usable: Callable[[RunBackup], bool]) ->
     return next((run for run in runs.values() if len(run) == len(histories)), {})
 
 
-def _go_back(
+def _fall_back_to_run(
     choice: RunChoice,
     histories: Histories,
     run: Mapping[str, RunBackup],
@@ -161,15 +161,17 @@ def _go_back(
     cause = f"the newest, of {format_time(newest.snapshot_at)}, is skipped because it has no usable backup of {missing}"
     if not run:
         choice.backups = {name: each for name, each in choice.backups.items() if name not in histories}
-        choice.held_back.append(HeldBack(names, f"no complete run of {format_names(names)} was found; {cause}", True))
+        choice.held_back.append(
+            HeldBackVolumes(names, f"no complete run of {format_names(names)} was found; {cause}", True)
+        )
         return
-    count, distance = len(_newer_runs(histories, run)), _runs_back(histories, run)
+    count, distance = len(_newer_runs(histories, run)), _count_runs_back(histories, run)
     message = (
         f"the last complete run of {format_names(names)} is of {format_time(last_snapshot_at(run.values()))}"
         f"{f', {distance} runs back' * (distance > count)}. The bank has {count} newer run{'s' * (count > 1)}; {cause}"
     )
     choice.backups |= run
-    choice.held_back.append(HeldBack(names, message, is_limited and distance > MAX_RUNS_BACK))
+    choice.held_back.append(HeldBackVolumes(names, message, is_limited and distance > MAX_RUNS_BACK))
 
 
 def _newer_runs(histories: Histories, run: Mapping[str, RunBackup]) -> dict[Hashable, RunBackup]:
@@ -177,7 +179,7 @@ def _newer_runs(histories: Histories, run: Mapping[str, RunBackup]) -> dict[Hash
     return {(each.site, each.policy, each.original_run): each for each in newer}
 
 
-def _runs_back(histories: Histories, run: Mapping[str, RunBackup]) -> int:
+def _count_runs_back(histories: Histories, run: Mapping[str, RunBackup]) -> int:
     """Count the runs that are newer than `run`. Run numbers also reveal those that retention has deleted."""
     newer, own = _newer_runs(histories, run).values(), next(iter(run.values()))
     numbers = (each.number - own.number for each in newer if (each.site, each.policy) == (own.site, own.policy))
@@ -189,7 +191,7 @@ def _complete_backups(histories: Histories) -> list[RunBackup]:
     return sorted((it for each in histories.values() for it in each if it.is_complete), key=lambda it: it.snapshot_at)
 
 
-def _connected(links: Mapping[str, set[Hashable]]) -> Iterator[list[str]]:
+def _connected_names(links: Mapping[str, set[Hashable]]) -> Iterator[list[str]]:
     """Yield the names that share a link, directly or through others. Names without links are left out."""
     names_of: dict[Hashable, list[str]] = defaultdict(list)
     for name, own in links.items():

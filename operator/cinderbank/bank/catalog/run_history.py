@@ -41,7 +41,7 @@ class RunMember:
 
     @classmethod
     def of(cls, about: BackupDescription) -> RunMember:
-        name = "/".join(lineage.claim_of(about.tags, about.volume_metadata) or [about.volume_name or about.volume_id])
+        name = "/".join(lineage.source_pvc(about.tags, about.volume_metadata) or [about.volume_name or about.volume_id])
         key = PointKey(about.site, about.backup_id, about.volume_id)
         return cls(
             key, about.snapshot_at, name[:100], membership_of(about), lineage.RESTORED_FROM in about.volume_metadata
@@ -68,12 +68,12 @@ class HistoryReader:
                 break
         own.sort(key=lambda each: each.snapshot_at, reverse=True)
         self._reads = 0
-        found = self._describe(own)
+        found = self._check_runs(own)
         if {each.is_complete for each in found if each.group} == {False}:
-            found = self._describe([*own, *rest])
+            found = self._check_runs([*own, *rest])
         return found
 
-    def _describe(self, own: Sequence[RunMember]) -> tuple[RunBackup, ...]:
+    def _check_runs(self, own: Sequence[RunMember]) -> tuple[RunBackup, ...]:
         found, runs, complete = list[RunBackup](), set[str](), dict[str, list[RunMember]]()
         incomplete: dict[int, list[RunMember]] = {}
         for position, each in enumerate(own):
@@ -81,7 +81,7 @@ class HistoryReader:
             runs.add(it.original_run)
             backup = RunBackup(*each.key, each.snapshot_at, it.run, it.original_run, it.policy, it.group, it.number)
             if it.group not in complete and (len(runs) <= MAX_RUNS_BACK + 1 or (it.group and self._reads < _MAX_READS)):
-                members = self._members(each)
+                members = self._find_members(each)
                 if it.is_complete((one.membership for one in members), self._assumed_size(it, own[position + 1 :])):
                     complete[it.group] = members
                     volumes = sorted(one.key.volume_id for one in members if it.group)[:MAX_LISTED_MEMBERS]
@@ -102,12 +102,12 @@ class HistoryReader:
         kind = own.policy, bool(own.group)
         similar = [each for each in older if (each.membership.policy, bool(each.membership.group)) == kind]
         recorded = next((each.membership.size for each in similar if each.membership.size and own.set_size), 0)
-        return recorded or len({one.key.volume_id for each in similar[:1] for one in self._members(each)})
+        return recorded or len({one.key.volume_id for each in similar[:1] for one in self._find_members(each)})
 
-    def _members(self, backup: RunMember) -> list[RunMember]:
+    def _find_members(self, backup: RunMember) -> list[RunMember]:
         own = backup.membership
         if (run := (own.unit, own.server_volumes)) not in self._runs:
-            found, keys, count = [backup], self._neighbors(backup), 2
+            found, keys, count = [backup], self._nearest_keys(backup), 2
             while not ((own.size or own.server_volumes) and own.is_complete(each.membership for each in found)):
                 if not (batch := [*islice(keys, count := min(2 * count, 128))]):
                     break
@@ -116,7 +116,7 @@ class HistoryReader:
             self._runs[run] = found
         return self._runs[run]
 
-    def _neighbors(self, backup: RunMember) -> Iterator[PointKey]:
+    def _nearest_keys(self, backup: RunMember) -> Iterator[PointKey]:
         own, began = backup.membership, min(begun_at(backup.key.backup_id), _LATEST)
         first, last = first_id(began - _MAX_RUN_DURATION), first_id(began + _MAX_RUN_DURATION)
         keys = [

@@ -29,28 +29,28 @@ from typing import TypeVar
 
 from cinderbank import lineage
 from cinderbank.bank.catalog import divergence, listing, selector, volume_listing
-from cinderbank.bank.catalog.name_resolution import SAME_RUN, holder_of, is_younger
+from cinderbank.bank.catalog.name_resolution import SAME_RUN_WINDOW, build_namesake, is_younger
 from cinderbank.bank.catalog.run_history import HistoryReader, RunMember
-from cinderbank.bank.catalog.search_cache import SearchCache, refreshed
-from cinderbank.bank.catalog.selector import Decision, Point, Volume
-from cinderbank.bank.catalog.volume_listing import SiteListing, TooManyError, VolumeListing
-from cinderbank.bank.layout import SealKey
+from cinderbank.bank.catalog.search_cache import SearchCache, refresh_volume
+from cinderbank.bank.catalog.selector import Point, SelectorDecision, VolumeKey
+from cinderbank.bank.catalog.volume_listing import SiteListing, SiteTooLargeError, VolumeListing
+from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.keyring import Keyring
-from cinderbank.bank.store.interface import ObjectStore, OutOfTime, for_each
+from cinderbank.bank.store.interface import ObjectStore, OutOfTime, map_parallel
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 from cinderbank.facts import (
     BackupId,
     BackupSelector,
-    Chosen,
-    ChunksFound,
-    NoneChosen,
+    ChunkPresence,
     PointKey,
     RunBackup,
+    RunWarning,
+    SelectedBackup,
     Selection,
-    Warned,
+    SelectionFailure,
 )
-from cinderbank.ports.bank import Unreadable
+from cinderbank.ports.bank import UnreadableBackup
 
 A = TypeVar("A")
 B = TypeVar("B")
@@ -60,7 +60,7 @@ MAX_KEYS = 40_000
 MAX_MANIFESTS = 2_000
 """The maximum number of backups that are read in addition to the newest and the oldest of each volume."""
 READERS = 16
-IN_TURN = 32
+MAX_SERIAL_READS = 32
 """Up to this many reads, threads are not worth their cost. Most searches need no more."""
 MAX_VERIFIED = 20
 """The maximum number of backups whose chunks are checked when only verified ones are wanted."""
@@ -77,7 +77,7 @@ class _LimitReachedError(Exception):
     """The search has reached `MAX_KEYS`, `MAX_MANIFESTS` or `MAX_VERIFIED`."""
 
 
-def read_point(store: ObjectStore, keyring: Keyring | None, key: SealKey) -> tuple[Point, str]:
+def read_point(store: ObjectStore, keyring: Keyring | None, key: CommitKey) -> tuple[Point, str]:
     """Read a manifest, or raise. Return its summary and its digest, which is not compared with the commit record."""
     read = state.read_manifest(store, *key, keyring, state.MAX_CATALOG_MANIFEST_BYTES)
     if read is None:
@@ -87,10 +87,10 @@ def read_point(store: ObjectStore, keyring: Keyring | None, key: SealKey) -> tup
     return Point.of(read[0].description, fingerprint=read[0].fingerprint), read[1]
 
 
-def around_restores(points: Iterable[Point], listed: Mapping[Volume, VolumeListing]) -> set[SealKey]:
+def keys_around_restores(points: Iterable[Point], listed: Mapping[VolumeKey, VolumeListing]) -> set[CommitKey]:
     """Return the backups that show whether a volume has changed since a younger one of its lineage was restored."""
-    keys: set[SealKey] = set()
-    for namesakes in selector.lines_of(points):
+    keys: set[CommitKey] = set()
+    for namesakes in selector.group_by_lineage(points):
         for younger in namesakes[1:][-MAX_RESTORES_COMPARED:]:
             for older in (each for each in namesakes if is_younger(younger, each) and younger.born_at < each.last_at):
                 stored = listed[older.site, older.id]
@@ -101,22 +101,22 @@ def around_restores(points: Iterable[Point], listed: Mapping[Volume, VolumeListi
 
 
 @dataclass
-class Search:
+class BackupSearch:
     """One search for a backup; call `select` once. `here` is our own site, and `recall` the cache between searches."""
 
     store: ObjectStore
     here: str
     selector: BackupSelector
     keyring: Keyring | None
-    find_chunks: Callable[[SealKey], ChunksFound]
+    find_chunks: Callable[[CommitKey], ChunkPresence]
     now: datetime
     recall: SearchCache | None = None
     _damaged: set[tuple[str, BackupId]] = field(default_factory=set)
-    _volumes: dict[Volume, VolumeListing] = field(default_factory=dict)
+    _volumes: dict[VolumeKey, VolumeListing] = field(default_factory=dict)
     _kept: dict[str, tuple[SiteListing, datetime]] = field(default_factory=dict)
     """The sites that an earlier search has listed, and when."""
     _sites: dict[str, SiteListing] = field(default_factory=dict)
-    _steady: set[Volume] = field(default_factory=set)
+    _steady: set[VolumeKey] = field(default_factory=set)
     """Volumes that count as never having had the PVC."""
     _fetched: int = 0
     """Roughly how many manifests were requested from the store."""
@@ -138,19 +138,19 @@ class Search:
 
     def __post_init__(self) -> None:
         wanted = self.selector
-        self._claim = selector.claim_wanted(wanted)
-        is_narrow = wanted.volume_id or wanted.volume_name or self._claim
+        self._pvc = selector.wanted_pvc(wanted)
+        is_narrow = wanted.volume_id or wanted.volume_name or self._pvc
         # Every volume is a candidate for a wide selector, so the cache would save no request.
-        self._recall = self.recall if self.recall and is_narrow else SearchCache(lambda: self.now)
-        self._needs_tags = not wanted.tags.keys() <= {lineage.CLAIM_NAMESPACE_TAG, lineage.CLAIM_NAME_TAG}
-        self._future = listing.first_id(self.now + listing.FUTURE)
-        self._end = volume_listing.END if (until := self._until()) is None else listing.first_id(until)
+        self._cache = self.recall if self.recall and is_narrow else SearchCache(lambda: self.now)
+        self._needs_tags = not wanted.tags.keys() <= {lineage.PVC_NAMESPACE_TAG, lineage.PVC_NAME_TAG}
+        self._future_id = listing.first_id(self.now + listing.MAX_ID_CLOCK_SKEW)
+        self._end_id = volume_listing.END_ID if (until := self._latest_start()) is None else listing.first_id(until)
 
     def select(self) -> Selection:
         """Search the bank. Raises what the store raises when the store itself fails, and InvalidSpec (BankKeyMissing,
         BankKeyWrong, ...) when a backup that may be the newest match cannot be read for lack of a key."""
         with self._until_limit():
-            self._list()
+            self._list_volumes()
             self._read_volumes()
         is_undecided = self._is_cut and None in (self.selector.volume_id, self.selector.site)
         with self._until_limit():
@@ -160,26 +160,26 @@ class Search:
                 self._read_doubtful()
         decision = selector.choose(self._points(), self.selector)
         if decision.rivals:
-            return _ambiguous(decision)
+            return _ambiguous_selection(decision)
         chosen = decision.chosen
         if chosen is None or not self._is_proven(chosen):
-            return self._none()
+            return self._no_match_result()
         site, backup_id, volume_id = chosen.key
         if decision.locked:
             older = f"name backup {backup_id}, or give --as-of {chosen.at.isoformat()} (backupID or asOf in a VolumeRestore)"
-            raise selector.needs_key(decision.locked, older)
+            raise selector.key_needed_error(decision.locked, older)
         if is_undecided:
-            return self._too_wide(
+            return self._too_wide_result(
                 f"backup {backup_id} of volume {volume_id} (site {site}) matches, but one of another volume"
                 f" may match too: add volumeID: {volume_id} and site: {site} if that is the volume"
             )
         warnings = decision.warnings
         if self._is_cut:
-            limit = f"the search has reached its limit, so a newer backup may match: {self._looked()}"
-            warnings = (Warned(selector.NOT_ALL_SEARCHED, limit), *warnings)
-        usable = " and can be used" if any(each.reason == selector.PASSED_OVER for each in warnings) else ""
-        message = f"{chosen}, is the newest that matches{usable}; {self._looked()}"
-        return Chosen(backup_id, site, chosen.at, message, warnings)
+            limit = f"the search has reached its limit, so a newer backup may match: {self._describe_reads()}"
+            warnings = (RunWarning(selector.NOT_ALL_SEARCHED, limit), *warnings)
+        usable = " and can be used" if any(each.reason == selector.NEWER_SKIPPED for each in warnings) else ""
+        message = f"{chosen}, is the newest that matches{usable}; {self._describe_reads()}"
+        return SelectedBackup(backup_id, site, chosen.at, message, warnings)
 
     @contextmanager
     def _until_limit(self) -> Iterator[None]:
@@ -191,16 +191,16 @@ class Search:
             if self._has_gained:
                 raise
             self._is_cut, self._late = True, f"The time limit was reached: {error.message}. "
-        except TooManyError as error:
+        except SiteTooLargeError as error:
             self._is_cut, self._late = True, f"The bank is too large: {error.message}. "
 
     # Which backups are read
 
-    def _list(self) -> None:
-        volume_id, listed = self.selector.volume_id, dict[Volume, VolumeListing]()
-        self._recall.drop_old()
-        for site in [self.selector.site] if self.selector.site else list(state.sites(self.store)):
-            found, listed_at = self._recall.shelves(self.store, site, volume_id)
+    def _list_volumes(self) -> None:
+        volume_id, listed = self.selector.volume_id, dict[VolumeKey, VolumeListing]()
+        self._cache.drop_old()
+        for site in [self.selector.site] if self.selector.site else list(state.list_sites(self.store)):
+            found, listed_at = self._cache.shelves(self.store, site, volume_id)
             self._sites[site] = found
             if listed_at is not None:
                 self._kept[site] = found, listed_at
@@ -208,30 +208,32 @@ class Search:
                 listed |= {(site, each): stored for each, stored in found.volumes.items()}
             else:
                 listed[site, volume_id] = (
-                    refreshed(self.store, found, volume_id) if listed_at else found.shelf(volume_id)
+                    refresh_volume(self.store, found, volume_id) if listed_at else found.shelf(volume_id)
                 )
         for site, backup_id, damaged_id in damage_reports.damaged_keys(self.store, self.here):
             if site in self._sites and (site in self._kept or backup_id in self._sites[site].shelf(damaged_id).ids):
                 self._damaged.add((site, backup_id))
         self._volumes = {
-            volume: stored for volume, stored in listed.items() if stored.ids[0] and stored.ids[0] < self._end
+            volume: stored for volume, stored in listed.items() if stored.ids[0] and stored.ids[0] < self._end_id
         }
 
-    def _places(self, stored: VolumeListing) -> Iterator[int]:
+    def _positions(self, stored: VolumeListing) -> Iterator[int]:
         """Return the positions of the backups up to asOf, the last begun first. IDs from the future come last."""
-        end = stored.ids.before(self._end)
-        present = end if stored.ids[end - 1] < self._future else stored.ids.before(self._future)
+        end = stored.ids.before(self._end_id)
+        present = end if stored.ids[end - 1] < self._future_id else stored.ids.before(self._future_id)
         return chain(reversed(range(present)), reversed(range(present, end)))
 
-    def _oldest(self, volume: Volume) -> Point | None:
+    def _read_oldest(self, volume: VolumeKey) -> Point | None:
         stored = self._volumes[volume]
-        end = stored.ids.before(self._end)
-        return self._point(stored.key(stored.ids.before(self._future) if stored.ids[end - 1] >= self._future else 0))
+        end = stored.ids.before(self._end_id)
+        return self._load_point(
+            stored.key(stored.ids.before(self._future_id) if stored.ids[end - 1] >= self._future_id else 0)
+        )
 
-    def _count(self) -> int:
-        return sum(each.ids.before(self._end) for each in self._volumes.values())
+    def _count_backups(self) -> int:
+        return sum(each.ids.before(self._end_id) for each in self._volumes.values())
 
-    def _until(self) -> datetime | None:
+    def _latest_start(self) -> datetime | None:
         if self.selector.as_of is None:
             return None
         latest = datetime.max.replace(tzinfo=UTC) - 2 * CLOCK_SKEW
@@ -240,61 +242,61 @@ class Search:
     def _read_volumes(self) -> None:
         """Read the newest backup of each volume (step 1), then read the candidate volumes up to a match (step 2)."""
         self._is_first_step = self.selector.volume_id is None
-        heads = self._in_question(self._of_every(self._newest, list(self._volumes)))
+        heads = self._candidates(self._read_ends(self._read_newest, list(self._volumes)))
         self._is_first_step = self._has_gained = False
         if self._kept and self.selector.volume_id is None:
             volumes = [each.volume for each in heads]
-            _each(self._refresh, volumes)
-            heads = self._in_question(self._of_every(self._newest, volumes))
+            _map_reads(self._refresh, volumes)
+            heads = self._candidates(self._read_ends(self._read_newest, volumes))
         # Volumes that have left the wanted PVC have long runs of backups that do not match: the third step reads them.
-        _each(self._read_to_match, [each.volume for each in heads if self._claim in (None, each.claim)])
+        _map_reads(self._read_to_match, [each.volume for each in heads if self._pvc in (None, each.claim)])
         if len(heads) > 1:  # the oldest backup shows since when a volume exists, and whether it ever had the PVC
-            self._of_every(self._oldest, [each.volume for each in heads])
+            self._read_ends(self._read_oldest, [each.volume for each in heads])
         origins = {each.origin for each in heads}
         related = [each for each in self._points() if each.origin in origins]
-        _each(self._point, sorted(around_restores(related, self._volumes)))
+        _map_reads(self._load_point, sorted(keys_around_restores(related, self._volumes)))
 
-    def _in_question(self, newest: Iterable[Point | None]) -> list[Point]:
+    def _candidates(self, newest: Iterable[Point | None]) -> list[Point]:
         heads = list(filter(None, newest))
-        matching = {each.volume: each.last_claim for each in heads if selector.is_called(each, self.selector)}
+        matching = {each.volume: each.last_claim for each in heads if selector.matches_volume(each, self.selector)}
         pvcs = set(matching.values()) - {None}
         return [each for each in heads if each.volume in matching or each.last_claim in pvcs]
 
-    def _refresh(self, volume: Volume) -> None:
+    def _refresh(self, volume: VolumeKey) -> None:
         if cached := self._kept.get(volume[0]):
-            self._volumes[volume] = refreshed(self.store, cached[0], self._volumes[volume].volume_id)
+            self._volumes[volume] = refresh_volume(self.store, cached[0], self._volumes[volume].volume_id)
 
-    def _of_every(self, read: Callable[[Volume], Point | None], volumes: Sequence[Volume]) -> list[Point | None]:
+    def _read_ends(self, read: Callable[[VolumeKey], Point | None], volumes: Sequence[VolumeKey]) -> list[Point | None]:
         """Use `read` to get the newest or oldest backup of each volume. This does not count for `MAX_MANIFESTS`."""
         budget = self._allowed - len(self._read) if self._read else MAX_MANIFESTS
         self._allowed, found = MAX_KEYS, list[Point | None]()
         try:
-            with self._recall.turn if len(volumes) > IN_TURN else nullcontext():
+            with self._cache.turn if len(volumes) > MAX_SERIAL_READS else nullcontext():
                 # An earlier search may have read nearly all. Threads would then cost more than they save.
-                waiting, limit = iter(volumes), self._fetched + IN_TURN
+                waiting, limit = iter(volumes), self._fetched + MAX_SERIAL_READS
                 for volume in waiting:
                     found.append(read(volume))
                     if self._fetched >= limit:
                         break
-                return found + _each(read, list(waiting))
+                return found + _map_reads(read, list(waiting))
         finally:
             self._allowed = min(len(self._read) + budget, MAX_KEYS)
 
-    def _in_time(self, volume: Volume) -> Iterator[Point]:
+    def _points_as_of(self, volume: VolumeKey) -> Iterator[Point]:
         stored = self._volumes[volume]
-        for index in self._places(stored):
-            if (point := self._point(stored.key(index))) and selector.is_in_time(point, self.selector):
+        for index in self._positions(stored):
+            if (point := self._load_point(stored.key(index))) and selector.is_in_time(point, self.selector):
                 yield point
 
-    def _newest(self, volume: Volume) -> Point | None:
-        batch = zip(range(MAX_UNREADABLE), self._in_time(volume), strict=False)
+    def _read_newest(self, volume: VolumeKey) -> Point | None:
+        batch = zip(range(MAX_UNREADABLE), self._points_as_of(volume), strict=False)
         return next((point for _, point in batch if not point.unreadable), None)
 
-    def _read_to_match(self, volume: Volume) -> None:
+    def _read_to_match(self, volume: VolumeKey) -> None:
         """Read up to the first good match, and one more: two backups need not take their snapshots in order."""
-        points = self._in_time(volume)
+        points = self._points_as_of(volume)
         for point in points:
-            confirmed = self._confirmed(point) if selector.has_tags(point, self.selector) else None
+            confirmed = self._confirm(point) if selector.has_tags(point, self.selector) else None
             if confirmed and not confirmed.problem:
                 next(points, None)
                 return
@@ -302,24 +304,24 @@ class Search:
     def _find_steady(self) -> None:
         """Mark the volumes whose oldest and newest backups have the same other PVC, or none. Skipping them keeps a
         search for a PVC without backups from ending at `MAX_MANIFESTS`."""
-        if self._claim is None or (decision := self._decide()).chosen or decision.rivals:
+        if self._pvc is None or (decision := self._decide()).chosen or decision.rivals:
             return
-        if self._count() > self._allowed:
-            oldest = list(filter(None, self._of_every(self._oldest, list(self._volumes))))
-            volumes = selector.by_volume(self._points())
+        if self._count_backups() > self._allowed:
+            oldest = list(filter(None, self._read_ends(self._read_oldest, list(self._volumes))))
+            volumes = selector.group_by_volume(self._points())
             self._steady = {
                 each.volume
                 for each in oldest
-                if not each.unreadable and self._claim not in each.claims
+                if not each.unreadable and self._pvc not in each.claims
                 if all(other.claims == each.claims for other in volumes[each.volume])
-                if self._newest(each.volume) is not None
+                if self._read_newest(each.volume) is not None
             }
 
     def _read_doubtful(self) -> None:
         """Read the backups that may match and be newer than the choice (step 3). Start again after a better match."""
         while not (decision := self._decide()).rivals:
-            for key in self._read_ahead(self._doubtful(decision.chosen)):
-                point = self._point(key)
+            for key in self._read_ahead(self._doubtful_keys(decision.chosen)):
+                point = self._load_point(key)
                 if (
                     not point
                     or not selector.is_in_time(point, self.selector)
@@ -332,53 +334,59 @@ class Search:
                 self._decide()
                 return
 
-    def _read_ahead(self, keys: Iterator[SealKey]) -> Iterator[SealKey]:
+    def _read_ahead(self, keys: Iterator[CommitKey]) -> Iterator[CommitKey]:
         """Yield the keys. After the first few, prefetch their manifests in parallel batches."""
-        yield from islice(keys, IN_TURN)
+        yield from islice(keys, MAX_SERIAL_READS)
         while batch := list(islice(keys, max(1, min(8 * READERS, self._allowed - len(self._read))))):
-            _each(self._point, [key for key in batch if self._recalled(key) is None])
+            _map_reads(self._load_point, [key for key in batch if self._cached_point(key) is None])
             yield from batch
 
     def _read_behind_unreadable(self) -> bool:
         """Look for a readable backup, and so the name and PVC, of each volume that has shown only unreadable ones.
         Return True if any is found. A volume whose oldest backup is unreadable too costs one request."""
         unknown = sorted(self._volumes.keys() - {each.volume for each in self._points() if not each.unreadable})
-        readable = [each.volume for each in self._of_every(self._oldest, unknown) if each and not each.unreadable]
-        return any(_each(lambda volume: any(not each.unreadable for each in self._in_time(volume)), readable))
+        readable = [each.volume for each in self._read_ends(self._read_oldest, unknown) if each and not each.unreadable]
+        return any(_map_reads(lambda volume: any(not each.unreadable for each in self._points_as_of(volume)), readable))
 
-    def _doubtful(self, chosen: Point | None) -> Iterator[SealKey]:
+    def _doubtful_keys(self, chosen: Point | None) -> Iterator[CommitKey]:
         """Yield the unread backups that may match and be newer than `chosen`, the last begun first."""
-        volumes = selector.by_volume(each for each in self._points() if selector.is_in_time(each, self.selector))
-        pvc, likely, unlikely = self._claim, [], []
+        volumes = selector.group_by_volume(each for each in self._points() if selector.is_in_time(each, self.selector))
+        pvc, likely, unlikely = self._pvc, [], []
         for volume, stored in self._volumes.items():
             own, is_chosen = volumes.get(volume), chosen is not None and chosen.volume == volume
             if chosen is None and volume in self._steady:
                 continue
             if own is None or (pvc and own[0].last_claim is None and not is_chosen):
-                likely.append(self._unread(stored, chosen))
-            elif is_chosen or selector.is_called(own[0], self.selector):
-                likely.append(self._unread(stored, chosen, by_seal=True))
+                likely.append(self._unread_keys(stored, chosen))
+            elif is_chosen or selector.matches_volume(own[0], self.selector):
+                likely.append(self._unread_keys(stored, chosen, by_commit=True))
             elif pvc and (chosen is None or own[0].origin == chosen.origin):
-                unlikely.append(self._unread(stored, chosen))  # it has another PVC now, but may have had the wanted one
+                unlikely.append(
+                    self._unread_keys(stored, chosen)
+                )  # it has another PVC now, but may have had the wanted one
         for each in (likely, unlikely):
-            yield from heapq.merge(*each, key=lambda key: (key.backup_id < self._future, key.backup_id), reverse=True)
+            yield from heapq.merge(
+                *each, key=lambda key: (key.backup_id < self._future_id, key.backup_id), reverse=True
+            )
 
-    def _unread(self, stored: VolumeListing, chosen: Point | None, *, by_commit: bool = False) -> Iterator[SealKey]:
+    def _unread_keys(
+        self, stored: VolumeListing, chosen: Point | None, *, by_commit: bool = False
+    ) -> Iterator[CommitKey]:
         """Yield the unread backups that were begun after `chosen`, and with `by_commit` those committed after its
         snapshot: a snapshot precedes its commit record, however long the backup has waited."""
         newer = 0 if chosen is None else stored.ids.before(chosen.key.backup_id + "~")
-        for index in self._places(stored):
+        for index in self._positions(stored):
             is_late = by_commit and chosen and (stored_at := stored.sealed_at(index)) and stored_at > chosen.at
             if (index >= newer or is_late) and (key := stored.key(index)) not in self._read:
                 yield key
 
-    def _decide(self) -> Decision:
+    def _decide(self) -> SelectorDecision:
         """Decide on what was read, until the chosen backup passes its checks."""
         while (chosen := (decision := selector.choose(self._points(), self.selector)).chosen) and not self._is_proven(
             chosen
         ):
             if chosen.key in self._unconfirmed:
-                self._confirmed(chosen)
+                self._confirm(chosen)
             else:
                 self._verify(chosen)
             if self._read[chosen.key] != chosen:
@@ -390,75 +398,75 @@ class Search:
     def _points(self) -> list[Point]:
         return list(filter(None, self._read.values()))
 
-    def _point(self, key: SealKey) -> Point | None:
+    def _load_point(self, key: CommitKey) -> Point | None:
         if key not in self._read:
             if len(self._read) >= self._allowed:
                 raise _LimitReachedError
             try:
-                point, digest = self._recalled(key), ""
+                point, digest = self._cached_point(key), ""
                 if point is None:
                     self._fetched += 1
                     point, digest = read_point(self.store, self.keyring, key)
-                    if self._recall.keep(point) and self._is_first_step and not self._needs_tags:
+                    if self._cache.keep(point) and self._is_first_step and not self._needs_tags:
                         self._has_gained = True
-                    point = selector.lean(point, self.selector.tags)
-                self._read[key], self._unconfirmed[key] = self._judged(point), digest
+                    point = selector.trim_point(point, self.selector.tags)
+                self._read[key], self._unconfirmed[key] = self._with_faults(point), digest
             except CinderbankError as error:
-                self._read[key] = self._unreadable(key, error)
+                self._read[key] = self._unreadable_point(key, error)
         return self._read[key]
 
-    def _recalled(self, key: SealKey) -> Point | None:
-        return None if self._needs_tags else self._recall.point(key)
+    def _cached_point(self, key: CommitKey) -> Point | None:
+        return None if self._needs_tags else self._cache.point(key)
 
-    def _judged(self, point: Point) -> Point:
+    def _with_faults(self, point: Point) -> Point:
         site, backup_id, _ = point.key
         fault = selector.DAMAGED if (site, backup_id) in self._damaged else ""
-        is_future = backup_id >= self._future or point.at >= self.now + listing.FUTURE
+        is_future = backup_id >= self._future_id or point.at >= self.now + listing.MAX_ID_CLOCK_SKEW
         return replace(point, fault=fault, is_future=is_future) if fault or is_future else point
 
-    def _was_deleted(self, key: SealKey) -> bool:
+    def _was_deleted(self, key: CommitKey) -> bool:
         """Check for a tombstone if the site's listing is cached. A fresh listing has no deleted backups."""
-        return key.site in self._kept and state.has_tomb(self.store, *key.session)
+        return key.site in self._kept and state.has_tombstone(self.store, *key.session)
 
-    def _unreadable(self, key: SealKey, error: CinderbankError) -> Point | None:
+    def _unreadable_point(self, key: CommitKey, error: CinderbankError) -> Point | None:
         """Describe an unreadable backup, or return None if it is void or deleted. Re-raise a failure of the store."""
-        if state.is_of_store(error):
+        if state.is_store_failure(error):
             raise error
-        if listing.entry(self.store, key) is None or self._was_deleted(key):
+        if listing.read_entry(self.store, key) is None or self._was_deleted(key):
             return None
         if isinstance(error, InvalidSpec):
             self._key_problem = self._key_problem or error
-        return Point(key, listing.begun_at(key.backup_id), unreadable=Unreadable(error.reason, error.message))
+        return Point(key, listing.begun_at(key.backup_id), unreadable=UnreadableBackup(error.reason, error.message))
 
-    def _confirmed(self, point: Point) -> Point | None:
+    def _confirm(self, point: Point) -> Point | None:
         """Compare a manifest with its commit record. Return the corrected backup, or None if it is void or deleted."""
-        key = SealKey(*point.key)
+        key = CommitKey(*point.key)
         if key in self._unconfirmed:
             try:
-                committed = state.read_ok_seal(self.store, *key)
+                committed = state.read_ok_commit(self.store, *key)
                 if committed is None or self._was_deleted(key):
                     self._read[key] = None
                 elif committed.seal.manifest_digest != self._unconfirmed[key]:
-                    manifest = state.sealed_manifest(
+                    manifest = state.read_committed_manifest(
                         self.store, committed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES
                     )
                     point = Point.of(manifest.description, fingerprint=manifest.fingerprint)
-                    self._read[key] = self._judged(selector.lean(point, self.selector.tags))
+                    self._read[key] = self._with_faults(selector.trim_point(point, self.selector.tags))
             except CinderbankError as error:
-                self._read[key] = self._unreadable(key, error)
+                self._read[key] = self._unreadable_point(key, error)
             del self._unconfirmed[key]
         return self._read[key]
 
     def _verify(self, point: Point) -> None:
         if len(self._verified) >= MAX_VERIFIED:
             raise _LimitReachedError
-        key = SealKey(*point.key)
+        key = CommitKey(*point.key)
         try:
             if not (check := self.find_chunks(key)).is_whole:
                 lost = f"{check.looked} of {check.total} chunks were checked, and {check.missing} are lost"
                 self._read[key] = replace(point, fault=check.problem or lost)
         except CinderbankError as error:
-            self._read[key] = self._unreadable(key, error)
+            self._read[key] = self._unreadable_point(key, error)
         self._verified.add(key)
 
     def _is_proven(self, point: Point) -> bool:
@@ -467,21 +475,21 @@ class Search:
 
     # The runs of the chosen volume
 
-    def read_history(self, chosen: Chosen, store: ObjectStore) -> tuple[RunBackup, ...]:
+    def read_history(self, chosen: SelectedBackup, store: ObjectStore) -> tuple[RunBackup, ...]:
         """Return the recent backups of the chosen volume, with their runs. Call it after `select`, with a store that
         has a new time limit. After `OutOfTime`, the next search continues."""
         self.store, self._allowed = store, sys.maxsize
-        cached = self._recall.run_members
+        cached = self._cache.run_members
 
         def list_site(site: str) -> SiteListing:
             if site in self._kept and self.selector.volume_id:  # only the backups of that volume are up to date
-                return self._recall.shelves(store, site, None)[0]
+                return self._cache.shelves(store, site, None)[0]
             return self._sites[site]
 
         def read_usable(keys: Sequence[PointKey]) -> Iterator[RunMember]:
             found = {key: cached.get(key) for key in keys if (key.site, key.backup_id) not in self._damaged}
             new = [key for key, each in found.items() if each is None]
-            found.update(zip(new, for_each(self._read_member, new, READERS), strict=True))
+            found.update(zip(new, map_parallel(self._read_member, new, READERS), strict=True))
             return (it for it in found.values() if it and it.snapshot_at <= (self.selector.as_of or it.snapshot_at))
 
         point = next(each for each in self._points() if each.key[:2] == (chosen.site, chosen.backup_id))
@@ -491,8 +499,8 @@ class Search:
     def _backups_before(self, chosen: Point) -> Iterator[Point]:
         """Yield the earlier matches of the chosen volume, then those that the selector found before its restore."""
 
-        def matches(volume: Volume, until: datetime) -> Iterator[Point]:
-            recent = islice(self._in_time(volume), MAX_MANIFESTS // 4)
+        def matches(volume: VolumeKey, until: datetime) -> Iterator[Point]:
+            recent = islice(self._points_as_of(volume), MAX_MANIFESTS // 4)
             found = (it for it in recent if it.at <= until and it.key != chosen.key and not it.problem)
             return (each for each in found if selector.has_tags(each, self.selector))
 
@@ -500,30 +508,32 @@ class Search:
         # Only the site that the data came from counts. After a failback, this site's old volumes are outdated.
         parents = {each for each in self._volumes if each[1] == chosen.metadata.get(lineage.RESTORED_FROM)}
         sites = {site for site, _ in parents}
-        if self._claim:
+        if self._pvc:
             parents |= {it.volume for it in self._points() if it.origin == chosen.origin and it.key.site in sites}
-        born_at = holder_of(*chosen.volume, [chosen.at], {chosen.key.volume_id: chosen.metadata}).born_at
-        earlier = (matches(each, born_at + SAME_RUN) for each in sorted(parents - {chosen.volume}))
+        born_at = build_namesake(*chosen.volume, [chosen.at], {chosen.key.volume_id: chosen.metadata}).born_at
+        earlier = (matches(each, born_at + SAME_RUN_WINDOW) for each in sorted(parents - {chosen.volume}))
         yield from heapq.merge(*earlier, key=lambda each: each.rank, reverse=True)
 
     def _read_member(self, key: PointKey) -> RunMember | None:
         try:
-            if (committed := state.read_ok_seal(self.store, *key)) is None:
+            if (committed := state.read_ok_commit(self.store, *key)) is None:
                 return None
-            manifest = state.sealed_manifest(self.store, committed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES)
+            manifest = state.read_committed_manifest(
+                self.store, committed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES
+            )
         except CinderbankError as error:
-            if state.is_of_store(error):
+            if state.is_store_failure(error):
                 raise
             return None
         member = RunMember.of(manifest.description)
-        if len(self._recall.run_members) < MAX_KEYS:
-            self._recall.run_members[key] = member
+        if len(self._cache.run_members) < MAX_KEYS:
+            self._cache.run_members[key] = member
         return member
 
     # Messages
 
-    def _looked(self) -> str:
-        text = f"{len(self._read)} of {self._count()} backups were read"
+    def _describe_reads(self) -> str:
+        text = f"{len(self._read)} of {self._count_backups()} backups were read"
         if self._steady:
             text += ", for volumes with one other PVC or none, only the oldest and the newest"
         if self._kept and self.selector.volume_id is None:
@@ -532,29 +542,29 @@ class Search:
             text += f", {len(skipped)} could not be read (the first: {skipped[0].message[:500]})"
         return text
 
-    def _too_wide(self, detail: str) -> NoneChosen:
-        return NoneChosen(
+    def _too_wide_result(self, detail: str) -> SelectionFailure:
+        return SelectionFailure(
             "SelectorTooWide",
-            f"spec.source.bank.selector is too broad for this bank: {self._looked()}, which is not all, and {detail}."
+            f"spec.source.bank.selector is too broad for this bank: {self._describe_reads()}, which is not all, and {detail}."
             f" {self._late}Add volumeID or site, or name the backup by backupID",
         )
 
-    def _none(self) -> NoneChosen:
+    def _no_match_result(self) -> SelectionFailure:
         if self._key_problem is not None:
             raise self._key_problem
         if self._is_cut:
-            return self._too_wide(f"none of them matches; {self._closest()}")
-        return NoneChosen(
+            return self._too_wide_result(f"none of them matches; {self._describe_closest()}")
+        return SelectionFailure(
             "NoBackupFits",
-            f"no backup matches spec.source.bank.selector: {self._looked()}; {self._closest()}. Check the bank's"
+            f"no backup matches spec.source.bank.selector: {self._describe_reads()}; {self._describe_closest()}. Check the bank's"
             " location and the selector, and make a new VolumeRestore",
         )
 
-    def _closest(self) -> str:
+    def _describe_closest(self) -> str:
         """Describe the newest backup that nearly matches, and why it does not."""
         wanted = self.selector
         for point in sorted(self._points(), key=lambda each: each.rank, reverse=True):
-            if selector.is_called(point, wanted) and selector.has_tags(point, wanted, selector.claim_wanted(wanted)):
+            if selector.matches_volume(point, wanted) and selector.has_tags(point, wanted, selector.wanted_pvc(wanted)):
                 if not selector.is_in_time(point, wanted):
                     return f"the closest is {point}: its snapshot is later than asOf"
                 if not selector.has_tags(point, wanted):
@@ -563,19 +573,19 @@ class Search:
         return "none is similar" + (" among those up to asOf, so try a later time" if wanted.as_of else "")
 
 
-def _each(call: Callable[[A], B], items: Sequence[A]) -> list[B]:
-    return list(map(call, items)) if len(items) <= IN_TURN else for_each(call, items, READERS)
+def _map_reads(call: Callable[[A], B], items: Sequence[A]) -> list[B]:
+    return list(map(call, items)) if len(items) <= MAX_SERIAL_READS else map_parallel(call, items, READERS)
 
 
-def _ambiguous(decision: Decision) -> NoneChosen:
+def _ambiguous_selection(decision: SelectorDecision) -> SelectionFailure:
     if rivals := decision.diverged:
         advice = "Select one with volumeID in a new VolumeRestore"
-        if options := divergence.options(rivals):
+        if options := divergence.format_choice_options(rivals):
             fields = "selector.site, or restore.site of a policy" if "--site" in options else "selector.tags"
             advice = f"Choose with {options} (in a manifest: {fields}); see docs/failback.md"
-        return NoneChosen(
+        return SelectionFailure(
             "SelectorAmbiguous",
-            f"spec.source.bank.selector matches different volumes. {divergence.described(rivals, 'volume')}. {advice}",
+            f"spec.source.bank.selector matches different volumes. {divergence.describe_divergence(rivals, 'volume')}. {advice}",
         )
     shown = " and ".join(
         f"backup {each.key.backup_id} of volume {each.key.volume_id} (site {each.key.site}), of {each.at.isoformat()}"
@@ -584,7 +594,7 @@ def _ambiguous(decision: Decision) -> NoneChosen:
     )
     sites, volumes = zip(*(each.volume for each in decision.rivals), strict=True)
     selectors = [name for name, values in (("volumeID", volumes), ("site", sites)) if len(set(values)) > 1]
-    return NoneChosen(
+    return SelectionFailure(
         "SelectorAmbiguous",
         f"spec.source.bank.selector matches different volumes: {shown}. Select one with {' or '.join(selectors)} in"
         " a new VolumeRestore",

@@ -11,37 +11,37 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from cinderbank import lineage
-from cinderbank.bank.catalog.divergence import described
+from cinderbank.bank.catalog.divergence import describe_divergence
 from cinderbank.bank.catalog.name_resolution import (
-    Holder,
-    State,
+    DataState,
+    Namesake,
     are_apart,
     are_related,
-    current,
+    build_namesake,
+    current_namesake,
     have_diverged,
-    holder_of,
+    is_successor,
     is_younger,
-    joined,
-    not_replaced,
-    share_claim,
-    succeeds,
+    link_lineages,
+    share_pvc,
+    without_replaced,
 )
 from cinderbank.errors import InvalidSpec
-from cinderbank.facts import BackupSelector, PointKey, Warned
-from cinderbank.ports.bank import BackupDescription, Unreadable
+from cinderbank.facts import BackupSelector, PointKey, RunWarning
+from cinderbank.ports.bank import BackupDescription, UnreadableBackup
 
-PASSED_OVER = "NewerBackupPassedOver"
-FOLLOWED = "RestoredVolumeFollowed"
+NEWER_SKIPPED = "NewerBackupPassedOver"
+RESTORED_FOLLOWED = "RestoredVolumeFollowed"
 VOLUME_SUPERSEDED = "VolumeSuperseded"
 DIVERGED = "VolumesDiverged"
 NOT_ALL_SEARCHED = "NotAllSearched"
 
-LOCKED = frozenset({"BankKeyMissing", "BankKeyWrong", "BankKeyRetired"})
+KEY_REASONS = frozenset({"BankKeyMissing", "BankKeyWrong", "BankKeyRetired"})
 """The error reasons which mean that another encryption key would open the backup."""
 DAMAGED = "a check or a restore drill found it damaged"
-MOST_WARNINGS = 8
+MAX_WARNINGS = 8
 
-Volume = tuple[str, str]
+VolumeKey = tuple[str, str]
 """The site and the volume ID."""
 
 
@@ -56,7 +56,7 @@ class Point:
     backup_name: str = ""
     tags: Mapping[str, str] = field(default_factory=dict)
     metadata: Mapping[str, str] = field(default_factory=dict)
-    unreadable: Unreadable | None = None
+    unreadable: UnreadableBackup | None = None
     fault: str = ""
     """Why it must not be restored, although it can be read."""
     is_future: bool = False
@@ -64,26 +64,26 @@ class Point:
     fingerprint: str = ""
     """See `Manifest.fingerprint`. Empty if it is not known."""
     owner: str = field(default="", compare=False)
-    """The namespace or project (`lineage.owner_of`). It is a field because `trim_point` removes those tags."""
+    """The namespace or project (`lineage.owner_tag`). It is a field because `trim_point` removes those tags."""
     # Computed once: a search reads these several times for each of thousands of backups.
     claims: tuple[tuple[str, str] | None, ...] = field(init=False, compare=False, repr=False)
     """The backup's PVC, and the PVC that its volume was created for."""
     origin: str = field(init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
-        pvcs = lineage.claim_of(self.tags, self.metadata), lineage.claim_of({}, self.metadata)
+        pvcs = lineage.source_pvc(self.tags, self.metadata), lineage.source_pvc({}, self.metadata)
         object.__setattr__(self, "claims", pvcs)
-        object.__setattr__(self, "owner", self.owner or lineage.owner_of(self.tags))
-        object.__setattr__(self, "origin", lineage.origin_of(self.key.volume_id, self.metadata))
+        object.__setattr__(self, "owner", self.owner or lineage.owner_tag(self.tags))
+        object.__setattr__(self, "origin", lineage.origin_volume_id(self.key.volume_id, self.metadata))
 
     @classmethod
     def of(cls, about: BackupDescription, fault: str = "", fingerprint: str = "") -> Point:
-        key, metadata = PointKey(about.site, about.backup_id, about.volume_id), lineage_in(about.volume_metadata)
+        key, metadata = PointKey(about.site, about.backup_id, about.volume_id), lineage_metadata(about.volume_metadata)
         names = about.volume_name, about.backup_name
         return cls(key, about.snapshot_at, *names, about.tags, metadata, fault=fault, fingerprint=fingerprint)
 
     @property
-    def volume(self) -> Volume:
+    def volume(self) -> VolumeKey:
         return self.key.site, self.key.volume_id
 
     @property
@@ -101,7 +101,7 @@ class Point:
 
     @property
     def is_locked(self) -> bool:
-        return self.unreadable is not None and self.unreadable.reason in LOCKED
+        return self.unreadable is not None and self.unreadable.reason in KEY_REASONS
 
     @property
     def problem(self) -> str:
@@ -120,24 +120,24 @@ class Point:
         return f"backup {self.key.backup_id} of volume {self.key.volume_id} {detail} {self.at.isoformat()}"
 
 
-def lineage_in(metadata: Mapping[str, str]) -> dict[str, str]:
-    names = (*lineage.MARKS, lineage.CSI_CLAIM_NAMESPACE, lineage.CSI_CLAIM_NAME)
+def lineage_metadata(metadata: Mapping[str, str]) -> dict[str, str]:
+    names = (*lineage.RESTORE_METADATA_KEYS, lineage.CSI_PVC_NAMESPACE, lineage.CSI_PVC_NAME)
     return {name: metadata[name] for name in names if name in metadata}
 
 
-def lean(point: Point, tags: Iterable[str] = ()) -> Point:
+def trim_point(point: Point, tags: Iterable[str] = ()) -> Point:
     """Return the backup with only `tags` and the tags of its PVC, because thousands are kept in memory."""
-    names = (*tags, lineage.CLAIM_NAMESPACE_TAG, lineage.CLAIM_NAME_TAG, lineage.UNBOUND_TAG)
+    names = (*tags, lineage.PVC_NAMESPACE_TAG, lineage.PVC_NAME_TAG, lineage.UNBOUND_TAG)
     kept = {name: point.tags[name] for name in names if name in point.tags}
-    return replace(point, tags=kept, metadata=lineage_in(point.metadata))
+    return replace(point, tags=kept, metadata=lineage_metadata(point.metadata))
 
 
 def is_in_time(point: Point, wanted: BackupSelector) -> bool:
     return wanted.as_of is None or point.at <= wanted.as_of
 
 
-def claim_wanted(wanted: BackupSelector) -> tuple[str, str] | None:
-    return lineage.claim_of(wanted.tags, {})
+def wanted_pvc(wanted: BackupSelector) -> tuple[str, str] | None:
+    return lineage.source_pvc(wanted.tags, {})
 
 
 def has_tags(point: Point, wanted: BackupSelector, claim: tuple[str, str] | None = None) -> bool:
@@ -145,26 +145,26 @@ def has_tags(point: Point, wanted: BackupSelector, claim: tuple[str, str] | None
     its volume's metadata names the PVC. `claim` is a PVC to assume instead."""
     tags = dict(point.tags)
     if claim := claim or point.claim:
-        tags[lineage.CLAIM_NAMESPACE_TAG], tags[lineage.CLAIM_NAME_TAG] = claim
+        tags[lineage.PVC_NAMESPACE_TAG], tags[lineage.PVC_NAME_TAG] = claim
     is_named = wanted.backup_name in (None, point.backup_name)
     return not point.unreadable and is_named and wanted.tags.items() <= tags.items()
 
 
-def is_called(newest: Point, wanted: BackupSelector) -> bool:
+def matches_volume(newest: Point, wanted: BackupSelector) -> bool:
     """Return True if the volume with this newest backup has the wanted name, and has or had the wanted PVC."""
-    return wanted.volume_name in (None, newest.name) and claim_wanted(wanted) in (None, *newest.claims)
+    return wanted.volume_name in (None, newest.name) and wanted_pvc(wanted) in (None, *newest.claims)
 
 
-def by_volume(points: Iterable[Point]) -> dict[Volume, list[Point]]:
+def group_by_volume(points: Iterable[Point]) -> dict[VolumeKey, list[Point]]:
     """Return the readable backups of each volume, the newest first."""
-    found: dict[Volume, list[Point]] = {}
+    found: dict[VolumeKey, list[Point]] = {}
     for point in sorted((each for each in points if not each.unreadable), key=lambda each: each.rank, reverse=True):
         found.setdefault(point.volume, []).append(point)
     return found
 
 
 @dataclass(frozen=True, slots=True)
-class Decision:
+class SelectorDecision:
     chosen: Point | None = None
     rivals: tuple[Point, ...] = ()
     """If a person must choose: the newest backup of each volume in question."""
@@ -172,52 +172,54 @@ class Decision:
     """True if restores connect all rivals."""
     locked: Point | None = None
     """A newer backup that may match, and that a key would open. Nothing may be restored then."""
-    warnings: tuple[Warned, ...] = ()
-    diverged: tuple[Holder, ...] = ()
+    warnings: tuple[RunWarning, ...] = ()
+    diverged: tuple[Namesake, ...] = ()
     """With `are_copies`: the rivals, with their histories."""
 
 
-def choose(points: Iterable[Point], wanted: BackupSelector) -> Decision:
+def choose(points: Iterable[Point], wanted: BackupSelector) -> SelectorDecision:
     """Choose the backup that the selector means. All `points` must have the wanted site and volume ID."""
-    points = _concerned([each for each in points if is_in_time(each, wanted)], wanted)
-    volumes = by_volume(points)
-    matching = by_volume(each for each in points if has_tags(each, wanted))
-    candidates = {volume: _holder(own, volumes[volume]) for volume, own in matching.items()}
-    namesakes = joined(
+    points = _relevant_points([each for each in points if is_in_time(each, wanted)], wanted)
+    volumes = group_by_volume(points)
+    matching = group_by_volume(each for each in points if has_tags(each, wanted))
+    candidates = {volume: _to_namesake(own, volumes[volume]) for volume, own in matching.items()}
+    namesakes = link_lineages(
         each for volume, each in candidates.items() if wanted.volume_name in (None, volumes[volume][0].name)
     )
-    if named := current(namesakes):
-        namesakes = _with_heirs(namesakes, named, candidates.values())
+    if named := current_namesake(namesakes):
+        namesakes = _with_successors(namesakes, named, candidates.values())
     remaining, damaged = list(namesakes), list[Point]()
-    while namesake := current(remaining):
+    while namesake := current_namesake(remaining):
         own = matching[namesake.site, namesake.id]
         if chosen := next((each for each in own if not each.fault), None):
             ours = {(each.site, each.id) for each in namesakes}
-            skipped = [*damaged, *_newer(points, chosen, ours, wanted)]
+            skipped = [*damaged, *_newer_matches(points, chosen, ours, wanted)]
             # An unreadable backup may be of any volume that no readable one shows to be another.
             locked = (it for it in skipped if it.is_locked and (it.volume in ours or it.volume not in volumes))
             others = [own for volume, own in volumes.items() if volume not in ours]
             warnings = (
-                *followed(namesake, remaining, "volume", by_claim=claim_wanted(wanted) is not None),
-                *_successors(namesake, [own for own in others if has_tags(own[0], wanted, claim_wanted(wanted))]),
-                *_diverged_elsewhere(namesake, [own for own in volumes.values() if own[0].origin == chosen.origin]),
-                *passed_over((each, _why_not(each, chosen, wanted)) for each in skipped),
+                *warn_if_followed(namesake, remaining, "volume", by_claim=wanted_pvc(wanted) is not None),
+                *_warn_if_superseded(namesake, [own for own in others if has_tags(own[0], wanted, wanted_pvc(wanted))]),
+                *_warn_if_diverged(namesake, [own for own in volumes.values() if own[0].origin == chosen.origin]),
+                *skip_warnings((each, _skip_reason(each, chosen, wanted)) for each in skipped),
             )
             newest_locked = max(locked, key=lambda it: it.rank, default=None)
-            return Decision(chosen, locked=newest_locked, warnings=bounded(warnings))
+            return SelectorDecision(chosen, locked=newest_locked, warnings=limit_warnings(warnings))
         damaged += own
         remaining = [each for each in remaining if are_related(namesake, each)]
-    unreplaced = not_replaced(remaining)
+    unreplaced = without_replaced(remaining)
     remaining = unreplaced if len(unreplaced) > 1 else remaining
     rivals = sorted((matching[each.site, each.id][0] for each in remaining), key=lambda each: each.rank, reverse=True)
     are_copies = all(are_related(remaining[0], each) for each in remaining[1:])
-    return Decision(rivals=tuple(rivals), are_copies=are_copies, diverged=tuple(remaining) if are_copies else ())
+    return SelectorDecision(
+        rivals=tuple(rivals), are_copies=are_copies, diverged=tuple(remaining) if are_copies else ()
+    )
 
 
-def _concerned(points: list[Point], wanted: BackupSelector) -> list[Point]:
+def _relevant_points(points: list[Point], wanted: BackupSelector) -> list[Point]:
     """Drop the volumes that can change neither the choice nor a warning, as they may be thousands. Keep those that have
     or had the name or the PVC, share a PVC or a lineage with such a volume, or have an unreadable backup."""
-    pvc = claim_wanted(wanted)
+    pvc = wanted_pvc(wanted)
     if pvc is None and wanted.volume_name is None:
         return points
     near = [each for each in points if (pvc in each.claims if pvc else each.name == wanted.volume_name)]
@@ -230,59 +232,61 @@ def _concerned(points: list[Point], wanted: BackupSelector) -> list[Point]:
     return [each for each in points if each.volume in volumes]
 
 
-def _holder(matching: Sequence[Point], every: Sequence[Point]) -> Holder:
+def _to_namesake(matching: Sequence[Point], every: Sequence[Point]) -> Namesake:
     newest = matching[0]
     times = [newest.at, min(each.at for each in every)]
-    bound = (each.at for each in matching if lineage.CLAIM_NAME_TAG in each.tags and each.claim == newest.last_claim)
-    found = holder_of(*newest.volume, times, {newest.key.volume_id: newest.metadata})
+    bound = (each.at for each in matching if lineage.PVC_NAME_TAG in each.tags and each.claim == newest.last_claim)
+    found = build_namesake(*newest.volume, times, {newest.key.volume_id: newest.metadata})
     owners = tuple(dict.fromkeys(each.owner for each in every if each.owner))
-    states = tuple(State(each.at, each.fingerprint) for each in every if each.rank <= newest.rank)
+    states = tuple(DataState(each.at, each.fingerprint) for each in every if each.rank <= newest.rank)
     return replace(found, claim=newest.last_claim, bound_at=next(bound, None), owners=owners, states=states)
 
 
-def lines_of(points: Iterable[Point]) -> Iterator[list[Holder]]:
+def group_by_lineage(points: Iterable[Point]) -> Iterator[list[Namesake]]:
     """Return the volumes of each lineage that has several, the oldest first."""
     lineages: dict[str, list[list[Point]]] = {}
-    for own in by_volume(points).values():
+    for own in group_by_volume(points).values():
         lineages.setdefault(own[0].origin, []).append(own)
-    return (joined(_holder(own, own) for own in group) for group in lineages.values() if len(group) > 1)
+    return (link_lineages(_to_namesake(own, own) for own in group) for group in lineages.values() if len(group) > 1)
 
 
-def diverged(points: Iterable[Point]) -> dict[Volume, Warned]:
+def divergence_warnings(points: Iterable[Point]) -> dict[VolumeKey, RunWarning]:
     """Return a warning for each volume that has diverged from one in another place, whatever their names are."""
-    found: dict[Volume, Warned] = {}
-    for namesakes in lines_of(points):
-        heads = not_replaced(namesakes) if any(are_apart(namesakes[0], each) for each in namesakes) else []
+    found: dict[VolumeKey, RunWarning] = {}
+    for namesakes in group_by_lineage(points):
+        heads = without_replaced(namesakes) if any(are_apart(namesakes[0], each) for each in namesakes) else []
         if rivals := [one for one in heads if any(have_diverged(one, other) for other in heads)]:
-            text = f"several volumes continue the same data. {described(rivals, 'volume')}"
-            found |= {(each.site, each.id): Warned(DIVERGED, text) for each in rivals}
+            text = f"several volumes continue the same data. {describe_divergence(rivals, 'volume')}"
+            found |= {(each.site, each.id): RunWarning(DIVERGED, text) for each in rivals}
     return found
 
 
-def _diverged_elsewhere(namesake: Holder, related: Iterable[Sequence[Point]]) -> list[Warned]:
+def _warn_if_diverged(namesake: Namesake, related: Iterable[Sequence[Point]]) -> list[RunWarning]:
     """Return a warning about a diverged volume that the selector does not match, such as one with another name."""
-    found = diverged(each for own in related for each in own).get((namesake.site, namesake.id))
+    found = divergence_warnings(each for own in related for each in own).get((namesake.site, namesake.id))
     return [found] if found else []
 
 
-def _with_heirs(namesakes: Sequence[Holder], named: Holder, candidates: Iterable[Holder]) -> list[Holder]:
+def _with_successors(namesakes: Sequence[Namesake], named: Namesake, candidates: Iterable[Namesake]) -> list[Namesake]:
     """Add the volumes that were restored into the PVC of `named`, and those that have that PVC in another
     place. They have other names, such as restored-UID."""
     known = {(each.site, each.id) for each in namesakes}
     others = [it for it in candidates if it.claim == named.claim and (it.site, it.id) not in known]
     if named.claim is None or not others:
         return list(namesakes)
-    every = joined([*namesakes, *others])
+    every = link_lineages([*namesakes, *others])
     named = next(each for each in every if (each.site, each.id) == (named.site, named.id))
     if any(have_diverged(each, named) for each in every):
         return [each for each in every if (each.site, each.id) in known or are_related(each, named)]
-    return [it for it in every if (it.site, it.id) in known or (are_related(it, named) and succeeds(it, named))]
+    return [it for it in every if (it.site, it.id) in known or (are_related(it, named) and is_successor(it, named))]
 
 
-def _newer(points: Sequence[Point], chosen: Point, ours: set[Volume], wanted: BackupSelector) -> Iterator[Point]:
+def _newer_matches(
+    points: Sequence[Point], chosen: Point, ours: set[VolumeKey], wanted: BackupSelector
+) -> Iterator[Point]:
     """Yield the backups that are newer than `chosen` and match, or might."""
-    pvc = claim_wanted(wanted)
-    newest = {volume: own[0] for volume, own in by_volume(points).items()}
+    pvc = wanted_pvc(wanted)
+    newest = {volume: own[0] for volume, own in group_by_volume(points).items()}
     for point in (each for each in points if each.is_newer_than(chosen)):
         if point.unreadable:
             other = newest.get(point.volume) if pvc and point.volume not in ours else None
@@ -298,11 +302,11 @@ def _newer(points: Sequence[Point], chosen: Point, ours: set[Volume], wanted: Ba
 
 
 def _is_ancestor(point: Point, chosen: Point) -> bool:
-    old, new = _holder([point], [point]), _holder([chosen], [chosen])
+    old, new = _to_namesake([point], [point]), _to_namesake([chosen], [chosen])
     return are_related(new, old) and is_younger(new, old)
 
 
-def _why_not(point: Point, chosen: Point, wanted: BackupSelector) -> str:
+def _skip_reason(point: Point, chosen: Point, wanted: BackupSelector) -> str:
     if point.problem:
         return point.problem
     if not has_tags(point, wanted):
@@ -310,67 +314,69 @@ def _why_not(point: Point, chosen: Point, wanted: BackupSelector) -> str:
     return f"volume {chosen.key.volume_id} has replaced that volume"
 
 
-def followed(holder: Holder, line: Sequence[Holder], kind: str, *, by_claim: bool = False) -> Iterator[Warned]:
+def warn_if_followed(
+    holder: Namesake, line: Sequence[Namesake], kind: str, *, by_claim: bool = False
+) -> Iterator[RunWarning]:
     """Warn if the volume or server `holder` took its name from another of the namesakes in `line`. Only a selection by
     PVC (`by_claim`) proves that a restore was no copy."""
     others = [
-        it for it in line if it is not holder and not (by_claim and share_claim(holder, it) and are_related(holder, it))
+        it for it in line if it is not holder and not (by_claim and share_pvc(holder, it) and are_related(holder, it))
     ]
     if holder.is_restored and others:
         other = max(others, key=lambda each: each.last_at)
-        yield Warned(
-            FOLLOWED,
+        yield RunWarning(
+            RESTORED_FOLLOWED,
             f"a restore created {kind} {holder.id} (site {holder.site}), and it is assumed to have replaced {kind}"
             f" {other.id} (site {other.site}), last backed up at {other.last_at.isoformat()}. If you mean that one,"
             " give its id",
         )
 
 
-def _successors(namesake: Holder, others: Iterable[Sequence[Point]]) -> Iterator[Warned]:
+def _warn_if_superseded(namesake: Namesake, others: Iterable[Sequence[Point]]) -> Iterator[RunWarning]:
     """Yield a warning about the newest of `others` that may have replaced the volume under another name."""
-    found = [own[0] for own in others if succeeds(_holder(own, own), namesake)]
+    found = [own[0] for own in others if is_successor(_to_namesake(own, own), namesake)]
     if found:
-        yield _superseded(namesake, max(found, key=lambda each: each.rank))
+        yield _superseded_warning(namesake, max(found, key=lambda each: each.rank))
 
 
-def _superseded(namesake: Holder, by: Point) -> Warned:
-    return Warned(
+def _superseded_warning(namesake: Namesake, by: Point) -> RunWarning:
+    return RunWarning(
         VOLUME_SUPERSEDED, f"volume {namesake.id} seems to have been replaced by a restored volume, which has {by}"
     )
 
 
-def superseded(points: Iterable[Point]) -> dict[Volume, Warned]:
+def superseded_warnings(points: Iterable[Point]) -> dict[VolumeKey, RunWarning]:
     """Return a warning for each volume whose place a restored one has taken."""
-    volumes = by_volume(points)
-    groups: dict[object, list[Holder]] = {}
+    volumes = group_by_volume(points)
+    groups: dict[object, list[Namesake]] = {}
     for own in volumes.values():
-        namesake = _holder(own, own)
+        namesake = _to_namesake(own, own)
         for shared in filter(None, (namesake.origins, own[0].name, namesake.claim)):
             groups.setdefault(shared, []).append(namesake)
     found = {}
-    for group in map(joined, groups.values()):
+    for group in map(link_lineages, groups.values()):
         restored = [each for each in reversed(group) if each.is_restored]
         for old in group:
-            if new := next((each for each in restored if succeeds(each, old)), None):
-                found[old.site, old.id] = _superseded(old, volumes[new.site, new.id][0])
+            if new := next((each for each in restored if is_successor(each, old)), None):
+                found[old.site, old.id] = _superseded_warning(old, volumes[new.site, new.id][0])
     return found
 
 
-def passed_over(reasons: Iterable[tuple[Point, str]]) -> list[Warned]:
+def skip_warnings(reasons: Iterable[tuple[Point, str]]) -> list[RunWarning]:
     ordered = sorted(reasons, key=lambda each: each[0].rank, reverse=True)
-    return [Warned(PASSED_OVER, f"the newer {point}, is skipped: {reason}") for point, reason in ordered]
+    return [RunWarning(NEWER_SKIPPED, f"the newer {point}, is skipped: {reason}") for point, reason in ordered]
 
 
-def bounded(warnings: Iterable[Warned]) -> tuple[Warned, ...]:
+def limit_warnings(warnings: Iterable[RunWarning]) -> tuple[RunWarning, ...]:
     """Return at most `MAX_WARNINGS` distinct warnings, to fit in a status. The last one counts any omitted ones."""
     found = tuple(dict.fromkeys(warnings))
-    if len(found) <= MOST_WARNINGS:
+    if len(found) <= MAX_WARNINGS:
         return found
-    more = f"{len(found) - MOST_WARNINGS + 1} more newer backups are skipped; `cinderbank bank list` lists them"
-    return (*found[: MOST_WARNINGS - 1], Warned(PASSED_OVER, more))
+    more = f"{len(found) - MAX_WARNINGS + 1} more newer backups are skipped; `cinderbank bank list` lists them"
+    return (*found[: MAX_WARNINGS - 1], RunWarning(NEWER_SKIPPED, more))
 
 
-def needs_key(locked: Point, older: str) -> InvalidSpec:
+def key_needed_error(locked: Point, older: str) -> InvalidSpec:
     """Return the error for a newer backup that needs an encryption key. `older` says how to restore older data."""
     assert locked.unreadable is not None
     return InvalidSpec(

@@ -20,31 +20,31 @@ from itertools import pairwise, takewhile
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
-from cinderbank.bank.layout import SealKey
+from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store.interface import ObjectStore, run_parallel
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, VolumeId
 
-MOST_BACKUPS = 1_000_000
-MOST_VOLUMES = 20_000
+MAX_SITE_BACKUPS = 1_000_000
+MAX_SITE_VOLUMES = 20_000
 """A search needs about 2 kB for each volume."""
-FEW_BACKUPS = 2_000
+SMALL_SITE_BACKUPS = 2_000
 """Up to this many backups are listed as one range."""
-RANGES = 8
-RANGE_BACKUPS = 25_000
+PARALLEL_RANGES = 8
+MAX_RANGE_BACKUPS = 25_000
 """After this many backups, the rest of a range is split again."""
 ID_BYTES, UUID_BYTES = 26, 36
-END = "8"
+END_ID = "8"
 """Sorts after every id."""
 
 
-class TooManyError(InvalidSpec):
+class SiteTooLargeError(InvalidSpec):
     default_reason = "SelectorTooWide"
 
 
 @dataclass(slots=True)
-class Ids:
+class PackedIds:
     """Backup ids in ascending order."""
 
     packed: bytearray = field(default_factory=bytearray)
@@ -76,14 +76,14 @@ class VolumeListing:
 
     site: str
     volume_id: VolumeId
-    ids: Ids = field(default_factory=Ids)
+    ids: PackedIds = field(default_factory=PackedIds)
     seconds: array[float] = field(default_factory=lambda: array("d"))
     """The Unix time at which the store received each commit record, or NaN if the store does not report it."""
 
-    def key(self, place: int) -> SealKey:
-        return SealKey(self.site, self.ids[place], self.volume_id)
+    def key(self, place: int) -> CommitKey:
+        return CommitKey(self.site, self.ids[place], self.volume_id)
 
-    def newest_first(self, before: str = END) -> Iterator[SealKey]:
+    def newest_first(self, before: str = END_ID) -> Iterator[CommitKey]:
         """Return the keys of the backups whose IDs sort before `before`, the newest first."""
         return map(self.key, reversed(range(self.ids.before(before))))
 
@@ -96,15 +96,15 @@ class VolumeListing:
             return self
         index, packed, seconds = self.ids.before(backup_id), self.ids.packed[:], self.seconds[:]
         packed[index * ID_BYTES : index * ID_BYTES] = backup_id.encode()
-        seconds.insert(index, _seconds(sealed_at))
-        return VolumeListing(self.site, self.volume_id, Ids(packed), seconds)
+        seconds.insert(index, _to_timestamp(sealed_at))
+        return VolumeListing(self.site, self.volume_id, PackedIds(packed), seconds)
 
 
 @dataclass(slots=True)
 class SiteListing:
     site: str
     volumes: dict[VolumeId, VolumeListing] = field(default_factory=dict)
-    deleted: Ids = field(default_factory=Ids)
+    deleted: PackedIds = field(default_factory=PackedIds)
     """The sessions that have a tombstone."""
 
     def shelf(self, volume_id: VolumeId) -> VolumeListing:
@@ -121,7 +121,7 @@ class _Range:
     names: bytearray = field(default_factory=bytearray)
     """The backup ID and volume ID of each record, concatenated."""
     seconds: array[float] = field(default_factory=lambda: array("d"))
-    deleted: Ids = field(default_factory=Ids)
+    deleted: PackedIds = field(default_factory=PackedIds)
     stopped_at: str = ""
     """The last id that was listed, if more follow."""
 
@@ -133,52 +133,55 @@ class _Range:
             name = self.names[index * size : (index + 1) * size].decode()
             backup_id = BackupId(name[:ID_BYTES])
             while tombstone < backup_id:
-                tombstone = next(deleted, END)
+                tombstone = next(deleted, END_ID)
             if tombstone != backup_id:
                 yield backup_id, VolumeId(name[ID_BYTES:]), seconds
 
 
-def keys(store: ObjectStore, site: str, now: datetime, since: datetime | None = None) -> Iterator[SealKey]:
+def list_site_keys(store: ObjectStore, site: str, now: datetime, since: datetime | None = None) -> Iterator[CommitKey]:
     """Yield the keys of the commit records without a tombstone, in no order, at constant memory."""
     # "/" sorts before every digit, so this text sorts just before the first id of that time.
     after = "" if since is None else listing.first_id(since)[:-1] + "/"
-    for part in _ranges(store, site, now, None, after):
-        yield from (SealKey(site, backup_id, volume_id) for backup_id, volume_id, _ in part.backups())
+    for part in _list_ranges(store, site, now, None, after):
+        yield from (CommitKey(site, backup_id, volume_id) for backup_id, volume_id, _ in part.backups())
 
 
-def of_site(store: ObjectStore, site: str, now: datetime, volume_id: VolumeId | None = None) -> SiteListing:
+def list_site(store: ObjectStore, site: str, now: datetime, volume_id: VolumeId | None = None) -> SiteListing:
     """List a site's backups, of all volumes or of one. Raises `SiteTooLargeError`, and what the store raises."""
     done, count = [], 0
-    with closing(_ranges(store, site, now, volume_id)) as ranges:
+    with closing(_list_ranges(store, site, now, volume_id)) as ranges:
         for part in ranges:
             done.append(part)
-            if (count := count + len(part.seconds)) > MOST_BACKUPS:
-                raise TooManyError(f"site {site} has more than {MOST_BACKUPS} backups")
-    return _by_volume(site, done)
+            if (count := count + len(part.seconds)) > MAX_SITE_BACKUPS:
+                raise SiteTooLargeError(f"site {site} has more than {MAX_SITE_BACKUPS} backups")
+    return _group_by_volume(site, done)
 
 
-def of_small_site(store: ObjectStore, site: str) -> SiteListing | None:
+def list_small_site(store: ObjectStore, site: str) -> SiteListing | None:
     """List a site's backups, or return None if it has more than `SMALL_SITE_BACKUPS`."""
-    part = _fill(store, site, None, _Range("", END), FEW_BACKUPS)
-    return None if part.stopped_at else _by_volume(site, [part])
+    part = _fill_range(store, site, None, _Range("", END_ID), SMALL_SITE_BACKUPS)
+    return None if part.stopped_at else _group_by_volume(site, [part])
 
 
-def _ranges(
+def _list_ranges(
     store: ObjectStore, site: str, now: datetime, volume_id: VolumeId | None, after: str = ""
 ) -> Generator[_Range]:
-    yield (first := _fill(store, site, volume_id, _Range(after, END), FEW_BACKUPS))
-    waiting = deque(_rest(first, now))
+    yield (first := _fill_range(store, site, volume_id, _Range(after, END_ID), SMALL_SITE_BACKUPS))
+    waiting = deque(_split_remainder(first, now))
     while waiting:
-        calls = (partial(_fill, store, site, volume_id, waiting.popleft(), RANGE_BACKUPS) for _ in range(len(waiting)))
-        with closing(run_parallel(calls, RANGES)) as filling:
+        calls = (
+            partial(_fill_range, store, site, volume_id, waiting.popleft(), MAX_RANGE_BACKUPS)
+            for _ in range(len(waiting))
+        )
+        with closing(run_parallel(calls, PARALLEL_RANGES)) as filling:
             for filled in map(Future.result, filling):
-                waiting += _rest(filled, now)
+                waiting += _split_remainder(filled, now)
                 yield filled
 
 
-def _fill(store: ObjectStore, site: str, volume_id: VolumeId | None, part: _Range, limit: int) -> _Range:
+def _fill_range(store: ObjectStore, site: str, volume_id: VolumeId | None, part: _Range, limit: int) -> _Range:
     count, last = 0, ""
-    for key, committed_at in listing.list_seals(store, site, part.after):
+    for key, committed_at in listing.list_commit_records(store, site, part.after):
         if key is None:
             continue
         if key.backup_id > part.last:
@@ -189,25 +192,25 @@ def _fill(store: ObjectStore, site: str, volume_id: VolumeId | None, part: _Rang
         count, last = count + 1, key.backup_id
         if volume_id in (None, key.volume_id):
             part.names += (key.backup_id + key.volume_id).encode()
-            part.seconds.append(_seconds(committed_at))
+            part.seconds.append(_to_timestamp(committed_at))
     end = part.stopped_at or part.last
-    for deleted, _ in takewhile(lambda tombstone: tombstone[0] <= end, state.tombs(store, site, part.after)):
+    for deleted, _ in takewhile(lambda tombstone: tombstone[0] <= end, state.list_tombstones(store, site, part.after)):
         part.deleted.append(deleted)
     return part
 
 
-def _rest(part: _Range, now: datetime) -> list[_Range]:
+def _split_remainder(part: _Range, now: datetime) -> list[_Range]:
     """Split the unlisted remainder of a range into ranges of equal duration."""
     if not part.stopped_at:
         return []
     low = listing.begun_at(part.stopped_at)
-    high = now if part.last == END else listing.begun_at(part.last)
-    cuts = {listing.first_id(low + (high - low) / RANGES * number) for number in range(1, RANGES)}
+    high = now if part.last == END_ID else listing.begun_at(part.last)
+    cuts = {listing.first_id(low + (high - low) / PARALLEL_RANGES * number) for number in range(1, PARALLEL_RANGES)}
     inside = sorted(each for each in cuts if part.stopped_at < each < part.last)
     return [_Range(*ends) for ends in pairwise([part.stopped_at, *inside, part.last])]
 
 
-def _by_volume(site: str, parts: list[_Range]) -> SiteListing:
+def _group_by_volume(site: str, parts: list[_Range]) -> SiteListing:
     """Merge the ranges into one listing by volume. Empties `parts`, to free their memory early."""
     found = SiteListing(site)
     parts.sort(key=lambda each: each.after, reverse=True)
@@ -216,18 +219,18 @@ def _by_volume(site: str, parts: list[_Range]) -> SiteListing:
         found.deleted.packed += part.deleted.packed
         for backup_id, volume_id, seconds in part.backups():
             if (volume := found.volumes.get(volume_id)) is None:
-                if len(found.volumes) >= MOST_VOLUMES:
-                    raise TooManyError(f"site {site} has backups of more than {MOST_VOLUMES} volumes")
+                if len(found.volumes) >= MAX_SITE_VOLUMES:
+                    raise SiteTooLargeError(f"site {site} has backups of more than {MAX_SITE_VOLUMES} volumes")
                 volume = found.volumes[volume_id] = VolumeListing(site, volume_id)
             volume.ids.append(backup_id)
             volume.seconds.append(seconds)
     return found
 
 
-def _seconds(moment: datetime | None) -> float:
+def _to_timestamp(moment: datetime | None) -> float:
     return math.nan if moment is None else moment.timestamp()
 
 
-def running(store: ObjectStore, site: str) -> frozenset[BackupId]:
+def running_sessions(store: ObjectStore, site: str) -> frozenset[BackupId]:
     """Return the IDs of the site's sessions that have an intent."""
-    return frozenset(BackupId(name) for name, _ in state.intents(store, site) if layout.is_backup_id(name))
+    return frozenset(BackupId(name) for name, _ in state.list_intents(store, site) if layout.is_backup_id(name))

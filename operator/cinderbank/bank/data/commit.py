@@ -26,14 +26,14 @@ from functools import partial
 from cinderbank.bank import layout
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
-from cinderbank.bank.format.records import SEAL_OK, BaseRef, Intent, LockClaim, Seal, to_json
-from cinderbank.bank.layout import SealKey
+from cinderbank.bank.format.records import COMMIT_OK, BaseRef, CommitRecord, DeclaredLock, SessionIntent, to_json
+from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import Keyring
-from cinderbank.bank.object_lock.locks import Lock, lock_whole, reliable_claim, under
+from cinderbank.bank.object_lock.locks import LockSetting, lock_entire_backup, reliable_lock, with_lock
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore
-from cinderbank.bank.store.versions import keeps_versions, versioned
+from cinderbank.bank.store.versions import as_versioned, keeps_versions
 from cinderbank.errors import DataCorrupt, SourceGone, StoreFull
 from cinderbank.facts import BackupId, VolumeId
 
@@ -47,77 +47,79 @@ def open_session(
 ) -> None:
     """Write the intent of a session (W1). Idempotent. Raises SourceGone (SessionBroken) once the session was committed,
     discarded or ended. `choose_bases` is called only if there is no intent yet, so the pins never change."""
-    if state.has_tomb(store, site, backup_id) or state.read_seal(store, site, backup_id):
-        raise _broken(backup_id, "it was already closed")
+    if state.has_tombstone(store, site, backup_id) or state.read_commit(store, site, backup_id):
+        raise _session_error(backup_id, "it was already closed")
     existing = state.read_intent(store, site, backup_id)
     if existing is None:
-        intent = Intent(volume_id, choose_bases())
+        intent = SessionIntent(volume_id, choose_bases())
         key = layout.intent(site, backup_id)
         if store.put(key, intent.dump(), if_absent=True):
             return
         existing = state.read_intent(store, site, backup_id)
     if existing is None or existing.volume_id != volume_id:
-        raise _broken(backup_id, f"its intent does not belong to volume {volume_id}")
+        raise _session_error(backup_id, f"its intent does not belong to volume {volume_id}")
 
 
-def seal(
+def commit_backup(
     store: ObjectStore,
-    key: SealKey,
+    key: CommitKey,
     keys: Keyring | None = None,
-    lock: Lock | None = None,
+    lock: LockSetting | None = None,
     now: Callable[[], datetime] = lambda: datetime.now(UTC),
 ) -> str:
     """Commit a backup (W5 to W7) and return the digest of its manifest. Idempotent. Raises SourceGone (SessionBroken),
     DataCorrupt (ManifestNotEncrypted when the manifest is plain although `keys` would have encrypted it), InvalidSpec
     (BankKeyMissing, BankKeyWrong) when `keys` do not decrypt the manifest."""
-    existing = state.read_seal(store, *key)
+    existing = state.read_commit(store, *key)
     committed_digest = existing.seal.manifest_digest if existing is not None and existing.is_ok else None
     loaded = state.read_manifest(store, *key, keys, sealed_digest=committed_digest)
     if loaded is None:
-        raise _broken(key.backup_id, "its manifest is gone")
+        raise _session_error(key.backup_id, "its manifest is gone")
     manifest, digest = loaded
-    name, record_key = layout.manifest(*key), layout.seal(*key)
-    if problem := state.why_not_ours(name, keys, encrypted=manifest.hash_key is not None):
+    name, record_key = layout.manifest(*key), layout.commit_record(*key)
+    if problem := state.foreign_manifest_reason(name, keys, encrypted=manifest.hash_key is not None):
         raise DataCorrupt(problem, reason="ManifestNotEncrypted")
     if existing is None:
         _require_pins(store, key, manifest.intent_id)
-        declared = claim_of(store, manifest, keys, lock, now)
-        body = _manifest_body(key, name, digest, store.get(name, MAX_MANIFEST_BYTES))
-        under(store, declared, now()).put(layout.second(name), body)
+        declared = ensure_locked(store, manifest, keys, lock, now)
+        body = _verify_manifest(key, name, digest, store.get(name, MAX_MANIFEST_BYTES))
+        with_lock(store, declared, now()).put(layout.second_copy(name), body)
         # `put` may return False for our own first attempt, whose response was lost: `_verify_commit` decides.
-        under(store, declared, now()).put(record_key, seal_of(manifest, digest, declared).dump(), if_absent=True)
-    declared = _prove(store, key, digest).lock
-    under(store, declared if lock else None, now()).put(
-        layout.second(record_key), seal_of(manifest, digest, declared).dump()
+        with_lock(store, declared, now()).put(
+            record_key, commit_record_for(manifest, digest, declared).dump(), if_absent=True
+        )
+    declared = _verify_commit(store, key, digest).lock
+    with_lock(store, declared if lock else None, now()).put(
+        layout.second_copy(record_key), commit_record_for(manifest, digest, declared).dump()
     )
     state.delete_intent(store, *key.session)
     return digest
 
 
-def claim_of(
-    store: ObjectStore, manifest: Manifest, keys: Keyring | None, lock: Lock | None, now: Callable[[], datetime]
-) -> LockClaim | None:
+def ensure_locked(
+    store: ObjectStore, manifest: Manifest, keys: Keyring | None, lock: LockSetting | None, now: Callable[[], datetime]
+) -> DeclaredLock | None:
     """Ensure that the backup has the Object Lock that `lock` requires, and return the declaration for its commit
     record. Usually the transfer has locked all objects. If that was too long ago, in another bucket, or before the bank
     had `lock`, lock each object now."""
     if lock is None:
         return None
-    if declared := reliable_claim(versioned(store), manifest, lock.least(now()), locks_new_keys=True):
+    if declared := reliable_lock(as_versioned(store), manifest, lock.least(now()), locks_new_keys=True):
         return declared
     description = manifest.description
     retention, reader = (
         lock.of_backup(description.volume_id, now()),
         BackupReader(store, description.site, manifest, keys),
     )
-    shared = lock_whole(versioned(store), manifest, reader.entries(), retention, keys)
-    return LockClaim(retention, now(), shared)
+    shared = lock_entire_backup(as_versioned(store), manifest, reader.entries(), retention, keys)
+    return DeclaredLock(retention, now(), shared)
 
 
-def seal_of(manifest: Manifest, digest: str, claim: LockClaim | None = None) -> Seal:
+def commit_record_for(manifest: Manifest, digest: str, claim: DeclaredLock | None = None) -> CommitRecord:
     """Return the commit record, with the lock declaration `claim`. Equal arguments always give equal bytes."""
     description = manifest.description
-    return Seal(
-        SEAL_OK,
+    return CommitRecord(
+        COMMIT_OK,
         digest,
         description.size_bytes,
         description.stored_bytes,
@@ -129,7 +131,7 @@ def seal_of(manifest: Manifest, digest: str, claim: LockClaim | None = None) -> 
     )
 
 
-def _require_pins(store: ObjectStore, key: SealKey, intent_id: str | None) -> None:
+def _require_pins(store: ObjectStore, key: CommitKey, intent_id: str | None) -> None:
     """Raise SourceGone unless the intent that pinned the reused chunks still exists and there is no tombstone (W5).
 
     The manifest must exist already: a discard writes its tombstone and then checks for a manifest, so one of the two
@@ -138,49 +140,49 @@ def _require_pins(store: ObjectStore, key: SealKey, intent_id: str | None) -> No
     """
     intent = state.read_intent(store, *key.session)
     if intent is None:
-        raise _broken(key.backup_id, "its intent is gone")
+        raise _session_error(key.backup_id, "its intent is gone")
     if intent_id not in (None, intent.intent_id):
         cause = "its intent was lost, and written again after it had reused chunks"
-        raise _broken(key.backup_id, cause)
-    if state.has_tomb(store, *key.session):
-        raise _broken(key.backup_id, "it was deleted in the meantime")
+        raise _session_error(key.backup_id, cause)
+    if state.has_tombstone(store, *key.session):
+        raise _session_error(key.backup_id, "it was deleted in the meantime")
 
 
-def _manifest_body(key: SealKey, name: str, digest: str, body: bytes | None) -> bytes:
+def _verify_manifest(key: CommitKey, name: str, digest: str, body: bytes | None) -> bytes:
     """Return the manifest `body`. Raises SourceGone if it is missing, DataCorrupt if it does not match `digest`."""
     if body is None:
-        raise _broken(key.backup_id, "its manifest is gone")
+        raise _session_error(key.backup_id, "its manifest is gone")
     if object_digest(body) != digest:
         # This happens only where the store ignores If-None-Match: another attempt has written its manifest since.
         raise DataCorrupt(f"{name}: was overwritten while it was being committed; make a new backup")
     return body
 
 
-def _prove(store: ObjectStore, key: SealKey, digest: str) -> Seal:
+def _verify_commit(store: ObjectStore, key: CommitKey, digest: str) -> CommitRecord:
     """Return the stored commit record, after checking it, the manifest, and that there is no tombstone (W6)."""
-    found = state.read_seal(store, *key)
+    found = state.read_commit(store, *key)
     if found is None:
-        raise _broken(key.backup_id, "its commit record is gone")
+        raise _session_error(key.backup_id, "its commit record is gone")
     if not found.is_ok:
-        raise _broken(key.backup_id, "garbage collection has ended it")
+        raise _session_error(key.backup_id, "garbage collection has ended it")
     if found.seal.manifest_digest != digest:
-        raise DataCorrupt(f"{layout.seal(*key)}: commits manifest {found.seal.manifest_digest}, not {digest}")
+        raise DataCorrupt(f"{layout.commit_record(*key)}: commits manifest {found.seal.manifest_digest}, not {digest}")
     name = layout.manifest(*key)
-    body = redundancy.read(store, name, MAX_MANIFEST_BYTES, partial(_manifest_body, key, name, digest))
+    body = redundancy.read(store, name, MAX_MANIFEST_BYTES, partial(_verify_manifest, key, name, digest))
     if body is None:
-        raise _broken(key.backup_id, "its manifest is gone")
-    if state.has_tomb(store, *key.session):
-        raise _broken(key.backup_id, "it was deleted in the meantime")
+        raise _session_error(key.backup_id, "its manifest is gone")
+    if state.has_tombstone(store, *key.session):
+        raise _session_error(key.backup_id, "it was deleted in the meantime")
     return found.seal
 
 
-def _broken(backup_id: BackupId, cause: str) -> SourceGone:
+def _session_error(backup_id: BackupId, cause: str) -> SourceGone:
     return SourceGone(f"session {backup_id} of the bank has ended: {cause}; make a new backup", reason="SessionBroken")
 
 
-BEAT_NAME = "cinderbank-beat"
-BEAT_SECONDS = 60.0
-VERSIONED_BEAT_SECONDS = 3600.0
+HEARTBEAT_NAME = "cinderbank-beat"
+HEARTBEAT_SECONDS = 60.0
+VERSIONED_HEARTBEAT_SECONDS = 3600.0
 """The interval in a versioned bucket, which keeps every heartbeat. A session counts as dead only after a day."""
 
 
@@ -191,7 +193,7 @@ class HeartbeatWriter:
         self._store = store
         self._monotonic_seconds = monotonic_seconds
         self._lock = threading.Lock()
-        self._last: dict[str, float] = {}
+        self._written_at: dict[str, float] = {}
 
     def heartbeat(self, site: str, session: str) -> None:
         """Write the heartbeat of a session or reader, unless one was written within the heartbeat interval.
@@ -200,12 +202,12 @@ class HeartbeatWriter:
         store none is written, and no error is raised: running work must be able to finish there.
         """
         key, now = layout.heartbeat(site, session), self._monotonic_seconds()
-        pause_seconds = VERSIONED_BEAT_SECONDS if keeps_versions(self._store) else BEAT_SECONDS
+        pause_seconds = VERSIONED_HEARTBEAT_SECONDS if keeps_versions(self._store) else HEARTBEAT_SECONDS
         with self._lock:
-            recent = {k: at for k, at in self._last.items() if now - at < pause_seconds}
+            recent = {k: at for k, at in self._written_at.items() if now - at < pause_seconds}
             if key in recent:
                 return
         with suppress(StoreFull):
-            self._store.put(key, to_json({}, BEAT_NAME))
+            self._store.put(key, to_json({}, HEARTBEAT_NAME))
         with self._lock:
-            self._last = {**recent, key: now}
+            self._written_at = {**recent, key: now}

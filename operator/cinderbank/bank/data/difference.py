@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import chain, repeat
 
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.format.index import hole
+from cinderbank.bank.format.index import hole_entry
 
 
 def are_comparable(one: BackupReader, other: BackupReader) -> bool:
@@ -19,7 +19,7 @@ def bytes_to_fetch(reader: BackupReader, base: BackupReader) -> int | None:
         return None
     chunk_bytes = 0
     packs = set()
-    for new, old in zip(reader.entries(), chain(base.entries(), repeat(hole(0))), strict=False):
+    for new, old in zip(reader.entries(), chain(base.entries(), repeat(hole_entry(0))), strict=False):
         if new.is_hole or new.hash == old.hash:
             continue
         full, *patches = reader.manifest.objects(new)

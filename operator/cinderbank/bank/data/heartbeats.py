@@ -7,14 +7,14 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from cinderbank.bank.data.commit import BEAT_SECONDS
+from cinderbank.bank.data.commit import HEARTBEAT_SECONDS
 from cinderbank.errors import CinderbankError
 
 log = logging.getLogger(__name__)
 
 
 @contextmanager
-def heartbeats(write: Callable[[], None], every_seconds: float = BEAT_SECONDS) -> Iterator[None]:
+def send_heartbeats(write: Callable[[], None], every_seconds: float = HEARTBEAT_SECONDS) -> Iterator[None]:
     """Call `write` regularly while the block runs, also after a call has failed."""
     stopped = threading.Event()
 

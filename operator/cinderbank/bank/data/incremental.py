@@ -14,17 +14,17 @@ from dataclasses import dataclass, replace
 from itertools import groupby
 
 from cinderbank.bank import layout
-from cinderbank.bank.data.patching import merged_layers, patches_kept
+from cinderbank.bank.data.patching import count_kept_patches, layers_to_merge
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.data.writer import StoredChunk
 from cinderbank.bank.format.index import GROUP_CHUNKS, Entry, Geometry
 from cinderbank.bank.format.manifest import Manifest
 from cinderbank.bank.format.records import BaseRef
-from cinderbank.bank.layout import SealKey
+from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.metadata.damage_reports import Damage, known_damage
-from cinderbank.bank.metadata.inventory import read_rolls
+from cinderbank.bank.metadata.inventory import read_deletion_records
 from cinderbank.bank.metadata.keyring import BackupKeys, Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore
@@ -35,9 +35,9 @@ from cinderbank.ports.bank import BackupDescription
 log = logging.getLogger(__name__)
 
 
-CANDIDATES = 16
+MAX_BASE_CANDIDATES = 16
 """The maximum number of backups of a volume to try as a base, newest first, before a full backup is made."""
-UNREADABLE = redundancy.DAMAGE
+UNREADABLE_ERRORS = redundancy.DAMAGE_ERRORS
 """Errors that make a base unusable, so that its chunks are stored again. Outages are not among them."""
 
 
@@ -45,10 +45,10 @@ def choose_base(store: ObjectStore, site: str, volume_id: VolumeId) -> tuple[Bas
     """Return a tuple with the newest committed backup of this volume at this site that is not deleted, if any. Sends
     one LIST of the volume's backups, then three small reads for each candidate."""
     prefix = layout.backups_prefix(site, volume_id)
-    for backup_id in sorted(state.sessions_below(store, prefix), reverse=True)[:CANDIDATES]:
-        key = SealKey(site, backup_id, volume_id)
-        with suppress(*UNREADABLE):
-            if state.committed(store, *key) and state.has_manifest(store, key):
+    for backup_id in sorted(state.sessions_below(store, prefix), reverse=True)[:MAX_BASE_CANDIDATES]:
+        key = CommitKey(site, backup_id, volume_id)
+        with suppress(*UNREADABLE_ERRORS):
+            if state.read_live_commit(store, *key) and state.has_manifest(store, key):
                 return (BaseRef(*key),)
     return ()
 
@@ -58,15 +58,15 @@ def previous_backup(
 ) -> BackupDescription | None:
     """Describe the backup that `choose_base` would choose now. Return None if there is none, or it is unreadable."""
     for ref in choose_base(store, site, volume_id):
-        with suppress(*UNREADABLE):
-            manifest = state.open_manifest(store, SealKey(site, ref.backup_id, volume_id), keys)
+        with suppress(*UNREADABLE_ERRORS):
+            manifest = state.open_manifest(store, CommitKey(site, ref.backup_id, volume_id), keys)
             return None if manifest is None else manifest.description
     return None
 
 
 def open_base(
     store: ObjectStore, ref: BaseRef, volume_id: VolumeId, geometry: Geometry, keys: BackupKeys | None = None
-) -> Base | None:
+) -> BaseBackup | None:
     """Open the base of an incremental backup. The caller must have pinned it first, so that garbage collection cannot
     delete its chunks while we check them (rule W2 in docs/bank-format.md).
 
@@ -78,12 +78,12 @@ def open_base(
     if ref.volume_id not in (None, volume_id):
         return None
     try:
-        records = read_rolls(store, ref.site, volume_id)
+        records = read_deletion_records(store, ref.site, volume_id)
         if any(ref.backup_id in record.over for _, record in records):
             return None
-        key = SealKey(ref.site, ref.backup_id, volume_id)
+        key = CommitKey(ref.site, ref.backup_id, volume_id)
         manifest = state.open_manifest(store, key, None if keys is None else keys.ring)
-        if manifest is None or state.has_tomb(store, *key.session):
+        if manifest is None or state.has_tombstone(store, *key.session):
             return None
         # Hashes under different keys cannot be compared, and an encrypted backup must not reuse unencrypted chunks.
         required = geometry.chunk_bytes, None if keys is None else keys.hash_key_id
@@ -92,14 +92,14 @@ def open_base(
         reader = BackupReader(store, ref.site, manifest, None if keys is None else keys.ring)
         listing = ChunkListing(store)
         listing.prefetch(manifest.sessions)
-        return Base(reader, geometry, known_damage(store, frozenset(manifest.sessions)), listing)
-    except UNREADABLE as error:
+        return BaseBackup(reader, geometry, known_damage(store, frozenset(manifest.sessions)), listing)
+    except UNREADABLE_ERRORS as error:
         log.warning("backup %s cannot be the base of an incremental backup: %s", ref.backup_id, error.message)
         return None
 
 
 @dataclass(eq=False, repr=False)
-class Base:
+class BaseBackup:
     """A backup whose chunks a new one may reuse. Memory: one index part and a ChunkListing. Not thread-safe."""
 
     _reader: BackupReader
@@ -124,26 +124,26 @@ class Base:
     def lent(self) -> Iterator[StoredChunk | None]:
         """Yield, for chunk 0, 1, ..., the stored chunk that can be reused if its bytes are the same; None for holes,
         for lost chunks, and where the length of the chunk has changed."""
-        for _, group in groupby(self._each(), key=lambda each: each[0] // GROUP_CHUNKS):
+        for _, group in groupby(self._reusable_by_index(), key=lambda each: each[0] // GROUP_CHUNKS):
             chunks = [chunk for _, chunk in group]
-            merged = merged_layers(pack for each in chunks if each for pack in each.packs)
+            merged = layers_to_merge(pack for each in chunks if each for pack in each.packs)
             for each in chunks:
                 yield (
-                    replace(each, merges=len(each.packs) - patches_kept(each.packs, merged))
+                    replace(each, merges=len(each.packs) - count_kept_patches(each.packs, merged))
                     if each and merged
                     else each
                 )
 
-    def _each(self) -> Iterator[tuple[int, StoredChunk | None]]:
+    def _reusable_by_index(self) -> Iterator[tuple[int, StoredChunk | None]]:
         try:
             for entry in self._reader.entries():
                 if entry.index >= self._geometry.chunk_count:
                     return
-                yield entry.index, None if entry.is_hole else self._lent(entry)
-        except UNREADABLE as error:
+                yield entry.index, None if entry.is_hole else self._reusable_chunk(entry)
+        except UNREADABLE_ERRORS as error:
             self.unreadable = error
 
-    def _lent(self, entry: Entry) -> StoredChunk | None:
+    def _reusable_chunk(self, entry: Entry) -> StoredChunk | None:
         if self._geometry.chunk_length(entry.index) != self._reader.geometry.chunk_length(entry.index):
             return None
         same_block_size = self._geometry.block_bytes == self._reader.geometry.block_bytes

@@ -13,36 +13,36 @@ from dataclasses import replace
 
 import numpy as np
 
-from cinderbank.bank.format.block_hashes import BLOCK_HASH_BYTES, Row, hash_blocks
+from cinderbank.bank.format.block_hashes import BLOCK_HASH_BYTES, BlockHashes, hash_blocks
 from cinderbank.bank.format.chunk import HASH_BYTES, Envelope
-from cinderbank.bank.format.index import MOST_PATCHES, MOST_WIDE_PART_ENTRIES, Geometry, StoredObject
+from cinderbank.bank.format.index import MAX_PATCHES, MAX_WIDE_PART_ENTRIES, Geometry, StoredObject
 from cinderbank.bank.format.patch import Patch, make_patch
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.store.interface import Buffer
 
 BLOCK_BYTES = 8 << 10
 """PostgreSQL's page size. Smaller blocks double the hashes; larger ones store three times as much of a database."""
-PATCHED_FROM_BYTES = 1 << 20
+MIN_PATCHED_CHUNK_BYTES = 1 << 20
 """The smallest chunk size that a BackupBank offers."""
-LARGEST_PACK_BYTES = 8 << 20
-MERGED_BELOW = 0.3
+MAX_PACK_BYTES = 8 << 20
+MAX_MERGED_SHARE = 0.3
 """A layer is merged if it has at most this share of the size of all newer ones."""
 
 
 def geometry_for(geometry: Geometry, *, has_patches: bool, block_bytes: int = 0) -> Geometry:
     """Return the geometry of a new backup. For a copy, `block_bytes` is the block size of the original."""
-    by_default = BLOCK_BYTES if geometry.chunk_bytes >= PATCHED_FROM_BYTES else 0
+    by_default = BLOCK_BYTES if geometry.chunk_bytes >= MIN_PATCHED_CHUNK_BYTES else 0
     block_bytes = (block_bytes or geometry.block_bytes or by_default) if has_patches else 0
-    entries = min(geometry.part_entries, MOST_WIDE_PART_ENTRIES) if block_bytes else geometry.part_entries
+    entries = min(geometry.part_entries, MAX_WIDE_PART_ENTRIES) if block_bytes else geometry.part_entries
     return replace(geometry, block_bytes=block_bytes, part_entries=entries)
 
 
-def pack_bytes(chunk_bytes: int) -> int:
+def max_pack_bytes(chunk_bytes: int) -> int:
     """Return how many bytes of patches fit into a pack. A single patch may be larger, up to half a chunk."""
-    return min(chunk_bytes, LARGEST_PACK_BYTES) - HASH_BYTES
+    return min(chunk_bytes, MAX_PACK_BYTES) - HASH_BYTES
 
 
-def merged_layers(packs: Iterable[StoredObject]) -> set[SessionRef]:
+def layers_to_merge(packs: Iterable[StoredObject]) -> set[SessionRef]:
     """Return the layers that a new backup merges into its own, given the packs of one group of its base.
 
     A full group merges at least two, so that it has a free layer again and an unchanged volume merges only once.
@@ -50,27 +50,29 @@ def merged_layers(packs: Iterable[StoredObject]) -> set[SessionRef]:
     sizes: Counter[SessionRef] = Counter()
     for each in set(packs):
         sizes[each.ref.session] += each.stored_bytes
-    if len(sizes) < MOST_PATCHES:
+    if len(sizes) < MAX_PATCHES:
         return set()
-    layers, last = sorted(sizes), MOST_PATCHES - 2
+    layers, last = sorted(sizes), MAX_PATCHES - 2
     small = (
-        at for at in range(last) if sizes[layers[at]] <= MERGED_BELOW * sum(map(sizes.__getitem__, layers[at + 1 :]))
+        at
+        for at in range(last)
+        if sizes[layers[at]] <= MAX_MERGED_SHARE * sum(map(sizes.__getitem__, layers[at + 1 :]))
     )
     return set(layers[next(small, last) :])
 
 
-def patches_kept(packs: Sequence[StoredObject], merged: Set[SessionRef]) -> int:
+def count_kept_patches(packs: Sequence[StoredObject], merged: Set[SessionRef]) -> int:
     """Return the number of a chunk's patches that come before the first merged one."""
     return next((at for at, each in enumerate(packs) if each.ref.session in merged), len(packs))
 
 
 def patch_for(
-    envelope: Envelope, index: int, digest: bytes, padded: Buffer, old: Row, below: Sequence[StoredObject]
-) -> tuple[Patch, Row] | None:
+    envelope: Envelope, index: int, digest: bytes, padded: Buffer, old: BlockHashes, below: Sequence[StoredObject]
+) -> tuple[Patch, BlockHashes] | None:
     """Return a patch for the changed chunk `padded` and its new block hashes, or None to store the chunk in full. `old`
     has the block hashes of the base's chunk. `below` is its full object, then the packs of its kept patches."""
     kept, count = len(below) - 1, len(old.layers)
-    if kept >= MOST_PATCHES:
+    if kept >= MAX_PATCHES:
         return None
     hashes = hash_blocks(old.key, padded, len(padded) // count)
     before, now = (np.frombuffer(each, np.uint8).reshape(count, BLOCK_HASH_BYTES) for each in (old.hashes, hashes))
@@ -83,4 +85,4 @@ def patch_for(
     sizes = (*old.patch_bytes[:kept], patch.stored_bytes)
     if 2 * sum(sizes) > below[0].stored_bytes:
         return None
-    return patch, Row(old.key, hashes, np.where(mask, np.uint8(kept + 1), layers).tobytes(), sizes)
+    return patch, BlockHashes(old.key, hashes, np.where(mask, np.uint8(kept + 1), layers).tobytes(), sizes)

@@ -19,13 +19,13 @@ from cinderbank.bank.format.chunk import Envelope, may_be_chunk
 from cinderbank.bank.format.index import ContentSummary, Entry, StoredObject, allocation_column, allocation_map
 from cinderbank.bank.format.index_parts import read_part_body
 from cinderbank.bank.format.manifest import Manifest
-from cinderbank.bank.format.patch import Below, Patch, decode_pack, patched
-from cinderbank.bank.format.records import LockClaim
+from cinderbank.bank.format.patch import Patch, PatchBase, apply_patches, decode_pack
+from cinderbank.bank.format.records import DeclaredLock
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.metadata.keyring import BackupKeys, Keyring, keys_of_backup
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.concurrency import most_chunks
+from cinderbank.bank.store.concurrency import max_chunks_in_memory
 from cinderbank.bank.store.interface import (
     ARCHIVED_REASON,
     Buffer,
@@ -34,18 +34,18 @@ from cinderbank.bank.store.interface import (
     OutOfTime,
     first_versions,
 )
-from cinderbank.bank.store.parallel import ChunkPool, lines_of
+from cinderbank.bank.store.parallel import ChunkPool, limiters_of
 from cinderbank.errors import DataCorrupt, InvalidSpec, Permanent, SourceGone, Unsupported
-from cinderbank.facts import BackupId, ChunksFound, VolumeId
-from cinderbank.ports.cloud import Secret
+from cinderbank.facts import BackupId, ChunkPresence, VolumeId
+from cinderbank.ports.cloud import KeyManagerSecret
 
-MAX_LOOKED = 1_000_000
+MAX_CHECKED_CHUNKS = 1_000_000
 """Includes holes. It covers 4 TiB in chunks of 4 MiB, with about 1000 LISTs for each session that the backup uses."""
-DECODING_BYTES = 16 << 20
+MAX_DECODING_BYTES = 16 << 20
 """The total size of the chunks that are decoded at once. Each needs two more buffers of its size meanwhile."""
 
 
-def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None) -> ChunksFound:
+def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None) -> ChunkPresence:
     """Check whether the chunks of a backup exist and can be read. A chunk that a check found damaged counts as missing.
     Stops early at a chunk that is archived or lacks its key, at `MAX_CHECKED_CHUNKS`, or when a TimedStore runs out of
     time. Raises what BackupReader.open and the store raise."""
@@ -56,7 +56,7 @@ def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyrin
         damage = damage_reports.known_damage(store, reader.manifest.sessions, skips_unreadable=True)
         listing.prefetch(reader.manifest.sessions)
         for entry in reader.entries():
-            if checked == MAX_LOOKED:
+            if checked == MAX_CHECKED_CHUNKS:
                 break
             if entry.is_hole:
                 checked += 1
@@ -83,11 +83,11 @@ def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyrin
                 except DataCorrupt:
                     missing += 1
     except DataCorrupt as error:
-        found = ChunksFound(total, checked, missing, error.message)
+        found = ChunkPresence(total, checked, missing, error.message)
         return replace(found, problem_reason=error.reason) if error.reason == ARCHIVED_REASON else found
     except OutOfTime:
         pass
-    return ChunksFound(total, checked, missing)
+    return ChunkPresence(total, checked, missing)
 
 
 class BackupReader:
@@ -99,14 +99,14 @@ class BackupReader:
         self._site = site
         self._read_ahead: dict[int, tuple[Buffer, str]] = {}
         self.manifest = manifest
-        self.lock: LockClaim | None = None
+        self.lock: DeclaredLock | None = None
         """The Object Lock that the commit record declares. Set only by `open` and `of_seal`."""
         self.geometry = manifest.geometry
         self._packs = PackCache(self.geometry.chunk_bytes)
-        self.lines = lines_of(store)
+        self.lines = limiters_of(store)
         originals = first_versions(store)
-        self._of_originals = None if originals is None else BackupReader(originals, site, manifest, keys)
-        self._decoders = max(1, min(os.cpu_count() or 1, DECODING_BYTES // self.geometry.chunk_bytes))
+        self._originals_reader = None if originals is None else BackupReader(originals, site, manifest, keys)
+        self._decoders = max(1, min(os.cpu_count() or 1, MAX_DECODING_BYTES // self.geometry.chunk_bytes))
         self._envelopes: SimpleQueue[Envelope | None] = SimpleQueue()
         for _ in range(self._decoders):
             self._envelopes.put(None)
@@ -122,18 +122,18 @@ class BackupReader:
     ) -> BackupReader:
         """Open a backup; `volume_id` saves a LIST when it is known. Raises SourceGone (BackupNotFound) when the backup
         is not committed or was deleted, DataCorrupt, InvalidSpec (BankKeyMissing, BankKeyWrong, BankPlainBackup)."""
-        return cls.of_seal(store, site, backup_id, state.committed(store, site, backup_id, volume_id), keys)
+        return cls.of_seal(store, site, backup_id, state.read_live_commit(store, site, backup_id, volume_id), keys)
 
     @classmethod
     def of_seal(
-        cls, store: ObjectStore, site: str, backup_id: BackupId, sealed: state.Sealed | None, keys: Keyring | None
+        cls, store: ObjectStore, site: str, backup_id: BackupId, sealed: state.StoredCommit | None, keys: Keyring | None
     ) -> BackupReader:
-        """Open a backup by its commit record `sealed`, the result of `state.committed`. Raises as `open` does."""
+        """Open a backup by its commit record `sealed`, the result of `state.read_live_commit`. Raises as `open` does."""
         if sealed is None:
             raise SourceGone(
                 f"the bank at {store.where()} holds no backup {backup_id} of site {site}", reason="BackupNotFound"
             )
-        reader = cls(store, site, state.sealed_manifest(store, sealed, keys), keys)
+        reader = cls(store, site, state.read_committed_manifest(store, sealed, keys), keys)
         reader.lock = sealed.seal.lock
         return reader
 
@@ -142,7 +142,7 @@ class BackupReader:
         """The keys of this backup; None when it is not encrypted."""
         return self._keys
 
-    def escrowed_key(self) -> Secret:
+    def escrowed_key(self) -> KeyManagerSecret:
         """Return the key of the encrypted volume. Raises SourceGone (EncryptionKeyNotFound)."""
         description, escrow = self.manifest.description, self.manifest.escrow
         if escrow is None:
@@ -161,9 +161,9 @@ class BackupReader:
         chunk_bytes = self.geometry.chunk_bytes
         reserved_bytes += 2 * self._decoders * chunk_bytes
         if not self.geometry.block_bytes or len(self.manifest.sessions) == 1:
-            return most_chunks(chunk_bytes, reserved_bytes)
+            return max_chunks_in_memory(chunk_bytes, reserved_bytes)
         # Chunks in flight keep packs that the cache has dropped.
-        return most_chunks(chunk_bytes * 5 // 4, reserved_bytes + self._packs.most_bytes)
+        return max_chunks_in_memory(chunk_bytes * 5 // 4, reserved_bytes + self._packs.most_bytes)
 
     def flight(self, least: int, reserved_bytes: int = 0) -> ChunkPool:
         """Return a pool for calls of `read_chunk`. `least` chunks in flight suffice with a nearby object store."""
@@ -181,10 +181,10 @@ class BackupReader:
             body, key = self.part_body(number)
             summary.add(body)
             if number + 1 == len(self.manifest.parts):
-                self._compare(summary)
+                self._verify_content_hash(summary)
             yield from index.read_part(body, self.geometry, number, len(self.manifest.sessions), key)
 
-    def _compare(self, summary: ContentSummary) -> None:
+    def _verify_content_hash(self, summary: ContentSummary) -> None:
         description = self.manifest.description
         found = summary.content_hash(), summary.data_bytes()
         if found != (description.content_hash, description.data_bytes):
@@ -226,7 +226,7 @@ class BackupReader:
     def read_ahead(self, most_bytes: int) -> None:
         """Prefetch the index if it is a single part of at most `most_bytes`. Raises only on an outage."""
         if len(self.manifest.parts) == 1 and self.geometry.chunk_count * self.geometry.entry_bytes <= most_bytes:
-            with suppress(*redundancy.DAMAGE):  # the next read of the index raises the error again
+            with suppress(*redundancy.DAMAGE_ERRORS):  # the next read of the index raises the error again
                 self._read_ahead[0] = self.part_body(0)
 
     def part_body(self, number: int) -> tuple[Buffer, str]:
@@ -239,57 +239,59 @@ class BackupReader:
         try:
             return read_part_body(self._store, key, entries, ref, self._keys, self.geometry.entry_bytes), key
         except DataCorrupt:
-            if self._of_originals is None:
+            if self._originals_reader is None:
                 raise
-        return self._of_originals.part_body(number)
+        return self._originals_reader.part_body(number)
 
     def read_chunk(self, entry: Entry) -> Buffer:
         """Return the verified bytes of a chunk that is not a hole. Thread-safe. Raises DataCorrupt."""
         try:
             return self._read_chunk(entry)
         except DataCorrupt:
-            if self._of_originals is None:
+            if self._originals_reader is None:
                 raise
-        return self._of_originals.read_chunk(entry)
+        return self._originals_reader.read_chunk(entry)
 
     def _read_chunk(self, entry: Entry) -> Buffer:
         full, *packs = self.manifest.objects(entry)
         key, length = full.key, self.geometry.chunk_length(entry.index)
         with self._packs.fetching(packs, self._fetch_pack) as fetched:
             body = self._store.get(key, chunk.max_object_bytes(length))
-        patches = self._patches_in(entry, packs, fetched)
+        patches = self._extract_patches(entry, packs, fetched)
         del fetched
         if body is None:
-            raise self._corrupt(entry, f"{key} is missing")
-        with self._decoding() as envelope:
-            with self._naming(entry):
+            raise self._chunk_error(entry, f"{key} is missing")
+        with self._acquire_decoder() as envelope:
+            with self._name_chunk_in_errors(entry):
                 plain = envelope.decode(body, length, key)
                 del body
                 if patches:
                     key = f"{key} with its {len(patches)} patches"
-                    plain = patched(envelope, plain, patches, key)
+                    plain = apply_patches(envelope, plain, patches, key)
             if envelope.digest(plain) != entry.hash:
-                raise self._corrupt(entry, f"{key} does not have the hash that the index states")
+                raise self._chunk_error(entry, f"{key} does not have the hash that the index states")
         missing = self.geometry.chunk_bytes - len(plain)
         padded = b"".join((plain, bytes(missing))) if missing else plain
         # A qcow2 image leaves out what the bitmap marks as zeros, and the chunk's hash does not cover the bitmap.
         if entry.allocation.bit_count() < index.ALLOCATION_BITS and allocation_map(padded) & ~entry.allocation:
-            raise self._corrupt(entry, f"{key} holds data where the index says zeros")
+            raise self._chunk_error(entry, f"{key} holds data where the index says zeros")
         return plain
 
     def read_patches(self, entry: Entry, packs: Sequence[StoredObject]) -> list[Patch]:
         """Return a chunk's patches from `packs`, each checked against the entry. Thread-safe. Raises DataCorrupt."""
         try:
-            return self._patches_in(entry, packs, self._packs.fetched(packs, self._fetch_pack))
+            return self._extract_patches(entry, packs, self._packs.fetched(packs, self._fetch_pack))
         except DataCorrupt:
-            if self._of_originals is None:
+            if self._originals_reader is None:
                 raise
-        return self._of_originals.read_patches(entry, packs)
+        return self._originals_reader.read_patches(entry, packs)
 
-    def _patches_in(self, entry: Entry, packs: Sequence[StoredObject], futures: Sequence[Future[Pack]]) -> list[Patch]:
+    def _extract_patches(
+        self, entry: Entry, packs: Sequence[StoredObject], futures: Sequence[Future[Pack]]
+    ) -> list[Patch]:
         patches, objects = [], self.manifest.objects(entry)
         for pack, fetched in zip(packs, futures, strict=True):
-            with self._naming(entry):
+            with self._name_chunk_in_errors(entry):
                 if isinstance(error := fetched.exception(), Permanent):
                     # Raise a copy: the cached error's traceback would keep the bytes of all its chunks in memory.
                     raise type(error)(error.message, reason=error.reason)
@@ -297,7 +299,7 @@ class BackupReader:
                 is_last = pack == objects[-1]
                 if (
                     patch is None
-                    or patch.below != tuple(map(Below.of, below))
+                    or patch.below != tuple(map(PatchBase.of, below))
                     or (is_last and patch.hash != entry.hash)
                 ):
                     raise DataCorrupt(f"{pack.key} does not have the patch that the index names")
@@ -308,11 +310,11 @@ class BackupReader:
         body = self._store.get(pack.key, chunk.max_object_bytes(self.geometry.chunk_bytes))
         if body is None:
             raise DataCorrupt(f"{pack.key} is missing")
-        with self._decoding() as envelope:
+        with self._acquire_decoder() as envelope:
             return decode_pack(envelope, body, self.geometry.chunk_bytes, pack.key)
 
     @contextmanager
-    def _decoding(self) -> Iterator[Envelope]:
+    def _acquire_decoder(self) -> Iterator[Envelope]:
         """Wait for a free decoder and yield it. This limits memory when many responses arrive at once."""
         envelope = self._envelopes.get()
         try:
@@ -321,16 +323,16 @@ class BackupReader:
             self._envelopes.put(envelope)
 
     @contextmanager
-    def _naming(self, entry: Entry) -> Iterator[None]:
+    def _name_chunk_in_errors(self, entry: Entry) -> Iterator[None]:
         """Add backup, chunk and byte range to errors, except for a missing key or an archived object."""
         try:
             yield
         except (DataCorrupt, Unsupported) as error:
             if error.reason == ARCHIVED_REASON:
                 raise
-            raise self._corrupt(entry, error.message) from error
+            raise self._chunk_error(entry, error.message) from error
 
-    def _corrupt(self, entry: Entry, problem: str) -> DataCorrupt:
+    def _chunk_error(self, entry: Entry, problem: str) -> DataCorrupt:
         return DataCorrupt(
             f"backup {self.manifest.description.backup_id}: chunk {entry.index} "
             f"(bytes {self.geometry.byte_range(entry.index)}) cannot be restored: {problem}"

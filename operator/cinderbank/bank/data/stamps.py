@@ -15,7 +15,7 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.chunk import Envelope, EnvelopeKeys, digest, max_object_bytes
 from cinderbank.bank.format.index import Entry, Geometry
 from cinderbank.bank.format.manifest import PartRef
-from cinderbank.bank.layout import SealKey
+from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.errors import DataCorrupt
@@ -23,7 +23,7 @@ from cinderbank.errors import DataCorrupt
 log = logging.getLogger(__name__)
 
 STAMP_BYTES = 12
-HOLE = bytes(STAMP_BYTES)
+HOLE_STAMP = bytes(STAMP_BYTES)
 """The stamp of a chunk for which the storage system has no data."""
 
 
@@ -35,7 +35,7 @@ class StampWriter:
     """Stores the stamps of one attempt. Memory: one part."""
 
     def __init__(
-        self, store: ObjectStore, backup: SealKey, attempt: int, geometry: Geometry, keys: EnvelopeKeys | None
+        self, store: ObjectStore, backup: CommitKey, attempt: int, geometry: Geometry, keys: EnvelopeKeys | None
     ) -> None:
         self._store, self._backup, self._attempt, self._geometry, self._keys = store, backup, attempt, geometry, keys
         self._pending = bytearray()
@@ -55,12 +55,12 @@ class StampWriter:
 def stamped_entries(store: ObjectStore, reader: BackupReader) -> Iterator[tuple[bytes, Entry]]:
     """Yield the stamp and index entry of each chunk in order, up to the first lost one. Raises on an outage."""
     try:
-        yield from zip(_stamps(store, reader), reader.entries(), strict=False)
-    except redundancy.DAMAGE as error:
+        yield from zip(_read_stamps(store, reader), reader.entries(), strict=False)
+    except redundancy.DAMAGE_ERRORS as error:
         log.warning("unchanged data is read again, because the previous backup lacks stamps: %s", error.message)
 
 
-def _stamps(store: ObjectStore, reader: BackupReader) -> Iterator[bytes]:
+def _read_stamps(store: ObjectStore, reader: BackupReader) -> Iterator[bytes]:
     manifest, envelope = reader.manifest, Envelope(reader.keys)
     for number, part in enumerate(manifest.stamps.parts if manifest.stamps else ()):
         key = layout.stamps(*manifest.key, part.attempt, number)

@@ -31,28 +31,28 @@ from cinderbank.bank.format.index import (
     ContentSummary,
     Entry,
     Geometry,
-    Named,
+    IndexedObject,
     PartBuilder,
     StoredObject,
-    own_places,
+    index_part_kind,
+    own_object_numbers,
     pack_entry,
-    part_holds,
     read_part,
     unpack_entry,
 )
 from cinderbank.bank.format.index_parts import read_part_body
 from cinderbank.bank.format.manifest import MAX_SESSIONS, EscrowedKey, Manifest, PartRef, SourceHash, StampsRef
-from cinderbank.bank.format.records import Fields, canonical, to_json
+from cinderbank.bank.format.records import Fields, canonical_json, to_json
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.object_lock.locks import AttemptLocks
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import BATCH_KEYS, Body, Buffer, ObjectStore, batched, body_bytes
+from cinderbank.bank.store.interface import MAX_DELETE_KEYS, Body, Buffer, ObjectStore, batched, body_bytes
 from cinderbank.errors import BrokenInvariant, DataCorrupt, SourceGone
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.bank import BackupDescription
 
-Noted = Callable[[Entry], None]
+OnChunkStored = Callable[[Entry], None]
 """Called with the entry of every chunk that this attempt has stored."""
 
 
@@ -112,7 +112,7 @@ class BackupWriter:
     _attempt: int
     geometry: Geometry
     keys: EnvelopeKeys | None = None
-    _noted: Noted = lambda entry: None
+    _noted: OnChunkStored = lambda entry: None
     locks: AttemptLocks | None = None
     """If set, `_store` must be `locks.writing`."""
 
@@ -125,7 +125,7 @@ class BackupWriter:
         self._earlier_parts: dict[int, list[int]] = {}
         """The earlier attempts that have stored each index part."""
         if self._attempt > 1:
-            for number, part in _listed(self._store, layout.index_prefix(*self.session, self._volume_id)):
+            for number, part in _list_objects(self._store, layout.index_prefix(*self.session, self._volume_id)):
                 if number != self._attempt:
                     self._earlier_parts.setdefault(part, []).append(number)
 
@@ -154,7 +154,7 @@ class BackupWriter:
 
     def note_patch(self, index: int, identity: bytes, allocation: int, pack: StoredObject) -> None:
         """Record in the journal that `pack` holds a patch whose header has the hash `identity`."""
-        ref = Named(0, self._attempt, pack.number, pack.stored_bytes)
+        ref = IndexedObject(0, self._attempt, pack.number, pack.stored_bytes)
         self._noted(Entry(index, identity, allocation, 0, 0, self._attempt, (ref,)))
 
     def put_holes(self, first: int, count: int = 1) -> None:
@@ -164,7 +164,7 @@ class BackupWriter:
             rest_of_part = self.geometry.part_entries - first % self.geometry.part_entries
             with self._lock:
                 complete = self._builder.add_holes(first, min(rest_of_part, end - first))
-            self._completed(complete)
+            self._store_index_part(complete)
             first += rest_of_part
 
     def reuse(self, known: StoredChunk, allocation: int) -> bool:
@@ -181,9 +181,9 @@ class BackupWriter:
     def makes_room(self, known: StoredChunk) -> bool:
         """Add the sessions that this chunk needs to the manifest. Returns False, and adds none, if they do not fit."""
         with self._lock:
-            return self._has_room(known.session, *(each.ref.session for each in known.packs))
+            return self._try_add_sessions(known.session, *(each.ref.session for each in known.packs))
 
-    def _has_room(self, *sessions: SessionRef) -> bool:
+    def _try_add_sessions(self, *sessions: SessionRef) -> bool:
         new = [each for each in dict.fromkeys(sessions) if each not in self._sessions]
         if len(self._sessions) + len(new) > MAX_SESSIONS:
             return False
@@ -194,20 +194,20 @@ class BackupWriter:
     def add(self, known: StoredChunk) -> None:
         """Add the index entry of a chunk of this session, or of one for which `makes_room` was true."""
         with self._lock:
-            hashes = known.hashes if known.hashes and self._has_room(known.hashes.ref.session) else None
+            hashes = known.hashes if known.hashes and self._try_add_sessions(known.hashes.ref.session) else None
             entry = replace(
                 known.entry,
                 session=self._sessions[known.session],
-                packs=tuple(map(self._named, known.packs)),
-                hashes=self._named(hashes) if hashes else None,
+                packs=tuple(map(self._object_ref, known.packs)),
+                hashes=self._object_ref(hashes) if hashes else None,
             )
             complete = self._builder.add(entry)
-        self._completed(complete)
+        self._store_index_part(complete)
 
-    def _named(self, stored: StoredObject) -> Named:
-        return Named(self._sessions[stored.ref.session], stored.ref.attempt, stored.number, stored.stored_bytes)
+    def _object_ref(self, stored: StoredObject) -> IndexedObject:
+        return IndexedObject(self._sessions[stored.ref.session], stored.ref.attempt, stored.number, stored.stored_bytes)
 
-    def _completed(self, complete: tuple[int, bytes] | None) -> None:
+    def _store_index_part(self, complete: tuple[int, bytes] | None) -> None:
         """Store and lock a completed index part (number, bytes), if any. Reuse an equal one of an earlier attempt."""
         if complete is None:
             return
@@ -218,7 +218,7 @@ class BackupWriter:
         entries, width = self.geometry.part_length(number), self.geometry.entry_bytes
         for attempt in self._earlier_parts.get(number, ()):
             ref = PartRef(attempt, digest)
-            with suppress(*redundancy.DAMAGE):  # a different or damaged part is stored again
+            with suppress(*redundancy.DAMAGE_ERRORS):  # a different or damaged part is stored again
                 read_part_body(self._store, self._part_key(attempt, number), entries, ref, self.keys, width)
                 break
         else:
@@ -229,7 +229,7 @@ class BackupWriter:
                 sessions = tuple(self._sessions)
             self.locks.lock_part(read_part(plain, self.geometry, number, len(sessions), "index"), sessions)
         if is_new:
-            redundancy.put(self._store, key, envelope.encode(plain, key, part_holds(width)))
+            redundancy.put(self._store, key, envelope.encode(plain, key, index_part_kind(width)))
         with self._lock:
             self._parts[number] = ref
 
@@ -256,7 +256,7 @@ class BackupWriter:
         if len(self._parts) != self.geometry.part_count:
             raise BrokenInvariant(f"{len(self._parts)} of {self.geometry.part_count} index parts are complete")
         parts = tuple(ref for _, ref in sorted(self._parts.items()))
-        summary = self._read_back(parts)
+        summary = self._verify_stored_index(parts)
         description = replace(description, content_hash=summary.content_hash(), data_bytes=summary.data_bytes())
         manifest = Manifest(
             description,
@@ -278,7 +278,7 @@ class BackupWriter:
         if self.keys is not None:
             body = Envelope(self.keys).encode(body, key)
         # Where the store ignores If-None-Match, a late attempt would overwrite the committed manifest.
-        self._require_open()
+        self._require_intent()
         stored = self._store.put(key, body, if_absent=True)
         found = self._store.get(key, manifests.MAX_MANIFEST_BYTES)
         if found is None:
@@ -291,20 +291,20 @@ class BackupWriter:
             raise DataCorrupt(f"{key} exists, and describes different content than this attempt read")
         return earlier
 
-    def _read_back(self, parts: Sequence[PartRef]) -> ContentSummary:
+    def _verify_stored_index(self, parts: Sequence[PartRef]) -> ContentSummary:
         """Compute the summary of the stored index, and check that every chunk exists: an attempt relies on the journals
         of earlier ones, and the bucket may have been emptied since. Memory: 4 bytes for each chunk. Sends one request
         for 1000 chunks."""
         summary = ContentSummary(self.geometry)
         stored: dict[int, array[int]] = {}
-        for attempt, chunk_number in _listed(self._store, layout.session_chunks_prefix(*self.session)):
+        for attempt, chunk_number in _list_objects(self._store, layout.session_chunks_prefix(*self.session)):
             stored.setdefault(attempt, array("I")).append(chunk_number)
         try:
             for number, ref in enumerate(parts):
                 key, entries = (self._part_key(ref.attempt, number), self.geometry.part_length(number))
                 body = read_part_body(self._store, key, entries, ref, self.keys, self.geometry.entry_bytes)
                 summary.add(body)
-                for attempt, numbers in own_places(body, self.geometry.entry_bytes):
+                for attempt, numbers in own_object_numbers(body, self.geometry.entry_bytes):
                     present = np.frombuffer(stored.get(attempt, array("I")), np.uint32)
                     lost = np.setdiff1d(numbers, present, assume_unique=True)
                     if len(lost):
@@ -313,11 +313,11 @@ class BackupWriter:
                             f" more ({len(lost)} chunks are lost); make a new backup"
                         )
         except DataCorrupt:
-            self._require_open()
+            self._require_intent()
             raise
         return summary
 
-    def _require_open(self) -> None:
+    def _require_intent(self) -> None:
         key = layout.intent(*self.session)
         if self._store.head(key) is None:
             raise SourceGone(
@@ -325,7 +325,7 @@ class BackupWriter:
             )
 
 
-def _listed(store: ObjectStore, prefix: str) -> Iterator[tuple[int, int]]:
+def _list_objects(store: ObjectStore, prefix: str) -> Iterator[tuple[int, int]]:
     """Yield the attempt and number of each object below this prefix of a session, in order."""
     for row in store.list_keys(prefix):
         if (place := layout.parse_session_object(prefix, row.key)) is not None:
@@ -346,7 +346,7 @@ JOURNAL_HEADER_BYTES = 4096
 JOURNAL_ENTRIES = 1024
 JOURNAL_BYTES = JOURNAL_HEADER_BYTES + JOURNAL_ENTRIES * ENTRY_BYTES
 JOURNAL_SECONDS = 60.0
-OPEN_AT_MOST = 32
+MAX_OPEN_JOURNAL_OBJECTS = 32
 """The maximum number of journal objects (68 KiB each) that are used for the same chunk; attempts can overlap."""
 
 
@@ -365,7 +365,7 @@ class SourceIdentity:
     """Id of the key that the chunk hashes are keyed by; None without encryption."""
 
     def digest(self) -> str:
-        return hashlib.sha256(canonical(asdict(self))).hexdigest()
+        return hashlib.sha256(canonical_json(asdict(self))).hexdigest()
 
 
 @dataclass(eq=False, repr=False)
@@ -387,18 +387,18 @@ class Journal:
             raise BrokenInvariant(f"{self.most_entries} entries do not fit a journal object")
         self._lock = threading.Lock()
         self._entries: list[Entry] = []
-        self._told_at = self.clock()
+        self._written_at = self.clock()
 
     def note(self, entry: Entry) -> None:
         """Record that this attempt has stored a chunk; once for each, in any order. Writes a journal object after 1024
         entries, or with the first entry after 60 s. Raises what the store does."""
         with self._lock:
             self._entries.append(entry)
-            is_due = self.clock() - self._told_at >= JOURNAL_SECONDS
+            is_due = self.clock() - self._written_at >= JOURNAL_SECONDS
             if len(self._entries) < self.most_entries and not is_due:
                 return
             entries, self._entries = sorted(self._entries, key=lambda each: each.index), []
-            self._told_at = self.clock()
+            self._written_at = self.clock()
         fields = {"source": self._source.digest(), "entries": len(entries)}
         width = self.entry_bytes
         packed = b"".join(pack_entry(each, width) for each in entries).ljust(JOURNAL_ENTRIES * width, b"\0")
@@ -408,7 +408,7 @@ class Journal:
 
 
 @dataclass(eq=False, repr=False)
-class Resumption:
+class JournalReader:
     """Finds the chunks that earlier attempts of a session have stored, in ascending order. Not thread-safe. Memory: one
     number for each journal object, and the entries of the few that cover the current chunk."""
 
@@ -422,35 +422,37 @@ class Resumption:
     def __post_init__(self) -> None:
         """List the journal objects. A first attempt has nothing to resume, and sends no request."""
         self._envelope = Envelope(self._keys)
-        self._ahead: dict[int, list[StoredChunk]] = {}
+        self._loaded: dict[int, list[StoredChunk]] = {}
         """Entries that were read and not returned yet, by chunk number."""
-        self._ends: list[int] = []
+        self._last_indexes: list[int] = []
         """The last chunk number of each journal object in use."""
-        listed = _listed(self._store, layout.journal_prefix(*self._session)) if self._attempt > 1 else ()
+        listed = _list_objects(self._store, layout.journal_prefix(*self._session)) if self._attempt > 1 else ()
         # In descending order, so that the next one is popped from the end.
-        self._coming = sorted(((first, number) for number, first in listed if number != self._attempt), reverse=True)
+        self._unread_objects = sorted(
+            ((first, number) for number, first in listed if number != self._attempt), reverse=True
+        )
         self.ignored = 0
         """The number of journal objects that were damaged, of a newer version, or of another source."""
 
     def at(self, index: int) -> list[StoredChunk]:
         """Return the stored chunks that can replace chunk `index` if their bytes are equal; usually none or one. A
         result with a pack represents a patch (`BackupWriter.note_patch`)."""
-        while self._coming and self._coming[-1][0] <= index:
-            self._ahead = {number: each for number, each in self._ahead.items() if number >= index}
-            first, attempt = self._coming.pop()
+        while self._unread_objects and self._unread_objects[-1][0] <= index:
+            self._loaded = {number: each for number, each in self._loaded.items() if number >= index}
+            first, attempt = self._unread_objects.pop()
             try:
-                entries = self._read(first, attempt)
-            except redundancy.DAMAGE:
+                entries = self._read_entries(first, attempt)
+            except redundancy.DAMAGE_ERRORS:
                 self.ignored += 1
                 continue
-            self._ends = [last for last in self._ends if last >= index]
-            if len(self._ends) < OPEN_AT_MOST:
-                self._ends.append(entries[-1].index)
+            self._last_indexes = [last for last in self._last_indexes if last >= index]
+            if len(self._last_indexes) < MAX_OPEN_JOURNAL_OBJECTS:
+                self._last_indexes.append(entries[-1].index)
                 for entry in entries:
                     packs = tuple(StoredObject(AttemptRef(*self._session, attempt), *it[2:]) for it in entry.packs)
                     stored = StoredChunk(self._session, entry, packs)
-                    self._ahead.setdefault(entry.index, []).append(stored)
-        return self._ahead.pop(index, [])
+                    self._loaded.setdefault(entry.index, []).append(stored)
+        return self._loaded.pop(index, [])
 
     def usable_at(self, index: int) -> list[StoredChunk]:
         """Return the chunks of `at` that are not lost, truncated or archived. Sends one LIST for 1000 chunks."""
@@ -460,7 +462,7 @@ class Resumption:
     def _listing(self) -> ChunkListing:
         return ChunkListing(self._store)
 
-    def _read(self, first: int, attempt: int) -> list[Entry]:
+    def _read_entries(self, first: int, attempt: int) -> list[Entry]:
         key = layout.journal(*self._session, attempt, first)
         width = self._geometry.entry_bytes
         plain_bytes = JOURNAL_HEADER_BYTES + JOURNAL_ENTRIES * width
@@ -483,9 +485,9 @@ class Resumption:
         return entries
 
 
-def sweep_journal(store: ObjectStore, session: SessionRef) -> None:
+def delete_journal(store: ObjectStore, session: SessionRef) -> None:
     """Delete the journals of all attempts of a session, once its manifest exists. Idempotent. Garbage collection
     deletes what the store refuses to delete now."""
-    keys = (layout.journal(*session, *place) for place in _listed(store, layout.journal_prefix(*session)))
-    for batch in batched(keys, BATCH_KEYS):
+    keys = (layout.journal(*session, *place) for place in _list_objects(store, layout.journal_prefix(*session)))
+    for batch in batched(keys, MAX_DELETE_KEYS):
         store.delete_many(batch)

@@ -19,19 +19,19 @@ from dataclasses import dataclass
 import numpy as np
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
-from cinderbank.bank.format.chunk import HASH_BYTES, Envelope, Holds, digest
-from cinderbank.bank.format.index import GROUP_CHUNKS, MOST_PATCHES, Geometry, StoredObject
+from cinderbank.bank.format.chunk import HASH_BYTES, Envelope, EnvelopeKind, digest
+from cinderbank.bank.format.index import GROUP_CHUNKS, MAX_PATCHES, Geometry, StoredObject
 from cinderbank.bank.store.interface import Body, Buffer
 from cinderbank.errors import DataCorrupt
 
 BLOCK_HASH_BYTES = 16
-_HEAD = struct.Struct(f"<{HASH_BYTES}s16s{MOST_PATCHES}I")
+_ROW_HEADER = struct.Struct(f"<{HASH_BYTES}s16s{MAX_PATCHES}I")
 _UNIT_BYTES = 512 << 10
 """The amount that is encrypted at once. It fits into the cache of one core."""
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class BlockHashes:
     """The row of one stored chunk: the hashes of its blocks, after padding it with zeros to the full size."""
 
     key: bytes
@@ -60,44 +60,47 @@ def hash_blocks(key: bytes, padded: Buffer, block_bytes: int) -> bytes:
     return hashes.tobytes()
 
 
-def row_of_full(padded: Buffer, block_bytes: int) -> Row:
+def hash_full_chunk(padded: Buffer, block_bytes: int) -> BlockHashes:
     """Return the block hashes of a chunk without patches, under a new random key."""
     key = os.urandom(16)
-    return Row(key, hash_blocks(key, padded, block_bytes), bytes(len(padded) // block_bytes))
+    return BlockHashes(key, hash_blocks(key, padded, block_bytes), bytes(len(padded) // block_bytes))
 
 
-def name_of(chunk_hash: bytes, objects: Sequence[StoredObject]) -> bytes:
+def row_name(chunk_hash: bytes, objects: Sequence[StoredObject]) -> bytes:
     """Return the name of the row for a chunk with this hash that consists of these objects."""
     return digest(chunk_hash + " ".join(each.key for each in objects).encode("ascii"))
 
 
-def most_bytes(geometry: Geometry) -> int:
+def max_rows_bytes(geometry: Geometry) -> int:
     """Return the maximum plain size of an object that holds the block hashes of a group."""
     return GROUP_CHUNKS * _row_bytes(geometry) + HASH_BYTES
 
 
 def _row_bytes(geometry: Geometry) -> int:
-    return _HEAD.size + geometry.chunk_blocks * (BLOCK_HASH_BYTES + 1)
+    return _ROW_HEADER.size + geometry.chunk_blocks * (BLOCK_HASH_BYTES + 1)
 
 
-def encode_rows(envelope: Envelope, rows: Mapping[bytes, Row], key: str) -> Body:
+def encode_rows(envelope: Envelope, rows: Mapping[bytes, BlockHashes], key: str) -> Body:
     """Return the object that stores these block hashes. `rows` is keyed by `row_name`."""
     packed = (
-        _HEAD.pack(name, row.key, *(*row.patch_bytes, *[0] * MOST_PATCHES)[:MOST_PATCHES]) + row.hashes + row.layers
+        _ROW_HEADER.pack(name, row.key, *(*row.patch_bytes, *[0] * MAX_PATCHES)[:MAX_PATCHES]) + row.hashes + row.layers
         for name, row in rows.items()
     )
-    return envelope.with_hash(b"".join(packed), key, Holds.BLOCK_HASHES)
+    return envelope.with_hash(b"".join(packed), key, EnvelopeKind.BLOCK_HASHES)
 
 
-def decode_rows(envelope: Envelope, body: bytes, geometry: Geometry, key: str) -> dict[bytes, Row]:
+def decode_rows(envelope: Envelope, body: bytes, geometry: Geometry, key: str) -> dict[bytes, BlockHashes]:
     """Return the block hashes in an object, keyed by `row_name`. Raises what `Envelope.decode` raises."""
-    plain, step = bytes(envelope.hashed(body, most_bytes(geometry), key, Holds.BLOCK_HASHES)), _row_bytes(geometry)
+    plain, step = (
+        bytes(envelope.hashed(body, max_rows_bytes(geometry), key, EnvelopeKind.BLOCK_HASHES)),
+        _row_bytes(geometry),
+    )
     if len(plain) % step:
         raise DataCorrupt(f"{key}: {len(plain)} bytes cannot be divided into rows of {step}")
     rows = {}
     for start in range(0, len(plain), step):
-        name, row_key, *sizes = _HEAD.unpack_from(plain, start)
+        name, row_key, *sizes = _ROW_HEADER.unpack_from(plain, start)
         layers_at = start + step - geometry.chunk_blocks
-        hashes, layers = plain[start + _HEAD.size : layers_at], plain[layers_at : start + step]
-        rows[name] = Row(row_key, hashes, layers, tuple(filter(None, sizes)))
+        hashes, layers = plain[start + _ROW_HEADER.size : layers_at], plain[layers_at : start + step]
+        rows[name] = BlockHashes(row_key, hashes, layers, tuple(filter(None, sizes)))
     return rows

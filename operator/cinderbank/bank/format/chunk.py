@@ -19,7 +19,7 @@ import zstandard
 from blake3 import blake3
 
 from cinderbank.bank.format.crypto import NONCE_BYTES, TAG_BYTES, DataKey
-from cinderbank.bank.store.interface import Buffer, joined
+from cinderbank.bank.store.interface import Buffer, join_body
 from cinderbank.errors import DataCorrupt, InvalidSpec, Unsupported
 
 MAGIC = b"OSBK"
@@ -37,16 +37,16 @@ MIN_CHUNK_BYTES = 4 * 1024
 MAX_CHUNK_BYTES = 16 * 1024 * 1024
 DEFAULT_CHUNK_BYTES = 4 * 1024 * 1024
 ZSTD_LEVEL = 1
-KEPT_PERCENT = 97
+MAX_COMPRESSED_PERCENT = 97
 """The compressed form is stored only when it is at least 3 % smaller: a raw chunk costs no CPU at restore."""
-SAMPLED_FROM_BYTES = 1 << 20
+MIN_SAMPLED_BYTES = 1 << 20
 SAMPLES = 16
 SAMPLE_BYTES = 4096
 _NO_KEY = bytes(16)
 _NO_NONCE = bytes(12)
 
 
-class Holds(IntEnum):
+class EnvelopeKind(IntEnum):
     """What an envelope contains. `BY_KEY` means that the object key identifies the content."""
 
     BY_KEY = 0
@@ -108,29 +108,29 @@ class Envelope:
         """Return the hash of these bytes as index and manifest store it: keyed in an encrypted backup."""
         return digest(plain, None if self._keys is None else self._keys.hash_key)
 
-    def encode(self, plain: Buffer, key: str, holds: Holds = Holds.BY_KEY) -> bytes:
+    def encode(self, plain: Buffer, key: str, holds: EnvelopeKind = EnvelopeKind.BY_KEY) -> bytes:
         """Return the object for `plain` (at most MAX_CHUNK_BYTES). It can be decoded only when it is stored at `key`.
         Holds no reference to `plain` afterwards."""
-        return joined(self.pieces(plain, key, holds))
+        return join_body(self.pieces(plain, key, holds))
 
-    def pieces(self, plain: Buffer, key: str, holds: Holds = Holds.BY_KEY) -> tuple[Buffer, ...]:
+    def pieces(self, plain: Buffer, key: str, holds: EnvelopeKind = EnvelopeKind.BY_KEY) -> tuple[Buffer, ...]:
         """Encode `plain` as a tuple of buffers. One may be `plain` itself, which must not change until stored."""
         length = len(plain)
-        compression, payload = (COMPRESSION_NONE, plain) if holds is Holds.PATCHES else self._compressed(plain)
+        compression, payload = (COMPRESSION_NONE, plain) if holds is EnvelopeKind.PATCHES else self._try_compress(plain)
         if self._keys is None:
-            return _header(compression, length, holds), payload
+            return _pack_header(compression, length, holds), payload
         # The nonce is random and never derived from the content: another version of zstd compresses the same plain text
         # to other bytes, and two messages under one nonce can both be decrypted.
         nonce, data_key = os.urandom(NONCE_BYTES), self._keys.current
-        header = _header(compression, length, holds, ENCRYPTION_AES_256_GCM, data_key.id, nonce)
+        header = _pack_header(compression, length, holds, ENCRYPTION_AES_256_GCM, data_key.id, nonce)
         return header, data_key.encrypt(payload, header, nonce, key)
 
-    def with_hash(self, plain: bytes, key: str, holds: Holds) -> tuple[Buffer, ...]:
+    def with_hash(self, plain: bytes, key: str, holds: EnvelopeKind) -> tuple[Buffer, ...]:
         """Append the hash of `plain` and encode both, for an object whose hash is in no index. The hash is not keyed,
         so that it can be verified without the manifest."""
         return self.pieces(plain + digest(plain), key, holds)
 
-    def hashed(self, body: bytes, most_bytes: int, key: str, holds: Holds) -> Buffer:
+    def hashed(self, body: bytes, most_bytes: int, key: str, holds: EnvelopeKind) -> Buffer:
         """Decode an object of `with_hash`, and verify and strip its trailing hash. Raises what `decode` raises."""
         plain = memoryview(self.decode(body, most_bytes, key, may_be_less=True, holds=holds))
         if digest(plain[:-HASH_BYTES]) != plain[-HASH_BYTES:]:
@@ -139,31 +139,37 @@ class Envelope:
 
     def compress(self, plain: Buffer) -> bytes:
         """Return an unencrypted envelope, for use inside of another one."""
-        compression, payload = self._compressed(plain)
-        return b"".join((_header(compression, len(plain)), payload))
+        compression, payload = self._try_compress(plain)
+        return b"".join((_pack_header(compression, len(plain)), payload))
 
     def expand(self, body: bytes, plain_bytes: int, key: str) -> Buffer:
         """Return the plain bytes of an unencrypted envelope from `compress`. Raises what `decode` raises."""
         header = Header.parse(body, key)
-        if (header.plain_bytes, header.encryption, header.holds) != (plain_bytes, ENCRYPTION_NONE, Holds.BY_KEY):
+        if (header.plain_bytes, header.encryption, header.holds) != (plain_bytes, ENCRYPTION_NONE, EnvelopeKind.BY_KEY):
             raise DataCorrupt(f"{key}: a part of it does not hold {plain_bytes} plain bytes")
-        return self._expanded(header, memoryview(body)[HEADER_BYTES:], key)
+        return self._unpack_payload(header, memoryview(body)[HEADER_BYTES:], key)
 
-    def _compressed(self, plain: Buffer) -> tuple[int, Buffer]:
+    def _try_compress(self, plain: Buffer) -> tuple[int, Buffer]:
         length = len(plain)
-        if length >= SAMPLED_FROM_BYTES:
+        if length >= MIN_SAMPLED_BYTES:
             # Random and already compressed data do not shrink: samples show that at a hundredth of the cost.
             view, step = memoryview(plain), length // SAMPLES
             sample = b"".join(view[at : at + SAMPLE_BYTES] for at in range(0, length, step))
-            if len(self._compressor.compress(sample)) * 100 > len(sample) * KEPT_PERCENT:
+            if len(self._compressor.compress(sample)) * 100 > len(sample) * MAX_COMPRESSED_PERCENT:
                 return COMPRESSION_NONE, plain
         payload = self._compressor.compress(plain)
-        if len(payload) * 100 > length * KEPT_PERCENT:
+        if len(payload) * 100 > length * MAX_COMPRESSED_PERCENT:
             return COMPRESSION_NONE, plain
         return COMPRESSION_ZSTD, payload
 
     def decode(
-        self, body: bytes, plain_bytes: int, key: str, *, may_be_less: bool = False, holds: Holds = Holds.BY_KEY
+        self,
+        body: bytes,
+        plain_bytes: int,
+        key: str,
+        *,
+        may_be_less: bool = False,
+        holds: EnvelopeKind = EnvelopeKind.BY_KEY,
     ) -> Buffer:
         """Return the plain bytes of the envelope at `key`, which must hold exactly `plain_bytes` of them; with
         `may_be_less` at most that many, as only the header states the length.
@@ -178,19 +184,19 @@ class Envelope:
             raise DataCorrupt(f"{key}: header says {header.plain_bytes} plain bytes, expected {plain_bytes}")
         payload: Buffer = memoryview(body)[HEADER_BYTES:]
         if header.encryption != ENCRYPTION_NONE:
-            payload = self._decrypted(header, body[:HEADER_BYTES], payload, key)
+            payload = self._decrypt(header, body[:HEADER_BYTES], payload, key)
         elif self._keys is not None:
             raise DataCorrupt(f"{key}: is not encrypted, but its backup is")
-        return self._expanded(header, payload, key)
+        return self._unpack_payload(header, payload, key)
 
-    def _expanded(self, header: Header, payload: Buffer, key: str) -> Buffer:
+    def _unpack_payload(self, header: Header, payload: Buffer, key: str) -> Buffer:
         if header.compression == COMPRESSION_ZSTD:
             return self._decompress(payload, header.plain_bytes, key)
         if len(payload) != header.plain_bytes:
             raise DataCorrupt(f"{key}: payload has {len(payload)} bytes, the header says {header.plain_bytes}")
         return payload
 
-    def _decrypted(self, header: Header, raw: bytes, payload: Buffer, key: str) -> bytes:
+    def _decrypt(self, header: Header, raw: bytes, payload: Buffer, key: str) -> bytes:
         if self._keys is None:
             raise InvalidSpec(
                 f"{key} is encrypted (data key {header.data_key_id.hex()}), and no key is configured",
@@ -216,10 +222,10 @@ class Envelope:
         return plain
 
 
-def _header(
+def _pack_header(
     compression: int,
     plain_bytes: int,
-    kind: Holds = Holds.BY_KEY,
+    kind: EnvelopeKind = EnvelopeKind.BY_KEY,
     encryption: int = ENCRYPTION_NONE,
     data_key_id: bytes = _NO_KEY,
     nonce: bytes = _NO_NONCE,
@@ -237,7 +243,7 @@ class Header:
     data_key_id: bytes
     plain_bytes: int
     nonce: bytes
-    holds: Holds = Holds.BY_KEY
+    holds: EnvelopeKind = EnvelopeKind.BY_KEY
 
     @classmethod
     def parse(cls, body: bytes, key: str) -> Header:
@@ -247,7 +253,9 @@ class Header:
         magic, version, compression, encryption, kind, data_key, length, nonce = HEADER.unpack_from(body)
         if magic != MAGIC:
             raise DataCorrupt(f"{key}: magic is not OSBK")
-        if version != VERSION and not (version == VERSION_OF_PATCHES and Holds.BY_KEY < kind <= max(Holds)):
+        if version != VERSION and not (
+            version == VERSION_OF_PATCHES and EnvelopeKind.BY_KEY < kind <= max(EnvelopeKind)
+        ):
             raise Unsupported(f"{key}: envelope version {version} is not known; use a newer cinderbank")
         if encryption not in (ENCRYPTION_NONE, ENCRYPTION_AES_256_GCM) or compression not in (
             COMPRESSION_NONE,
@@ -259,4 +267,4 @@ class Header:
         unset = data_key == _NO_KEY and nonce == _NO_NONCE
         if (kind and version == VERSION) or (encryption == ENCRYPTION_NONE and not unset):
             raise DataCorrupt(f"{key}: key id, nonce or reserved byte is set without encryption")
-        return cls(compression, encryption, data_key, length, nonce, Holds(kind))
+        return cls(compression, encryption, data_key, length, nonce, EnvelopeKind(kind))

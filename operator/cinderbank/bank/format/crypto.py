@@ -30,9 +30,16 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import Fields, to_json
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import BATCH_KEYS, MAX_CONTROL_BYTES, Buffer, ObjectStore, batched, delete_or_raise
+from cinderbank.bank.store.interface import (
+    MAX_CONTROL_BYTES,
+    MAX_DELETE_KEYS,
+    Buffer,
+    ObjectStore,
+    batched,
+    delete_or_raise,
+)
 from cinderbank.errors import DataCorrupt, InvalidSpec
-from cinderbank.text_files import text_of
+from cinderbank.text_files import decode_text
 
 KEY_BYTES = 32
 NONCE_BYTES = 12
@@ -66,7 +73,7 @@ class DataKey:
     @property
     def made_seconds(self) -> float:
         """The creation time in seconds since 1970, by the creating site's clock. Safety does not depend on it."""
-        return made_seconds(self.id.hex())
+        return key_created_seconds(self.id.hex())
 
     def commitment(self) -> bytes:
         return derive(self.secret, f"commitment {self.bank_id} {self.id.hex()}")
@@ -130,7 +137,7 @@ def _wrap_aad(bank_id: str, object_key: str, reads_only: bool) -> bytes:
 KEY_NAME = "cinderbank-key"
 RETIRED_NAME = "cinderbank-key-retired"
 SPENT_NAME = "cinderbank-key-spent"
-READ = "read"
+USE_READ = "read"
 ALGORITHM = "AES-256-GCM"
 MAX_KEY_FILE_BYTES = 4096
 MAX_KEY_OBJECTS = 100_000
@@ -150,7 +157,7 @@ def parse_kek(content: bytes, where: str) -> KeyEncryptionKey:
             secret = b""
     problem = ""
     if len(secret) != KEY_BYTES:
-        problem = f"is neither 32 bytes nor base64 of 32 bytes: {_found_in_place_of_key(content, secret)}"
+        problem = f"is neither 32 bytes nor base64 of 32 bytes: {_describe_invalid_key(content, secret)}"
     elif len(set(secret)) < 8 or (secret.isascii() and secret.decode("ascii").isprintable()):
         problem = "is not random: a password or a pattern cannot be used as a key"
     if problem:
@@ -162,7 +169,7 @@ def parse_kek(content: bytes, where: str) -> KeyEncryptionKey:
     return KeyEncryptionKey(secret)
 
 
-def _found_in_place_of_key(content: bytes, decoded: bytes) -> str:
+def _describe_invalid_key(content: bytes, decoded: bytes) -> str:
     text = content.strip()
     if not text:
         return "it is empty"
@@ -177,22 +184,22 @@ def _found_in_place_of_key(content: bytes, decoded: bytes) -> str:
     return f"it is base64 of {len(decoded)} bytes" if decoded else "it is not valid base64, or is cut off"
 
 
-def kek_of_file(content: bytes, where: str) -> KeyEncryptionKey:
+def parse_kek_file(content: bytes, where: str) -> KeyEncryptionKey:
     """Parse a key like `parse_kek`, but also accept hex, and a file that an editor has saved again."""
     if len(content) != KEY_BYTES:
         with suppress(InvalidSpec):
-            text = "".join(text_of(content, where).split())
+            text = "".join(decode_text(content, where).split())
             is_hex = re.fullmatch(f"[0-9a-fA-F]{{{2 * KEY_BYTES}}}", text)
             content = base64.b64encode(bytes.fromhex(text)) if is_hex else text.encode()
     return parse_kek(content, where)
 
 
-def encoded_kek(kek: KeyEncryptionKey) -> bytes:
+def encode_kek(kek: KeyEncryptionKey) -> bytes:
     """Return the key as `parse_kek` reads it: base64 and a line feed."""
     return base64.b64encode(kek.secret) + b"\n"
 
 
-OTHER_BANK = "BankKeyOfAnotherBank"
+OTHER_BANK_REASON = "BankKeyOfAnotherBank"
 
 
 @dataclass(frozen=True, slots=True)
@@ -217,7 +224,7 @@ class WrappedKey:
     def dump(self) -> bytes:
         return to_json(
             {
-                **({"use": READ} if self.reads_only else {}),
+                **({"use": USE_READ} if self.reads_only else {}),
                 "bank_id": self.bank_id,
                 "data_key": self.data_key_id,
                 "key_encryption_key": self.kek_id,
@@ -235,8 +242,8 @@ class WrappedKey:
         if document.text("algorithm") != ALGORITHM:
             raise document.bad("algorithm", f"not {ALGORITHM}")
         use = document.optional("use", document.text)
-        if use not in (None, READ):
-            raise document.bad("use", f"not {READ}")
+        if use not in (None, USE_READ):
+            raise document.bad("use", f"not {USE_READ}")
         return cls(
             document.uuid("bank_id"),
             document.checked("data_key", layout.is_data_key_id, "data key id"),
@@ -244,7 +251,7 @@ class WrappedKey:
             bytes.fromhex(document.hex("nonce", 2 * NONCE_BYTES)),
             bytes.fromhex(document.hex("wrapped", 2 * (KEY_BYTES + TAG_BYTES))),
             bytes.fromhex(document.hex("commitment", 64)),
-            use == READ,
+            use == USE_READ,
         )
 
 
@@ -279,7 +286,7 @@ class KeyListing:
         return frozenset().union(*ours) & self.retired
 
 
-def made_seconds(data_key_id: str) -> float:
+def key_created_seconds(data_key_id: str) -> float:
     """Return the creation time of a data key, in seconds since 1970."""
     return int(data_key_id[:12], 16) / 1000
 
@@ -287,11 +294,11 @@ def made_seconds(data_key_id: str) -> float:
 def list_keys(store: ObjectStore) -> KeyListing:
     """List the bank's keys with two LISTs, skipping foreign objects. Raises DataCorrupt above `MAX_KEY_OBJECTS`."""
     copies: Counter[str] = Counter()
-    for prefix in redundancy.both(layout.KEYS):
+    for prefix in redundancy.both_keys(layout.KEYS):
         for number, row in enumerate(store.list_keys(prefix)):
             if number >= MAX_KEY_OBJECTS:
                 raise DataCorrupt(f"{store.where()}: more than {MAX_KEY_OBJECTS} objects in keys/")
-            copies[layout.first(row.key)] += 1
+            copies[layout.first_copy(row.key)] += 1
     wrapped: dict[str, set[str]] = {}
     single_copies = set()
     for key in sorted(copies):
@@ -326,7 +333,7 @@ def unwrap_body(body: bytes, bank_id: str | None, data_key_id: str, kek: KeyEncr
     if (found.data_key_id, found.kek_id) != (data_key_id, kek.id):
         raise DataCorrupt(f"{key}: contains another data key, or one wrapped by another key-encryption key")
     if bank_id is not None and found.bank_id != bank_id:
-        raise _of_another_bank(key, found.bank_id, bank_id)
+        raise _other_bank_error(key, found.bank_id, bank_id)
     secret = kek.unwrap(found.bank_id, key, found.nonce, found.wrapped, reads_only=found.reads_only)
     if secret is None:
         raise DataCorrupt(f"{key}: cannot be unwrapped: it was changed, or was stored under another key")
@@ -336,14 +343,14 @@ def unwrap_body(body: bytes, bank_id: str | None, data_key_id: str, kek: KeyEncr
     return data_key
 
 
-def _of_another_bank(key: str, other_id: str, our_id: str) -> InvalidSpec:
+def _other_bank_error(key: str, other_id: str, our_id: str) -> InvalidSpec:
     """Return the error for a key of another bank. Either two banks were copied to one location, or a new bank was
     created there before a copy arrived."""
     return InvalidSpec(
         f"{key} belongs to bank {other_id}, but bank.json here to bank {our_id}: encrypted backups can be read in their"
         f" own bank only. They are not lost, so delete none of them: copy bank {other_id} to an empty location,"
         " including its bank.json, before anything opens a bank there (docs/copies.md)",
-        reason=OTHER_BANK,
+        reason=OTHER_BANK_REASON,
     )
 
 
@@ -360,14 +367,14 @@ def put_wrapped(store: ObjectStore, data_key: DataKey, kek: KeyEncryptionKey, *,
         body = WrappedKey.make(data_key, kek, reads_only=reads_only).dump()
         store.put(key, body, if_absent=True)
         written.append(key)
-    written += redundancy.mend(store, key, MAX_CONTROL_BYTES, lambda body: WrappedKey.parse(body, key))
+    written += redundancy.repair(store, key, MAX_CONTROL_BYTES, lambda body: WrappedKey.parse(body, key))
     found = unwrap(store, data_key.bank_id, data_key_id, kek)
     if found is None or not hmac.compare_digest(found.secret, data_key.secret):
         raise DataCorrupt(f"data key {data_key_id} was stored for kek {kek.id}, but does not exist")
     return written
 
 
-def take_back_removed(store: ObjectStore, put: Iterable[str]) -> frozenset[str]:
+def undo_retired_wraps(store: ObjectStore, put: Iterable[str]) -> frozenset[str]:
     """Delete the newly written wrapped keys in `put` whose KEK was removed meanwhile. Return the ids of these KEKs.
 
     To remove a KEK, its marker is written first, and then its wrapped keys are listed. To wrap by a KEK, the wrapped
@@ -378,27 +385,27 @@ def take_back_removed(store: ObjectStore, put: Iterable[str]) -> frozenset[str]:
     retired = list_keys(store).retired if put else frozenset()
     to_delete, kek_ids = [], set()
     for key in put:
-        pair = layout.parse_wrapped_key(layout.first(key))
+        pair = layout.parse_wrapped_key(layout.first_copy(key))
         if pair is not None and pair[1] in retired:
             # For a moment the removed KEK could unwrap this data key.
             mark_spent(store, pair[0])
             to_delete.append(key)
             kek_ids.add(pair[1])
-    for batch in batched(to_delete, BATCH_KEYS):
+    for batch in batched(to_delete, MAX_DELETE_KEYS):
         delete_or_raise(store, batch)
     return frozenset(kek_ids)
 
 
-def named(kek_ids: Iterable[str]) -> str:
+def format_kek_ids(kek_ids: Iterable[str]) -> str:
     ids = sorted(kek_ids)
     return ", ".join(ids[:8]) + (", ..." if len(ids) > 8 else "") or "none"
 
 
-def key_missing(store: ObjectStore, what: str) -> InvalidSpec:
+def key_missing_error(store: ObjectStore, what: str) -> InvalidSpec:
     """Return the error for the encrypted data `what` if no key is configured. It lists the KEKs that open the bank."""
     return InvalidSpec(
         f"{what} is encrypted, but no key is configured; the bank at {store.where()} is opened by key(s)"
-        f" {named(list_keys(store).kek_ids)}: name a Secret with one of them in the BackupBank's"
+        f" {format_kek_ids(list_keys(store).kek_ids)}: name a Secret with one of them in the BackupBank's"
         " spec.encryption.keySecretRef, or its file in keyFiles of the bank configuration file or URL"
         " (file:///PATH?keyFiles=FILE)",
         reason="BankKeyMissing",

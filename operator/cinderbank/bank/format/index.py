@@ -20,20 +20,20 @@ import numpy as np
 import numpy.typing as npt
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES, MAX_CHUNK_BYTES, MIN_CHUNK_BYTES, Holds
+from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES, MAX_CHUNK_BYTES, MIN_CHUNK_BYTES, EnvelopeKind
 from cinderbank.bank.layout import MAX_CHUNK_INDEX, AttemptRef
 from cinderbank.bank.store.interface import Buffer
 from cinderbank.errors import BrokenInvariant, DataCorrupt, Unsupported
 
 DEFAULT_PART_ENTRIES = 65_536
 MAX_PART_ENTRIES = 65_536
-MOST_WIDE_PART_ENTRIES = 32_768
+MAX_WIDE_PART_ENTRIES = 32_768
 """The limit in a backup with patches, so that a part has at most 4 MiB in any backup."""
 ALLOCATION_BITS = 64
 GROUP_CHUNKS = 64
 """The number of consecutive chunks whose patches may share a pack."""
-MOST_PATCHES = 8
-FEWEST_BLOCKS, MOST_BLOCKS = 8, 4096
+MAX_PATCHES = 8
+MIN_BLOCKS, MAX_BLOCKS = 8, 4096
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,9 +52,9 @@ class Geometry:
             raise DataCorrupt(f"chunk size {chunk} is not a power of two in 4 KiB..16 MiB")
         if not 1 <= self.part_entries <= MAX_PART_ENTRIES:
             raise DataCorrupt(f"{self.part_entries} entries per index part are not 1..65536")
-        if self.block_bytes and (chunk % self.block_bytes or not FEWEST_BLOCKS <= self.chunk_blocks <= MOST_BLOCKS):
+        if self.block_bytes and (chunk % self.block_bytes or not MIN_BLOCKS <= self.chunk_blocks <= MAX_BLOCKS):
             raise DataCorrupt(f"a chunk of {chunk} bytes is not 8 to 4096 blocks of {self.block_bytes}")
-        if self.block_bytes and self.part_entries > MOST_WIDE_PART_ENTRIES:
+        if self.block_bytes and self.part_entries > MAX_WIDE_PART_ENTRIES:
             raise DataCorrupt(f"{self.part_entries} entries per index part are not 1..32768, as patches need")
         if self.size_bytes < 1 or self.object_count > MAX_CHUNK_INDEX:
             raise DataCorrupt(f"size {self.size_bytes} does not fit chunks of {chunk} bytes")
@@ -133,20 +133,20 @@ ENTRY_COLUMNS = np.dtype(
 )
 """The same fields as a numpy type, to read a whole part at once."""
 
-WIDE_ENTRY = struct.Struct(ENTRY.format + "HHI" * MOST_PATCHES)
+WIDE_ENTRY = struct.Struct(ENTRY.format + "HHI" * MAX_PATCHES)
 WIDE_ENTRY_BYTES = WIDE_ENTRY.size
 _PATCH_COLUMNS = np.dtype([("session", "<u2"), ("attempt", "<u2"), ("place", "<u4")])
-WIDE_ENTRY_COLUMNS = np.dtype([*ENTRY_COLUMNS.descr, ("patches", _PATCH_COLUMNS, MOST_PATCHES)])
+WIDE_ENTRY_COLUMNS = np.dtype([*ENTRY_COLUMNS.descr, ("patches", _PATCH_COLUMNS, MAX_PATCHES)])
 """With patches, `pack` has session and attempt of the block hashes, and `reserved` their number."""
 
 
-def columns(part: Buffer, entry_bytes: int = ENTRY_BYTES) -> npt.NDArray[np.void]:
+def entry_columns(part: Buffer, entry_bytes: int = ENTRY_BYTES) -> npt.NDArray[np.void]:
     """Return a view of the plain bytes of a part, one row for each entry."""
     return np.frombuffer(part, ENTRY_COLUMNS if entry_bytes == ENTRY_BYTES else WIDE_ENTRY_COLUMNS)
 
 
-def part_holds(entry_bytes: int) -> Holds:
-    return Holds.BY_KEY if entry_bytes == ENTRY_BYTES else Holds.WIDE_ENTRIES
+def index_part_kind(entry_bytes: int) -> EnvelopeKind:
+    return EnvelopeKind.BY_KEY if entry_bytes == ENTRY_BYTES else EnvelopeKind.WIDE_ENTRIES
 
 
 class StoredObject(NamedTuple):
@@ -181,7 +181,7 @@ class ObjectSet:
         return not before >> bit & 1
 
 
-class Named(NamedTuple):
+class IndexedObject(NamedTuple):
     """An index entry's reference to a `StoredObject`. `session` is a position in the manifest's sessions."""
 
     session: int
@@ -203,9 +203,9 @@ class Entry:
     stored_bytes: int
     session: int
     attempt: int
-    packs: tuple[Named, ...] = ()
+    packs: tuple[IndexedObject, ...] = ()
     """The packs that have its patches, the oldest first."""
-    hashes: Named | None = None
+    hashes: IndexedObject | None = None
     """The object with the hashes of its blocks."""
 
     @property
@@ -213,12 +213,12 @@ class Entry:
         return self.allocation == 0
 
 
-def hole(index: int) -> Entry:
+def hole_entry(index: int) -> Entry:
     return Entry(index, _NO_HASH, 0, 0, 0, 0)
 
 
 def pack_entry(entry: Entry, entry_bytes: int = ENTRY_BYTES) -> bytes:
-    flags, hashes = FLAG_HOLE if entry.is_hole else 0, entry.hashes or Named(0, 0, 0)
+    flags, hashes = FLAG_HOLE if entry.is_hole else 0, entry.hashes or IndexedObject(0, 0, 0)
     if entry_bytes == ENTRY_BYTES and (entry.packs or entry.hashes):
         raise BrokenInvariant(f"chunk {entry.index} has patches in a backup without them")
     first = ENTRY.pack(
@@ -231,7 +231,7 @@ def pack_entry(entry: Entry, entry_bytes: int = ENTRY_BYTES) -> bytes:
     return b"".join((first, *packs)).ljust(entry_bytes, b"\0")
 
 
-def _form(geometry: Geometry) -> struct.Struct:
+def _entry_struct(geometry: Geometry) -> struct.Struct:
     return WIDE_ENTRY if geometry.block_bytes else ENTRY
 
 
@@ -239,11 +239,11 @@ def unpack_entry(
     body: bytes | bytearray | memoryview, offset: int, geometry: Geometry, sessions: int, where: str
 ) -> Entry:
     """Parse and validate the index entry at `offset`, of any chunk. Raises what `read_part` raises."""
-    fields = _form(geometry).unpack_from(body, offset)
+    fields = _entry_struct(geometry).unpack_from(body, offset)
     index = fields[2]
     if index >= geometry.chunk_count:
         raise DataCorrupt(f"{where}: entry {index} is beyond the end of the volume")
-    return _entry(fields, geometry, index, sessions, where)
+    return _parse_entry(fields, geometry, index, sessions, where)
 
 
 class PartBuilder:
@@ -252,7 +252,7 @@ class PartBuilder:
 
     def __init__(self, geometry: Geometry) -> None:
         self._geometry = geometry
-        self._open: dict[int, bytearray] = {}
+        self._incomplete: dict[int, bytearray] = {}
         self._missing: dict[int, int] = {}
         self.parts_done = 0
 
@@ -260,31 +260,31 @@ class PartBuilder:
         """Add an entry, exactly once. Return the number and bytes of the part that it completes, if any."""
         part, position = divmod(entry.index, self._geometry.part_entries)
         width = self._geometry.entry_bytes
-        self._opened(part)[position * width : (position + 1) * width] = pack_entry(entry, width)
-        return self._given(part, 1)
+        self._part_buffer(part)[position * width : (position + 1) * width] = pack_entry(entry, width)
+        return self._pop_if_complete(part, 1)
 
     def add_holes(self, first: int, count: int) -> tuple[int, bytes] | None:
         """Add `count` holes from chunk `first` on, all within one part. Return the part if complete, as `add` does."""
         part, position = divmod(first, self._geometry.part_entries)
-        holes = columns(self._opened(part), self._geometry.entry_bytes)[position : position + count]
+        holes = entry_columns(self._part_buffer(part), self._geometry.entry_bytes)[position : position + count]
         holes["index"] = np.arange(first, first + count, dtype=np.uint32)
         holes["flags"] = FLAG_HOLE
-        return self._given(part, count)
+        return self._pop_if_complete(part, count)
 
-    def _opened(self, part: int) -> bytearray:
-        if part not in self._open:
+    def _part_buffer(self, part: int) -> bytearray:
+        if part not in self._incomplete:
             length = self._geometry.part_length(part)
-            self._open[part] = bytearray(length * self._geometry.entry_bytes)
+            self._incomplete[part] = bytearray(length * self._geometry.entry_bytes)
             self._missing[part] = length
-        return self._open[part]
+        return self._incomplete[part]
 
-    def _given(self, part: int, count: int) -> tuple[int, bytes] | None:
+    def _pop_if_complete(self, part: int, count: int) -> tuple[int, bytes] | None:
         self._missing[part] -= count
         if self._missing[part]:
             return None
         del self._missing[part]
         self.parts_done += 1
-        return part, bytes(self._open.pop(part))
+        return part, bytes(self._incomplete.pop(part))
 
 
 def read_part(
@@ -299,11 +299,11 @@ def read_part(
     if len(body) != length * geometry.entry_bytes:
         raise DataCorrupt(f"{where}: {len(body)} bytes, expected {length} entries of {geometry.entry_bytes}")
     first = part * geometry.part_entries
-    for position, fields in enumerate(_form(geometry).iter_unpack(body)):
-        yield _entry(fields, geometry, first + position, sessions, where)
+    for position, fields in enumerate(_entry_struct(geometry).iter_unpack(body)):
+        yield _parse_entry(fields, geometry, first + position, sessions, where)
 
 
-def _entry(fields: tuple[Any, ...], geometry: Geometry, expected_index: int, sessions: int, where: str) -> Entry:
+def _parse_entry(fields: tuple[Any, ...], geometry: Geometry, expected_index: int, sessions: int, where: str) -> Entry:
     hash_, allocation, index, stored, session, attempt, data_key, flags, pack, reserved, *patches = fields
     if index != expected_index:
         raise DataCorrupt(f"{where}: entry {expected_index} says it is {index}")
@@ -312,20 +312,22 @@ def _entry(fields: tuple[Any, ...], geometry: Geometry, expected_index: int, ses
     if flags & FLAG_HOLE:
         if hash_ != _NO_HASH or allocation or stored or session or attempt or pack or reserved or any(patches):
             raise DataCorrupt(f"{where}: entry {index} is a hole but is not empty")
-        return hole(index)
+        return hole_entry(index)
     if not allocation or not attempt or session >= sessions:
         raise DataCorrupt(f"{where}: entry {index} has no data, no attempt or no such session")
     used = -(-geometry.chunk_length(index) // (geometry.chunk_bytes // 64))
     if allocation >> used:
         raise DataCorrupt(f"{where}: entry {index} claims data beyond the end of the volume")
-    hashes = Named(pack & 0xFFFF, pack >> 16, reserved) if pack or reserved else None
+    hashes = IndexedObject(pack & 0xFFFF, pack >> 16, reserved) if pack or reserved else None
     if hashes and (not hashes.attempt or hashes.session >= sessions or hashes.number >= geometry.object_count):
         raise DataCorrupt(f"{where}: entry {index} names block hashes that cannot exist")
-    packs = _packs(patches, index, geometry, sessions, where) if any(patches) else ()
+    packs = _parse_packs(patches, index, geometry, sessions, where) if any(patches) else ()
     return Entry(index, hash_, allocation, stored, session, attempt, packs, hashes)
 
 
-def _packs(fields: Sequence[int], index: int, geometry: Geometry, sessions: int, where: str) -> tuple[Named, ...]:
+def _parse_packs(
+    fields: Sequence[int], index: int, geometry: Geometry, sessions: int, where: str
+) -> tuple[IndexedObject, ...]:
     found = []
     for at in range(0, len(fields), 3):
         session, attempt, place = fields[at : at + 3]
@@ -334,19 +336,19 @@ def _packs(fields: Sequence[int], index: int, geometry: Geometry, sessions: int,
         number = index - index % GROUP_CHUNKS + (place & 0xFF)
         if not attempt or session >= sessions or place & 0xFF >= GROUP_CHUNKS or number >= geometry.chunk_count:
             raise DataCorrupt(f"{where}: entry {index} names a pack that cannot exist")
-        found.append(Named(session, attempt, number, place >> 8))
+        found.append(IndexedObject(session, attempt, number, place >> 8))
     return tuple(found)
 
 
 def allocation_column(part: Buffer, entry_bytes: int = ENTRY_BYTES) -> npt.NDArray[np.uint64]:
     """Return the allocation bitmaps in the plain bytes of a part, in order."""
-    return columns(part, entry_bytes)["allocation"].astype(np.uint64)
+    return entry_columns(part, entry_bytes)["allocation"].astype(np.uint64)
 
 
 Numbers = npt.NDArray[np.uint32]
 
 
-def named_objects(rows: npt.NDArray[np.void], *, with_hashes: bool) -> tuple[Numbers, Numbers]:
+def referenced_objects(rows: npt.NDArray[np.void], *, with_hashes: bool) -> tuple[Numbers, Numbers]:
     """Return two arrays for the objects that these `entry_columns` refer to: their numbers, and their `session << 16 |
     attempt`. A pack appears once for each of its chunks. Nothing is validated."""
     rows = rows[rows["flags"] != FLAG_HOLE]
@@ -363,9 +365,9 @@ def named_objects(rows: npt.NDArray[np.void], *, with_hashes: bool) -> tuple[Num
     return np.concatenate(numbers), np.concatenate(owners)
 
 
-def own_places(part: Buffer, entry_bytes: int = ENTRY_BYTES) -> Iterator[tuple[int, Numbers]]:
+def own_object_numbers(part: Buffer, entry_bytes: int = ENTRY_BYTES) -> Iterator[tuple[int, Numbers]]:
     """Yield each attempt of the backup's own session, with the numbers of its chunks and packs in this index part."""
-    numbers, owners = named_objects(columns(part, entry_bytes), with_hashes=False)
+    numbers, owners = referenced_objects(entry_columns(part, entry_bytes), with_hashes=False)
     for attempt in np.unique(owners[owners >> 16 == 0]):
         yield int(attempt), np.unique(numbers[owners == attempt])
 
@@ -381,7 +383,7 @@ class ContentSummary:
 
     def add(self, part: Buffer) -> None:
         """Add the plain bytes of the next part, as the bank holds it."""
-        self._sha256.update(columns(part, self._geometry.entry_bytes)["hash"].tobytes())
+        self._sha256.update(entry_columns(part, self._geometry.entry_bytes)["hash"].tobytes())
         maps = allocation_column(part, self._geometry.entry_bytes)
         self._pieces += int(np.bitwise_count(maps).sum())
         self._last_allocation = int(maps[-1])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cinderbank.bank.format import chunk
 from cinderbank.bank.format.chunk import Envelope, EnvelopeKeys
-from cinderbank.bank.format.index import ENTRY_BYTES, part_holds
+from cinderbank.bank.format.index import ENTRY_BYTES, index_part_kind
 from cinderbank.bank.format.manifest import PartRef
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import Buffer, ObjectStore
@@ -31,7 +31,7 @@ def decode_part(
     body: bytes, key: str, entries: int, ref: PartRef, keys: EnvelopeKeys | None, entry_bytes: int = ENTRY_BYTES
 ) -> Buffer:
     envelope = Envelope(keys)
-    plain = envelope.decode(body, entries * entry_bytes, key, holds=part_holds(entry_bytes))
+    plain = envelope.decode(body, entries * entry_bytes, key, holds=index_part_kind(entry_bytes))
     if envelope.digest(plain).hex() != ref.hash:
         raise DataCorrupt(f"{key}: the index part does not have the hash that the manifest states")
     return plain

@@ -15,17 +15,17 @@ from typing import Any
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.chunk import Envelope, EnvelopeKeys, is_envelope
-from cinderbank.bank.format.index import Entry, Geometry, Named, StoredObject
-from cinderbank.bank.format.records import PATCHES, VOLUME_ENCRYPTION, Fields, LockClaim, to_json
-from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
+from cinderbank.bank.format.index import Entry, Geometry, IndexedObject, StoredObject
+from cinderbank.bank.format.records import PATCHES, VOLUME_ENCRYPTION, DeclaredLock, Fields, to_json
+from cinderbank.bank.layout import AttemptRef, CommitKey, SessionRef
 from cinderbank.errors import BrokenInvariant, DataCorrupt
 from cinderbank.facts import BackupId, VolumeEncryption
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, Secret
+from cinderbank.ports.cloud import MAX_PAYLOAD_BYTES, KeyManagerSecret
 
 MAX_BASE64_CHARS = -(-MAX_PAYLOAD_BYTES // 3) * 4
-MAX_BITS = 1 << 20
-WORD_CHARS = 255
+MAX_KEY_BITS = 1 << 20
+MAX_NAME_CHARS = 255
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +33,7 @@ class EscrowedKey:
     """How the volume was encrypted, and the secret that decrypts the content of the backup."""
 
     encryption: VolumeEncryption
-    secret: Secret
+    secret: KeyManagerSecret
 
     def to_fields(self) -> dict[str, Any]:
         """Return the field `volume_encryption` of a manifest, without the id that the key has at its own site."""
@@ -55,16 +55,16 @@ class EscrowedKey:
             raise key.bad("payload", f"not 1 to {MAX_PAYLOAD_BYTES} bytes")
         return cls(
             VolumeEncryption(
-                provider=fields.text("provider", WORD_CHARS),
-                cipher=fields.text("cipher", WORD_CHARS),
-                key_size_bits=fields.integer("key_size_bits", 0, MAX_BITS),
-                control_location=fields.text("control_location", WORD_CHARS),
+                provider=fields.text("provider", MAX_NAME_CHARS),
+                cipher=fields.text("cipher", MAX_NAME_CHARS),
+                key_size_bits=fields.integer("key_size_bits", 0, MAX_KEY_BITS),
+                control_location=fields.text("control_location", MAX_NAME_CHARS),
             ),
-            Secret(
+            KeyManagerSecret(
                 payload=payload,
-                secret_type=key.text("secret_type", WORD_CHARS),
-                algorithm=key.text("algorithm", WORD_CHARS),
-                bit_length=key.integer("bit_length", 0, MAX_BITS),
+                secret_type=key.text("secret_type", MAX_NAME_CHARS),
+                algorithm=key.text("algorithm", MAX_NAME_CHARS),
+                bit_length=key.integer("bit_length", 0, MAX_KEY_BITS),
             ),
         )
 
@@ -83,7 +83,7 @@ CONTENT_FIELDS = (
 """The fields of a BackupDescription that a manifest stores under `content`."""
 
 
-def _is_format(text: str) -> bool:
+def _is_format_name(text: str) -> bool:
     return re.fullmatch("[a-z0-9]{1,16}", text) is not None
 
 
@@ -130,12 +130,12 @@ class Manifest:
     """Set if and only if `description.encryption` is; only in an encrypted manifest."""
     intent_id: str | None = None
     """The id of the intent that pinned the reused chunks; None if none were reused."""
-    lock: LockClaim | None = None
+    lock: DeclaredLock | None = None
     stamps: StampsRef | None = None
 
     @property
-    def key(self) -> SealKey:
-        return SealKey(self.description.site, self.description.backup_id, self.description.volume_id)
+    def key(self) -> CommitKey:
+        return CommitKey(self.description.site, self.description.backup_id, self.description.volume_id)
 
     @property
     def fingerprint(self) -> str:
@@ -151,7 +151,7 @@ class Manifest:
         """Return the objects that a chunk needs: its full object, then the packs of its patches."""
         return StoredObject(self.owner(entry), entry.index, entry.stored_bytes), *map(self.resolved, entry.packs)
 
-    def resolved(self, named: Named) -> StoredObject:
+    def resolved(self, named: IndexedObject) -> StoredObject:
         return StoredObject(AttemptRef(*self.sessions[named.session], named.attempt), named.number, named.stored_bytes)
 
 
@@ -203,7 +203,7 @@ def dump(manifest: Manifest) -> bytes:
         required.append(VOLUME_ENCRYPTION)
     body = to_json(fields, NAME, *required)
     # Fail now and not at restore, for example for a tag of 5000 characters.
-    _parse(body, f"manifest of backup {backup['backup_id']}")
+    _parse_json(body, f"manifest of backup {backup['backup_id']}")
     return body
 
 
@@ -215,7 +215,7 @@ def parse(body: bytes, key: str, keys: EnvelopeKeys | None = None) -> Manifest:
     encrypted = is_envelope(body)
     if encrypted:
         body = bytes(Envelope(keys).decode(body, MAX_MANIFEST_BYTES, key, may_be_less=True))
-    manifest = _parse(body, key)
+    manifest = _parse_json(body, key)
     if encrypted != (manifest.hash_key is not None):
         raise DataCorrupt(
             f"{key}: the manifest is encrypted and its chunk hashes are not keyed, or the other way round"
@@ -225,7 +225,7 @@ def parse(body: bytes, key: str, keys: EnvelopeKeys | None = None) -> Manifest:
     return manifest
 
 
-def _parse(body: bytes, where: str) -> Manifest:
+def _parse_json(body: bytes, where: str) -> Manifest:
     document = Fields.parse(body, where, NAME)
     escrow = None
     if VOLUME_ENCRYPTION in document.required:
@@ -244,14 +244,14 @@ def _parse(body: bytes, where: str) -> Manifest:
     if len(parts) != geometry.part_count:
         raise index.bad("parts", f"{len(parts)} parts, the size needs {geometry.part_count}")
     source = content.object("source_hash")
-    description = _description(document.object("backup"), content)
+    description = _parse_description(document.object("backup"), content)
     if escrow is not None:
         description = replace(description, encryption=escrow.encryption)
     return Manifest(
         description=description,
         geometry=geometry,
-        parts=tuple(map(_part, parts)),
-        sessions=_sessions(document, description),
+        parts=tuple(map(_parse_part, parts)),
+        sessions=_parse_sessions(document, description),
         bank_id=document.text("bank_id"),
         zero_bytes=content.integer("zero_bytes", 0, geometry.size_bytes),
         source_hash=SourceHash(
@@ -260,27 +260,27 @@ def _parse(body: bytes, where: str) -> Manifest:
         hash_key=hash_key,
         escrow=escrow,
         intent_id=document.optional("intent_id", document.uuid),
-        lock=LockClaim.of(document),
-        stamps=_stamps(document, geometry),
+        lock=DeclaredLock.of(document),
+        stamps=_parse_stamps(document, geometry),
     )
 
 
-def _part(fields: Fields) -> PartRef:
+def _parse_part(fields: Fields) -> PartRef:
     return PartRef(fields.integer("attempt", 1, layout.MAX_ATTEMPT), fields.hex("hash", 64))
 
 
-def _stamps(document: Fields, geometry: Geometry) -> StampsRef | None:
+def _parse_stamps(document: Fields, geometry: Geometry) -> StampsRef | None:
     """Return the field `stamps`, or None if it is absent or invalid: a hint must never prevent a restore."""
     try:
         fields = document.object("stamps")
-        parts = tuple(map(_part, fields.objects("parts", geometry.part_count)))
+        parts = tuple(map(_parse_part, fields.objects("parts", geometry.part_count)))
         earlier = tuple(BackupId(each) for each in fields.texts("earlier") if layout.is_backup_id(each))
         return StampsRef(parts, fields.integer("sequence"), earlier)
     except DataCorrupt:
         return None
 
 
-def _sessions(document: Fields, own: BackupDescription) -> tuple[SessionRef, ...]:
+def _parse_sessions(document: Fields, own: BackupDescription) -> tuple[SessionRef, ...]:
     rows = document.objects("sessions", MAX_SESSIONS)
     sessions = tuple(SessionRef(row.site("site"), row.backup_id("id")) for row in rows)
     if not sessions or sessions[0] != (own.site, own.backup_id):
@@ -291,7 +291,7 @@ def _sessions(document: Fields, own: BackupDescription) -> tuple[SessionRef, ...
     return sessions
 
 
-def _description(backup: Fields, content: Fields) -> BackupDescription:
+def _parse_description(backup: Fields, content: Fields) -> BackupDescription:
     size_bytes = content.integer("size_bytes", 1)
     return BackupDescription(
         backup_id=backup.backup_id("backup_id"),
@@ -319,6 +319,6 @@ def _description(backup: Fields, content: Fields) -> BackupDescription:
             "transport", lambda name: content.checked(name, TRANSPORTS.__contains__, "transport")
         ),
         content_format=content.optional(
-            "content_format", lambda name: content.checked(name, _is_format, "format's name")
+            "content_format", lambda name: content.checked(name, _is_format_name, "format's name")
         ),
     )

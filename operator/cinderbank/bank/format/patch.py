@@ -16,21 +16,21 @@ import numpy as np
 import numpy.typing as npt
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.chunk import HEADER_BYTES, Envelope, Holds
-from cinderbank.bank.format.index import GROUP_CHUNKS, MOST_PATCHES, Geometry, StoredObject
+from cinderbank.bank.format.chunk import HEADER_BYTES, Envelope, EnvelopeKind
+from cinderbank.bank.format.index import GROUP_CHUNKS, MAX_PATCHES, Geometry, StoredObject
 from cinderbank.bank.store.interface import Body, Buffer
 from cinderbank.errors import DataCorrupt
 from cinderbank.facts import BackupId
 
-Mask = npt.NDArray[np.bool_]
+BlockMask = npt.NDArray[np.bool_]
 """One value for each block of a chunk."""
 
 _HEAD = struct.Struct("<I32sBBB")
-_BELOW = struct.Struct("<26sHI")
+_BASE = struct.Struct("<26sHI")
 _LENGTH = struct.Struct("<I")
 
 
-class Below(NamedTuple):
+class PatchBase(NamedTuple):
     """An object of the same site to which a patch is applied."""
 
     backup_id: BackupId
@@ -38,7 +38,7 @@ class Below(NamedTuple):
     number: int
 
     @classmethod
-    def of(cls, stored: StoredObject) -> Below:
+    def of(cls, stored: StoredObject) -> PatchBase:
         return cls(stored.ref.backup_id, stored.ref.attempt, stored.number)
 
 
@@ -50,7 +50,7 @@ class Patch:
     """The hash of the chunk after this patch."""
     chunk_bytes: int
     block_bytes: int
-    below: tuple[Below, ...]
+    below: tuple[PatchBase, ...]
     """The objects that the patch is applied to: the full chunk, then the packs of the earlier patches."""
     bitmap: bytes
     blocks: bytes
@@ -60,12 +60,12 @@ class Patch:
     def head(self) -> bytes:
         """The encoded header: everything except the blocks. Patches with equal headers have the same effect."""
         shifts = self.chunk_bytes.bit_length() - 1, self.block_bytes.bit_length() - 1
-        below = (_BELOW.pack(each.backup_id.encode("ascii"), each.attempt, each.number) for each in self.below)
+        below = (_BASE.pack(each.backup_id.encode("ascii"), each.attempt, each.number) for each in self.below)
         return b"".join((_HEAD.pack(self.index, self.hash, *shifts, len(self.below)), *below, self.bitmap))
 
     @property
     def stored_bytes(self) -> int:
-        return _HEAD.size + _BELOW.size * len(self.below) + len(self.bitmap) + _LENGTH.size + len(self.blocks)
+        return _HEAD.size + _BASE.size * len(self.below) + len(self.bitmap) + _LENGTH.size + len(self.blocks)
 
     @property
     def plain_bytes(self) -> int:
@@ -81,23 +81,23 @@ class Patch:
 
 
 def make_patch(
-    envelope: Envelope, index: int, digest: bytes, padded: Buffer, mask: Mask, below: Sequence[StoredObject]
+    envelope: Envelope, index: int, digest: bytes, padded: Buffer, mask: BlockMask, below: Sequence[StoredObject]
 ) -> Patch:
     """Return a patch with the blocks of `padded` that `mask` selects. `digest` is the hash of the chunk."""
     blocks = np.frombuffer(padded, np.uint8).reshape(len(mask), -1)
     bitmap = np.packbits(mask, bitorder="little").tobytes()
     inner = envelope.compress(blocks[mask].reshape(-1).data)
-    return Patch(index, digest, len(padded), blocks.shape[1], tuple(map(Below.of, below)), bitmap, inner)
+    return Patch(index, digest, len(padded), blocks.shape[1], tuple(map(PatchBase.of, below)), bitmap, inner)
 
 
 def encode_pack(envelope: Envelope, patches: Sequence[Patch], key: str) -> Body:
     parts = ((each.head, _LENGTH.pack(len(each.blocks)), each.blocks) for each in patches)
-    return envelope.with_hash(b"".join(piece for each in parts for piece in each), key, Holds.PATCHES)
+    return envelope.with_hash(b"".join(piece for each in parts for piece in each), key, EnvelopeKind.PATCHES)
 
 
 def decode_pack(envelope: Envelope, body: bytes, most_bytes: int, key: str) -> dict[int, Patch]:
     """Return the patches by the number of their chunk. `most_bytes` is the chunk size. Raises as `Envelope.decode`."""
-    rest = memoryview(envelope.hashed(body, most_bytes, key, Holds.PATCHES))
+    rest = memoryview(envelope.hashed(body, most_bytes, key, EnvelopeKind.PATCHES))
     patches: dict[int, Patch] = {}
 
     def take(length: int) -> bytes:
@@ -109,13 +109,13 @@ def decode_pack(envelope: Envelope, body: bytes, most_bytes: int, key: str) -> d
 
     while rest:
         index, digest, chunk_shift, block_shift, count = _HEAD.unpack(take(_HEAD.size))
-        if index in patches or len(patches) == GROUP_CHUNKS or not 1 <= count <= MOST_PATCHES:
+        if index in patches or len(patches) == GROUP_CHUNKS or not 1 <= count <= MAX_PATCHES:
             raise DataCorrupt(f"{key}: the patch of chunk {index} is one too many, or is based on {count} objects")
         try:
             sizes = Geometry(1, 1 << chunk_shift, 1, 1 << block_shift)
         except DataCorrupt as error:
             raise DataCorrupt(f"{key}: {error.message}") from error
-        below = tuple(_below(take(_BELOW.size), key) for _ in range(count))
+        below = tuple(_parse_base(take(_BASE.size), key) for _ in range(count))
         bitmap = take(sizes.chunk_blocks // 8)
         blocks = take(_LENGTH.unpack(take(_LENGTH.size))[0])
         if not any(bitmap) or len(blocks) <= HEADER_BYTES:
@@ -124,15 +124,15 @@ def decode_pack(envelope: Envelope, body: bytes, most_bytes: int, key: str) -> d
     return patches
 
 
-def _below(packed: bytes, key: str) -> Below:
-    name, attempt, number = _BELOW.unpack(packed)
+def _parse_base(packed: bytes, key: str) -> PatchBase:
+    name, attempt, number = _BASE.unpack(packed)
     backup_id = name.decode("ascii", "replace")
     if not layout.is_backup_id(backup_id) or not attempt:
         raise DataCorrupt(f"{key}: a patch is based on an object that cannot exist")
-    return Below(BackupId(backup_id), attempt, number)
+    return PatchBase(BackupId(backup_id), attempt, number)
 
 
-def patched(envelope: Envelope, full: Buffer, patches: Sequence[Patch], key: str) -> Buffer:
+def apply_patches(envelope: Envelope, full: Buffer, patches: Sequence[Patch], key: str) -> Buffer:
     """Return the chunk `full` with these patches applied, oldest first. The caller verifies its hash."""
     padded = np.zeros(max(patches[0].chunk_bytes, len(full)), np.uint8)
     padded[: len(full)] = np.frombuffer(full, np.uint8)

@@ -25,15 +25,15 @@ from enum import StrEnum
 from typing import Any, NoReturn, TypeVar
 
 from cinderbank.bank import layout
-from cinderbank.bank.store.versions import LockMode, Retention
+from cinderbank.bank.store.versions import LockMode, LockRetention
 from cinderbank.errors import DataCorrupt, Unsupported
 from cinderbank.facts import BackupId, VolumeId
 
 T = TypeVar("T")
-MAX_TEXT = 4096
+MAX_TEXT_CHARS = 4096
 MAX_MAP_ENTRIES = 1024
 MAX_INTEGER = (1 << 63) - 1
-MAX_STRUCTURE = 1_000_000
+MAX_STRUCTURE_CHARS = 1_000_000
 """The maximum number of `[`, `{` and `,` in one object: 16 MiB of `{},` would become 400 MiB of Python objects."""
 FORMAT_MAJOR = 1
 ENCRYPTION = "encryption"
@@ -49,7 +49,7 @@ _SUM = b',"sum":"'
 _SUM_END = re.compile(rb'([0-9a-f]{64})"\} *')
 
 
-def canonical(document: Mapping[str, Any]) -> bytes:
+def canonical_json(document: Mapping[str, Any]) -> bytes:
     return json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=True, allow_nan=False).encode(
         "ascii"
     )
@@ -63,7 +63,7 @@ def to_json(fields: Mapping[str, Any], name: str, *required: str) -> bytes:
 
 def with_sum(document: Mapping[str, Any]) -> bytes:
     """Return the canonical bytes of a non-empty object, with `sum` as its last field."""
-    text = canonical(document)[:-1]
+    text = canonical_json(document)[:-1]
     return text + _SUM + hashlib.sha256(text).hexdigest().encode("ascii") + b'"}'
 
 
@@ -72,11 +72,11 @@ def has_sum(body: bytes) -> bool:
     return _SUM_END.fullmatch(body.rpartition(_SUM)[2]) is not None
 
 
-def _no_constant(text: str) -> NoReturn:
+def _reject_constant(text: str) -> NoReturn:
     raise ValueError(f"{text} is not JSON")
 
 
-def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     fields = dict(pairs)
     if len(fields) != len(pairs):
         raise ValueError("duplicate key")
@@ -96,14 +96,16 @@ class Fields:
     def parse(cls, body: bytes, where: str, name: str = "") -> Fields:
         """Parse the body of an object. The caller has limited its size. Raises DataCorrupt when the object is of
         another kind than `name`, Unsupported (BankFormatUnknown) for a newer format."""
-        if body.count(b"[") + body.count(b"{") + body.count(b",") > MAX_STRUCTURE:
-            raise DataCorrupt(f"{where}: too complex: more than {MAX_STRUCTURE} of the characters [ {{ and ,")
+        if body.count(b"[") + body.count(b"{") + body.count(b",") > MAX_STRUCTURE_CHARS:
+            raise DataCorrupt(f"{where}: too complex: more than {MAX_STRUCTURE_CHARS} of the characters [ {{ and ,")
         text, _, end = body.rpartition(_SUM)
         found = _SUM_END.fullmatch(end)
         if text and found and found[1] != hashlib.sha256(text).hexdigest().encode("ascii"):
             raise DataCorrupt(f"{where}: was changed after it was written: its checksum does not match")
         try:
-            document = json.loads(body.decode("utf-8"), object_pairs_hook=_unique, parse_constant=_no_constant)
+            document = json.loads(
+                body.decode("utf-8"), object_pairs_hook=_reject_duplicate_keys, parse_constant=_reject_constant
+            )
         # ValueError: bad JSON, bad UTF-8, a number of too many digits; RecursionError: nested deep.
         except (ValueError, RecursionError) as error:
             raise DataCorrupt(f"{where}: not JSON: {str(error)[:200]}") from error
@@ -141,7 +143,7 @@ class Fields:
         """Return the field as `read` parses it; None when it is null or absent."""
         return None if self._fields.get(name) is None else read(name)
 
-    def text(self, name: str, longest: int = MAX_TEXT) -> str:
+    def text(self, name: str, longest: int = MAX_TEXT_CHARS) -> str:
         value = self._get(name)
         if not isinstance(value, str) or len(value) > longest:
             raise self.bad(name, f"not a string of at most {longest} characters")
@@ -202,21 +204,21 @@ class Fields:
             raise self.bad(name, "not an object")
         return Fields(value, f"{self.where}: {name}")
 
-    def _list(self, name: str, max_items: int) -> list[Any]:
+    def _get_list(self, name: str, max_items: int) -> list[Any]:
         value = self._get(name)
         if not isinstance(value, list) or len(value) > max_items:
             raise self.bad(name, f"not a list of at most {max_items}")
         return value
 
     def objects(self, name: str, most: int) -> list[Fields]:
-        value = self._list(name, most)
+        value = self._get_list(name, most)
         if not all(isinstance(item, dict) for item in value):
             raise self.bad(name, "holds an element that is not an object")
         return [Fields(item, f"{self.where}: {name}[{i}]") for i, item in enumerate(value)]
 
     def texts(self, name: str, most: int = 64) -> tuple[str, ...]:
-        value = self._list(name, most)
-        if not all(isinstance(item, str) and len(item) <= MAX_TEXT for item in value):
+        value = self._get_list(name, most)
+        if not all(isinstance(item, str) and len(item) <= MAX_TEXT_CHARS for item in value):
             raise self.bad(name, "holds an element that is not a short string")
         return tuple(value)
 
@@ -225,7 +227,7 @@ class Fields:
         if not isinstance(value, dict) or len(value) > MAX_MAP_ENTRIES:
             raise self.bad(name, f"not an object of at most {MAX_MAP_ENTRIES} entries")
         for key, item in value.items():
-            if not isinstance(item, str) or max(len(key), len(item)) > MAX_TEXT:
+            if not isinstance(item, str) or max(len(key), len(item)) > MAX_TEXT_CHARS:
                 raise self.bad(name, "holds an element that is not a short string")
         return dict(value)
 
@@ -266,7 +268,7 @@ class BaseRef:
 
 
 @dataclass(frozen=True, slots=True)
-class Intent:
+class SessionIntent:
     """Announces a running writer, or a reader if `volume_id` is None. `bases` must not be deleted while it exists."""
 
     volume_id: VolumeId | None
@@ -285,7 +287,7 @@ class Intent:
         return to_json(fields, self.NAME)
 
     @classmethod
-    def parse(cls, body: bytes, where: str) -> Intent:
+    def parse(cls, body: bytes, where: str) -> SessionIntent:
         document = Fields.parse(body, where, cls.NAME)
         bases = tuple(
             BaseRef(row.site("site"), row.backup_id("id"), row.optional("volume", row.volume_id))
@@ -298,16 +300,16 @@ class Intent:
         return cls(volume_id, bases, document.optional("intent_id", document.uuid) or str(uuid.UUID(int=0)))
 
 
-SEAL_OK = "OK"
-SEAL_VOID = "VOID"
+COMMIT_OK = "OK"
+COMMIT_VOID = "VOID"
 """Garbage collection writes this state for a dead session, which then can never become a backup."""
 
 
 @dataclass(frozen=True, slots=True)
-class LockClaim:
+class DeclaredLock:
     """Declares that a backup's objects have an Object Lock. In a manifest, this excludes the commit record."""
 
-    retention: Retention
+    retention: LockRetention
     since: datetime
     """When the last object was locked, by the clock of the writer."""
     shared: str = ""
@@ -318,17 +320,17 @@ class LockClaim:
         return {"mode": self.retention.mode.value, "until": until, "since": since, "shared": self.shared}
 
     @classmethod
-    def of(cls, document: Fields) -> LockClaim | None:
+    def of(cls, document: Fields) -> DeclaredLock | None:
         """Parse the field `lock`. Return None if it is absent or invalid, which must not make a backup unreadable."""
         with suppress(DataCorrupt, ValueError):
             lock = document.object("lock")
-            retention = Retention(LockMode(lock.text("mode")), lock.moment("until"))
+            retention = LockRetention(LockMode(lock.text("mode")), lock.moment("until"))
             return cls(retention, lock.moment("since"), lock.text("shared", 64))
         return None
 
 
 @dataclass(frozen=True, slots=True)
-class Seal:
+class CommitRecord:
     """Makes a backup exist. It contains the sizes, so that listing backups needs no manifests."""
 
     state: str
@@ -339,7 +341,7 @@ class Seal:
     reused_bytes: int = 0
     base_id: BackupId | None = None
     encrypted: bool = False
-    lock: LockClaim | None = None
+    lock: DeclaredLock | None = None
     NAME = "cinderbank-seal"
 
     @property
@@ -360,10 +362,10 @@ class Seal:
         return to_json(fields, self.NAME, *([ENCRYPTION] if self.encrypted else []))
 
     @classmethod
-    def parse(cls, body: bytes, where: str) -> Seal:
+    def parse(cls, body: bytes, where: str) -> CommitRecord:
         document = Fields.parse(body, where, cls.NAME)
         state, digest = document.text("state", 16), document.text("manifest", 71)
-        if state not in (SEAL_OK, SEAL_VOID):
+        if state not in (COMMIT_OK, COMMIT_VOID):
             raise document.bad("state", "not OK or VOID")
         if not re.fullmatch("sha256:[0-9a-f]{64}", digest):
             raise document.bad("manifest", "not sha256:<64 hex digits>")
@@ -376,15 +378,15 @@ class Seal:
             document.optional("reused_bytes", document.integer) or 0,
             document.optional("base_id", document.backup_id),
             ENCRYPTION in document.required,
-            LockClaim.of(document),
+            DeclaredLock.of(document),
         )
 
 
-VOID = Seal(SEAL_VOID, "sha256:" + "0" * 64, 0, 0)
+VOID_RECORD = CommitRecord(COMMIT_VOID, "sha256:" + "0" * 64, 0, 0)
 """The commit record that ends a session. It names no manifest, and its bytes are always the same."""
 
 
-class Cause(StrEnum):
+class TombstoneCause(StrEnum):
     DISCARDED = "Discarded"
     """The session never became a backup, so no other backup reuses its chunks."""
     DELETING = "Deleting"
@@ -398,7 +400,7 @@ class Tombstone:
     """Permanently marks a session as deleted or discarded. `volume_id`, if known, locates its manifest and index."""
 
     volume_id: VolumeId | None
-    cause: Cause | None = Cause.DISCARDED
+    cause: TombstoneCause | None = TombstoneCause.DISCARDED
     """None in a tombstone of version 0.1.0, which wrote no deletion records. The session may have been a backup."""
     NAME = "cinderbank-tomb"
 
@@ -411,13 +413,13 @@ class Tombstone:
         if not has_sum(body) and document.optional("cause", document.text) is None:
             return cls(document.volume_id("volume_id"), None)
         cause = document.text("cause", 16)
-        if cause not in frozenset(Cause):
-            raise document.bad("cause", f"not one of {', '.join(Cause)}")
-        return cls(document.optional("volume_id", document.volume_id), Cause(cause))
+        if cause not in frozenset(TombstoneCause):
+            raise document.bad("cause", f"not one of {', '.join(TombstoneCause)}")
+        return cls(document.optional("volume_id", document.volume_id), TombstoneCause(cause))
 
 
-MAX_ROLL_BYTES = 1 << 20
-MAX_ROLL_IDS = 15_000
+MAX_DELETION_RECORD_BYTES = 1 << 20
+MAX_DELETION_RECORD_IDS = 15_000
 """The maximum length of each list; two lists of that length are some 900 KB of JSON."""
 
 
@@ -444,7 +446,7 @@ class DeletionRecord:
         document = Fields.parse(body, where, cls.NAME)
         found = []
         for name in ("live", "over"):
-            ids = document.texts(name, MAX_ROLL_IDS)
+            ids = document.texts(name, MAX_DELETION_RECORD_IDS)
             if not all(map(layout.is_backup_id, ids)):
                 raise document.bad(name, "holds an element that is not a backup id")
             found.append(frozenset(map(BackupId, ids)))

@@ -23,42 +23,42 @@ from operator import attrgetter
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog.listing import begun_at
-from cinderbank.bank.format.crypto import made_seconds
-from cinderbank.bank.format.records import BankHeader, Seal
+from cinderbank.bank.format.crypto import key_created_seconds
+from cinderbank.bank.format.records import BankHeader, CommitRecord
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, Body, DeleteFailure, Listed, Peeked
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, Body, DeleteFailure, ListingRow, PeekResult
 from cinderbank.bank.store.versions import (
-    NO_IDS,
+    MAX_S3_CLOCK_SKEW,
+    NULL_VERSION_IDS,
     PAGE_VERSIONS,
-    SKEW,
-    Forwarding,
+    ForwardingStore,
     Version,
     VersionedStore,
-    by_key,
     folder_of,
-    moves_times,
-    of_key,
-    oldest,
+    locking_changes_mtime,
+    oldest_version,
     require_versions,
+    versions_by_key,
+    versions_of_key,
 )
 from cinderbank.errors import Forbidden, InvalidSpec
 
-KEPT_VERSIONS = 50_000
+MAX_CACHED_VERSIONS = 50_000
 """Chunk versions are cached, so that reading a chunk takes one request. This many use about 20 MiB."""
-SETTLED = timedelta(minutes=1)
+COMMIT_SETTLE_TIME = timedelta(minutes=1)
 """The time from a commit until its writer has finished. A bank should be opened no later than that: before destroying
 anything, an attacker may add objects that mislead a restore, such as damage reports."""
 
 
-def shown(moment: datetime) -> str:
+def format_exact_time(moment: datetime) -> str:
     """Format a time for the setting `at`, keeping its milliseconds."""
     exact = moment.astimezone(UTC).isoformat(timespec="milliseconds" if moment.microsecond else "seconds")
     return exact.replace("+00:00", "Z")
 
 
 @dataclass(frozen=True, slots=True)
-class _Page:
+class _VersionPage:
     """The chosen versions of all keys of a folder from `first` to `last`."""
 
     first: str
@@ -67,14 +67,14 @@ class _Page:
     versions: list[Version]
 
 
-class View(Forwarding, ABC):
+class VersionView(ForwardingStore, ABC):
     """A read-only `ObjectStore` that shows the version of each key that `choose` selects. Thread-safe."""
 
     def __init__(self, store: VersionedStore) -> None:
         super().__init__(store)
-        self._pages: OrderedDict[str, list[_Page]] = OrderedDict()
+        self._pages: OrderedDict[str, list[_VersionPage]] = OrderedDict()
         """The last two pages of each chunk folder, because reads are not quite in order."""
-        self._kept = 0
+        self._cached_count = 0
         self._lock = threading.RLock()
 
     @abstractmethod
@@ -84,35 +84,35 @@ class View(Forwarding, ABC):
     def version(self, key: str) -> Version | None:
         """Return the version to show. For bank.json, which every reader needs, raises as `require_versions` does."""
         if layout.is_chunk(key):
-            return self._chunk(key)
-        found = self.choose(of_key(self.inner, key))
-        if layout.first(key) == layout.BANK and (found is None or found.id in NO_IDS):
+            return self._chunk_version(key)
+        found = self.choose(versions_of_key(self.inner, key))
+        if layout.first_copy(key) == layout.BANK and (found is None or found.id in NULL_VERSION_IDS):
             require_versions(self.inner)
         return found
 
-    def _chunk(self, key: str) -> Version | None:
+    def _chunk_version(self, key: str) -> Version | None:
         folder = folder_of(key)
         with self._lock:  # also while it lists: the other threads wait for the same page
             pages = self._pages.pop(folder, [])
             self._pages[folder] = pages
             page = next((it for it in pages if it.first <= key and (it.last is None or key <= it.last)), None)
             if page is None:
-                page = self._page(folder, key)
-                self._kept += len(page.versions) + 1 - sum(len(each.versions) + 1 for each in pages[1:])
+                page = self._list_page(folder, key)
+                self._cached_count += len(page.versions) + 1 - sum(len(each.versions) + 1 for each in pages[1:])
                 pages[:] = [page, *pages[:1]]
-                while self._kept > KEPT_VERSIONS:
-                    self._kept -= sum(len(each.versions) + 1 for each in self._pages.popitem(last=False)[1])
+                while self._cached_count > MAX_CACHED_VERSIONS:
+                    self._cached_count -= sum(len(each.versions) + 1 for each in self._pages.popitem(last=False)[1])
         position = bisect_left(page.versions, key, key=attrgetter("key"))
         return page.versions[position] if position < len(page.versions) and page.versions[position].key == key else None
 
-    def _page(self, folder: str, key: str) -> _Page:
+    def _list_page(self, folder: str, key: str) -> _VersionPage:
         # Start at the block of 256 chunks that contains `key`. With two versions per key, a page takes two requests.
         first, count, last, versions = key[:-2], 0, "", list[Version]()
-        for last, found in by_key(self.inner, folder, first):
+        for last, found in versions_by_key(self.inner, folder, first):
             versions.extend(filter(None, [self.choose(found)]))
             if (count := count + 1) >= PAGE_VERSIONS - 1 and last >= key:
-                return _Page(first, last, versions)
-        return _Page(first, None, versions)
+                return _VersionPage(first, last, versions)
+        return _VersionPage(first, None, versions)
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
         version = self.version(key)
@@ -122,16 +122,16 @@ class View(Forwarding, ABC):
         version = self.version(key)
         return version.size_bytes if version else None
 
-    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
+    def peek(self, row: ListingRow, count_bytes: int) -> PeekResult | None:
         version = self.version(row.key)
         return self.inner.peek_version(version, count_bytes) if version else None
 
-    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
         # The store's own common prefixes would also name folders that did not exist then.
         subfolder, after = "", start_after
         while True:
             skipped = 0
-            for key, versions in by_key(self.inner, prefix, after):
+            for key, versions in versions_by_key(self.inner, prefix, after):
                 if subfolder and key.startswith(subfolder):
                     if (skipped := skipped + 1) >= PAGE_VERSIONS // 2 and key < f"{subfolder}~":
                         after = f"{subfolder}~"
@@ -139,31 +139,31 @@ class View(Forwarding, ABC):
                 elif (version := self.choose(versions)) is not None:
                     if delimiter and (end := key.find(delimiter, len(prefix))) >= 0:
                         subfolder, skipped = key[: end + 1], 0
-                        yield Listed(subfolder, is_prefix=True)
+                        yield ListingRow(subfolder, is_prefix=True)
                     else:
                         yield version.row
             else:
                 return
 
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
-        raise self._read_only()
+        raise self._read_only_error()
 
     def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
-        raise self._read_only()
+        raise self._read_only_error()
 
-    def _read_only(self) -> Forbidden:
+    def _read_only_error(self) -> Forbidden:
         return Forbidden(f"the bank at {self.where()} is read-only; leave out `at`", reason="BankReadOnly")
 
 
-class Originals(View):
+class FirstVersionView(VersionView):
     """Shows each object as it was first written, even if it has been deleted since."""
 
     def choose(self, versions: Iterator[Version]) -> Version | None:
-        return oldest(versions)
+        return oldest_version(versions)
 
     def header_of(self, version: Version) -> BankHeader | None:
         """Read a version of bank.json; None if it is unreadable."""
-        with suppress(*redundancy.DAMAGE):
+        with suppress(*redundancy.DAMAGE_ERRORS):
             return BankHeader.parse(self.inner.get_version(version, MAX_CONTROL_BYTES) or b"", version.key)
         return None
 
@@ -176,50 +176,59 @@ class Originals(View):
         return None
 
     @cached_property
-    def _header(self) -> tuple[datetime, datetime | None] | None:
+    def _header_times(self) -> tuple[datetime, datetime | None] | None:
         """When bank.json was first written, according to the store and according to its own content."""
-        version = self.version(layout.BANK) or self.version(layout.second(layout.BANK))
+        version = self.version(layout.BANK) or self.version(layout.second_copy(layout.BANK))
         return None if version is None else (version.last_modified, self.created_at(version))
 
     def has_moved_times(self, at: datetime) -> bool:
         """Return True if the store changes the times of versions: it is known to, or bank.json, a bank's first object,
         seems younger than its stated creation time or than `at`. In other stores nobody can fake this while bank.json
         is locked, so no backup can be backdated there."""
-        if self._header is None:
+        if self._header_times is None:
             return False
-        written, created = self._header
-        return moves_times(self.inner) or written > at or created is None or written > created + SKEW
+        written, created = self._header_times
+        return (
+            locking_changes_mtime(self.inner)
+            or written > at
+            or created is None
+            or written > created + MAX_S3_CLOCK_SKEW
+        )
 
-    def seal_of(self, version: Version) -> Seal | None:
+    def seal_of(self, version: Version) -> CommitRecord | None:
         """Read a version of a commit record; None if it is unreadable."""
-        with suppress(*redundancy.DAMAGE):
-            return Seal.parse(self.inner.get_version(version, MAX_CONTROL_BYTES) or b"", version.key)
+        with suppress(*redundancy.DAMAGE_ERRORS):
+            return CommitRecord.parse(self.inner.get_version(version, MAX_CONTROL_BYTES) or b"", version.key)
         return None
 
-    def sealed_at(self, version: Version, seal: Seal | None) -> datetime:
+    def sealed_at(self, version: Version, seal: CommitRecord | None) -> datetime:
         """Return when a commit record was first written; by its declared lock if the store has changed its time."""
         lock = seal.lock if seal else None
-        if lock is None or lock.since >= version.last_modified or not self.has_moved_times(lock.since + SETTLED):
+        if (
+            lock is None
+            or lock.since >= version.last_modified
+            or not self.has_moved_times(lock.since + COMMIT_SETTLE_TIME)
+        ):
             return version.last_modified
         return lock.since
 
 
-class PointInTimeStore(View):
+class PointInTimeStore(VersionView):
     """Shows the bank as it was at a given time, by the clock of the store."""
 
     def __init__(self, store: VersionedStore, at: datetime, now: datetime) -> None:
         """Raises InvalidSpec for a time in the future."""
         super().__init__(store)
-        if at > now + SKEW:
+        if at > now + MAX_S3_CLOCK_SKEW:
             raise InvalidSpec(
-                f"at: {shown(at)} is in the future; give a time before the damage, in UTC or with a time zone"
+                f"at: {format_exact_time(at)} is in the future; give a time before the damage, in UTC or with a time zone"
             )
         self.at = at
-        self.originals = Originals(store)
-        self._was_sealed = lru_cache(maxsize=4096)(self._look_for_seal)
+        self.originals = FirstVersionView(store)
+        self._was_committed = lru_cache(maxsize=4096)(self._check_committed)
 
     def where(self) -> str:
-        return f"{self.inner.where()} (as of {shown(self.at)})"
+        return f"{self.inner.where()} (as of {format_exact_time(self.at)})"
 
     def choose(self, versions: Iterator[Version]) -> Version | None:
         first = None
@@ -227,14 +236,14 @@ class PointInTimeStore(View):
             if each.last_modified <= self.at:
                 if not each.is_marker:
                     return each
-                if layout.first(each.key) != layout.BANK:  # a new bank at this location writes it again
+                if layout.first_copy(each.key) != layout.BANK:  # a new bank at this location writes it again
                     return None
                 break
             first = first if each.is_marker else each
         if first is None:
             return None
-        is_shown = self._opens_older_key(layout.first(first.key)) or (
-            self.originals.has_moved_times(self.at) and self._existed(first)
+        is_shown = self._opens_older_key(layout.first_copy(first.key)) or (
+            self.originals.has_moved_times(self.at) and self._existed_then(first)
         )
         return replace(first, last_modified=self.at) if is_shown else None
 
@@ -245,27 +254,29 @@ class PointInTimeStore(View):
             return False
         return any(each.last_modified <= self.at for each in self.inner.list_versions(folder_of(key)))
 
-    def _existed(self, first: Version) -> bool:
+    def _existed_then(self, first: Version) -> bool:
         """Return True if an object is known to have existed at `at`, although all its versions seem younger."""
-        if (key := layout.first(first.key)) == layout.BANK:
+        if (key := layout.first_copy(first.key)) == layout.BANK:
             return (created := self.originals.created_at(first)) is not None and created <= self.at
         if wrapped := layout.parse_wrapped_key(key):
-            return made_seconds(wrapped[0]) <= (self.at + SKEW).timestamp()
+            return key_created_seconds(wrapped[0]) <= (self.at + MAX_S3_CLOCK_SKEW).timestamp()
         if session := layout.parse_chunk_session(key):
             # The commit record of a reused chunk's session may have been deleted long ago.
-            return begun_at(session[1]) <= self.at or self._was_sealed(SessionRef(*session))
+            return begun_at(session[1]) <= self.at or self._was_committed(SessionRef(*session))
         metadata_key = layout.parse_backup_object(key)
-        backup = metadata_key.backup if metadata_key else layout.parse_seal(key)
-        return backup is not None and self._was_sealed(backup.session)
+        backup = metadata_key.backup if metadata_key else layout.parse_commit_key(key)
+        return backup is not None and self._was_committed(backup.session)
 
-    def _look_for_seal(self, session: SessionRef) -> bool:
+    def _check_committed(self, session: SessionRef) -> bool:
         """Return True if a commit record of the session was written by `at`, judging by its time or declared lock."""
-        if begun_at(session.backup_id) > self.at + SKEW:
+        if begun_at(session.backup_id) > self.at + MAX_S3_CLOCK_SKEW:
             return False
         listed = (
-            each for prefix in redundancy.both(layout.seal_prefix(*session)) for each in by_key(self.inner, prefix)
+            each
+            for prefix in redundancy.both_keys(layout.commit_record_prefix(*session))
+            for each in versions_by_key(self.inner, prefix)
         )
-        for first in filter(None, (oldest(versions) for _, versions in islice(listed, 4))):
+        for first in filter(None, (oldest_version(versions) for _, versions in islice(listed, 4))):
             if first.last_modified <= self.at:
                 return True
             commit = self.originals.seal_of(first)

@@ -8,15 +8,15 @@ from collections.abc import Callable, Iterable, Mapping, Set
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from cinderbank.bank.compat import has_its_tomb
+from cinderbank.bank.compat import has_legacy_tombstone
 from cinderbank.bank.format.records import Tombstone
-from cinderbank.bank.layout import SealKey, SessionRef
+from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.inventory import Inventory, Volume
+from cinderbank.bank.metadata.inventory import BankInventory, Volume
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.facts import BackupId
 
-ROLL_NOT_DUE = (
+RECORD_NOT_DUE = (
     "cinderbank 0.1.0 has deleted backups of this volume. Their chunks are freed 30 days after its last"
     " deletion at this site, or by `cinderbank bank delete` for each of them"
 )
@@ -26,13 +26,13 @@ ROLL_NOT_DUE = (
 @dataclass(eq=False, repr=False)
 class LegacyDeletions:
     _store: ObjectStore
-    _inventory: Inventory
+    _inventory: BankInventory
     _is_old: Callable[[datetime | None], bool]
     _active_sites: dict[str, bool] = field(default_factory=dict)
 
     def among(self, volume: Volume, sessions: Iterable[BackupId]) -> set[BackupId]:
         """Return those of the sessions that version 0.1.0 has deleted or discarded."""
-        keys = (SealKey(volume[0], each, volume[1]) for each in sessions)
+        keys = (CommitKey(volume[0], each, volume[1]) for each in sessions)
         return {key.backup_id for key in keys if self._inventory.is_deleted(key) and self._is_legacy(key.session)}
 
     def is_record_due(self, site: str, deleted: Set[BackupId]) -> bool:
@@ -56,12 +56,12 @@ class LegacyDeletions:
         return min(unknown | existing(volume, bare), default=None)
 
     def _is_legacy(self, session: SessionRef) -> bool:
-        return has_its_tomb(self._store, self._inventory, session)
+        return has_legacy_tombstone(self._store, self._inventory, session)
 
 
 def deletions_to_record(
     store: ObjectStore,
-    known: Inventory,
+    known: BankInventory,
     volume: Volume,
     tombstones: Mapping[BackupId, Tombstone | None],
     inactive: Iterable[BackupId],
@@ -70,11 +70,11 @@ def deletions_to_record(
     site, volume_id = volume
     legacy = {each for each, tombstone in tombstones.items() if tombstone and tombstone.cause is None}
     legacy -= {key.backup_id for key in known.voided if key.site == site}
-    keys = (SealKey(site, each, volume_id) for each in inactive if (site, each) not in known.tombs)
+    keys = (CommitKey(site, each, volume_id) for each in inactive if (site, each) not in known.tombs)
     return legacy if legacy and any(state.has_manifest(store, key) for key in keys) else set()
 
 
-def describe_voided(key: SealKey) -> str:
+def describe_voided(key: CommitKey) -> str:
     """Describe a voided session. A repair never commits it, because version 0.1.0 may be deleting it."""
     args = f"{key.backup_id} FILE --site {key.site}"
     return (

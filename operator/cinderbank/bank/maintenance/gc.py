@@ -29,26 +29,31 @@ from itertools import groupby
 
 from cinderbank.bank import compat as bank_compat
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import VOID, Cause, DeletionRecord
-from cinderbank.bank.layout import SealKey, SessionRef
+from cinderbank.bank.format.records import VOID_RECORD, DeletionRecord, TombstoneCause
+from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.maintenance import repair
-from cinderbank.bank.maintenance.compat import ROLL_NOT_DUE
-from cinderbank.bank.maintenance.deletion import Plan, Planner, Sweeper
-from cinderbank.bank.maintenance.references import DEAD_AFTER, ENDED_KEPT, ChunkReferences, ReferenceScanner
+from cinderbank.bank.maintenance.compat import RECORD_NOT_DUE
+from cinderbank.bank.maintenance.deletion import Sweeper, SweepPlan, SweepPlanner
+from cinderbank.bank.maintenance.references import (
+    DEAD_AFTER,
+    ENDED_SESSION_RETENTION,
+    ChunkReferences,
+    ReferenceScanner,
+)
 from cinderbank.bank.metadata import inventory, state
-from cinderbank.bank.metadata.inventory import Inventory, Volume
+from cinderbank.bank.metadata.inventory import BankInventory, Volume
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, ask_clock, for_each, is_empty, is_older, run_parallel
+from cinderbank.bank.store.interface import ObjectStore, is_empty, is_older, map_parallel, probe_clock, run_parallel
 from cinderbank.errors import DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable, Unsupported
 from cinderbank.facts import BackupId, JobFailed
 
 log = logging.getLogger(__name__)
 
-DELETION_TAKES = timedelta(minutes=10)
+MAX_DELETION_TIME = timedelta(minutes=10)
 """A deletion that has not written its deletion record after this time counts as interrupted."""
 
-JUDGED_AHEAD = 3
+PARALLEL_VOLUME_SCANS = 3
 """The number of volumes whose manifests are read at once. Indexes take more memory, and are read volume by volume."""
 
 Progress = Callable[[str], None]
@@ -56,14 +61,14 @@ Progress = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True)
-class CollectRules:
+class GcRules:
     dry_run: bool = False
     """Write and delete nothing; report what would be deleted, and why."""
     max_delete_percent: int = 50
     """A garbage collection that would delete more than this share of all chunks is refused."""
     dead_after: timedelta = DEAD_AFTER
     """A session without a heartbeat for this time is ended. Measured by the store's clock."""
-    ended_kept: timedelta = ENDED_KEPT
+    ended_kept: timedelta = ENDED_SESSION_RETENTION
     tombs_kept: timedelta = timedelta(days=30)
     """How long a tombstone is kept after the last data was deleted: longer than any request can be delayed."""
 
@@ -81,7 +86,7 @@ class FreedSession:
 
 
 @dataclass(frozen=True, slots=True)
-class KeptVolume:
+class SkippedVolume:
     """A volume of which nothing was deleted, because it is not known what its backups need."""
 
     site: str
@@ -90,13 +95,13 @@ class KeptVolume:
 
 
 @dataclass(slots=True)
-class CollectReport:
+class GcReport:
     """The result of one run. `broken_sessions` and `broken_readers` count the dead ones that it ended."""
 
     dry_run: bool
     refusal: JobFailed | None = None
     """Why the garbage collection deleted nothing."""
-    kept: list[KeptVolume] = field(default_factory=list)
+    kept: list[SkippedVolume] = field(default_factory=list)
     """In the order of site and volume."""
     sessions: list[FreedSession] = field(default_factory=list)
     """In the order of site and backup id."""
@@ -129,9 +134,9 @@ def collect(
     store: ObjectStore,
     site: str,
     keys: Keyring | None = None,
-    rules: CollectRules | None = None,
+    rules: GcRules | None = None,
     progress: Progress = lambda text: None,
-) -> CollectReport:
+) -> GcReport:
     """Delete what no backup needs; `site` is our own site. The bank must have been opened.
 
     Idempotent, and may be killed at any moment. Memory: some KiB for each backup, 8 bytes for each chunk to delete (32
@@ -139,7 +144,7 @@ def collect(
     reported in `kept`; what affects the whole bank is reported as `refusal`. Raises what the store raises (Unavailable,
     Forbidden, AuthRefused).
     """
-    collector = GarbageCollector(store, site, keys, rules or CollectRules(), progress)
+    collector = GarbageCollector(store, site, keys, rules or GcRules(), progress)
     try:
         collector.collect()
     except (Unsupported, InvalidSpec) as error:
@@ -157,26 +162,26 @@ class GarbageCollector:
     _store: ObjectStore
     _site: str
     _keys: Keyring | None
-    _rules: CollectRules
+    _rules: GcRules
     _progress: Progress
     # Both come from the store, except in a dry run, which writes no probe: a wrong local clock then skews the report.
     _now: datetime = field(default_factory=lambda: datetime.now(UTC))
     _conditional_put: bool = True
 
     def __post_init__(self) -> None:
-        self.report = CollectReport(self._rules.dry_run)
+        self.report = GcReport(self._rules.dry_run)
 
     def collect(self) -> None:
         """Run all steps and fill `report`. Raises Unsupported for a newer format, and InvalidSpec for a missing key."""
         rules, report = self._rules, self.report
         if not rules.dry_run:
-            self._ask_clock()
+            self._read_store_clock()
             self._progress("looking for lost copies")
-            report.mended_copies = repair.mend_copies(self._store, self._keys)
+            report.mended_copies = repair.repair_copies(self._store, self._keys)
         self._progress("checking heartbeats")
         ended, stale = self._end_dead_sessions()
         self._progress("listing the bank")
-        known = inventory.of_bank(self._store)
+        known = inventory.list_bank(self._store)
         if rules.dry_run:
             for session in ended:
                 known.intents.pop(session, None)
@@ -187,71 +192,73 @@ class GarbageCollector:
             lambda at: is_older(at, rules.ended_kept, self._now),
             finishes=not rules.dry_run,
         )
-        planner = Planner(self._store, known, self._keys)
+        planner = SweepPlanner(self._store, known, self._keys)
         scanned: dict[Volume, ChunkReferences] = {}
-        volumes, unknown = inventory.by_volume(self._store, known)
+        volumes, unknown = inventory.group_by_volume(self._store, known)
         report.unknown_sessions = len(unknown)
         ordered = sorted(volumes.items())
-        with closing(run_parallel((partial(scanner.needs, *each) for each in ordered), JUDGED_AHEAD)) as scans:
+        with closing(run_parallel((partial(scanner.needs, *each) for each in ordered), PARALLEL_VOLUME_SCANS)) as scans:
             for (volume, sessions), found in zip(ordered, scans, strict=True):
                 self._progress(f"comparing what the backups of volume {volume[1]} need with what is stored")
                 needs = scanned[volume] = found.result()
                 planner.add(volume, sessions, needs)
-                self._tell_volume(volume, sessions, needs, known)
-        self._tell_plan(planner.plan)
-        if not self._is_too_much(planner.plan) and not rules.dry_run:
-            self._require_young()
-            self._delete(known, planner.plan, scanned, stale)
-            self._remove_tombs(known)
+                self._report_volume(volume, sessions, needs, known)
+        self._report_plan(planner.plan)
+        if not self._refuse_if_over_limit(planner.plan) and not rules.dry_run:
+            self._require_recent_plan()
+            self._sweep(known, planner.plan, scanned, stale)
+            self._remove_tombstones(known)
 
-    def _tell_volume(self, volume: Volume, sessions: set[BackupId], needs: ChunkReferences, known: Inventory) -> None:
+    def _report_volume(
+        self, volume: Volume, sessions: set[BackupId], needs: ChunkReferences, known: BankInventory
+    ) -> None:
         """Count a volume's live backups. If its chunks are kept, report why, or only log a temporary reason."""
         report = self.report
         report.live_backups += sum(backup.is_sealed for backup in needs.live.values())
-        if needs.kept == ROLL_NOT_DUE:
+        if needs.kept == RECORD_NOT_DUE:
             log.info("volume %s of site %s: %s", volume[1], volume[0], needs.kept)
-        elif needs.kept and self._is_changing(volume, sessions, known):
+        elif needs.kept and self._has_concurrent_deletion(volume, sessions, known):
             log.info(
                 "volume %s of site %s is left for the next garbage collection: %s", volume[1], volume[0], needs.kept
             )
             report.complete = False
         elif needs.kept:
-            report.kept.append(KeptVolume(*volume, needs.kept))
+            report.kept.append(SkippedVolume(*volume, needs.kept))
 
-    def _is_changing(self, volume: Volume, sessions: set[BackupId], known: Inventory) -> bool:
+    def _has_concurrent_deletion(self, volume: Volume, sessions: set[BackupId], known: BankInventory) -> bool:
         """Return True when a backup of this volume is being deleted, or was since the bank was listed. The listings
         then contradict each other, which looks like a loss. It decides only what is reported, not what is deleted."""
         site, volume_id = volume
         records = known.rolls.get(volume, {})
         members = sessions.union(*(record.live for record in records.values()))
-        for backup_id, put_at in state.tombs(self._store, site):
+        for backup_id, put_at in state.list_tombstones(self._store, site):
             if backup_id not in members:
                 continue
             if SessionRef(site, backup_id) not in known.tombs:
                 return True
-            if put_at is not None and not is_older(put_at, DELETION_TAKES, self._now):
+            if put_at is not None and not is_older(put_at, MAX_DELETION_TIME, self._now):
                 with suppress(DataCorrupt):
-                    tombstone = state.read_tomb(self._store, site, backup_id)
-                    if tombstone is not None and tombstone.cause is Cause.DELETING:
+                    tombstone = state.read_tombstone(self._store, site, backup_id)
+                    if tombstone is not None and tombstone.cause is TombstoneCause.DELETING:
                         return True
                 # A deletion that has freed everything deletes its deletion record again.
                 if is_empty(self._store, layout.session_chunks_prefix(site, backup_id)):
                     return True
         # This comes last, because a deletion writes its record before it marks its tombstone as Deleted.
-        return dict(inventory.read_rolls(self._store, site, volume_id)) != records
+        return dict(inventory.read_deletion_records(self._store, site, volume_id)) != records
 
-    def _ask_clock(self) -> None:
+    def _read_store_clock(self) -> None:
         try:
-            self._now, self._conditional_put = ask_clock(self._store, self._site)
+            self._now, self._conditional_put = probe_clock(self._store, self._site)
         except StoreFull:
             # A full store needs garbage collection most. Without its clock nothing counts as old.
             self._now, self._conditional_put = datetime.min.replace(tzinfo=UTC), False
 
-    def _require_young(self) -> None:
+    def _require_recent_plan(self) -> None:
         """Raise Unavailable if the plan is weeks old. Since then a deleted session may have lost its tombstone and been
         reopened by a suspended writer, and new backups may have reused chunks that the plan would delete."""
         began = self._now
-        self._ask_clock()
+        self._read_store_clock()
         if is_older(began, self._rules.tombs_kept / 2, self._now):
             raise Unavailable("this garbage collection was suspended for weeks; run it again", reason="BankUnavailable")
 
@@ -263,9 +270,9 @@ class GarbageCollector:
         """End all dead sessions. Return the writers that were (or would be) ended, and the keys of stale heartbeats."""
         ended: set[SessionRef] = set()
         stale: list[str] = []
-        for site in state.sites(self._store):
-            heartbeats = dict(state.intents(self._store, site, "beats"))
-            for session, row in state.intents(self._store, site):
+        for site in state.list_sites(self._store):
+            heartbeats = dict(state.list_intents(self._store, site, "beats"))
+            for session, row in state.list_intents(self._store, site):
                 last = heartbeats.pop(session, row).last_modified
                 if not (self._is_dead(row.last_modified) and self._is_dead(last)):
                     continue
@@ -289,19 +296,19 @@ class GarbageCollector:
             if intent is None:
                 return False
             if intent.volume_id is not None:
-                key = SealKey(site, BackupId(session), intent.volume_id)
+                key = CommitKey(site, BackupId(session), intent.volume_id)
                 # A deleted backup has a tombstone: its writer was suspended, and then wrote intent and manifest again.
-                if not state.is_sealed_ok(self._store, key) and not state.has_tomb(self._store, *key.session):
+                if not state.has_ok_commit(self._store, key) and not state.has_tombstone(self._store, *key.session):
                     is_ended = self._end_writer(key)
                     # Without its intent the session could be opened again, unless it was committed in the meantime.
-                    if not is_ended and not state.is_sealed_ok(self._store, key):
+                    if not is_ended and not state.has_ok_commit(self._store, key):
                         return False
         if not self._rules.dry_run:
             state.delete_intent(self._store, site, session)
         self.report.broken_sessions += is_ended
         return is_ended
 
-    def _end_writer(self, key: SealKey) -> bool:
+    def _end_writer(self, key: CommitKey) -> bool:
         """Write a VOID commit record. Return False if the session was committed first, or must be kept."""
         if self._store.head(layout.manifest(*key)) is not None:
             self.report.unsealed_backups += 1
@@ -311,12 +318,12 @@ class GarbageCollector:
             return False
         if self._rules.dry_run:
             return True
-        self._store.put(layout.seal(*key), VOID.dump(), if_absent=True)
+        self._store.put(layout.commit_record(*key), VOID_RECORD.dump(), if_absent=True)
         # Ignore the result of `put`: a VOID record from another collector, or from our first try, serves as well.
-        found = state.read_seal(self._store, *key)
+        found = state.read_commit(self._store, *key)
         return found is not None and not found.is_ok
 
-    def _tell_plan(self, plan: Plan) -> None:
+    def _report_plan(self, plan: SweepPlan) -> None:
         report = self.report
         report.delete_percent = round(plan.share_percent, 1)
         report.chunks_seen = plan.chunks_seen
@@ -326,7 +333,7 @@ class GarbageCollector:
             report.freed_bytes += deletable.bytes
             report.sessions.append(FreedSession(*session, deletable.why, deletable.objects, deletable.bytes))
 
-    def _is_too_much(self, plan: Plan) -> bool:
+    def _refuse_if_over_limit(self, plan: SweepPlan) -> bool:
         max_percent = self._rules.max_delete_percent
         if plan.share_percent <= max_percent:
             return False
@@ -339,7 +346,9 @@ class GarbageCollector:
         )
         return True
 
-    def _delete(self, known: Inventory, plan: Plan, scanned: dict[Volume, ChunkReferences], stale: list[str]) -> None:
+    def _sweep(
+        self, known: BankInventory, plan: SweepPlan, scanned: dict[Volume, ChunkReferences], stale: list[str]
+    ) -> None:
         """Delete the planned objects, the `stale` heartbeats, and the metadata that is then obsolete."""
         self._progress(f"deleting {self.report.freed_objects} objects")
         sweeper = Sweeper(self._store)
@@ -361,10 +370,10 @@ class GarbageCollector:
         freed = {volume: needs for volume, needs in scanned.items() if not needs.kept}
         unfinished |= self._delete_metadata(known, plan, freed, unfinished, sweeper)
         kept = plan.borrowed | unfinished
-        for_each(lambda volume: self._update_rolls(known, volume, freed[volume], kept), freed)
+        map_parallel(lambda volume: self._update_deletion_records(known, volume, freed[volume], kept), freed)
         # Nothing at all is left of these volumes.
         gone = sorted(known.rolls.keys() - scanned.keys())
-        for_each(lambda volume: redundancy.delete(self._store, known.rolls[volume]), gone)
+        map_parallel(lambda volume: redundancy.delete(self._store, known.rolls[volume]), gone)
         report = self.report
         report.freed_objects, report.freed_bytes = sweeper.deleted, freed_bytes
         report.refused_deletes = dict(sweeper.refused)
@@ -372,8 +381,8 @@ class GarbageCollector:
 
     def _delete_metadata(
         self,
-        known: Inventory,
-        plan: Plan,
+        known: BankInventory,
+        plan: SweepPlan,
         freed: dict[Volume, ChunkReferences],
         unfinished: set[SessionRef],
         sweeper: Sweeper,
@@ -381,20 +390,22 @@ class GarbageCollector:
         """Delete commit record, manifest and index of each deleted backup whose unneeded chunks are gone. Return those
         that are pinned or open, or whose deletion the store refused: their deletion records must be kept."""
 
-        def clear(key: SealKey) -> bool:
+        def clear(key: CommitKey) -> bool:
             if key.backup_id in known.pinned((key.site, key.volume_id)) or known.is_open(key.session):
                 return False
             return sweeper.delete_metadata(key) if key in known.parts or key in known.seals else sweeper.renew_tomb(key)
 
-        over = (SealKey(site, each, volume) for (site, volume), needs in freed.items() for each in sorted(needs.over))
+        over = (CommitKey(site, each, volume) for (site, volume), needs in freed.items() for each in sorted(needs.over))
         keys = [
             key
             for key in over
             if (key in known.parts or key.session in plan.deletable) and key.session not in unfinished
         ]
-        return {key.session for key, cleared in zip(keys, for_each(clear, keys), strict=True) if not cleared}
+        return {key.session for key, cleared in zip(keys, map_parallel(clear, keys), strict=True) if not cleared}
 
-    def _update_rolls(self, known: Inventory, volume: Volume, needs: ChunkReferences, kept: set[SessionRef]) -> None:
+    def _update_deletion_records(
+        self, known: BankInventory, volume: Volume, needs: ChunkReferences, kept: set[SessionRef]
+    ) -> None:
         """Remove fully freed backups (those not in `kept`) from a volume's deletion records, and delete a record
         whose `over` becomes empty. Add undeleted backups to `live`, so that they are also kept by earlier versions, and
         if their commit records get lost."""
@@ -404,20 +415,20 @@ class GarbageCollector:
             updated = DeletionRecord(live, record.over & (still_stored | (live - needs.over)))
             if not updated.over:
                 redundancy.delete(self._store, [name])
-            elif updated != record and redundancy.is_there(self._store, name):  # else a newer one has replaced it
+            elif updated != record and redundancy.exists(self._store, name):  # else a newer one has replaced it
                 try:
                     redundancy.put(self._store, name, updated.dump())
                 except (StoreFull, Forbidden):
                     return  # a longer record is harmless; a site's credentials may be limited to its own objects
 
     def _stale_probes(self) -> Iterator[str]:
-        for site in state.sites(self._store):
+        for site in state.list_sites(self._store):
             prefix = layout.folder(site, "probes")
             for row in self._store.list_keys(prefix):
                 if layout.is_uuid(row.key[len(prefix) :]) and self._is_dead(row.last_modified):
                     yield row.key
 
-    def _remove_tombs(self, known: Inventory) -> None:
+    def _remove_tombstones(self, known: BankInventory) -> None:
         """Delete old tombstones of sessions without data. A VOID commit record of the same session is kept."""
         # A deletion record that has a deleted backup in `live` could never be used without that backup's tombstone.
         waited_for = {
@@ -433,12 +444,12 @@ class GarbageCollector:
             and not (session in known.sessions or session in waited_for or known.is_open(session))
         }
         for key in known.seals:
-            if key.session in old and state.is_sealed_ok(self._store, key):
+            if key.session in old and state.has_ok_commit(self._store, key):
                 # This commit record arrived after all other objects were deleted: keep the tombstone another period.
                 Sweeper(self._store).delete_metadata(key)
                 old.remove(key.session)
         sweeper = Sweeper(self._store)
         # By site: a store may refuse a whole request for one key of another site.
         for _, sessions in groupby(sorted(old), key=lambda session: session.site):
-            sweeper.delete(layout.tomb(*session) for session in sessions)
+            sweeper.delete(layout.tombstone(*session) for session in sessions)
         self.report.removed_tombs = sweeper.deleted

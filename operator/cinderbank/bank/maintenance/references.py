@@ -29,33 +29,33 @@ import numpy as np
 import numpy.typing as npt
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.crypto import OTHER_BANK
-from cinderbank.bank.format.index import FLAG_HOLE, GROUP_CHUNKS, Geometry, Numbers, columns, named_objects
+from cinderbank.bank.format.crypto import OTHER_BANK_REASON
+from cinderbank.bank.format.index import FLAG_HOLE, GROUP_CHUNKS, Geometry, Numbers, entry_columns, referenced_objects
 from cinderbank.bank.format.index_parts import read_part_body
 from cinderbank.bank.format.manifest import PartRef
-from cinderbank.bank.format.records import SEAL_VOID, Cause, DeletionRecord, Tombstone
-from cinderbank.bank.layout import SealKey, SessionRef
-from cinderbank.bank.maintenance.compat import ROLL_NOT_DUE, LegacyDeletions
+from cinderbank.bank.format.records import COMMIT_VOID, DeletionRecord, Tombstone, TombstoneCause
+from cinderbank.bank.layout import CommitKey, SessionRef
+from cinderbank.bank.maintenance.compat import RECORD_NOT_DUE, LegacyDeletions
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.inventory import Inventory, Volume, make_roll, write_roll
+from cinderbank.bank.metadata.inventory import BankInventory, Volume, make_deletion_record, write_deletion_record
 from cinderbank.bank.metadata.keyring import Keyring, keys_of_backup
-from cinderbank.bank.metadata.state import REPAIR, ways_out, with_ways_out
-from cinderbank.bank.store.interface import Buffer, ObjectStore, for_each
+from cinderbank.bank.metadata.state import REPAIR, recovery_hint, with_recovery_hint
+from cinderbank.bank.store.interface import Buffer, ObjectStore, map_parallel
 from cinderbank.errors import Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unsupported
 from cinderbank.facts import BackupId
 
 log = logging.getLogger(__name__)
 
-WINDOW_PLACES = 1 << 20
-PARTS_AT_ONCE = 16
-PARTS_AT_ONCE_BYTES = 32 << 20
+WINDOW_CHUNKS = 1 << 20
+MAX_PARALLEL_PARTS = 16
+MAX_PARALLEL_BYTES = 32 << 20
 
 
 @dataclass(frozen=True, slots=True)
 class LiveBackup:
     """The fields of a live backup's manifest that are needed to find its chunks."""
 
-    key: SealKey
+    key: CommitKey
     geometry: Geometry
     parts: tuple[PartRef, ...]
     sessions: tuple[SessionRef, ...]
@@ -64,7 +64,9 @@ class LiveBackup:
     """False while it is being written, and when its commit record is lost or damaged."""
 
 
-def mark(store: ObjectStore, keys: Keyring | None, backups: Iterable[LiveBackup], window: range) -> LiveChunks:
+def mark_live_chunks(
+    store: ObjectStore, keys: Keyring | None, backups: Iterable[LiveBackup], window: range
+) -> LiveChunks:
     """Return the chunks of one window that these backups name. Raises DataCorrupt for an index part that is lost in
     both copies, Unsupported for one of a newer version."""
     live, parts, largest_bytes = LiveChunks(window), list[tuple[LiveBackup, int]](), 1
@@ -81,9 +83,9 @@ def mark(store: ObjectStore, keys: Keyring | None, backups: Iterable[LiveBackup]
         try:
             _mark_part(store, keys, live, *part)
         except DataCorrupt as error:
-            raise DataCorrupt(with_ways_out(error, *part[0].key.session)) from error
+            raise DataCorrupt(with_recovery_hint(error, *part[0].key.session)) from error
 
-    for_each(mark_part, parts, min(PARTS_AT_ONCE, PARTS_AT_ONCE_BYTES // largest_bytes))
+    map_parallel(mark_part, parts, min(MAX_PARALLEL_PARTS, MAX_PARALLEL_BYTES // largest_bytes))
     return live
 
 
@@ -92,21 +94,21 @@ def _mark_part(store: ObjectStore, keys: Keyring | None, live: LiveChunks, backu
     key = layout.index_part(*backup.key, part.attempt, number)
     data_keys = keys_of_backup(keys, backup.hash_key)
     body = read_part_body(store, key, backup.geometry.part_length(number), part, data_keys, backup.geometry.entry_bytes)
-    numbers, attempts = _entries(body, number * backup.geometry.part_entries, backup, key)
+    numbers, attempts = _parse_references(body, number * backup.geometry.part_entries, backup, key)
     for owner in np.unique(attempts):
         session = backup.sessions[int(owner) >> 16]
         live.add(session, int(owner) & 0xFFFF, numbers[attempts == owner])
 
 
-def _entries(body: Buffer, first: int, backup: LiveBackup, key: str) -> tuple[Numbers, Numbers]:
+def _parse_references(body: Buffer, first: int, backup: LiveBackup, key: str) -> tuple[Numbers, Numbers]:
     """Return number and `session << 16 | attempt` of each object that a part names. Raises DataCorrupt, Unsupported."""
-    rows = columns(body, backup.geometry.entry_bytes)
+    rows = entry_columns(body, backup.geometry.entry_bytes)
     if not np.array_equal(rows["index"], np.arange(first, first + len(rows), dtype=np.uint32)):
         raise DataCorrupt(f"{key}: an entry is at the wrong position")
     has_unknown = not backup.geometry.block_bytes and np.any(rows["pack"] | rows["reserved"])
     if has_unknown or np.any(rows["flags"] > FLAG_HOLE):
         raise Unsupported(f"{key}: an entry uses a feature that is not known; use a newer cinderbank")
-    numbers, owners = named_objects(rows, with_hashes=True)
+    numbers, owners = referenced_objects(rows, with_hashes=True)
     if np.any(owners >> 16 >= len(backup.sessions)) or not np.all(owners & 0xFFFF):
         raise DataCorrupt(f"{key}: an entry names no attempt, or no such session")
     return numbers, owners
@@ -122,7 +124,7 @@ class LiveChunks:
 
     def add(self, session: SessionRef, attempt: int, places: Numbers) -> None:
         """Mark chunks; numbers outside of the window are ignored. Thread-safe."""
-        inside = self._inside(places)
+        inside = self._window_offsets(places)
         if not len(inside):
             return
         with self._lock:
@@ -137,11 +139,11 @@ class LiveChunks:
         bits = self._bits.get((session, attempt))
         if bits is not None:
             in_window = (places >= self.window.start) & (places < self.window.stop)
-            inside = self._inside(places)
+            inside = self._window_offsets(places)
             is_marked[in_window] = bits[inside >> 3] >> (inside & 7).astype(np.uint8) & 1
         return is_marked
 
-    def _inside(self, numbers: Numbers) -> Numbers:
+    def _window_offsets(self, numbers: Numbers) -> Numbers:
         kept = numbers[(numbers >= self.window.start) & (numbers < self.window.stop)]
         return kept - np.uint32(self.window.start)
 
@@ -149,7 +151,7 @@ class LiveChunks:
 DEAD_AFTER = timedelta(hours=24)
 """A session without a heartbeat for this time is ended."""
 
-ENDED_KEPT = timedelta(days=30)
+ENDED_SESSION_RETENTION = timedelta(days=30)
 """How long the chunks of an ended session, and a backup's chunks that its manifest does not name, are kept. A bank that
 is being copied may lack a commit record, and `repair` may have committed the manifest of another attempt."""
 
@@ -183,7 +185,7 @@ class ReferenceScanner:
     with or without a tombstone. With `finishes`, the missing record of an interrupted deletion is written."""
 
     _store: ObjectStore
-    _inventory: Inventory
+    _inventory: BankInventory
     _keys: Keyring | None
     _is_old: Callable[[datetime | None], bool]
     _deleting: frozenset[BackupId] = frozenset()
@@ -199,80 +201,82 @@ class ReferenceScanner:
         site, volume_id = volume
         known, stored, refs = self._inventory, set(sessions), ChunkReferences()
         stored_records = list(known.rolls.get(volume, {}).values())
-        refs.undeleted = self._existing(volume, {each for record in stored_records for each in record.over})
+        refs.undeleted = self._existing_backups(volume, {each for record in stored_records for each in record.over})
         records = [DeletionRecord(record.live | refs.undeleted, record.over) for record in stored_records]
         recorded = {each for record in records for each in record.deleted}
         reasons: list[str] = []
         unrecorded = (stored - recorded).union(*(record.live for record in stored_records)) - self._deleting
         refs.unrolled = self._legacy.among(volume, unrecorded)
         waiting = stored & (recorded | refs.unrolled)
-        if refs.unrolled and (legacy := self._first_roll(volume, refs.unrolled, reasons)) is not None:
+        if refs.unrolled and (legacy := self._record_for_legacy_deletions(volume, refs.unrolled, reasons)) is not None:
             records.append(legacy)
         for session in sorted(stored - waiting):
-            key = SealKey(site, session, volume_id)
+            key = CommitKey(site, session, volume_id)
             if not (known.is_deleted(key) if key.session in known.tombs else session in self._deleting):
                 continue
-            if self._never_lent(key):
+            if self._was_discarded(key):
                 refs.ended.add(session)
                 continue
             waiting.add(session)
-            record = self._roll_of(key, reasons)
+            record = self._record_for_deletion(key, reasons)
             if record is not None:
                 records.append(record)
         pinned = known.pinned(volume)
         members = {each for record in records for each in record.live}
         gone = {each for each in members if SessionRef(site, each) in known.tombs}
         relevant = stored | members | pinned
-        errors = self._read_all(volume, relevant - ((waiting | refs.ended | gone) - pinned), refs)
+        errors = self._read_manifests(volume, relevant - ((waiting | refs.ended | gone) - pinned), refs)
         for session in sorted(stored - waiting - refs.ended):
-            self._sort(SealKey(site, session, volume_id), refs)
-        pin_error = "; ".join(errors[each] for each in sorted(pinned & errors.keys())) or self._unread_pin()
+            self._classify_session(CommitKey(site, session, volume_id), refs)
+        pin_error = "; ".join(errors[each] for each in sorted(pinned & errors.keys())) or self._unreadable_pin_reason()
         if pin_error:
             reasons.append(pin_error)
         else:
             # An undeleted backup may be in no deletion record at all.
-            unknown = self._existing(volume, relevant - members - refs.live.keys())
+            unknown = self._existing_backups(volume, relevant - members - refs.live.keys())
             for record in records:
-                reason = self._unaccounted(volume, record.live | unknown, refs, errors)
+                reason = self._unaccounted_reason(volume, record.live | unknown, refs, errors)
                 if reason:
                     reasons.append(reason)
                 else:
                     refs.over |= record.deleted - refs.undeleted
         if not waiting <= refs.over:
-            reasons.sort(key=lambda reason: reason == ROLL_NOT_DUE)
-            refs.kept = reasons[0] if reasons else _no_roll(volume, min(waiting - refs.over))
+            reasons.sort(key=lambda reason: reason == RECORD_NOT_DUE)
+            refs.kept = reasons[0] if reasons else _lost_record_message(volume, min(waiting - refs.over))
         return refs
 
-    def _existing(self, volume: Volume, sessions: set[BackupId]) -> set[BackupId]:
+    def _existing_backups(self, volume: Volume, sessions: set[BackupId]) -> set[BackupId]:
         """Return the sessions that are backups now. Sends no request for one whose tombstone was listed."""
-        keys = (SealKey(volume[0], each, volume[1]) for each in sorted(sessions - self._deleting))
+        keys = (CommitKey(volume[0], each, volume[1]) for each in sorted(sessions - self._deleting))
         tombstones = self._inventory.tombs
         return {key.backup_id for key in keys if key.session not in tombstones and state.exists(self._store, key)}
 
-    def _read_all(self, volume: Volume, sessions: Iterable[BackupId], refs: ChunkReferences) -> dict[BackupId, str]:
+    def _read_manifests(
+        self, volume: Volume, sessions: Iterable[BackupId], refs: ChunkReferences
+    ) -> dict[BackupId, str]:
         """Fill `refs.live` from the manifests. Return the error message of each unreadable manifest."""
         errors: dict[BackupId, str] = {}
-        keys = [SealKey(volume[0], each, volume[1]) for each in sorted(sessions)]
-        for key, read in zip(keys, for_each(self._read, keys), strict=True):
+        keys = [CommitKey(volume[0], each, volume[1]) for each in sorted(sessions)]
+        for key, read in zip(keys, map_parallel(self._read_manifest, keys), strict=True):
             if isinstance(read, str):
                 errors[key.backup_id] = read
             elif read is not None:
                 refs.live[key.backup_id] = read
         return errors
 
-    def _read(self, key: SealKey) -> LiveBackup | str | None:
+    def _read_manifest(self, key: CommitKey) -> LiveBackup | str | None:
         """Read a session's manifest. Return an error message if it is unreadable, and None if there is none."""
         digest = None
         with suppress(DataCorrupt):  # the manifest lists what it needs, even without a valid commit record
-            commit = state.read_seal(self._store, *key)
+            commit = state.read_commit(self._store, *key)
             if commit is not None and commit.is_ok:
                 digest = commit.seal.manifest_digest
         try:
             read = state.read_manifest(self._store, *key, self._keys, sealed_digest=digest)
         except DataCorrupt as error:
-            return with_ways_out(error, *key.session)
+            return with_recovery_hint(error, *key.session)
         except InvalidSpec as error:
-            if error.reason != OTHER_BANK:
+            if error.reason != OTHER_BANK_REASON:
                 raise
             # No key can ever decrypt it in this bank. It needs chunks of its own volume only.
             return error.message
@@ -281,72 +285,76 @@ class ReferenceScanner:
         it = read[0]
         return LiveBackup(key, it.geometry, it.parts, it.sessions, it.hash_key, is_sealed=digest is not None)
 
-    def _never_lent(self, key: SealKey) -> bool:
+    def _was_discarded(self, key: CommitKey) -> bool:
         """Return True for a session with a tombstone that was discarded and never was a backup."""
-        tombstone = self._tomb(key)
+        tombstone = self._read_tombstone(key)
         return (
             tombstone is not None
-            and tombstone.cause is Cause.DISCARDED
+            and tombstone.cause is TombstoneCause.DISCARDED
             and key.backup_id not in self._deleting
             and not state.has_manifest(self._store, key)
-            and not state.may_be_sealed(self._store, key)
+            and not state.may_be_committed(self._store, key)
         )
 
-    def _tomb(self, key: SealKey) -> Tombstone | None:
+    def _read_tombstone(self, key: CommitKey) -> Tombstone | None:
         """Read a tombstone; None also when it cannot be read."""
         with suppress(DataCorrupt):
-            return state.read_tomb(self._store, *key.session)
+            return state.read_tombstone(self._store, *key.session)
         return None
 
-    def _roll_of(self, key: SealKey, reasons: list[str]) -> DeletionRecord | None:
+    def _record_for_deletion(self, key: CommitKey, reasons: list[str]) -> DeletionRecord | None:
         """Return a deletion record for a deletion that has written none. Return None, and append to `reasons`, if
         another process may still be running that deletion, or has written a record that is missing here."""
         volume = key.site, key.volume_id
         try:
             if key.backup_id in self._deleting:
-                return make_roll(self._store, *volume, {key.backup_id})[0]
-            tombstone = self._tomb(key)
+                return make_deletion_record(self._store, *volume, {key.backup_id})[0]
+            tombstone = self._read_tombstone(key)
             put_at = self._inventory.tombs.get(key.session)
-            if tombstone is None or tombstone.cause in (None, Cause.DELETED):
-                reasons.append(_no_roll(volume, key.backup_id))
+            if tombstone is None or tombstone.cause in (None, TombstoneCause.DELETED):
+                reasons.append(_lost_record_message(volume, key.backup_id))
                 return None
             # In a bank that is being copied, the other objects of the deletion may arrive later.
-            if tombstone.cause is Cause.DELETING and not self._is_old(put_at):
+            if tombstone.cause is TombstoneCause.DELETING and not self._is_old(put_at):
                 reasons.append(
                     f"backup {key.backup_id} of site {key.site} is being deleted; if that was interrupted, complete it"
                     f" with `cinderbank bank delete {key.backup_id} --site {key.site} --yes`"
                 )
                 return None
-            return self._finish(volume, {key.backup_id})
+            return self._make_record(volume, {key.backup_id})
         except Conflict as error:
             reasons.append(error.message)
             return None
 
-    def _finish(self, volume: Volume, deleted: Set[BackupId]) -> DeletionRecord:
+    def _make_record(self, volume: Volume, deleted: Set[BackupId]) -> DeletionRecord:
         """Build one deletion record for these backups, and try to store it if `finishes` is set. Raises Conflict."""
         if self.finishes:
             try:
-                record = write_roll(self._store, *volume, min(deleted), deleted)
-                self._inventory.rolls.setdefault(volume, {})[layout.roll(volume[0], min(deleted), volume[1])] = record
+                record = write_deletion_record(self._store, *volume, min(deleted), deleted)
+                self._inventory.rolls.setdefault(volume, {})[
+                    layout.deletion_record(volume[0], min(deleted), volume[1])
+                ] = record
                 return record
             except (StoreFull, Forbidden) as error:
                 log.info("a deletion record could not be written: %s", error.message)
-        return make_roll(self._store, *volume, deleted)[0]
+        return make_deletion_record(self._store, *volume, deleted)[0]
 
-    def _first_roll(self, volume: Volume, deleted: Set[BackupId], reasons: list[str]) -> DeletionRecord | None:
+    def _record_for_legacy_deletions(
+        self, volume: Volume, deleted: Set[BackupId], reasons: list[str]
+    ) -> DeletionRecord | None:
         """Return a record for `LegacyDeletions`. While it might omit a backup, append to `reasons` instead."""
         if not self._legacy.is_record_due(volume[0], deleted):
-            reasons.append(ROLL_NOT_DUE)
-        elif (stray := self._legacy.find_stray(volume, self._existing)) is not None:
-            reasons.append(_not_known(volume, stray))
+            reasons.append(RECORD_NOT_DUE)
+        elif (stray := self._legacy.find_stray(volume, self._existing_backups)) is not None:
+            reasons.append(_lost_backup_message(volume, stray))
         else:
             try:
-                return self._finish(volume, deleted)
+                return self._make_record(volume, deleted)
             except Conflict as error:
                 reasons.append(error.message)
         return None
 
-    def _sort(self, key: SealKey, refs: ChunkReferences) -> None:
+    def _classify_session(self, key: CommitKey, refs: ChunkReferences) -> None:
         """Add a session that was not deleted to `refs.committed` or `refs.ended` if its commit record is old."""
         known, session = self._inventory, key.backup_id
         if known.is_open(key.session) or key not in known.seals:
@@ -357,12 +365,12 @@ class ReferenceScanner:
         elif self._is_old(known.seals[key]) and self._is_void(key):
             refs.ended.add(session)
 
-    def _is_void(self, key: SealKey) -> bool:
+    def _is_void(self, key: CommitKey) -> bool:
         """Return True if the session has a VOID commit record and no manifest, not even a damaged one."""
-        is_void = state.seal_state(self._store, key) == SEAL_VOID
+        is_void = state.commit_state(self._store, key) == COMMIT_VOID
         return is_void and not state.has_manifest(self._store, key)
 
-    def _unread_pin(self) -> str:
+    def _unreadable_pin_reason(self) -> str:
         """Return a message if a reader's intent is unreadable, else "". A reader may pin any backup of any site."""
         for site, reader in sorted(self._inventory.intents):
             if self._inventory.intents[(site, reader)] is None and layout.is_uuid(reader):
@@ -371,25 +379,25 @@ class ReferenceScanner:
                 )
         return ""
 
-    def _unaccounted(
+    def _unaccounted_reason(
         self, volume: Volume, live: Iterable[BackupId], refs: ChunkReferences, errors: dict[BackupId, str]
     ) -> str:
         """Return why it is not known what all of these sessions need; empty when it is known."""
         for session in sorted(live):
-            key = SealKey(volume[0], session, volume[1])
+            key = CommitKey(volume[0], session, volume[1])
             if self._inventory.is_deleted(key):
-                if self._never_lent(key):
+                if self._was_discarded(key):
                     continue
                 # A later deletion record replaces this one.
-                return ROLL_NOT_DUE if session in refs.unrolled else _no_roll(volume, session)
+                return RECORD_NOT_DUE if session in refs.unrolled else _lost_record_message(volume, session)
             if session in refs.live:
                 continue
-            reason = errors.get(session) or self._open_or_why_not(key, refs)
+            reason = errors.get(session) or self._no_manifest_reason(key, refs)
             if reason:
                 return reason
         return ""
 
-    def _open_or_why_not(self, key: SealKey, refs: ChunkReferences) -> str:
+    def _no_manifest_reason(self, key: CommitKey, refs: ChunkReferences) -> str:
         """Return why it is unknown which chunks a session without a manifest needs; empty if it is known."""
         site, session = key.site, key.backup_id
         if (site, session) in self._inventory.intents:
@@ -401,7 +409,8 @@ class ReferenceScanner:
                 )
             lost = [base.backup_id for base in intent.bases if base.backup_id not in refs.live]
             return (
-                f"session {session} reuses chunks of backup {lost[0]}, which cannot be read. " + ways_out(site, lost[0])
+                f"session {session} reuses chunks of backup {lost[0]}, which cannot be read. "
+                + recovery_hint(site, lost[0])
                 if lost
                 else ""
             )
@@ -409,17 +418,17 @@ class ReferenceScanner:
             # In an incomplete copy of a bank it may have been ended by mistake.
             old = self._is_old(self._inventory.seals.get(key))
             return "" if old else f"session {session} was ended a short while ago"
-        return _not_known((site, key.volume_id), session)
+        return _lost_backup_message((site, key.volume_id), session)
 
 
-def _not_known(volume: Volume, session: BackupId) -> str:
+def _lost_backup_message(volume: Volume, session: BackupId) -> str:
     return (
         f"it is not known which chunks backup {session} of volume {volume[1]} at site {volume[0]} needs: it was lost,"
-        f" or is not copied yet. If the bank is not being copied: {ways_out(volume[0], session)}"
+        f" or is not copied yet. If the bank is not being copied: {recovery_hint(volume[0], session)}"
     )
 
 
-def _no_roll(volume: Volume, session: BackupId) -> str:
+def _lost_record_message(volume: Volume, session: BackupId) -> str:
     return (
         f"backup {session} of volume {volume[1]} at site {volume[0]} was deleted, and its deletion record, the list of"
         " backups that may need its chunks, is missing: it was lost, or is not copied yet. If the bank is not being"

@@ -23,51 +23,51 @@ from itertools import groupby
 import numpy as np
 
 from cinderbank.bank import layout
-from cinderbank.bank.catalog.listing import both_copies
+from cinderbank.bank.catalog.listing import list_both_copies
 from cinderbank.bank.compat import SingleCopies
-from cinderbank.bank.data.commit import claim_of, seal_of
+from cinderbank.bank.data.commit import commit_record_for, ensure_locked
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.chunk import max_object_bytes, may_be_chunk
 from cinderbank.bank.format.index import ENTRY_BYTES, MAX_PART_ENTRIES, Entry
 from cinderbank.bank.format.index_parts import decode_part
 from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
 from cinderbank.bank.format.records import (
-    MAX_ROLL_BYTES,
-    SEAL_OK,
-    SEAL_VOID,
-    VOID,
-    Cause,
+    COMMIT_OK,
+    COMMIT_VOID,
+    MAX_DELETION_RECORD_BYTES,
+    VOID_RECORD,
+    CommitRecord,
     DeletionRecord,
     Fields,
-    Seal,
     Tombstone,
+    TombstoneCause,
 )
-from cinderbank.bank.layout import SealKey, SessionRef
+from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.maintenance.compat import deletions_to_record, describe_voided
 from cinderbank.bank.maintenance.references import (
     DEAD_AFTER,
-    ENDED_KEPT,
-    WINDOW_PLACES,
+    ENDED_SESSION_RETENTION,
+    WINDOW_CHUNKS,
     ChunkReferences,
     LiveChunks,
     ReferenceScanner,
-    mark,
+    mark_live_chunks,
 )
 from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.chunk_presence import INSTANT_CLASSES, ChunkListing
-from cinderbank.bank.metadata.damage_reports import MAX_REPORT_BYTES, Report
-from cinderbank.bank.metadata.inventory import Inventory, Volume, make_roll, write_roll
+from cinderbank.bank.metadata.damage_reports import MAX_REPORT_BYTES, DamageReport
+from cinderbank.bank.metadata.inventory import BankInventory, Volume, make_deletion_record, write_deletion_record
 from cinderbank.bank.metadata.keyring import Keyring, keys_of_backup
-from cinderbank.bank.metadata.state import REPAIR, Sealed
-from cinderbank.bank.object_lock.locks import Lock, under
+from cinderbank.bank.metadata.state import REPAIR, StoredCommit
+from cinderbank.bank.object_lock.locks import LockSetting, with_lock
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import (
     ARCHIVED_REASON,
     MAX_CONTROL_BYTES,
     DataWithheld,
     ObjectStore,
-    for_each,
     is_older,
+    map_parallel,
     run_parallel,
 )
 from cinderbank.errors import Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unsupported
@@ -76,7 +76,7 @@ from cinderbank.facts import BackupId
 log = logging.getLogger(__name__)
 
 
-class Kind(StrEnum):
+class DefectKind(StrEnum):
     COPY = "CopyLost"
     """One of the two copies of a metadata object is lost or damaged; the other one is intact."""
     SEAL = "NotSealed"
@@ -97,12 +97,12 @@ class Kind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Defect:
-    kind: Kind
+    kind: DefectKind
     key: str
     """The affected object, or its prefix."""
     problem: str
     """The message, including the remedy."""
-    backup: SealKey | None = None
+    backup: CommitKey | None = None
     """The affected backup, if its volume is known."""
     mendable: bool = True
     """True when `cinderbank bank repair --run` repairs it."""
@@ -110,14 +110,14 @@ class Defect:
     """False for a second copy that version 0.1.0 did not write. A check does not count it."""
 
 
-VOID_BYTES = len(VOID.dump())
+VOID_BYTES = len(VOID_RECORD.dump())
 MAX_PART_BYTES = max_object_bytes(MAX_PART_ENTRIES * ENTRY_BYTES)
-Sizes = tuple[int | None, int | None]
+CopySizes = tuple[int | None, int | None]
 """Sizes of the first and the second copy; None for a missing one."""
 
 
 @dataclass(eq=False, repr=False)
-class CopiesCompared:
+class CopyComparer:
     """Compares the two copies of every metadata object; with `mends` it restores one that is lost or damaged.
 
     Listings alone show a lost copy, and one of another size; with `reads_all` both copies are also read and compared.
@@ -130,49 +130,51 @@ class CopiesCompared:
     _: KW_ONLY
     mends: bool = False
     reads_all: bool = False
-    sealed: dict[SealKey, Sealed] = field(default_factory=dict, init=False)
+    sealed: dict[CommitKey, StoredCommit] = field(default_factory=dict, init=False)
     """The valid commit records that were read."""
-    described: set[SealKey] = field(default_factory=set, init=False)
+    described: set[CommitKey] = field(default_factory=set, init=False)
     """With `reads_all`: the backups that have an intact copy of their committed manifest."""
-    _read: tuple[SealKey, Manifest] | None = field(default=None, init=False)
+    _read: tuple[CommitKey, Manifest] | None = field(default=None, init=False)
     """The manifest that was read last: the objects of one backup are listed together."""
 
     def __post_init__(self) -> None:
         self._single = SingleCopies(self._store)
 
-    def of_header(self) -> Iterator[Defect]:
-        return self._each(layout.BANK, self._of_bank)
+    def compare_header(self) -> Iterator[Defect]:
+        return self._compare_below(layout.BANK, self._compare_bank_object)
 
     def of_bank(self) -> Iterator[Defect]:
         """Compare bank.json and the objects below `keys/`. The wrapped keys of a removed KEK are never restored."""
-        yield from self.of_header()
-        yield from self._each(layout.KEYS, self._of_bank)
+        yield from self.compare_header()
+        yield from self._compare_below(layout.KEYS, self._compare_bank_object)
 
     def of_site(self, site: str) -> Iterator[Defect]:
         """Compare commit records, manifests, index parts, deletion records and damage reports."""
-        yield from self._each(layout.folder(site, "seals"), self._seal)
-        yield from self._each(layout.backups_prefix(site), self._of_backup)
-        yield from self._each(layout.rolls_prefix(site), self._roll)
-        yield from self._each(layout.scrubs_prefix(site), self._report)
+        yield from self._compare_below(layout.folder(site, "seals"), self._compare_commit)
+        yield from self._compare_below(layout.backups_prefix(site), self._compare_backup_object)
+        yield from self._compare_below(layout.deletion_records_prefix(site), self._compare_deletion_record)
+        yield from self._compare_below(layout.scrubs_prefix(site), self._compare_report)
 
-    def of_backup(self, key: SealKey) -> Iterator[Defect]:
-        yield from self._each(layout.seal_prefix(*key.session), self._seal)
-        yield from self._each(layout.backup_prefix(*key), self._of_backup)
+    def of_backup(self, key: CommitKey) -> Iterator[Defect]:
+        yield from self._compare_below(layout.commit_record_prefix(*key.session), self._compare_commit)
+        yield from self._compare_below(layout.backup_prefix(*key), self._compare_backup_object)
 
-    def _each(self, prefix: str, compare: Callable[[str, Sizes], Iterator[Defect]]) -> Iterator[Defect]:
+    def _compare_below(self, prefix: str, compare: Callable[[str, CopySizes], Iterator[Defect]]) -> Iterator[Defect]:
         """Compare the copies of the objects below a prefix; in parallel with `reads_all`."""
         if self.reads_all:
-            calls = (partial(lambda *each: list(compare(*each)), *args) for args in self._odd(prefix))
+            calls = (partial(lambda *each: list(compare(*each)), *args) for args in self._list_candidates(prefix))
             with closing(run_parallel(calls)) as found:
                 for defects in found:
                     yield from defects.result()
         else:
-            for name, sizes in self._odd(prefix):
+            for name, sizes in self._list_candidates(prefix):
                 yield from compare(name, sizes)
 
-    def _odd(self, prefix: str) -> Iterator[tuple[str, Sizes]]:
+    def _list_candidates(self, prefix: str) -> Iterator[tuple[str, CopySizes]]:
         """Yield the key and both sizes of each object whose copies must be compared. Holds a page of each listing."""
-        for name, rows in groupby(both_copies(self._store, prefix, ""), key=lambda row: layout.first(row.key)):
+        for name, rows in groupby(
+            list_both_copies(self._store, prefix, ""), key=lambda row: layout.first_copy(row.key)
+        ):
             copies = list(rows)
             found = {row.key == name: row.size_bytes for row in copies}
             sizes = found.get(True), found.get(False)
@@ -180,19 +182,19 @@ class CopiesCompared:
             if self.reads_all or sizes[0] != sizes[1] or one_may_be_archived:
                 yield name, sizes
 
-    def _is_removed(self, name: str) -> bool:
+    def _is_of_removed_kek(self, name: str) -> bool:
         pair = layout.parse_wrapped_key(name)
-        return pair is not None and redundancy.is_there(self._store, layout.retired_key(pair[1]))
+        return pair is not None and redundancy.exists(self._store, layout.retired_key(pair[1]))
 
-    def _sealed(self, key: SealKey) -> Sealed | None:
+    def _read_commit(self, key: CommitKey) -> StoredCommit | None:
         """Return a backup's commit record, cached; None if it is missing, VOID or unreadable."""
         if key not in self.sealed:
             with suppress(DataCorrupt, Unsupported):
-                if (found := state.read_ok_seal(self._store, *key)) is not None:
+                if (found := state.read_ok_commit(self._store, *key)) is not None:
                     self.sealed[key] = found
         return self.sealed.get(key)
 
-    def is_described(self, key: SealKey) -> bool:
+    def is_described(self, key: CommitKey) -> bool:
         """Return True when a copy of the manifest is the one that the commit record names."""
         name = layout.manifest(*key)
         parse = partial(_require_digest, name, self.sealed[key].seal.manifest_digest)
@@ -201,31 +203,31 @@ class CopiesCompared:
         except DataCorrupt as error:
             return isinstance(error, DataWithheld)  # a check reports it
 
-    def _of_bank(self, name: str, _: Sizes) -> Iterator[Defect]:
-        if self._is_removed(name) or not (name == layout.BANK or name.startswith(layout.KEYS)):
+    def _compare_bank_object(self, name: str, _: CopySizes) -> Iterator[Defect]:
+        if self._is_of_removed_kek(name) or not (name == layout.BANK or name.startswith(layout.KEYS)):
             return
         defects = list(self._compare(name, MAX_CONTROL_BYTES, partial(Fields.parse, where=name)))
-        if defects and self.mends and self._is_removed(name):
+        if defects and self.mends and self._is_of_removed_kek(name):
             redundancy.delete(self._store, [name])
         else:
             yield from defects
 
-    def _roll(self, name: str, _: Sizes) -> Iterator[Defect]:
-        if layout.parse_roll(name) is not None:
-            yield from self._compare(name, MAX_ROLL_BYTES, partial(DeletionRecord.parse, where=name))
+    def _compare_deletion_record(self, name: str, _: CopySizes) -> Iterator[Defect]:
+        if layout.parse_deletion_record(name) is not None:
+            yield from self._compare(name, MAX_DELETION_RECORD_BYTES, partial(DeletionRecord.parse, where=name))
 
-    def _report(self, name: str, _: Sizes) -> Iterator[Defect]:
+    def _compare_report(self, name: str, _: CopySizes) -> Iterator[Defect]:
         if layout.parse_scrub(name) is not None:
             # A report that a check is deleting may be restored: its damage is then shown until the next check.
-            yield from self._compare(name, MAX_REPORT_BYTES, partial(Report.parse, where=name))
+            yield from self._compare(name, MAX_REPORT_BYTES, partial(DamageReport.parse, where=name))
 
-    def _of_backup(self, name: str, sizes: Sizes) -> Iterator[Defect]:
+    def _compare_backup_object(self, name: str, sizes: CopySizes) -> Iterator[Defect]:
         found = layout.parse_backup_object(name)
-        commit = None if found is None else self._sealed(found.backup)
+        commit = None if found is None else self._read_commit(found.backup)
         if found is None or commit is None:
             return  # the backup is being written, was never committed, or was deleted
         if found.part is not None:
-            yield from self._part(name, sizes, commit, *found.part)
+            yield from self._compare_part(name, sizes, commit, *found.part)
             return
 
         def parse(body: bytes) -> None:
@@ -234,62 +236,64 @@ class CopiesCompared:
 
         yield from self._compare(name, MAX_MANIFEST_BYTES, parse, commit.key)
 
-    def _seal(self, name: str, sizes: Sizes) -> Iterator[Defect]:
-        key = layout.parse_seal(name)
+    def _compare_commit(self, name: str, sizes: CopySizes) -> Iterator[Defect]:
+        key = layout.parse_commit_key(name)
         # A VOID commit record has no second copy; no other commit record is as short.
         if key is None or sizes == (VOID_BYTES, None):
             return
         if self.mends and sizes[1] is None and self._single.of_backup(key):
             # Complete one backup at a time: if it has only some second copies, a check reports the others as lost.
-            yield from self._each(layout.backup_prefix(*key), self._of_backup)
+            yield from self._compare_below(layout.backup_prefix(*key), self._compare_backup_object)
         digests: set[str] = set()
         manifest_digests: set[str] = set()
 
         def parse(body: bytes) -> None:
-            record = Seal.parse(body, name)
-            if record.state != SEAL_OK:
+            record = CommitRecord.parse(body, name)
+            if record.state != COMMIT_OK:
                 raise DataCorrupt(f"{name}: is VOID, but its other copy is not")
             if manifest_digests and record.manifest_digest not in manifest_digests:
                 raise DataCorrupt(f"{name}: contains the commit record of another backup")
             digests.add(record.manifest_digest)
-            self.sealed[key] = Sealed(key, record)
+            self.sealed[key] = StoredCommit(key, record)
 
         yield from self._compare(name, MAX_CONTROL_BYTES, parse, key)
         if len(digests) > 1:
             # A commit record does not name its backup; its manifest does.
-            copies = self._copies(layout.manifest(*key), MAX_MANIFEST_BYTES)
+            copies = self._read_copies(layout.manifest(*key), MAX_MANIFEST_BYTES)
             manifest_digests |= {object_digest(body) for body in copies if body is not None} or {""}
             yield from self._compare(name, MAX_CONTROL_BYTES, parse, key)
 
-    def _copies(self, name: str, max_bytes: int) -> Iterator[bytes | None]:
+    def _read_copies(self, name: str, max_bytes: int) -> Iterator[bytes | None]:
         """Yield the bytes of both copies; None for one that is lost, or that the store does not return."""
-        for copy_key in redundancy.both(name):
+        for copy_key in redundancy.both_keys(name):
             body = None
             with suppress(DataCorrupt):
                 body = self._store.get(copy_key, max_bytes)
             yield body
 
-    def _part(self, name: str, sizes: Sizes, commit: Sealed, attempt: int, number: int) -> Iterator[Defect]:
-        first, second = self._copies(name, MAX_PART_BYTES)
+    def _compare_part(
+        self, name: str, sizes: CopySizes, commit: StoredCommit, attempt: int, number: int
+    ) -> Iterator[Defect]:
+        first, second = self._read_copies(name, MAX_PART_BYTES)
         if first == second:
             return  # if both are damaged, reading the index reports it
         key = commit.key
         read = self._read
         try:
             if read is None or read[0] != key:
-                self._read = read = key, state.sealed_manifest(self._store, commit, self._any_backup)
+                self._read = read = key, state.read_committed_manifest(self._store, commit, self._keys_accepting_plain)
             manifest = read[1]
             data_keys = keys_of_backup(self._keys, manifest.hash_key)
-        except redundancy.DAMAGE as error:
+        except redundancy.DAMAGE_ERRORS as error:
             if None in sizes and isinstance(error, InvalidSpec):
                 # Without its key the remaining copy cannot be verified, but duplicating it overwrites nothing.
                 yield from self._compare(name, MAX_PART_BYTES, bytes, key)
-            elif not state.has_tomb(self._store, *key.session):
+            elif not state.has_tombstone(self._store, *key.session):
                 problem = (
                     f"the two copies of {name} differ, and the manifest that shows which one is right cannot be"
                     f" read: {error.message}"
                 )
-                yield Defect(Kind.UNCHECKED, name, problem, key, mendable=False)
+                yield Defect(DefectKind.UNCHECKED, name, problem, key, mendable=False)
             return
         if number >= len(manifest.parts) or manifest.parts[number].attempt != attempt:
             return  # the part belongs to an abandoned attempt
@@ -304,45 +308,45 @@ class CopiesCompared:
         yield from self._compare(name, MAX_PART_BYTES, parse, key)
 
     @cached_property
-    def _any_backup(self) -> Keyring | None:
+    def _keys_accepting_plain(self) -> Keyring | None:
         """Our keyring, also accepting backups from before the bank got a key: their copies are repaired too."""
         return self._keys and replace(self._keys, accepts_plain=True)
 
     def _compare(
-        self, name: str, max_bytes: int, parse: Callable[[bytes], object], backup: SealKey | None = None
+        self, name: str, max_bytes: int, parse: Callable[[bytes], object], backup: CommitKey | None = None
     ) -> Iterator[Defect]:
         """Yield a defect if a copy of the object is lost or damaged; with `mends`, repair it. Two damaged copies are
         reported only for a wrapped key: readers report other objects, but nobody reads the keys of an offline KEK."""
         try:
-            intact, bad = redundancy.compare(self._store, name, max_bytes, parse)
+            intact, bad = redundancy.check_copies(self._store, name, max_bytes, parse)
         except Unsupported as error:
-            if len(set(self._copies(name, max_bytes))) > 1:  # else a newer version wrote both
+            if len(set(self._read_copies(name, max_bytes))) > 1:  # else a newer version wrote both
                 problem = f"the two copies of {name} differ, and one cannot be read here: {error.message}"
-                yield Defect(Kind.UNCHECKED, name, problem, backup, mendable=False)
+                yield Defect(DefectKind.UNCHECKED, name, problem, backup, mendable=False)
             return
         if intact is None and layout.parse_wrapped_key(name) and (damage := next(filter(None, bad.values()), None)):
             problem = f"no copy of {name} can be read; restore one from a copy of the bank: {damage.message}"
-            yield Defect(Kind.UNCHECKED, name, problem, mendable=False)
+            yield Defect(DefectKind.UNCHECKED, name, problem, mendable=False)
         if intact is None or not bad:
             return
         ((copy_key, damage),) = bad.items()
-        if backup is not None and state.has_tomb(self._store, *backup.session):
+        if backup is not None and state.has_tombstone(self._store, *backup.session):
             return
         is_single = (copy_key != name and damage is None) and (
             self._single.of_object(intact) if backup is None else self._single.of_backup(backup)
         )
         if self.mends:
             self._store.put(copy_key, intact)
-            if backup is not None and state.has_tomb(self._store, *backup.session):
+            if backup is not None and state.has_tombstone(self._store, *backup.session):
                 self._store.delete_many([copy_key])
                 return
         if is_single:
             problem = f"{name} has no second copy yet; maintenance or {REPAIR} writes it"
-            yield Defect(Kind.COPY, copy_key, problem, backup, is_loss=False)
+            yield Defect(DefectKind.COPY, copy_key, problem, backup, is_loss=False)
             return
         how = "lost" if damage is None else "archived" if damage.reason == ARCHIVED_REASON else "damaged"
         problem = f"{copy_key} is {how}; its other copy is intact, and {REPAIR} restores it"
-        yield Defect(Kind.COPY, copy_key, problem, backup)
+        yield Defect(DefectKind.COPY, copy_key, problem, backup)
 
 
 def _require_digest(name: str, digest: str, body: bytes) -> bytes:
@@ -351,15 +355,15 @@ def _require_digest(name: str, digest: str, body: bytes) -> bytes:
     return body
 
 
-def mend_copies(store: ObjectStore, keys: Keyring | None = None) -> int:
+def repair_copies(store: ObjectStore, keys: Keyring | None = None) -> int:
     """Restore every copy that is lost, is archived, or has another size than the other one. Returns their number.
 
     Sends two LISTs for 1000 metadata objects, and some requests for each restored copy. Needs no key unless the size of
     an index part differs. Copies that may not be written (of another site, on a full store) are skipped. Idempotent.
     Outages of the store propagate.
     """
-    comparer, count = CopiesCompared(store, keys, mends=True), 0
-    for found in (comparer.of_bank(), *map(comparer.of_site, state.sites(store))):
+    comparer, count = CopyComparer(store, keys, mends=True), 0
+    for found in (comparer.of_bank(), *map(comparer.of_site, state.list_sites(store))):
         try:
             for defect in found:
                 count += defect.mendable
@@ -378,9 +382,9 @@ class Repair:
     _now: datetime
     _: KW_ONLY
     mends: bool
-    lock: Lock | None = None
+    lock: LockSetting | None = None
     """The Object Lock for the backups that the repair commits."""
-    _known: Inventory = field(default_factory=Inventory, init=False)
+    _known: BankInventory = field(default_factory=BankInventory, init=False)
     _tombs: dict[SessionRef, Tombstone] = field(default_factory=dict, init=False)
 
     def run(self) -> Iterator[Defect]:
@@ -388,108 +392,110 @@ class Repair:
         try:
             yield from self._run()
         except Unsupported as error:
-            yield Defect(Kind.UNCHECKED, "", f"not everything could be checked: {error.message}", mendable=False)
+            yield Defect(DefectKind.UNCHECKED, "", f"not everything could be checked: {error.message}", mendable=False)
 
     def _run(self) -> Iterator[Defect]:
-        comparer = CopiesCompared(self._store, self._keys, mends=self.mends, reads_all=True)
+        comparer = CopyComparer(self._store, self._keys, mends=self.mends, reads_all=True)
         yield from comparer.of_bank()
-        for site in state.sites(self._store):
+        for site in state.list_sites(self._store):
             yield from comparer.of_site(site)
         for key in sorted(comparer.sealed.keys() - comparer.described):
             # Read again, as the backup may have been completed after its objects were listed.
-            if not comparer.is_described(key) and not state.has_tomb(self._store, *key.session):
-                yield self._undescribed(key)
-        yield from self._unexplained(comparer.sealed.keys())
+            if not comparer.is_described(key) and not state.has_tombstone(self._store, *key.session):
+                yield self._lost_manifest_defect(key)
+        yield from self._check_sessions(comparer.sealed.keys())
 
-    def _unexplained(self, committed: Set[SealKey]) -> Iterator[Defect]:
+    def _check_sessions(self, committed: Set[CommitKey]) -> Iterator[Defect]:
         """Find all defects other than lost copies. The backups in `committed` have valid commit records."""
-        self._known = known = inventory.of_bank(self._store)
-        volumes, unknown = inventory.by_volume(self._store, known)
-        yield from self._read_tombs(volumes)
-        scanner = ReferenceScanner(self._store, known, self._keys, lambda at: is_older(at, ENDED_KEPT, self._now))
-        alive = set(self._alive())
+        self._known = known = inventory.list_bank(self._store)
+        volumes, unknown = inventory.group_by_volume(self._store, known)
+        yield from self._read_tombstones(volumes)
+        scanner = ReferenceScanner(
+            self._store, known, self._keys, lambda at: is_older(at, ENDED_SESSION_RETENTION, self._now)
+        )
+        alive = set(self._active_sessions())
         for volume, sessions in sorted(volumes.items()):
             inactive = [
                 each
                 for each in sorted(sessions)
-                if (volume[0], each) not in alive and SealKey(volume[0], each, volume[1]) not in committed
+                if (volume[0], each) not in alive and CommitKey(volume[0], each, volume[1]) not in committed
             ]
-            yield from self._of_volume(volume, sessions, inactive, scanner)
+            yield from self._check_volume(volume, sessions, inactive, scanner)
         for key in sorted(known.voided):
-            yield Defect(Kind.SEAL, layout.manifest(*key), describe_voided(key), key, mendable=False)
-        yield from self._vanished()
-        yield from self._readers(alive)
+            yield Defect(DefectKind.SEAL, layout.manifest(*key), describe_voided(key), key, mendable=False)
+        yield from self._find_vanished_backups()
+        yield from self._check_reader_intents(alive)
         for ref in sorted(unknown):
             if ref not in alive:
-                yield self._unknown(*ref)
+                yield self._unknown_session_defect(*ref)
 
-    def _vanished(self) -> Iterator[Defect]:
+    def _find_vanished_backups(self) -> Iterator[Defect]:
         """Find backups of which only an entry in a deletion record remains. Garbage collection waits for them."""
         known = self._known
         for (site, volume_id), records in sorted(known.rolls.items()):
             for session in sorted({each for record in records.values() for each in record.live}):
-                key = SealKey(site, session, volume_id)
+                key = CommitKey(site, session, volume_id)
                 if key in known.seals or any(
                     key.session in each for each in (known.sessions, known.tombs, known.intents)
                 ):
                     continue
                 # It may have ended between two listings.
-                if not state.seal_state(self._store, key) and not state.has_tomb(self._store, site, session):
+                if not state.commit_state(self._store, key) and not state.has_tombstone(self._store, site, session):
                     problem = (
                         f"backup {session} of volume {volume_id} at site {site} was not deleted, but nothing is left"
                         " of it. If the bank is being copied, wait until the copy is complete. Otherwise restore its"
                         f" objects, or delete it with `cinderbank bank delete {session} --site {site} --yes`"
                     )
-                    yield Defect(Kind.UNKNOWN, layout.seal(*key), problem, key, mendable=False)
+                    yield Defect(DefectKind.UNKNOWN, layout.commit_record(*key), problem, key, mendable=False)
 
-    def _alive(self) -> Iterator[tuple[str, str]]:
+    def _active_sessions(self) -> Iterator[tuple[str, str]]:
         """Yield sessions and readers with a recent heartbeat, or with one of unknown age."""
-        for site in state.sites(self._store):
+        for site in state.list_sites(self._store):
             for kind in ("intents", "beats"):
-                for session, row in state.intents(self._store, site, kind):
+                for session, row in state.list_intents(self._store, site, kind):
                     if not is_older(row.last_modified, DEAD_AFTER, self._now):
                         yield site, session
 
-    def _read_tombs(self, volumes: Mapping[Volume, set[BackupId]]) -> Iterator[Defect]:
+    def _read_tombstones(self, volumes: Mapping[Volume, set[BackupId]]) -> Iterator[Defect]:
         """Load the tombstones of sessions that still have objects. Report damaged ones; with `mends`, rewrite them."""
         volume_of = {(site, each): volume_id for (site, volume_id), sessions in volumes.items() for each in sessions}
 
         def read(ref: SessionRef) -> Tombstone | DataCorrupt | None:
             try:
-                return state.read_tomb(self._store, *ref)
+                return state.read_tombstone(self._store, *ref)
             except DataCorrupt as error:
                 return error
 
         refs = sorted(self._known.tombs.keys() & self._known.sessions)
-        for ref, found in zip(refs, for_each(read, refs), strict=True):
+        for ref, found in zip(refs, map_parallel(read, refs), strict=True):
             if isinstance(found, DataCorrupt):
                 # Treat it as a deleted backup: if its deletion record is missing, that is written again later.
-                tombstone = self._tombs[ref] = Tombstone(volume_of.get(ref), Cause.DELETED)
+                tombstone = self._tombs[ref] = Tombstone(volume_of.get(ref), TombstoneCause.DELETED)
                 if self.mends:
-                    self._store.put(layout.tomb(*ref), tombstone.dump())
-                yield Defect(Kind.MARK, layout.tomb(*ref), f"{found.message}; {REPAIR} writes it again")
+                    self._store.put(layout.tombstone(*ref), tombstone.dump())
+                yield Defect(DefectKind.MARK, layout.tombstone(*ref), f"{found.message}; {REPAIR} writes it again")
             elif found is not None:
                 self._tombs[ref] = found
 
-    def _of_volume(
+    def _check_volume(
         self, volume: Volume, sessions: set[BackupId], inactive: list[BackupId], scanner: ReferenceScanner
     ) -> Iterator[Defect]:
         """Check a volume's deletion records, and its `inactive` sessions: uncommitted, with no recent heartbeat."""
         site, volume_id = volume
         needs: ChunkReferences | None = None
         # This comes first, because uncommitted backups are checked against the deletion records.
-        yield from self._roll(volume, sessions - self._over(volume), inactive)
-        deleted = self._over(volume)
+        yield from self._check_deletion_records(volume, sessions - self._deleted_backups(volume), inactive)
+        deleted = self._deleted_backups(volume)
         for session in inactive:
-            key = SealKey(site, session, volume_id)
+            key = CommitKey(site, session, volume_id)
             if session in deleted or SessionRef(site, session) in self._known.tombs:
                 continue
-            commit_state = state.seal_state(self._store, key)
-            if commit_state == SEAL_OK:
+            commit_state = state.commit_state(self._store, key)
+            if commit_state == COMMIT_OK:
                 continue
             if not state.has_manifest(self._store, key):
-                if commit_state != SEAL_VOID:
-                    yield self._unknown(site, session, key)
+                if commit_state != COMMIT_VOID:
+                    yield self._unknown_session_defect(site, session, key)
                 continue
             try:
                 needs = needs or scanner.needs(volume, sessions)
@@ -498,16 +504,16 @@ class Repair:
                     f"backup {session} of site {site} has no commit record, and cannot be checked: {error.message}"
                 )
                 name = layout.manifest(site, session, volume_id)
-                yield Defect(Kind.UNCHECKED, name, problem, key, mendable=False)
+                yield Defect(DefectKind.UNCHECKED, name, problem, key, mendable=False)
                 continue
-            defect = self._unsealed(key, needs)
+            defect = self._check_uncommitted(key, needs)
             if defect is not None:
                 yield defect
 
-    def _over(self, volume: Volume) -> set[BackupId]:
+    def _deleted_backups(self, volume: Volume) -> set[BackupId]:
         return {each for record in self._known.rolls.get(volume, {}).values() for each in record.deleted}
 
-    def _unsealed(self, key: SealKey, needs: ChunkReferences) -> Defect | None:
+    def _check_uncommitted(self, key: CommitKey, needs: ChunkReferences) -> Defect | None:
         """Return the defect of a session with a manifest but no commit record; None if it was deleted meanwhile.
 
         The record was lost, or voided in an incomplete copy of the bank, or the operator died before writing it. With
@@ -522,13 +528,13 @@ class Repair:
             manifest, digest = read
             encrypted = manifest.hash_key is not None
             cause = (
-                state.why_not_ours(name, self._keys, encrypted=encrypted)
-                or self._missing(key, manifest)
-                or self._not_kept(key, manifest, needs)
+                state.foreign_manifest_reason(name, self._keys, encrypted=encrypted)
+                or self._lost_chunks_reason(key, manifest)
+                or self._unsafe_reuse_reason(key, manifest, needs)
             )
         except (InvalidSpec, Unsupported) as error:
             problem = f"{name} has no commit record, and cannot be checked: {error.message}"
-            return Defect(Kind.UNCHECKED, name, problem, key, mendable=False)
+            return Defect(DefectKind.UNCHECKED, name, problem, key, mendable=False)
         except DataCorrupt as error:
             cause = error.message
         where = f"{key.backup_id} of site {key.site}"
@@ -538,34 +544,34 @@ class Repair:
                 f" bank export {key.backup_id} FILE --site {key.site} --salvage` writes what is left of it; make a new"
                 f" backup, and delete this one with `cinderbank bank delete {key.backup_id} --site {key.site} --yes`"
             )
-            return Defect(Kind.SEAL, name, problem, key, mendable=False)
-        if self.mends and not self._seal(key, manifest, digest):
+            return Defect(DefectKind.SEAL, name, problem, key, mendable=False)
+        if self.mends and not self._commit(key, manifest, digest):
             return None
         problem = f"backup {where} is complete, but has no commit record; {REPAIR} writes it again"
-        return Defect(Kind.SEAL, name, problem, key)
+        return Defect(DefectKind.SEAL, name, problem, key)
 
-    def _missing(self, key: SealKey, manifest: Manifest) -> str:
+    def _lost_chunks_reason(self, key: CommitKey, manifest: Manifest) -> str:
         listing, missing = ChunkListing(self._store), 0
         listing.prefetch(manifest.sessions)
-        for entry in self._chunks(key, manifest):
+        for entry in self._data_entries(key, manifest):
             max_bytes = partial(manifest.geometry.most_plain_bytes, entry.index)
             sizes = (listing.size_of(each.ref, each.number) for each in manifest.objects(entry))
             missing += not all(may_be_chunk(size, max_bytes(is_pack=at > 0)) for at, size in enumerate(sizes))
         return f"{missing} of its chunks are lost" if missing else ""
 
-    def _chunks(self, key: SealKey, manifest: Manifest) -> Iterator[Entry]:
+    def _data_entries(self, key: CommitKey, manifest: Manifest) -> Iterator[Entry]:
         for entry in BackupReader(self._store, key.site, manifest, self._keys).entries():
             if not entry.is_hole:
                 yield entry
 
-    def _not_kept(self, key: SealKey, manifest: Manifest, needs: ChunkReferences) -> str:
+    def _unsafe_reuse_reason(self, key: CommitKey, manifest: Manifest, needs: ChunkReferences) -> str:
         """Return why garbage collection may delete chunks that the backup reuses; empty if it may not."""
         volume = (key.site, key.volume_id)
         bases = {session.backup_id for session in manifest.sessions[1:]}
         records = self._known.rolls.get(volume, {}).values()
         deleted: set[BackupId] = set().union(*(record.over for record in records))
         for base in sorted(bases - deleted):
-            base_key = SealKey(key.site, base, key.volume_id)
+            base_key = CommitKey(key.site, base, key.volume_id)
             if self._known.is_deleted(base_key):
                 return f"backup {base}, whose chunks it reuses, was just deleted; run the repair again"
         if not bases & deleted:
@@ -577,13 +583,15 @@ class Repair:
                 continue
             members = [needs.live[each] for each in sorted(record.live) if each in needs.live]
             live: LiveChunks | None = None
-            for ref, number, _ in (each for entry in self._chunks(key, manifest) for each in manifest.objects(entry)):
+            for ref, number, _ in (
+                each for entry in self._data_entries(key, manifest) for each in manifest.objects(entry)
+            ):
                 if ref.backup_id not in record.over:
                     continue
                 if live is None or number not in live.window:
-                    first = number - number % WINDOW_PLACES
-                    window = range(first, first + WINDOW_PLACES)
-                    live = mark(self._store, self._keys, members, window)
+                    first = number - number % WINDOW_CHUNKS
+                    window = range(first, first + WINDOW_CHUNKS)
+                    live = mark_live_chunks(self._store, self._keys, members, window)
                 numbers = np.array([number], np.uint32)
                 if not live.holds(ref.session, ref.attempt, numbers).all():
                     return (
@@ -592,54 +600,58 @@ class Repair:
                     )
         return ""
 
-    def _seal(self, key: SealKey, manifest: Manifest, digest: str) -> bool:
+    def _commit(self, key: CommitKey, manifest: Manifest, digest: str) -> bool:
         """Write the commit record again. Returns False when the backup was deleted in the meantime."""
-        name, commit_key = layout.manifest(*key), layout.seal(*key)
+        name, commit_key = layout.manifest(*key), layout.commit_record(*key)
         parse = partial(_require_digest, name, digest)
         body = redundancy.read(self._store, name, MAX_MANIFEST_BYTES, parse)
         if body is None:
             return False
         # The lock that the manifest declares may no longer hold.
-        lock = claim_of(self._store, replace(manifest, lock=None), self._keys, self.lock, lambda: self._now)
-        store = under(self._store, lock, self._now)
+        lock = ensure_locked(self._store, replace(manifest, lock=None), self._keys, self.lock, lambda: self._now)
+        store = with_lock(self._store, lock, self._now)
         redundancy.put(store, name, body)
         # The second copy first: it takes precedence over a VOID commit record.
-        redundancy.put(store, commit_key, seal_of(manifest, digest, lock).dump())
-        if state.has_tomb(self._store, *key.session):
+        redundancy.put(store, commit_key, commit_record_for(manifest, digest, lock).dump())
+        if state.has_tombstone(self._store, *key.session):
             redundancy.delete(self._store, [commit_key])
             return False
         state.delete_intent(self._store, *key.session)
         return True
 
-    def _roll(self, volume: Volume, uncovered: set[BackupId], inactive: list[BackupId]) -> Iterator[Defect]:
+    def _check_deletion_records(
+        self, volume: Volume, uncovered: set[BackupId], inactive: list[BackupId]
+    ) -> Iterator[Defect]:
         """Find deleted backups whose deletion record is lost; with `mends`, write it. One that was never written is
         left to garbage collection."""
         site, volume_id = volume
         tombstones = {each: self._tombs.get(SessionRef(site, each)) for each in uncovered}
-        lost = {each for each, tombstone in tombstones.items() if tombstone and tombstone.cause is Cause.DELETED}
+        lost = {
+            each for each, tombstone in tombstones.items() if tombstone and tombstone.cause is TombstoneCause.DELETED
+        }
         lost |= deletions_to_record(self._store, self._known, volume, tombstones, inactive)
         if not lost:
             return
         session = min(lost)
-        name = layout.roll(site, session, volume_id)
+        name = layout.deletion_record(site, session, volume_id)
         try:
             if self.mends:
-                record = write_roll(self._store, site, volume_id, session, lost)
+                record = write_deletion_record(self._store, site, volume_id, session, lost)
             else:
-                record = make_roll(self._store, site, volume_id, lost)[0]
+                record = make_deletion_record(self._store, site, volume_id, lost)[0]
         except Conflict as error:
-            yield Defect(Kind.ROLL, name, f"{error.message}; run {REPAIR} again", mendable=False)
+            yield Defect(DefectKind.ROLL, name, f"{error.message}; run {REPAIR} again", mendable=False)
             return
         self._known.rolls.setdefault(volume, {})[name] = record
         yield Defect(
-            Kind.ROLL,
+            DefectKind.ROLL,
             name,
             f"backup {session} of volume {volume_id} at site {site} was deleted, and its deletion record, the list of"
             " backups that may need its chunks, is missing, so none of them is deleted; if the bank is complete (it"
             f" is not being copied), {REPAIR} writes it again",
         )
 
-    def _readers(self, alive: set[tuple[str, str]]) -> Iterator[Defect]:
+    def _check_reader_intents(self, alive: set[tuple[str, str]]) -> Iterator[Defect]:
         """Find unreadable intents of dead readers, which might pin any backup; with `mends`, delete them."""
         for (site, reader), intent in sorted(self._known.intents.items(), key=lambda row: row[0]):
             if intent is not None or layout.is_backup_id(reader) or (site, reader) in alive:
@@ -648,26 +660,26 @@ class Repair:
             if self.mends:
                 state.delete_intent(self._store, site, reader)
             yield Defect(
-                Kind.MARK,
+                DefectKind.MARK,
                 name,
                 f"{name} cannot be read, and its reader has sent no heartbeat for a day; {REPAIR} deletes it",
             )
 
     @staticmethod
-    def _undescribed(key: SealKey) -> Defect:
+    def _lost_manifest_defect(key: CommitKey) -> Defect:
         name, options = layout.manifest(*key), f"--site {key.site}"
         problem = (
             f"both copies of {name} are lost or damaged. `cinderbank bank export {key.backup_id} FILE {options}"
             f" --salvage` writes what is left of the backup; `cinderbank bank delete {key.backup_id} {options} --yes`"
             " deletes it"
         )
-        return Defect(Kind.MANIFEST, name, problem, key, mendable=False)
+        return Defect(DefectKind.MANIFEST, name, problem, key, mendable=False)
 
     @staticmethod
-    def _unknown(site: str, backup_id: BackupId, key: SealKey | None = None) -> Defect:
+    def _unknown_session_defect(site: str, backup_id: BackupId, key: CommitKey | None = None) -> Defect:
         options = f"--site {site}"
         return Defect(
-            Kind.UNKNOWN,
+            DefectKind.UNKNOWN,
             layout.session_chunks_prefix(site, backup_id),
             f"session {backup_id} of site {site} has stored objects, but neither a commit record nor a manifest. If"
             f" the bank is being copied, wait until the copy is complete. `cinderbank bank export {backup_id} FILE"

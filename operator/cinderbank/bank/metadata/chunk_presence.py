@@ -26,23 +26,23 @@ from cinderbank.bank.format.index import GROUP_CHUNKS, Entry
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import Listed, ObjectStore, Peeked, for_each, peek, run_parallel
+from cinderbank.bank.store.interface import ListingRow, ObjectStore, PeekResult, map_parallel, peek, run_parallel
 from cinderbank.errors import CinderbankError, DataCorrupt
 
 INSTANT_CLASSES = frozenset(
     {"", "STANDARD", "STANDARD_IA", "ONEZONE_IA", "REDUCED_REDUNDANCY", "GLACIER_IR", "EXPRESS_ONEZONE"}
 )
 """Storage classes that S3 defines as immediately readable. INTELLIGENT_TIERING is not one: it has archive tiers."""
-OPEN_LISTINGS = 32
+MAX_OPEN_LISTINGS = 32
 """Limits memory: each open listing holds a page as the store returns it."""
 PAGE_ROWS = 1000
 _MAX_SIZE_BYTES = (1 << 32) - 1
 """Far more than any chunk has."""
-PEEKS_AT_ONCE = 8
+PARALLEL_PEEKS = 8
 
 
 @dataclass(frozen=True, slots=True)
-class Access:
+class ChunkAccess:
     """Whether a chunk can be read. `refusal` is the error that prevents it, if any."""
 
     refusal: CinderbankError | None = None
@@ -59,43 +59,43 @@ class ChunkListing:
 
     def __init__(self, store: ObjectStore) -> None:
         self._store = store
-        self._pages: dict[AttemptRef, _Page] = {}
+        self._pages: dict[AttemptRef, _ChunkPage] = {}
         self._prefetched: set[SessionRef] = set()
         self._has_key: set[AttemptRef] = set()
         self._group_start = 0
-        self._peeked: dict[tuple[AttemptRef, int], Peeked | CinderbankError | None] = {}
+        self._peeked: dict[tuple[AttemptRef, int], PeekResult | CinderbankError | None] = {}
         """The chunk headers of the current group, and those that were read ahead."""
 
     def prefetch(self, sessions: Iterable[SessionRef]) -> None:
         """Cache the first listing page of each new session, in parallel. Outages of the store propagate."""
         new = [session for session in dict.fromkeys(sessions) if session not in self._prefetched]
-        for pages in for_each(partial(_first_pages, self._store), new, OPEN_LISTINGS):
+        for pages in map_parallel(partial(_first_pages, self._store), new, MAX_OPEN_LISTINGS):
             for ref, page in pages.items():
                 self._pages.setdefault(ref, page)
         self._prefetched.update(new)
 
     def size_of(self, ref: AttemptRef, index: int) -> int | None:
         """Return the size of the stored object in bytes; None when it does not exist."""
-        page, at = self._find(ref, index)
+        page, at = self._find_row(ref, index)
         return None if at is None else page.sizes_bytes[at]
 
-    def access(self, ref: AttemptRef, index: int, keys: EnvelopeKeys | None) -> Access:
+    def access(self, ref: AttemptRef, index: int, keys: EnvelopeKeys | None) -> ChunkAccess:
         """Return whether the store serves this object and `keys` has its data key. Outages of the store propagate."""
-        page, at = self._find(ref, index)
+        page, at = self._find_row(ref, index)
         if at is not None and page.is_instant[at] and (keys is None or ref in self._has_key):
-            return Access()
+            return ChunkAccess()
         name = layout.chunk(*ref, index)
-        found = None if at is None else self._header(ref, page, at)
-        if not isinstance(found, Peeked):
-            return Access(found or DataCorrupt(f"{name} is missing"))
+        found = None if at is None else self._read_header(ref, page, at)
+        if not isinstance(found, PeekResult):
+            return ChunkAccess(found or DataCorrupt(f"{name} is missing"))
         try:
             header = Header.parse(found.first_bytes, name)
             if keys is not None and header.encryption != ENCRYPTION_NONE:
                 keys.data_key(header.data_key_id)
                 self._has_key.add(ref)
-        except redundancy.DAMAGE as error:
-            return Access(error)
-        return Access(expires=found.expires)
+        except redundancy.DAMAGE_ERRORS as error:
+            return ChunkAccess(error)
+        return ChunkAccess(expires=found.expires)
 
     def may_lend(self, ref: AttemptRef, entry: Entry, keys: EnvelopeKeys | None) -> bool:
         """Return True if a new backup may reuse the chunk object that `entry` names; see `may_lend_object`."""
@@ -103,9 +103,9 @@ class ChunkListing:
 
     def may_lend_object(self, ref: AttemptRef, number: int, stored_bytes: int, keys: EnvelopeKeys | None) -> bool:
         """Return True when a new backup may reuse this object: it has this size, and stays readable."""
-        return self.size_of(ref, number) == stored_bytes and self.access(ref, number, keys) == Access()
+        return self.size_of(ref, number) == stored_bytes and self.access(ref, number, keys) == ChunkAccess()
 
-    def _find(self, ref: AttemptRef, number: int) -> tuple[_Page, int | None]:
+    def _find_row(self, ref: AttemptRef, number: int) -> tuple[_ChunkPage, int | None]:
         """Return the page that holds the whole group of chunk `number`, and the chunk's row; None if it is absent."""
         start = number - number % GROUP_CHUNKS
         if start != self._group_start:
@@ -114,42 +114,44 @@ class ChunkListing:
             self._group_start = start
         if ref not in self._pages:
             # Always list from the beginning: most attempts have one page, which then serves all lookups.
-            self._pages[ref] = _Page(0).turned_to(self._store, ref, 0)
+            self._pages[ref] = _ChunkPage(0).load_page(self._store, ref, 0)
         page = self._pages[ref]
         if not page.has_group(start):
-            page = self._pages[ref] = page.turned_to(self._store, ref, start)
+            page = self._pages[ref] = page.load_page(self._store, ref, start)
         at = bisect_left(page.numbers, number)
         return page, at if at < len(page.numbers) and page.numbers[at] == number else None
 
-    def _header(self, ref: AttemptRef, page: _Page, at: int) -> Peeked | CinderbankError | None:
+    def _read_header(self, ref: AttemptRef, page: _ChunkPage, at: int) -> PeekResult | CinderbankError | None:
         """Return the header of the object in row `at`, or its error. Reads ahead for objects that may be archived."""
         place = ref, page.numbers[at]
         if place not in self._peeked and page.is_instant[at]:
             self._peeked[place] = self._peek(ref, page, at)
         elif place not in self._peeked:
-            near = range(at, min(at + PEEKS_AT_ONCE, len(page.numbers)))
+            near = range(at, min(at + PARALLEL_PEEKS, len(page.numbers)))
             rows = [row for row in near if not page.is_instant[row] and (ref, page.numbers[row]) not in self._peeked]
-            with closing(run_parallel((partial(self._peek, ref, page, row) for row in rows), PEEKS_AT_ONCE)) as reads:
+            with closing(run_parallel((partial(self._peek, ref, page, row) for row in rows), PARALLEL_PEEKS)) as reads:
                 for row, read in zip(rows, reads, strict=True):
                     self._peeked[ref, page.numbers[row]] = read.result()
         return self._peeked[place]
 
-    def _peek(self, ref: AttemptRef, page: _Page, at: int) -> Peeked | CinderbankError | None:
+    def _peek(self, ref: AttemptRef, page: _ChunkPage, at: int) -> PeekResult | CinderbankError | None:
         try:
-            return peek(self._store, Listed(layout.chunk(*ref, page.numbers[at]), page.sizes_bytes[at]), HEADER_BYTES)
-        except redundancy.DAMAGE as error:
+            return peek(
+                self._store, ListingRow(layout.chunk(*ref, page.numbers[at]), page.sizes_bytes[at]), HEADER_BYTES
+            )
+        except redundancy.DAMAGE_ERRORS as error:
             return error
 
 
-def _first_pages(store: ObjectStore, session: SessionRef) -> dict[AttemptRef, _Page]:
+def _first_pages(store: ObjectStore, session: SessionRef) -> dict[AttemptRef, _ChunkPage]:
     rows, pages = list(islice(state.session_chunks(store, session), PAGE_ROWS)), {}
     for attempt, of_attempt in groupby(rows, key=lambda row: row[0]):
-        page = pages[AttemptRef(*session, attempt)] = _Page(0)
+        page = pages[AttemptRef(*session, attempt)] = _ChunkPage(0)
         page.extend((row[1:] for row in of_attempt), 0, has_more=len(rows) == PAGE_ROWS and attempt == rows[-1][0])
     return pages
 
 
-class _Page:
+class _ChunkPage:
     """Every object of one attempt whose number is at least `start` and below `end`."""
 
     __slots__ = ("end", "is_instant", "numbers", "sizes_bytes", "start")
@@ -165,9 +167,9 @@ class _Page:
     def has_group(self, start: int) -> bool:
         return self.start <= start and (self.end is None or start + GROUP_CHUNKS <= self.end)
 
-    def turned_to(self, store: ObjectStore, ref: AttemptRef, start: int) -> _Page:
+    def load_page(self, store: ObjectStore, ref: AttemptRef, start: int) -> _ChunkPage:
         """Return the page that begins at chunk `start`. Rows that this page already has are not listed again."""
-        page, first = _Page(start), start
+        page, first = _ChunkPage(start), start
         if self.end is not None and self.start <= start < self.end:
             at, first = bisect_left(self.numbers, start), self.end
             page.numbers, page.sizes_bytes = self.numbers[at:], self.sizes_bytes[at:]
@@ -177,7 +179,7 @@ class _Page:
         page.extend(rows, first, has_more=len(rows) == PAGE_ROWS)
         return page
 
-    def extend(self, rows: Iterable[tuple[int, Listed]], first: int, *, has_more: bool) -> None:
+    def extend(self, rows: Iterable[tuple[int, ListingRow]], first: int, *, has_more: bool) -> None:
         """Add the rows of a listing that began at number `first`."""
         for number, row in rows:
             if number >= first:  # bisection needs the order, whatever the store returns

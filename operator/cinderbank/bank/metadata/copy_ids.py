@@ -10,7 +10,7 @@ from cinderbank.bank.metadata import state
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.facts import BackupId
 
-MOST_IDS = 8
+MAX_COPY_IDS = 8
 """Number of ids that copies of one backup can use, one after the other."""
 
 
@@ -21,11 +21,11 @@ def copy_ids(backup_id: BackupId) -> Iterator[BackupId]:
     next id. All ids start with the time of the backup, and every operator computes the same ones.
     """
     yield backup_id
-    for number in range(1, MOST_IDS):
+    for number in range(1, MAX_COPY_IDS):
         digest = sha256(f"{backup_id}/{number}".encode()).digest()
         yield BackupId(backup_id[:10] + "".join(CROCKFORD[byte & 31] for byte in digest[:16]))
 
 
 def newest_copy(store: ObjectStore, site: str, backup_id: BackupId) -> BackupId:
     """Return the ID of the last copy made, as earlier ones were lost or damaged; `backup_id` if there is none."""
-    return next((each for each in reversed([*copy_ids(backup_id)]) if state.existing(store, site, each)), backup_id)
+    return next((each for each in reversed([*copy_ids(backup_id)]) if state.find_backup(store, site, each)), backup_id)

@@ -25,7 +25,7 @@ from uuid import UUID
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import Fields, to_json
-from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
+from cinderbank.bank.layout import AttemptRef, CommitKey, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore, is_empty
@@ -34,15 +34,15 @@ from cinderbank.facts import BackupId, VolumeId
 
 log = logging.getLogger(__name__)
 
-Pair = tuple[int, int]
+InclusiveRange = tuple[int, int]
 
 
-class Ranges:
+class RangeSet:
     """A growing set of non-negative integers; not thread-safe. Memory grows with the number of gaps."""
 
     __slots__ = ("_firsts", "_lasts")
 
-    def __init__(self, pairs: Iterable[Pair] = ()) -> None:
+    def __init__(self, pairs: Iterable[InclusiveRange] = ()) -> None:
         self._firsts: list[int] = []
         self._lasts: list[int] = []
         for first, last in pairs:
@@ -64,14 +64,14 @@ class Ranges:
         at = bisect_right(self._firsts, number) - 1
         return at >= 0 and number <= self._lasts[at]
 
-    def __iter__(self) -> Iterator[Pair]:
+    def __iter__(self) -> Iterator[InclusiveRange]:
         return zip(self._firsts, self._lasts, strict=True)
 
     def __bool__(self) -> bool:
         return bool(self._firsts)
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Ranges) and list(self) == list(other)
+        return isinstance(other, RangeSet) and list(self) == list(other)
 
     __hash__ = None  # type: ignore[assignment]
 
@@ -86,9 +86,9 @@ class Ranges:
         """Return the number of ranges."""
         return len(self._firsts)
 
-    def minus(self, other: Ranges) -> Ranges:
+    def minus(self, other: RangeSet) -> RangeSet:
         """Return the numbers that are in this set and not in `other`."""
-        remaining = Ranges()
+        remaining = RangeSet()
         for first, last in self:
             at = first
             for number in range(bisect_left(other._lasts, first), len(other._firsts)):
@@ -117,7 +117,7 @@ MAX_RANGES = 10_000
 class Damage:
     """Lost chunks, by the attempt that stored them, and damaged backups."""
 
-    chunks: dict[AttemptRef, Ranges] = field(default_factory=dict)
+    chunks: dict[AttemptRef, RangeSet] = field(default_factory=dict)
     backups: dict[SessionRef, VolumeId] = field(default_factory=dict)
 
     def __bool__(self) -> bool:
@@ -126,10 +126,10 @@ class Damage:
     def add_chunk(self, ref: AttemptRef, first: int, last: int | None = None) -> None:
         """Add lost chunks of an attempt. Beyond MAX_RANGES ranges everything from the first to the last chunk counts as
         lost. That is safe: good chunks are then not reused until a check has read them."""
-        ranges = self.chunks.setdefault(ref, Ranges())
+        ranges = self.chunks.setdefault(ref, RangeSet())
         ranges.add(first, last)
         if ranges.gaps() > MAX_RANGES:
-            self.chunks[ref] = _few(ranges)
+            self.chunks[ref] = _limit_ranges(ranges)
 
     def has_chunk(self, ref: AttemptRef, index: int) -> bool:
         """Return True when this chunk is known to be lost: no other backup may reuse it."""
@@ -153,13 +153,13 @@ class Damage:
         )
 
     def minus(self, other: Damage) -> Damage:
-        chunks = {ref: ranges.minus(other.chunks.get(ref, Ranges())) for ref, ranges in self.chunks.items()}
+        chunks = {ref: ranges.minus(other.chunks.get(ref, RangeSet())) for ref, ranges in self.chunks.items()}
         backups = {ref: volume for ref, volume in self.backups.items() if ref not in other.backups}
         return Damage({ref: ranges for ref, ranges in chunks.items() if ranges}, backups)
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class DamageReport:
     """One damage report: the object `scrub/<site>/<run>`. A check writes one or more."""
 
     checked: datetime
@@ -183,7 +183,7 @@ class Report:
         return to_json({"checked": checked, "level": self.level, "chunks": chunks, "backups": backups}, NAME)
 
     @classmethod
-    def parse(cls, body: bytes, where: str) -> Report:
+    def parse(cls, body: bytes, where: str) -> DamageReport:
         document = Fields.parse(body, where, NAME)
         damage = Damage()
         ranges_left = MAX_RANGES
@@ -199,17 +199,17 @@ class Report:
         return cls(document.moment("checked"), document.text("level", 16), damage)
 
 
-def read_reports(store: ObjectStore, here: str | None = None) -> Iterator[tuple[str, Report | CinderbankError]]:
+def read_reports(store: ObjectStore, here: str | None = None) -> Iterator[tuple[str, DamageReport | CinderbankError]]:
     """Yield key and content of the damage reports of all sites; for one that cannot be read in either copy, its error.
     With the site name `here`, drill reports are reduced to the damage that counts at that site.
 
     Memory: one report. To limit the time, pass a TimedStore.
     """
-    for name in sorted({layout.first(row.key) for row in store.list_keys(layout.SCRUBS)}):
+    for name in sorted({layout.first_copy(row.key) for row in store.list_keys(layout.SCRUBS)}):
         if (parsed := layout.parse_scrub(name)) is None:
             continue
         try:
-            report = redundancy.read(store, name, MAX_REPORT_BYTES, partial(Report.parse, where=name))
+            report = redundancy.read(store, name, MAX_REPORT_BYTES, partial(DamageReport.parse, where=name))
             if report is None:
                 continue  # deleted since the LIST
             if report.level == DRILL and here not in (None, parsed[0]):
@@ -223,11 +223,11 @@ def read_reports(store: ObjectStore, here: str | None = None) -> Iterator[tuple[
             yield name, error
 
 
-def damaged_keys(store: ObjectStore, here: str) -> Iterator[layout.SealKey]:
+def damaged_keys(store: ObjectStore, here: str) -> Iterator[layout.CommitKey]:
     """Yield the backups that count as damaged at this site. Skips unreadable reports, which a BankCheck reports."""
     for _, report in read_reports(store, here):
         if not isinstance(report, CinderbankError):
-            yield from (layout.SealKey(*session, volume_id) for session, volume_id in report.damage.backups.items())
+            yield from (layout.CommitKey(*session, volume_id) for session, volume_id in report.damage.backups.items())
 
 
 def known_damage(
@@ -254,20 +254,20 @@ def known_damage(
     return damage
 
 
-def report_drill(store: ObjectStore, here: str, drill: str, backup: layout.SealKey, now: datetime) -> None:
+def report_drill(store: ObjectStore, here: str, drill: str, backup: layout.CommitKey, now: datetime) -> None:
     """Report that the restore drill `drill` (a UUID) restored data that differs from this backup. Idempotent."""
     key = layout.scrub(here, layout.ulid(UUID(drill).int))
     damage = Damage(backups={backup.session: backup.volume_id})
-    redundancy.put(store, key, Report(now, DRILL, damage).dump())
+    redundancy.put(store, key, DamageReport(now, DRILL, damage).dump())
 
 
-def split(damage: Damage) -> Iterator[Damage]:
+def split_damage(damage: Damage) -> Iterator[Damage]:
     """Split the damage into pieces that fit into one report each.
 
     A session with more ranges than a report can hold is reported as a single range. That is safe: good chunks are then
     not reused until a check has read them.
     """
-    chunks = [(ref, _few(ranges)) for ref, ranges in damage.chunks.items() if ranges]
+    chunks = [(ref, _limit_ranges(ranges)) for ref, ranges in damage.chunks.items() if ranges]
     backups = list(damage.backups.items())
     while chunks or backups:
         piece, free_ranges = Damage(), MAX_RANGES
@@ -280,12 +280,12 @@ def split(damage: Damage) -> Iterator[Damage]:
         yield piece
 
 
-def _few(ranges: Ranges) -> Ranges:
+def _limit_ranges(ranges: RangeSet) -> RangeSet:
     pairs = list(ranges)
-    return ranges if len(pairs) <= MAX_RANGES else Ranges([(pairs[0][0], pairs[-1][1])])
+    return ranges if len(pairs) <= MAX_RANGES else RangeSet([(pairs[0][0], pairs[-1][1])])
 
 
-FEW_REPORTS = 10
+MAX_UNMERGED_REPORTS = 10
 
 
 @dataclass(slots=True)
@@ -345,7 +345,7 @@ class DamageLog:
         if self.known.has_chunk(ref, index):
             self._mended.add_chunk(ref, index)
 
-    def is_whole(self, key: SealKey, *, was_read: bool) -> None:
+    def is_whole(self, key: CommitKey, *, was_read: bool) -> None:
         """Record that this backup is intact. `was_read`: every chunk of it was read."""
         session = key.session
         if session in self.known.backups:
@@ -354,14 +354,14 @@ class DamageLog:
             for damage in self.drills.values():
                 damage.backups.pop(session, None)
 
-    def is_doubted(self, key: SealKey, here: str) -> bool:
+    def is_doubted(self, key: CommitKey, here: str) -> bool:
         """Return True when the report of a restore drill names this backup, and counts at the site `here`."""
         counting = layout.scrubs_prefix(here), layout.scrubs_prefix(key.site)
         return any(key.session in each.backups and name.startswith(counting) for name, each in self.drills.items())
 
     def write(self, put: Callable[[Damage], str]) -> None:
         """Write the new damage; `put` writes one report and returns its key."""
-        for piece in split(self.fresh):
+        for piece in split_damage(self.fresh):
             self.keys.append(put(piece))
         self.known.add_all(self.fresh)
         self.fresh = Damage()
@@ -378,39 +378,39 @@ class DamageLog:
         """
         self.write(put)
         sees_all = covers_all and not self.is_blind
-        refused = redundancy.delete(store, self._taken_back(store, sees_all=sees_all))
+        refused = redundancy.delete(store, self._obsolete_drill_reports(store, sees_all=sees_all))
         if sees_all and reads_all:
             for key in set(self.damaged) - set(redundancy.delete(store, self.damaged)):
                 del self.unreadable[key]
         # Patches can hide the damage of a chunk from one backup, and not from another.
         remaining = self.known.minus(self._mended.minus(self._found))
         if sees_all:
-            remaining = remaining.minus(self._gone(store, remaining.minus(self._found)))
-        pieces = list(split(remaining))
+            remaining = remaining.minus(self._deleted_damage(store, remaining.minus(self._found)))
+        pieces = list(split_damage(remaining))
         has_shrunk = bool(self.known.minus(remaining))
-        if not has_shrunk and len(self.keys) <= max(FEW_REPORTS, 2 * len(pieces)):
+        if not has_shrunk and len(self.keys) <= max(MAX_UNMERGED_REPORTS, 2 * len(pieces)):
             return refused
         for piece in pieces:
             put(piece)
         return refused + redundancy.delete(store, self.keys)
 
-    def _taken_back(self, store: ObjectStore, *, sees_all: bool) -> list[str]:
+    def _obsolete_drill_reports(self, store: ObjectStore, *, sees_all: bool) -> list[str]:
         """Return the reports of drills whose backups were all read and found intact, or are deleted."""
         if sees_all:
             for damage in self.drills.values():
-                for session in self._gone(store, Damage(backups=damage.backups)).backups:
+                for session in self._deleted_damage(store, Damage(backups=damage.backups)).backups:
                     del damage.backups[session]
         return [key for key, damage in self.drills.items() if not damage.backups]
 
-    def _gone(self, store: ObjectStore, unseen: Damage) -> Damage:
+    def _deleted_damage(self, store: ObjectStore, unseen: Damage) -> Damage:
         """Return the part of `unseen` (damage that no checked backup needs) whose objects have been deleted."""
         gone = Damage()
         for ref, ranges in unseen.chunks.items():
-            stored = Ranges((number, number) for number, _ in state.stored_chunks(store, ref))
+            stored = RangeSet((number, number) for number, _ in state.stored_chunks(store, ref))
             if absent := ranges.minus(stored):
                 gone.chunks[ref] = absent
         for session, volume_id in unseen.backups.items():
             prefix = layout.backup_prefix(*session, volume_id)
-            if state.has_tomb(store, *session) or is_empty(store, prefix, layout.second(prefix)):
+            if state.has_tombstone(store, *session) or is_empty(store, prefix, layout.second_copy(prefix)):
                 gone.backups[session] = volume_id
         return gone

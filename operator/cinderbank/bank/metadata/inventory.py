@@ -24,33 +24,39 @@ from functools import partial
 from itertools import chain, compress
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import MAX_ROLL_BYTES, Cause, DeletionRecord, Intent, Tombstone
-from cinderbank.bank.layout import SealKey, SessionRef
+from cinderbank.bank.format.records import (
+    MAX_DELETION_RECORD_BYTES,
+    DeletionRecord,
+    SessionIntent,
+    Tombstone,
+    TombstoneCause,
+)
+from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.compat import is_voided
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, for_each
+from cinderbank.bank.store.interface import ObjectStore, map_parallel
 from cinderbank.errors import Conflict, DataCorrupt
 from cinderbank.facts import BackupId, VolumeId
 
 log = logging.getLogger(__name__)
 
-ROLL_ATTEMPTS = 5
+MAX_RECORD_ATTEMPTS = 5
 """How often the listings are repeated because another backup of the volume was deleted in the meantime."""
 
 
-def make_roll(
+def make_deletion_record(
     store: ObjectStore, site: str, volume_id: VolumeId, deleted: Set[BackupId]
 ) -> tuple[DeletionRecord, tuple[str, ...], frozenset[BackupId]]:
     """Build a volume's deletion record without writing it. Return it, the keys of the records that it replaces, and the
     sessions with a tombstone that it is based on. Each of `deleted` must have a tombstone, or no commit record any
     more. Raises Conflict if backups of this volume keep being deleted."""
-    for _ in range(ROLL_ATTEMPTS):
-        older = dict(read_rolls(store, site, volume_id))
-        tombstones = frozenset({*deleted, *(session for session, _ in state.tombs(store, site))})
-        sessions = {*_writers(store, site, volume_id)}
+    for _ in range(MAX_RECORD_ATTEMPTS):
+        older = dict(read_deletion_records(store, site, volume_id))
+        tombstones = frozenset({*deleted, *(session for session, _ in state.list_tombstones(store, site))})
+        sessions = {*_open_sessions(store, site, volume_id)}
         sessions |= state.sessions_of_volume(store, site, volume_id)
-        if _deleted_meanwhile(store, site, volume_id, tombstones):
+        if _has_new_tombstone(store, site, volume_id, tombstones):
             continue
         over = frozenset(deleted) | (sessions & tombstones)
         # Sessions without any object stay in the record: they may be lost, or not copied yet.
@@ -59,73 +65,81 @@ def make_roll(
             over=frozenset(over.union(*(each.over for each in older.values()))),
         )
         return record, tuple(older), tombstones
-    raise _others_delete(volume_id)
+    raise _concurrent_deletion_error(volume_id)
 
 
-def write_roll(
+def write_deletion_record(
     store: ObjectStore, site: str, volume_id: VolumeId, deleted: BackupId, others: Set[BackupId] = frozenset()
 ) -> DeletionRecord:
     """Write the deletion record for a backup that has a tombstone, then mark that as Deleted. The record also covers
     `others` of the volume that have a tombstone. Idempotent. Raises what `make_deletion_record` raises."""
-    name = layout.roll(site, deleted, volume_id)
-    for _ in range(ROLL_ATTEMPTS):
-        record, older, tombstones = make_roll(store, site, volume_id, {deleted, *others})
+    name = layout.deletion_record(site, deleted, volume_id)
+    for _ in range(MAX_RECORD_ATTEMPTS):
+        record, older, tombstones = make_deletion_record(store, site, volume_id, {deleted, *others})
         redundancy.put(store, name, record.dump())
         # Delete only the records that it was built from: another deletion may have written its own meanwhile.
         redundancy.delete(store, [each for each in older if each != name])
-        if not _deleted_meanwhile(store, site, volume_id, tombstones):
-            store.put(layout.tomb(site, deleted), Tombstone(volume_id, Cause.DELETED).dump())
+        if not _has_new_tombstone(store, site, volume_id, tombstones):
+            store.put(layout.tombstone(site, deleted), Tombstone(volume_id, TombstoneCause.DELETED).dump())
             return record
         # Retry: the other deletion may have read the records before this one was written, so that neither covers both.
-    raise _others_delete(volume_id)
+    raise _concurrent_deletion_error(volume_id)
 
 
-def _others_delete(volume_id: VolumeId) -> Conflict:
+def _concurrent_deletion_error(volume_id: VolumeId) -> Conflict:
     return Conflict(f"other backups of volume {volume_id} are being deleted; the space of this one is freed later")
 
 
-def read_rolls(
+def read_deletion_records(
     store: ObjectStore, site: str, volume_id: VolumeId | None = None
 ) -> Iterator[tuple[str, DeletionRecord]]:
     """Yield the deletion records of a volume or site by key. Skipping unreadable ones is safe: less is deleted."""
-    names = sorted(filter(layout.parse_roll, redundancy.names(store, layout.rolls_prefix(site, volume_id))))
-    for name, record in zip(names, for_each(partial(_read_roll, store), names), strict=True):
+    names = sorted(
+        filter(
+            layout.parse_deletion_record, redundancy.list_names(store, layout.deletion_records_prefix(site, volume_id))
+        )
+    )
+    for name, record in zip(names, map_parallel(partial(_read_deletion_record, store), names), strict=True):
         if record is not None:
             yield name, record
 
 
-def _read_roll(store: ObjectStore, name: str) -> DeletionRecord | None:
+def _read_deletion_record(store: ObjectStore, name: str) -> DeletionRecord | None:
     try:
-        return redundancy.read(store, name, MAX_ROLL_BYTES, partial(DeletionRecord.parse, where=name))
+        return redundancy.read(store, name, MAX_DELETION_RECORD_BYTES, partial(DeletionRecord.parse, where=name))
     except DataCorrupt as error:
         log.warning("a deletion record cannot be read, so the chunks that it covers are kept: %s", error.message)
         return None
 
 
-def _deleted_meanwhile(store: ObjectStore, site: str, volume_id: VolumeId, tombstones: Set[BackupId]) -> bool:
+def _has_new_tombstone(store: ObjectStore, site: str, volume_id: VolumeId, tombstones: Set[BackupId]) -> bool:
     """Return True when this volume has a new tombstone: objects may have been deleted between two listings."""
 
     def may_be_of_volume(session: BackupId) -> bool:
         try:
-            tombstone = state.read_tomb(store, site, session)
+            tombstone = state.read_tombstone(store, site, session)
         except DataCorrupt:
             return True
         return tombstone is None or tombstone.volume_id == volume_id
 
-    return any(for_each(may_be_of_volume, (each for each, _ in state.tombs(store, site) if each not in tombstones)))
+    return any(
+        map_parallel(
+            may_be_of_volume, (each for each, _ in state.list_tombstones(store, site) if each not in tombstones)
+        )
+    )
 
 
-def _writers(store: ObjectStore, site: str, volume_id: VolumeId) -> Iterator[BackupId]:
+def _open_sessions(store: ObjectStore, site: str, volume_id: VolumeId) -> Iterator[BackupId]:
     """Yield the open sessions of the volume, and those whose intent cannot be read."""
-    for session, intent in _intents(store, site):
+    for session, intent in _read_intents(store, site):
         if layout.is_backup_id(session) and (intent is None or intent.volume_id == volume_id):
             yield BackupId(session)
 
 
-def _intents(store: ObjectStore, site: str) -> Iterator[tuple[str, Intent | None]]:
+def _read_intents(store: ObjectStore, site: str) -> Iterator[tuple[str, SessionIntent | None]]:
     """Yield running sessions and readers with their intents; None for an intent that cannot be read."""
 
-    def read(session: str) -> list[tuple[str, Intent | None]]:
+    def read(session: str) -> list[tuple[str, SessionIntent | None]]:
         try:
             intent = state.read_intent(store, site, session)
         except DataCorrupt as error:
@@ -133,7 +147,7 @@ def _intents(store: ObjectStore, site: str) -> Iterator[tuple[str, Intent | None
             return [(session, None)]
         return [] if intent is None else [(session, intent)]
 
-    return chain.from_iterable(for_each(read, (session for session, _ in state.intents(store, site))))
+    return chain.from_iterable(map_parallel(read, (session for session, _ in state.list_intents(store, site))))
 
 
 Volume = tuple[str, VolumeId]
@@ -141,32 +155,32 @@ Volume = tuple[str, VolumeId]
 
 
 @dataclass(slots=True)
-class Inventory:
+class BankInventory:
     """The objects of a bank. Memory: some hundred bytes for each backup, tombstone and index part; none for chunks."""
 
     rolls: dict[Volume, dict[str, DeletionRecord]] = field(default_factory=dict)
     """The deletion records of each volume, by object key."""
     sessions: set[SessionRef] = field(default_factory=set)
     """Sessions with chunks, a journal, a manifest, index parts or stamps."""
-    parts: dict[SealKey, list[tuple[int, int]]] = field(default_factory=dict)
+    parts: dict[CommitKey, list[tuple[int, int]]] = field(default_factory=dict)
     """Sessions with a manifest, index parts or stamps: attempt and number of each index part, of either copy."""
     tombs: dict[SessionRef, datetime | None] = field(default_factory=dict)
     """Tombstones, with the time when the store received each."""
-    seals: dict[SealKey, datetime | None] = field(default_factory=dict)
+    seals: dict[CommitKey, datetime | None] = field(default_factory=dict)
     """Commit records of which a copy exists, including VOID ones, with the time when the store received them."""
-    intents: dict[tuple[str, str], Intent | None] = field(default_factory=dict)
+    intents: dict[tuple[str, str], SessionIntent | None] = field(default_factory=dict)
     """By site and session or reader; None for an intent that cannot be read."""
-    voided: set[SealKey] = field(default_factory=set)
+    voided: set[CommitKey] = field(default_factory=set)
     """Sessions with a tombstone that nobody has deleted. They may be backups whose commit records were lost."""
     journals: set[SessionRef] | None = None
     """Sessions with a journal; None when journals were not listed."""
-    stamps: dict[SealKey, list[str]] = field(default_factory=dict)
+    stamps: dict[CommitKey, list[str]] = field(default_factory=dict)
     """The keys of the stamps of each session."""
 
     def is_open(self, session: SessionRef) -> bool:
         return session in self.intents
 
-    def is_deleted(self, key: SealKey) -> bool:
+    def is_deleted(self, key: CommitKey) -> bool:
         return key.session in self.tombs and key not in self.voided
 
     def pinned(self, volume: Volume) -> set[BackupId]:
@@ -180,7 +194,7 @@ class Inventory:
         }
 
 
-def by_volume(store: ObjectStore, known: Inventory) -> tuple[dict[Volume, set[BackupId]], set[SessionRef]]:
+def group_by_volume(store: ObjectStore, known: BankInventory) -> tuple[dict[Volume, set[BackupId]], set[SessionRef]]:
     """Return the sessions with stored objects by volume, and those whose volume is not known. Sends one GET for each
     session of which only chunks or a journal are left."""
     volumes: dict[Volume, set[BackupId]] = {}
@@ -198,38 +212,38 @@ def by_volume(store: ObjectStore, known: Inventory) -> tuple[dict[Volume, set[Ba
             for backup_id in record.over | record.live:
                 assign(SessionRef(site, backup_id), volume_id)
     for session in sorted(unassigned):
-        marker: Intent | Tombstone | None = known.intents.get(session)
+        marker: SessionIntent | Tombstone | None = known.intents.get(session)
         if marker is None:
             with suppress(DataCorrupt):
-                marker = state.read_tomb(store, *session)
+                marker = state.read_tombstone(store, *session)
         if marker is not None and marker.volume_id is not None:
             assign(session, marker.volume_id)
     return volumes, unassigned
 
 
-def of_bank(store: ObjectStore) -> Inventory:
-    inventory, journals = Inventory(), set[SessionRef]()
-    sites = list(state.sites(store))
+def list_bank(store: ObjectStore) -> BankInventory:
+    inventory, journals = BankInventory(), set[SessionRef]()
+    sites = list(state.list_sites(store))
     for site in sites:
-        for name, record in read_rolls(store, site):
-            if (key := layout.parse_roll(name)) is not None:
+        for name, record in read_deletion_records(store, site):
+            if (key := layout.parse_deletion_record(name)) is not None:
                 inventory.rolls.setdefault((site, key.volume_id), {})[name] = record
     for site in sites:
         inventory.sessions.update(_sessions_below(store, site, layout.folder(site, "chunks")))
         journals.update(_sessions_below(store, site, layout.folder(site, "journal")))
         _list_backup_objects(store, layout.backups_prefix(site), inventory)
-        inventory.tombs |= {SessionRef(site, each): put_at for each, put_at in state.tombs(store, site)}
+        inventory.tombs |= {SessionRef(site, each): put_at for each, put_at in state.list_tombstones(store, site)}
         prefix = layout.folder(site, "seals")
         # The first copy comes last: a VOID commit record has no second copy, and its age matters.
-        for copy_prefix in (layout.second(prefix), prefix):
+        for copy_prefix in (layout.second_copy(prefix), prefix):
             for row in store.list_keys(copy_prefix):
-                commit_key = layout.parse_seal(layout.first(row.key))
+                commit_key = layout.parse_commit_key(layout.first_copy(row.key))
                 if commit_key is not None:
                     inventory.seals[commit_key] = row.last_modified
     inventory.sessions |= journals
     inventory.journals = journals
-    inventory.intents = _intents_of(store, sites)
-    inventory.voided = set(_voided(store, inventory))
+    inventory.intents = _read_all_intents(store, sites)
+    inventory.voided = set(_find_voided(store, inventory))
     return inventory
 
 
@@ -239,46 +253,46 @@ def _sessions_below(store: ObjectStore, site: str, folder: str) -> Iterator[Sess
             yield SessionRef(site, session)
 
 
-def _voided(store: ObjectStore, inventory: Inventory) -> Iterator[SealKey]:
+def _find_voided(store: ObjectStore, inventory: BankInventory) -> Iterator[CommitKey]:
     """Yield the sessions for `BankInventory.voided`. Sends a GET for each that has both a tombstone and parts."""
     keys = [key for key in inventory.parts if key.session in inventory.tombs]
-    return compress(keys, for_each(partial(is_voided, store), keys))
+    return compress(keys, map_parallel(partial(is_voided, store), keys))
 
 
-def _intents_of(store: ObjectStore, sites: Iterable[str]) -> dict[tuple[str, str], Intent | None]:
-    return {(site, each): intent for site in sites for each, intent in _intents(store, site)}
+def _read_all_intents(store: ObjectStore, sites: Iterable[str]) -> dict[tuple[str, str], SessionIntent | None]:
+    return {(site, each): intent for site in sites for each, intent in _read_intents(store, site)}
 
 
-def holders(store: ObjectStore) -> tuple[list[SessionRef], int]:
+def find_gc_blockers(store: ObjectStore) -> tuple[list[SessionRef], int]:
     """Return the unfinished backups, and the number of readers that pin a deleted backup."""
     unfinished, pins = list[SessionRef](), 0
-    for (site, session), intent in _intents_of(store, state.sites(store)).items():
+    for (site, session), intent in _read_all_intents(store, state.list_sites(store)).items():
         if intent is None:
             continue
         if intent.volume_id is None:
-            pins += any(state.has_tomb(store, base.site, base.backup_id) for base in intent.bases)
-        elif not state.has_manifest(store, key := SealKey(site, BackupId(session), intent.volume_id)):
+            pins += any(state.has_tombstone(store, base.site, base.backup_id) for base in intent.bases)
+        elif not state.has_manifest(store, key := CommitKey(site, BackupId(session), intent.volume_id)):
             unfinished.append(key.session)
     return unfinished, pins
 
 
-def of_volume(store: ObjectStore, volume: Volume) -> Inventory:
+def list_volume(store: ObjectStore, volume: Volume) -> BankInventory:
     """List the objects of one volume. Sessions without index parts appear only if a deletion record names them."""
     site, volume_id = volume
-    inventory = Inventory()
-    inventory.rolls[volume] = dict(read_rolls(store, site, volume_id))
+    inventory = BankInventory()
+    inventory.rolls[volume] = dict(read_deletion_records(store, site, volume_id))
     _list_backup_objects(store, layout.backups_prefix(site, volume_id), inventory)
     for record in inventory.rolls[volume].values():
         inventory.sessions |= {SessionRef(site, session) for session in record.over | record.live}
-    inventory.tombs |= {SessionRef(site, each): put_at for each, put_at in state.tombs(store, site)}
-    inventory.intents = _intents_of(store, state.sites(store))
-    inventory.voided = set(_voided(store, inventory))
+    inventory.tombs |= {SessionRef(site, each): put_at for each, put_at in state.list_tombstones(store, site)}
+    inventory.intents = _read_all_intents(store, state.list_sites(store))
+    inventory.voided = set(_find_voided(store, inventory))
     return inventory
 
 
-def _list_backup_objects(store: ObjectStore, prefix: str, inventory: Inventory) -> None:
+def _list_backup_objects(store: ObjectStore, prefix: str, inventory: BankInventory) -> None:
     for row in redundancy.list_both(store, prefix):
-        parsed = layout.parse_backup_object(layout.first(row.key))
+        parsed = layout.parse_backup_object(layout.first_copy(row.key))
         backup = parsed.backup if parsed else layout.parse_stamps(row.key)
         if backup is None:
             continue

@@ -35,15 +35,15 @@ from cinderbank.bank.format.crypto import (
     DataKey,
     KeyEncryptionKey,
     KeyListing,
-    encoded_kek,
-    kek_of_file,
-    key_missing,
+    encode_kek,
+    format_kek_ids,
+    key_created_seconds,
+    key_missing_error,
     list_keys,
-    made_seconds,
     mark_spent,
-    named,
+    parse_kek_file,
     put_wrapped,
-    take_back_removed,
+    undo_retired_wraps,
     unwrap,
 )
 from cinderbank.bank.format.records import to_json
@@ -51,11 +51,11 @@ from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import DataWithheld, ObjectStore, delete_or_raise, first_versions
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull
 
-EPOCH_SECONDS = 90 * 24 * 3600
+KEY_ROTATION_SECONDS = 90 * 24 * 3600
 """The age after which new backups use a new data key, so that one lost data key exposes less. This is done only where
 all KEKs that unwrap the current one are configured: otherwise a recovery key kept in a safe could not open new backups,
 and nobody would notice."""
-IF_IT_HAD_NO_KEY = (
+PLANTED_KEY_HINT = (
     "If the bank never had a key, an attacker has added this one: `cinderbank restore` and `cinderbank bank copy`"
     " with a bank configuration file and --bucket-time read unencrypted backups without it"
 )
@@ -81,7 +81,7 @@ class Keyring:
     def __post_init__(self) -> None:
         self.keks = tuple({kek.id: kek for kek in self.keks}.values())
         self._lock = threading.Lock()
-        self._opened: dict[str, DataKey] = {}
+        self._data_keys: dict[str, DataKey] = {}
         self._unwrapped_by: dict[tuple[str, str], DataKey] = {}
 
     def holding(self, keks: Sequence[KeyEncryptionKey]) -> Keyring:
@@ -92,14 +92,14 @@ class Keyring:
         """Return a data key. Raises InvalidSpec (BankKeyWrong) when none of our KEKs unwraps it, DataCorrupt."""
         name = data_key_id.hex()
         with self._lock:
-            cached = self._opened.get(name)
+            cached = self._data_keys.get(name)
         if cached is not None:
             return cached
         found = self._unwrap(name)
         if found is None:
-            raise self._wrong(name)
+            raise self._wrong_key_error(name)
         with self._lock:
-            return self._opened.setdefault(name, found)
+            return self._data_keys.setdefault(name, found)
 
     def _unwrap(self, name: str) -> DataKey | None:
         """Unwrap the data key with the ID `name`; None if no KEK of ours wraps it. A point-in-time view also tries the
@@ -117,7 +117,7 @@ class Keyring:
             if found is not None:
                 return found
         if isinstance(damage, DataCorrupt):
-            raise self._withheld(name, damage.message) from damage
+            raise self._withheld_error(name, damage.message) from damage
         if damage is not None:
             raise damage
         return None
@@ -128,19 +128,19 @@ class Keyring:
         return self._unwrap(data_key_id) is not None
 
     @staticmethod
-    def _withheld(name: str, reason: str) -> DataWithheld:
+    def _withheld_error(name: str, reason: str) -> DataWithheld:
         return DataWithheld(
             f"{reason}. The data that it encrypts can be read again once keys/{name}/ is restored from a copy, or from"
             " older object versions: until then delete nothing"
         )
 
-    def _wrong(self, name: str) -> InvalidSpec | DataCorrupt:
+    def _wrong_key_error(self, name: str) -> InvalidSpec | DataCorrupt:
         kek_ids = list_keys(self.store).wrapped.get(name)
         if not kek_ids:
-            return self._withheld(name, f"data key {name} is not in the bank at {self.store.where()}")
+            return self._withheld_error(name, f"data key {name} is not in the bank at {self.store.where()}")
         return InvalidSpec(
-            f"data key {name} of the bank at {self.store.where()} is opened by key(s) {named(kek_ids)}, the configured"
-            f" one(s) are {named(kek.id for kek in self.keks)}: configure one of the former, or ask someone who has"
+            f"data key {name} of the bank at {self.store.where()} is opened by key(s) {format_kek_ids(kek_ids)}, the configured"
+            f" one(s) are {format_kek_ids(kek.id for kek in self.keks)}: configure one of the former, or ask someone who has"
             " one to run `cinderbank bank key add`",
             reason="BankKeyWrong",
         )
@@ -165,9 +165,9 @@ class Keyring:
                 raise self.all_removed()
             newest = max(listing.wrapped)
             self.data_key(bytes.fromhex(newest))  # raises DataCorrupt when ours is damaged
-            raise self._wrong(newest)
+            raise self._wrong_key_error(newest)
         current = self.current(listing)
-        if current is None or self._is_due(current, listing):
+        if current is None or self._is_rotation_due(current, listing):
             current = self.new_data_key(listing)
         with self._lock:
             self.newest_data_key = max(self.newest_data_key or "", current.id.hex())
@@ -187,20 +187,20 @@ class Keyring:
                 return None
             if not listing.may_encrypt(name):
                 continue
-            for found in self._unwrapped(name, listing):
+            for found in self._unwrap_with_each_kek(name, listing):
                 if not found.reads_only:
                     return found
         return None
 
-    def _is_due(self, current: DataKey, listing: KeyListing) -> bool:
+    def _is_rotation_due(self, current: DataKey, listing: KeyListing) -> bool:
         others = listing.wrapped[current.id.hex()] - {kek.id for kek in self.keks}
-        return not others and self.now_seconds() - current.made_seconds > EPOCH_SECONDS
+        return not others and self.now_seconds() - current.made_seconds > KEY_ROTATION_SECONDS
 
     def trusted(self, listing: KeyListing) -> list[KeyEncryptionKey]:
         """Return our KEKs that have not been removed from the bank."""
         return [kek for kek in self.keks if kek.id not in listing.retired]
 
-    def _unwrapped(self, name: str, listing: KeyListing) -> Iterator[DataKey]:
+    def _unwrap_with_each_kek(self, name: str, listing: KeyListing) -> Iterator[DataKey]:
         """Yield this data key as unwrapped by each KEK of ours that was not removed; damaged ones are skipped."""
         for kek in self.trusted(listing):
             if kek.id not in listing.wrapped[name]:
@@ -220,7 +220,7 @@ class Keyring:
         first. Removed KEKs are ignored: somebody who has one could have added a data key of their own."""
         opened = []
         for name in listing.wrapped:
-            found = next(self._unwrapped(name, listing), None)
+            found = next(self._unwrap_with_each_kek(name, listing), None)
             if found is None:
                 continue
             opened.append(found)
@@ -243,29 +243,29 @@ class Keyring:
             raise self.all_removed()
         # The greatest ID is the current one, so the new ID must exceed all earlier ones, whatever the clock says. Data
         # keys that we cannot unwrap do not count: anybody with write access to the bucket may have added them.
-        ours = (name for name in listing.wrapped if next(self._unwrapped(name, listing), None))
+        ours = (name for name in listing.wrapped if next(self._unwrap_with_each_kek(name, listing), None))
         newest = max([self.newest_data_key or "", *ours]) or "0" * 32
         after = int(newest[:12], 16) + 1
         data_key = DataKey.new(self.bank_id, max(int(self.now_seconds() * 1000), after))
         self._wrap(data_key, keks, reads_only=False)
         with self._lock:
-            self._opened[data_key.id.hex()] = data_key
+            self._data_keys[data_key.id.hex()] = data_key
         return data_key
 
     def _wrap(self, data_key: DataKey, keks: Sequence[KeyEncryptionKey], *, reads_only: bool) -> None:
         written: list[str] = []
         for kek in keks:
             written += put_wrapped(self.store, data_key, kek, reads_only=reads_only)
-        if take_back_removed(self.store, written):
+        if undo_retired_wraps(self.store, written):
             raise self.all_removed()
 
     def all_removed(self) -> InvalidSpec:
         """Return the error for a keyring whose KEKs were all removed."""
         listing = list_keys(self.store)
         return InvalidSpec(
-            f"key(s) {named(kek.id for kek in self.keks)} were removed from the bank at {self.store.where()}, and a"
+            f"key(s) {format_kek_ids(kek.id for kek in self.keks)} were removed from the bank at {self.store.where()}, and a"
             " removed key cannot be added again; configure one that opens the bank"
-            f" ({named(listing.kek_ids - listing.retired)}), or create one with `cinderbank bank key generate FILE`"
+            f" ({format_kek_ids(listing.kek_ids - listing.retired)}), or create one with `cinderbank bank key generate FILE`"
             " and ask someone who has a working key to run `cinderbank bank key add FILE`",
             reason="BankKeyRetired",
         )
@@ -305,7 +305,7 @@ def keys_of_backup(keys: Keyring | None, hash_key_id: str | None) -> BackupKeys 
 
 
 @dataclass(frozen=True, slots=True)
-class Opening:
+class KeyStatus:
     """The encryption state of a bank, for the status of a BackupBank: IDs only. The bank works despite `problems`."""
 
     encrypted: bool
@@ -319,7 +319,7 @@ class Opening:
     """The recorded data key, when it is missing in the bucket."""
 
 
-def opening(store: ObjectStore, keys: Keyring | None, remembered: str | None = None) -> Opening:
+def check_keys(store: ObjectStore, keys: Keyring | None, remembered: str | None = None) -> KeyStatus:
     """Check that our keys open the bank. Reads only. `remembered` is the `data_key_id` that the last call returned.
 
     Raises InvalidSpec: BankKeyMissing when the bank is encrypted and `keys` is None; BankKeyWrong when they
@@ -327,39 +327,39 @@ def opening(store: ObjectStore, keys: Keyring | None, remembered: str | None = N
     there any data key is enough: an attacker may have added one, or have marked our keys as removed.
     """
     try:
-        return _opening(store, keys, remembered)
+        return _check_current_keys(store, keys, remembered)
     except (InvalidSpec, DataCorrupt) as error:
         if (originals := first_versions(store)) is not None:
             if keys is None:
-                raise InvalidSpec(f"{error.message}. {IF_IT_HAD_NO_KEY}", reason=error.reason) from error
+                raise InvalidSpec(f"{error.message}. {PLANTED_KEY_HINT}", reason=error.reason) from error
             listing = list_keys(store)
             removed = tuple(sorted(listing.retired & {kek.id for kek in keys.keks}))
             for name in listing.wrapped or list_keys(originals).wrapped:
                 with suppress(InvalidSpec, DataCorrupt):
                     keys.data_key(bytes.fromhex(name))
-                    return Opening(
+                    return KeyStatus(
                         True, tuple(sorted(listing.kek_ids - listing.retired)), (error.message,), None, removed
                     )
         raise
 
 
-def _opening(store: ObjectStore, keys: Keyring | None, recorded_id: str | None) -> Opening:
+def _check_current_keys(store: ObjectStore, keys: Keyring | None, recorded_id: str | None) -> KeyStatus:
     """Do the work of `check_keys`, without its exception for point-in-time views."""
     listing = list_keys(store)
     if keys is None:
         if listing.wrapped:
-            raise key_missing(store, "this bank")
-        return Opening(False, ())
+            raise key_missing_error(store, "this bank")
+        return KeyStatus(False, ())
     ours = frozenset(kek.id for kek in keys.keks)
     removed = ours & listing.retired
     if removed == ours:
         raise keys.all_removed()
     problems = []
     if removed:
-        problems.append(f"key(s) {named(removed)} were removed from the bank; remove them here, too")
+        problems.append(f"key(s) {format_kek_ids(removed)} were removed from the bank; remove them here, too")
     if returned := listing.returned():
         problems.append(
-            f"removed key(s) {named(returned)} open data keys again: run `cinderbank bank key remove` for"
+            f"removed key(s) {format_kek_ids(returned)} open data keys again: run `cinderbank bank key remove` for"
             " each; somebody with write access to the bucket has put them back"
         )
     current = keys.current(listing)
@@ -378,10 +378,10 @@ def _opening(store: ObjectStore, keys: Keyring | None, recorded_id: str | None) 
         outdated = listing.kek_ids - listing.retired - listing.wrapped[current.id.hex()]
         if outdated:
             problems.append(
-                f"key(s) {named(outdated)} do not open the newest backups: run `cinderbank bank key add` with"
+                f"key(s) {format_kek_ids(outdated)} do not open the newest backups: run `cinderbank bank key add` with"
                 " the file of each, or remove them"
             )
-    return Opening(
+    return KeyStatus(
         True,
         tuple(sorted((listing.kek_ids if listing.wrapped else ours) - listing.retired)),
         tuple(problems),
@@ -403,7 +403,7 @@ def data_key_rows(store: ObjectStore, keys: Keyring | None = None) -> list[dict[
             with suppress(CinderbankError):
                 keys.data_key(bytes.fromhex(name))
                 opened = True
-        made_at = datetime.fromtimestamp(made_seconds(name), UTC)
+        made_at = datetime.fromtimestamp(key_created_seconds(name), UTC)
         row = {"id": name, "madeAt": made_at, "keys": sorted(kek_ids), "current": name == newest, "opened": opened}
         found.append(row)
     return found
@@ -445,28 +445,28 @@ def remove_kek(keys: Keyring, kek_id: str) -> int:
     while another process still wraps by this KEK; call again.
     """
     others = keys.holding([kek for kek in keys.keks if kek.id != kek_id])
-    before = _known(keys.store, kek_id)
+    before = _require_known_kek(keys.store, kek_id)
     was_removed = kek_id in before.retired
-    data_key_ids = _held(before, kek_id, was_removed)
+    data_key_ids = _data_keys_of_kek(before, kek_id, was_removed)
     for data_key_id in data_key_ids:
-        _prove_openable(others, kek_id, data_key_id)
+        _require_other_kek(others, kek_id, data_key_id)
     if data_key_ids and not others.trusted(before):
         raise others.all_removed()
     marker = to_json({"key_encryption_key": kek_id}, RETIRED_NAME)
     redundancy.put(keys.store, layout.retired_key(kek_id), marker)
     # List after writing the marker: a process that wraps by this KEK later sees the marker and deletes its wrapped key.
     listing = list_keys(keys.store)
-    data_key_ids = _held(listing, kek_id, was_removed)
+    data_key_ids = _data_keys_of_kek(listing, kek_id, was_removed)
     for data_key_id in data_key_ids:
         mark_spent(keys.store, data_key_id)
     if data_key_ids and others.current(list_keys(keys.store)) is None:
         others.new_data_key(listing)
     for data_key_id in data_key_ids:
-        _prove_openable(others, kek_id, data_key_id)
+        _require_other_kek(others, kek_id, data_key_id)
         # Both copies in one request: a copy that is left could be used to restore the other one.
-        copies = redundancy.both(layout.wrapped_key(data_key_id, kek_id))
+        copies = redundancy.both_keys(layout.wrapped_key(data_key_id, kek_id))
         delete_or_raise(keys.store, list(copies))
-    if _held(list_keys(keys.store), kek_id, was_removed):
+    if _data_keys_of_kek(list_keys(keys.store), kek_id, was_removed):
         raise Conflict(f"key {kek_id} wraps a data key again: another operator or command uses it; remove it once more")
     return len(data_key_ids)
 
@@ -476,7 +476,7 @@ def replace_kek(keys: Keyring, old_id: str, new: KeyEncryptionKey) -> int:
 
     Raises as `add_kek` and `remove_kek`. Nothing is changed if the old KEK is unknown, or is the new one.
     """
-    _known(keys.store, old_id)
+    _require_known_kek(keys.store, old_id)
     if new.id == old_id:
         raise InvalidSpec(
             f"key {old_id} cannot replace itself; create a new one with `cinderbank bank key generate FILE`",
@@ -487,7 +487,7 @@ def replace_kek(keys: Keyring, old_id: str, new: KeyEncryptionKey) -> int:
     return count
 
 
-def _held(listing: KeyListing, kek_id: str, was_removed: bool) -> list[str]:
+def _data_keys_of_kek(listing: KeyListing, kek_id: str, was_removed: bool) -> list[str]:
     """Return the data keys that this KEK unwraps. If it `was_removed` before, those that only removed KEKs unwrap are
     left out: somebody who has the KEK can add such keys at will, and must not block the removal of the others."""
     return [
@@ -497,7 +497,7 @@ def _held(listing: KeyListing, kek_id: str, was_removed: bool) -> list[str]:
     ]
 
 
-def _prove_openable(others: Keyring, kek_id: str, data_key_id: str) -> None:
+def _require_other_kek(others: Keyring, kek_id: str, data_key_id: str) -> None:
     damage: DataCorrupt | None = None
     try:
         # Not from the cache: the stored object must unwrap.
@@ -507,17 +507,17 @@ def _prove_openable(others: Keyring, kek_id: str, data_key_id: str) -> None:
         damage = error
     raise InvalidSpec(
         f"key {kek_id} was not removed from the bank at {others.store.where()}: no other "
-        f"configured key ({named(kek.id for kek in others.keks)}) opens data key {data_key_id}, and the data that it "
+        f"configured key ({format_kek_ids(kek.id for kek in others.keks)}) opens data key {data_key_id}, and the data that it "
         "encrypts would be lost; give the file of another key, or add one first",
         reason="BankKeyInUse",
     ) from damage
 
 
-def _known(store: ObjectStore, kek_id: str) -> KeyListing:
+def _require_known_kek(store: ObjectStore, kek_id: str) -> KeyListing:
     listing = list_keys(store)
     if kek_id not in listing.kek_ids | listing.retired:
         raise InvalidSpec(
-            f"no key {kek_id} is in the bank at {store.where()}; there are {named(listing.kek_ids)}",
+            f"no key {kek_id} is in the bank at {store.where()}; there are {format_kek_ids(listing.kek_ids)}",
             reason="BankKeyUnknown",
         )
     return listing
@@ -532,7 +532,7 @@ def generate_kek(path: Path) -> KeyEncryptionKey:
     try:
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
         with os.fdopen(descriptor, "wb") as file:
-            file.write(encoded_kek(kek))
+            file.write(encode_kek(kek))
             file.flush()
             os.fsync(file.fileno())
     except OSError as error:
@@ -547,7 +547,7 @@ def read_key_file(path: Path) -> KeyEncryptionKey:
             content = file.read(MAX_KEY_FILE_BYTES)
     except OSError as error:
         raise _file_error(path, "read", error) from error
-    return kek_of_file(content, f"key file {path}")
+    return parse_kek_file(content, f"key file {path}")
 
 
 def _file_error(path: Path, verb: str, error: OSError) -> InvalidSpec:

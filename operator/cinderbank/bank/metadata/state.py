@@ -12,78 +12,78 @@ from datetime import datetime
 from cinderbank.bank import layout
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.chunk import is_envelope
-from cinderbank.bank.format.crypto import key_missing
+from cinderbank.bank.format.crypto import key_missing_error
 from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
-from cinderbank.bank.format.records import SEAL_OK, SEAL_VOID, Intent, Seal, Tombstone
-from cinderbank.bank.layout import AttemptRef, SealKey, SessionRef
+from cinderbank.bank.format.records import COMMIT_OK, COMMIT_VOID, CommitRecord, SessionIntent, Tombstone
+from cinderbank.bank.layout import AttemptRef, CommitKey, SessionRef
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import (
     MAX_CONTROL_BYTES,
     DataWithheld,
-    Listed,
+    ListingRow,
     ObjectStore,
     delete_or_raise,
     is_empty,
 )
-from cinderbank.bank.store.versions import SEE_THE_PAST
+from cinderbank.bank.store.versions import HISTORY_ADVICE
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Retryable, SourceGone, Unavailable, Unsupported
 from cinderbank.facts import BackupId, BankFacts, PointKey, VolumeId
 
-SEAL_DAMAGED = "damaged"
+COMMIT_DAMAGED = "damaged"
 MAX_SITES = 4096
-MAX_SEAL_KEYS = 1000
+MAX_COMMIT_KEYS = 1000
 """The maximum number of keys to list for one commit record: only one is ours, foreign ones are skipped."""
 MAX_CATALOG_MANIFEST_BYTES = 4 << 20
 """The maximum size of a manifest that is read for a catalog: it is parsed within some 60 MiB of memory, and the
 maximum of 65,535 sessions fits."""
-MAX_TOLD = 5
+MAX_SITES_IN_MESSAGE = 5
 REPAIR = "`cinderbank bank repair --run`"
-IN_A_RESTORE = "Name the site in spec.source.bank.site of a new VolumeRestore"
+RESTORE_SITE_HINT = "Name the site in spec.source.bank.site of a new VolumeRestore"
 
 
-def ways_out(site: str, backup_id: str) -> str:
+def recovery_hint(site: str, backup_id: str) -> str:
     """Return the commands that help with a backup that cannot be read, for messages."""
     return (
         f"{REPAIR} repairs it when enough of it is left; `cinderbank bank export {backup_id} FILE --site {site}"
         f" --salvage` writes what is left, and `cinderbank bank delete {backup_id} --site {site} --yes` deletes it."
-        f" {SEE_THE_PAST}"
+        f" {HISTORY_ADVICE}"
     )
 
 
-def with_ways_out(error: DataCorrupt, site: str, backup_id: str) -> str:
+def with_recovery_hint(error: DataCorrupt, site: str, backup_id: str) -> str:
     """Return the error's message with recovery commands, except for withheld data, whose message has its own remedy."""
     if isinstance(error, DataWithheld):
         return error.message
-    return f"{error.message}. {ways_out(site, backup_id)}"
+    return f"{error.message}. {recovery_hint(site, backup_id)}"
 
 
-def is_of_store(error: CinderbankError) -> bool:
+def is_store_failure(error: CinderbankError) -> bool:
     """Return True if the store is unavailable or denies access, which says nothing about the object being read."""
     return isinstance(error, Retryable) or error.reason.startswith("BankAccess")
 
 
 @dataclass(frozen=True, slots=True)
-class Sealed:
-    key: SealKey
-    seal: Seal
+class StoredCommit:
+    key: CommitKey
+    seal: CommitRecord
 
     @property
     def is_ok(self) -> bool:
-        return self.seal.state == SEAL_OK
+        return self.seal.state == COMMIT_OK
 
 
-def read_intent(store: ObjectStore, site: str, backup_id: str) -> Intent | None:
+def read_intent(store: ObjectStore, site: str, backup_id: str) -> SessionIntent | None:
     key = layout.intent(site, backup_id)
     body = store.get(key, MAX_CONTROL_BYTES)
-    return None if body is None else Intent.parse(body, key)
+    return None if body is None else SessionIntent.parse(body, key)
 
 
-def has_tomb(store: ObjectStore, site: str, backup_id: str) -> bool:
+def has_tombstone(store: ObjectStore, site: str, backup_id: str) -> bool:
     """Return True when this session was deleted or discarded, also when its tombstone cannot be read."""
     try:
         # Not HEAD: only the body of a response proves that an object is absent.
-        return store.get(layout.tomb(site, backup_id), MAX_CONTROL_BYTES) is not None
+        return store.get(layout.tombstone(site, backup_id), MAX_CONTROL_BYTES) is not None
     except DataCorrupt:
         return True
 
@@ -93,32 +93,36 @@ def delete_intent(store: ObjectStore, site: str, session: str) -> None:
     delete_or_raise(store, [layout.intent(site, session), layout.heartbeat(site, session)])
 
 
-def read_tomb(store: ObjectStore, site: str, backup_id: str) -> Tombstone | None:
-    key = layout.tomb(site, backup_id)
+def read_tombstone(store: ObjectStore, site: str, backup_id: str) -> Tombstone | None:
+    key = layout.tombstone(site, backup_id)
     body = store.get(key, MAX_CONTROL_BYTES)
     return None if body is None else Tombstone.parse(body, key)
 
 
-def read_seal(store: ObjectStore, site: str, backup_id: str, volume_id: VolumeId | None = None) -> Sealed | None:
+def read_commit(
+    store: ObjectStore, site: str, backup_id: str, volume_id: VolumeId | None = None
+) -> StoredCommit | None:
     """Return a backup's commit record, or None. Sends one GET, and one or two LISTs if the volume is unknown."""
     if volume_id is None:
-        found = seal_key(store, site, backup_id)
+        found = find_commit_key(store, site, backup_id)
         if found is None:
             return None
         volume_id = found.volume_id
-    name = layout.seal(site, backup_id, volume_id)
-    record = redundancy.read(store, name, MAX_CONTROL_BYTES, lambda body: Seal.parse(body, name))
+    name = layout.commit_record(site, backup_id, volume_id)
+    record = redundancy.read(store, name, MAX_CONTROL_BYTES, lambda body: CommitRecord.parse(body, name))
     if record is None:
         return None  # maybe deleted between LIST and GET
-    if record.state == SEAL_VOID:
-        record = _second_seal(store, name) or record
-    return Sealed(SealKey(site, BackupId(backup_id), volume_id), record)
+    if record.state == COMMIT_VOID:
+        record = _read_second_commit(store, name) or record
+    return StoredCommit(CommitKey(site, BackupId(backup_id), volume_id), record)
 
 
-def seal_key(store: ObjectStore, site: str, backup_id: str) -> SealKey | None:
+def find_commit_key(store: ObjectStore, site: str, backup_id: str) -> CommitKey | None:
     """Return the key of the only commit record of this backup, damaged or not; None when it has none."""
-    for prefix in redundancy.both(layout.seal_prefix(site, backup_id)):
-        keys = (layout.parse_seal(layout.first(row.key)) for row in bounded(store, prefix, MAX_SEAL_KEYS))
+    for prefix in redundancy.both_keys(layout.commit_record_prefix(site, backup_id)):
+        keys = (
+            layout.parse_commit_key(layout.first_copy(row.key)) for row in list_bounded(store, prefix, MAX_COMMIT_KEYS)
+        )
         found = set(filter(None, keys))
         if len(found) > 1:
             raise DataCorrupt(f"backup {backup_id} of site {site} has {len(found)} commit records")
@@ -127,70 +131,74 @@ def seal_key(store: ObjectStore, site: str, backup_id: str) -> SealKey | None:
     return None
 
 
-def _second_seal(store: ObjectStore, name: str) -> Seal | None:
+def _read_second_commit(store: ObjectStore, name: str) -> CommitRecord | None:
     """Return the second copy of a commit record; None if it is missing or damaged. In a copied bank it can be OK while
     the first is VOID, if garbage collection ended the session before the first copy arrived."""
     try:
-        body = store.get(layout.second(name), MAX_CONTROL_BYTES)
-        return None if body is None else Seal.parse(body, name)
+        body = store.get(layout.second_copy(name), MAX_CONTROL_BYTES)
+        return None if body is None else CommitRecord.parse(body, name)
     except DataCorrupt:
         return None
 
 
-def read_ok_seal(store: ObjectStore, site: str, backup_id: str, volume_id: VolumeId | None = None) -> Sealed | None:
+def read_ok_commit(
+    store: ObjectStore, site: str, backup_id: str, volume_id: VolumeId | None = None
+) -> StoredCommit | None:
     """Return a backup's commit record; None if it is missing or VOID."""
-    found = read_seal(store, site, backup_id, volume_id)
+    found = read_commit(store, site, backup_id, volume_id)
     return found if found is not None and found.is_ok else None
 
 
-def is_sealed_ok(store: ObjectStore, key: SealKey) -> bool:
+def has_ok_commit(store: ObjectStore, key: CommitKey) -> bool:
     """Return True when the commit record exists and is not VOID. Sends one GET. Raises DataCorrupt."""
-    return read_ok_seal(store, *key) is not None
+    return read_ok_commit(store, *key) is not None
 
 
-def committed(store: ObjectStore, site: str, backup_id: BackupId, volume_id: VolumeId | None = None) -> Sealed | None:
+def read_live_commit(
+    store: ObjectStore, site: str, backup_id: BackupId, volume_id: VolumeId | None = None
+) -> StoredCommit | None:
     """Return a backup's commit record; None if that is missing or VOID, or if the backup has a tombstone."""
-    commit = read_ok_seal(store, site, backup_id, volume_id)
-    return None if commit is None or has_tomb(store, site, backup_id) else commit
+    commit = read_ok_commit(store, site, backup_id, volume_id)
+    return None if commit is None or has_tombstone(store, site, backup_id) else commit
 
 
-def seal_state(store: ObjectStore, key: SealKey) -> str:
+def commit_state(store: ObjectStore, key: CommitKey) -> str:
     """Return the state of a commit record: OK, VOID, `COMMIT_DAMAGED` if it is unreadable, or "" if there is none."""
     try:
-        found = read_seal(store, *key)
+        found = read_commit(store, *key)
     except DataCorrupt:
-        return SEAL_DAMAGED
+        return COMMIT_DAMAGED
     return "" if found is None else found.seal.state
 
 
-def was_voided(store: ObjectStore, key: SealKey) -> bool:
+def was_voided(store: ObjectStore, key: CommitKey) -> bool:
     """Return True if garbage collection ended this session: the first copy of its commit record is VOID, whatever the
     second one says. Raises DataCorrupt."""
-    name = layout.seal(*key)
+    name = layout.commit_record(*key)
     body = store.get(name, MAX_CONTROL_BYTES)
-    return body is not None and Seal.parse(body, name).state == SEAL_VOID
+    return body is not None and CommitRecord.parse(body, name).state == COMMIT_VOID
 
 
-def may_be_sealed(store: ObjectStore, key: SealKey) -> bool:
+def may_be_committed(store: ObjectStore, key: CommitKey) -> bool:
     """Return True if the commit record is OK or unreadable."""
-    return seal_state(store, key) in (SEAL_OK, SEAL_DAMAGED)
+    return commit_state(store, key) in (COMMIT_OK, COMMIT_DAMAGED)
 
 
-def exists(store: ObjectStore, key: SealKey) -> bool:
+def exists(store: ObjectStore, key: CommitKey) -> bool:
     """Return True if this is a backup, intact or not: a copy of its commit record exists and is not VOID, and it has no
-    tombstone. Deletion records do not matter. `listing.sealed_keys` lists by the same rule."""
-    return may_be_sealed(store, key) and not has_tomb(store, *key.session)
+    tombstone. Deletion records do not matter. `listing.list_backup_keys` lists by the same rule."""
+    return may_be_committed(store, key) and not has_tombstone(store, *key.session)
 
 
-def existing(store: ObjectStore, site: str, backup_id: BackupId) -> SealKey | None:
+def find_backup(store: ObjectStore, site: str, backup_id: BackupId) -> CommitKey | None:
     """Return the key of a backup that `exists`, by its id."""
-    key = seal_key(store, site, backup_id)
+    key = find_commit_key(store, site, backup_id)
     return key if key is not None and exists(store, key) else None
 
 
-def has_manifest(store: ObjectStore, key: SealKey) -> bool:
+def has_manifest(store: ObjectStore, key: CommitKey) -> bool:
     """Return True when a copy of the manifest exists, damaged or not."""
-    return redundancy.is_there(store, layout.manifest(*key))
+    return redundancy.exists(store, layout.manifest(*key))
 
 
 def read_manifest(
@@ -214,12 +222,12 @@ def read_manifest(
             raise DataCorrupt(
                 f"backup {backup_id} of site {site}: the manifest is not the one that its commit record names"
             )
-        return _own_manifest(store, body, SealKey(site, backup_id, volume_id), keys), digest
+        return _parse_own_manifest(store, body, CommitKey(site, backup_id, volume_id), keys), digest
 
     return redundancy.read(store, layout.manifest(site, backup_id, volume_id), max_bytes, parse)
 
 
-def _own_manifest(store: ObjectStore, body: bytes, key: SealKey, keys: Keyring | None) -> Manifest:
+def _parse_own_manifest(store: ObjectStore, body: bytes, key: CommitKey, keys: Keyring | None) -> Manifest:
     """Parse a manifest. Raises DataCorrupt if it belongs to another backup than `key`."""
     name = layout.manifest(*key)
     manifest = _parse_manifest(store, body, name, keys)
@@ -230,12 +238,12 @@ def _own_manifest(store: ObjectStore, body: bytes, key: SealKey, keys: Keyring |
 
 def _parse_manifest(store: ObjectStore, body: bytes, name: str, keys: Keyring | None) -> Manifest:
     if keys is None and is_envelope(body):
-        raise key_missing(store, name)
+        raise key_missing_error(store, name)
     return manifests.parse(body, name, None if keys is None else keys.reading())
 
 
-def sealed_manifest(
-    store: ObjectStore, sealed: Sealed, keys: Keyring | None, max_bytes: int = MAX_MANIFEST_BYTES
+def read_committed_manifest(
+    store: ObjectStore, sealed: StoredCommit, keys: Keyring | None, max_bytes: int = MAX_MANIFEST_BYTES
 ) -> Manifest:
     """Return the manifest that a commit record names. Raises DataCorrupt if it is missing or differs, and InvalidSpec:
     BankKeyMissing, BankKeyWrong, BankPlainBackup when `keys` accept encrypted backups only."""
@@ -244,7 +252,7 @@ def sealed_manifest(
         read = read_manifest(store, *key, keys, max_bytes, digest)
     except DataCorrupt:
         # A commit record does not name its backup: the first copy may belong to another one.
-        other = _second_seal(store, layout.seal(*key))
+        other = _read_second_commit(store, layout.commit_record(*key))
         if other is None or other.manifest_digest == digest:
             raise
         read = read_manifest(store, *key, keys, max_bytes, other.manifest_digest)
@@ -259,8 +267,8 @@ def open_manifest(
 ) -> Manifest | None:
     """Return a backup's manifest; None if its commit record is VOID or missing. Does not check for a tombstone. Raises
     what `read_committed_manifest` raises."""
-    commit = read_ok_seal(store, *key)
-    return None if commit is None else sealed_manifest(store, commit, keys, max_bytes)
+    commit = read_ok_commit(store, *key)
+    return None if commit is None else read_committed_manifest(store, commit, keys, max_bytes)
 
 
 def refuse_plain(manifest: Manifest, keys: Keyring | None) -> None:
@@ -277,7 +285,7 @@ def refuse_plain(manifest: Manifest, keys: Keyring | None) -> None:
     )
 
 
-def why_not_ours(key: str, keys: object | None, *, encrypted: bool) -> str:
+def foreign_manifest_reason(key: str, keys: object | None, *, encrypted: bool) -> str:
     """Return why we cannot have written the manifest at `key`, of a session of ours; an empty string when we may have.
 
     With a key we never write plain objects; somebody who can write to the bucket, but has no key, can write nothing
@@ -292,7 +300,7 @@ def why_not_ours(key: str, keys: object | None, *, encrypted: bool) -> str:
     )
 
 
-def bounded(store: ObjectStore, prefix: str, most: int, delimiter: str = "") -> Iterator[Listed]:
+def list_bounded(store: ObjectStore, prefix: str, most: int, delimiter: str = "") -> Iterator[ListingRow]:
     """List a prefix with few objects. Raises Unavailable after `most` rows, as a hostile store may list forever."""
     for number, row in enumerate(store.list_keys(prefix, delimiter=delimiter)):
         if number >= most:
@@ -304,60 +312,60 @@ def bounded(store: ObjectStore, prefix: str, most: int, delimiter: str = "") -> 
         yield row
 
 
-def sites(store: ObjectStore) -> Iterator[str]:
+def list_sites(store: ObjectStore) -> Iterator[str]:
     """Yield every site that ever wrote to the bank; foreign names are skipped."""
-    for row in bounded(store, layout.SITES, MAX_SITES, delimiter="/"):
+    for row in list_bounded(store, layout.SITES, MAX_SITES, delimiter="/"):
         site = layout.parse_site_prefix(row.key) if row.is_prefix else None
         if site is not None:
             yield site
 
 
-def site_of(store: ObjectStore, backup_id: BackupId, *, way_out: str = IN_A_RESTORE) -> str | None:
+def site_of(store: ObjectStore, backup_id: BackupId, *, way_out: str = RESTORE_SITE_HINT) -> str | None:
     """Return the only site that has this backup; None when no site has it. Sends at least two requests for each site.
 
     Ids are random, so two sites have the same one only when somebody copied or forged it. Whether a backup can be read
     does not decide which one is right, because a forger controls that. So if several sites have it, this raises
     SourceGone (BackupAmbiguous), with the hint `way_out` in the message.
     """
-    found = [site for site in sites(store) if _may_have(store, site, backup_id)]
+    found = [site for site in list_sites(store) if _may_have_backup(store, site, backup_id)]
     if len(found) > 1:
-        more = f" and {len(found) - MAX_TOLD} more" if len(found) > MAX_TOLD else ""
+        more = f" and {len(found) - MAX_SITES_IN_MESSAGE} more" if len(found) > MAX_SITES_IN_MESSAGE else ""
         raise SourceGone(
             f"{len(found)} sites have a backup {backup_id} in the bank at {store.where()}:"
-            f" {', '.join(found[:MAX_TOLD])}{more}. {way_out}",
+            f" {', '.join(found[:MAX_SITES_IN_MESSAGE])}{more}. {way_out}",
             reason="BackupAmbiguous",
         )
     return found[0] if found else None
 
 
-def _may_have(store: ObjectStore, site: str, backup_id: BackupId) -> bool:
+def _may_have_backup(store: ObjectStore, site: str, backup_id: BackupId) -> bool:
     """Return True if the site has this backup, even unreadable: the caller gets the error when it opens the backup."""
     try:
-        return committed(store, site, backup_id) is not None
+        return read_live_commit(store, site, backup_id) is not None
     except CinderbankError as error:
-        if is_of_store(error):
+        if is_store_failure(error):
             raise
         return True
 
 
-def tombs(store: ObjectStore, site: str, after: str = "") -> Iterator[tuple[BackupId, datetime | None]]:
+def list_tombstones(store: ObjectStore, site: str, after: str = "") -> Iterator[tuple[BackupId, datetime | None]]:
     """Yield the session ID and write time of each tombstone of a site, starting after the ID `after`."""
     prefix = layout.folder(site, "tombs")
     for row in store.list_keys(prefix, start_after=after and prefix + after):
-        if (session := layout.parse_tomb(row.key)) is not None:
+        if (session := layout.parse_tombstone(row.key)) is not None:
             yield session, row.last_modified
 
 
-def intents(store: ObjectStore, site: str, kind: str = "intents") -> Iterator[tuple[str, Listed]]:
+def list_intents(store: ObjectStore, site: str, kind: str = "intents") -> Iterator[tuple[str, ListingRow]]:
     """Yield the session or reader ID and the listing row of each intent of a site; with "beats", of each heartbeat."""
     for row in store.list_keys(layout.folder(site, kind)):
         if (session := layout.parse_intent(row.key)) is not None:
             yield session, row
 
 
-def attempts(store: ObjectStore, prefix: str) -> set[int]:
+def list_attempts(store: ObjectStore, prefix: str) -> set[int]:
     """Return the attempts that have objects below a session's prefix. Raises Unavailable for an endless listing."""
-    rows = bounded(store, prefix, layout.MAX_ATTEMPT, delimiter="/")
+    rows = list_bounded(store, prefix, layout.MAX_ATTEMPT, delimiter="/")
     return {number for row in rows if row.is_prefix and (number := layout.parse_attempt_prefix(row.key)) is not None}
 
 
@@ -366,7 +374,7 @@ def stored_chunks(store: ObjectStore, ref: AttemptRef, first: int = 0) -> Iterat
     return ((number, row.size_bytes) for number, row in listed_chunks(store, ref, first))
 
 
-def listed_chunks(store: ObjectStore, ref: AttemptRef, first: int = 0) -> Iterator[tuple[int, Listed]]:
+def listed_chunks(store: ObjectStore, ref: AttemptRef, first: int = 0) -> Iterator[tuple[int, ListingRow]]:
     """Yield number and listing row of the chunks of an attempt, in order, from chunk `first` on."""
     prefix = layout.session_chunks_prefix(*ref.session)
     after = layout.chunk(*ref, first - 1) if first else ""
@@ -378,7 +386,7 @@ def listed_chunks(store: ObjectStore, ref: AttemptRef, first: int = 0) -> Iterat
 
 def session_chunks(
     store: ObjectStore, session: SessionRef, first: int = 0, end: int | None = None
-) -> Iterator[tuple[int, int, Listed]]:
+) -> Iterator[tuple[int, int, ListingRow]]:
     """Yield attempt, number and row of the chunks of all attempts of a session, in order; of each attempt those from
     `first` on and below `end`. Sends one LIST for 1000 of them, and one for each run of others that it skips."""
     prefix, after = layout.session_chunks_prefix(*session), ""
@@ -397,7 +405,7 @@ def session_chunks(
 
 def sessions_of_volume(store: ObjectStore, site: str, volume_id: VolumeId) -> set[BackupId]:
     """Return a volume's sessions with a manifest, index part or stamps in either copy. Sends two LISTs per 1000."""
-    prefixes = redundancy.both(layout.backups_prefix(site, volume_id))
+    prefixes = redundancy.both_keys(layout.backups_prefix(site, volume_id))
     return {session for prefix in prefixes for session in sessions_below(store, prefix)}
 
 
@@ -419,7 +427,7 @@ def find_volume(store: ObjectStore, site: str, backup_id: str) -> VolumeId | Non
 def backup_objects(store: ObjectStore, site: str, backup_id: str) -> Iterator[tuple[str, VolumeId]]:
     """Yield key and volume of the manifest, index and stamps of a backup whose volume is not known. Slow: it sends two
     LISTs for each volume of the site."""
-    for prefix in redundancy.both(layout.backups_prefix(site)):
+    for prefix in redundancy.both_keys(layout.backups_prefix(site)):
         for volume in store.list_keys(prefix, delimiter="/"):
             volume_id = volume.key.removeprefix(prefix).removesuffix("/")
             if volume.is_prefix and layout.is_uuid(volume_id):
@@ -432,24 +440,24 @@ def observe(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | 
     for an intent or a commit record that cannot be read."""
     intent = read_intent(store, site, backup_id)
     volume_id = None if intent is None else intent.volume_id
-    commit = read_ok_seal(store, site, backup_id, volume_id)
-    facts = BankFacts(intent=intent is not None, has_tombstone=has_tomb(store, site, backup_id))
+    commit = read_ok_commit(store, site, backup_id, volume_id)
+    facts = BankFacts(intent=intent is not None, has_tombstone=has_tombstone(store, site, backup_id))
     if commit is not None:
-        return _observe_sealed(store, commit, keys, facts)
+        return _observe_committed(store, commit, keys, facts)
     if volume_id is None:
         return facts
-    return _observe_unsealed(store, layout.manifest(site, backup_id, volume_id), keys, facts)
+    return _observe_uncommitted(store, layout.manifest(site, backup_id, volume_id), keys, facts)
 
 
-def _observe_sealed(store: ObjectStore, commit: Sealed, keys: Keyring | None, facts: BankFacts) -> BankFacts:
+def _observe_committed(store: ObjectStore, commit: StoredCommit, keys: Keyring | None, facts: BankFacts) -> BankFacts:
     """Add what is known of a committed session to `facts`. The manifest is verified, because commit records are not
     encrypted, so whoever can forge a manifest can forge its commit record too."""
     key, record = commit.key, commit.seal
     name = layout.manifest(*key)
-    body = _sealed_body(store, name, record.manifest_digest)
+    body = _read_manifest_body(store, name, record.manifest_digest)
     digest_matches = body is not None and object_digest(body) == record.manifest_digest
     facts = replace(facts, manifest=digest_matches, sealed=True)
-    if body is not None and (reason := why_not_ours(name, keys, encrypted=is_envelope(body))):
+    if body is not None and (reason := foreign_manifest_reason(name, keys, encrypted=is_envelope(body))):
         return replace(facts, not_ours=reason)
     try:
         if keys is not None:
@@ -458,7 +466,7 @@ def _observe_sealed(store: ObjectStore, commit: Sealed, keys: Keyring | None, fa
                 raise DataCorrupt(
                     f"backup {key.backup_id} of site {key.site} is committed, but {stored} is stored at its key"
                 )
-            _own_manifest(store, body, key, keys)
+            _parse_own_manifest(store, body, key, keys)
     except DataCorrupt as error:
         return replace(facts, not_ours=error.message, not_ours_reason=error.reason)
     except (InvalidSpec, Unsupported) as error:
@@ -476,7 +484,7 @@ def _observe_sealed(store: ObjectStore, commit: Sealed, keys: Keyring | None, fa
     )
 
 
-def _sealed_body(store: ObjectStore, name: str, committed_digest: str) -> bytes | None:
+def _read_manifest_body(store: ObjectStore, name: str, committed_digest: str) -> bytes | None:
     """Return the copy of the manifest that has this digest, else the first one. Return empty bytes, which are no valid
     manifest, if it is larger than allowed: a session that somebody has damaged must still end."""
     found: list[bytes] = []
@@ -493,7 +501,7 @@ def _sealed_body(store: ObjectStore, name: str, committed_digest: str) -> bytes 
         return found[0] if found else b""
 
 
-def _observe_unsealed(store: ObjectStore, name: str, keys: Keyring | None, facts: BankFacts) -> BankFacts:
+def _observe_uncommitted(store: ObjectStore, name: str, keys: Keyring | None, facts: BankFacts) -> BankFacts:
     try:
         # Only committed backups have a second copy.
         body = store.get(name, MAX_MANIFEST_BYTES)
@@ -502,7 +510,7 @@ def _observe_unsealed(store: ObjectStore, name: str, keys: Keyring | None, facts
     if body is None:
         return facts
     facts = replace(facts, manifest=True)
-    if reason := why_not_ours(name, keys, encrypted=is_envelope(body)):
+    if reason := foreign_manifest_reason(name, keys, encrypted=is_envelope(body)):
         return replace(facts, not_ours=reason)
     facts = replace(facts, manifest_digest=object_digest(body))
     try:

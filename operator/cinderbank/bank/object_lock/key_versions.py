@@ -18,16 +18,23 @@ from cinderbank.bank.format.records import BankHeader
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import MAX_CONTROL_BYTES
-from cinderbank.bank.store.versions import Retention, Version, VersionedStore, has_locked_twin, of_key, oldest
+from cinderbank.bank.store.versions import (
+    LockRetention,
+    Version,
+    VersionedStore,
+    has_locked_duplicate,
+    oldest_version,
+    versions_of_key,
+)
 
-Ends = tuple[Version, Version | None]
+NewestAndFirst = tuple[Version, Version | None]
 """The newest entry of an object and its first version: a point-in-time view reads one of these."""
 
 
 def data_key_of(store: VersionedStore, key: str) -> str | None:
     """Return the id of the data key that encrypts the first version of an object; None if that cannot be read."""
-    if version := oldest(of_key(store, key)):
-        with suppress(*redundancy.DAMAGE):
+    if version := oldest_version(versions_of_key(store, key)):
+        with suppress(*redundancy.DAMAGE_ERRORS):
             if peeked := store.peek_version(version, HEADER_BYTES):
                 return Header.parse(peeked.first_bytes, key).data_key_id.hex()
     return None
@@ -37,15 +44,15 @@ def data_key_of(store: VersionedStore, key: str) -> str | None:
 class RequiredKeys:
     """What one backup needs of bank.json and keys/."""
 
-    retention: Retention
+    retention: LockRetention
     keys: Keyring | None = None
     """None for a plain backup, which opens with the bank.json of any bank."""
     data_key_ids: Collection[str] = ()
 
-    def first_unmet(self, store: VersionedStore, objects: Iterable[Ends]) -> str | None:
+    def first_unmet(self, store: VersionedStore, objects: Iterable[NewestAndFirst]) -> str | None:
         """Return bank.json or the folder of a data key if no usable version of it has the lock, else None. The newest
         versions of `objects` must already be locked. Sends one GET for each required object, more if it was damaged."""
-        has_good = partial(self._has_good, store, {ends[0].key: ends for ends in objects})
+        has_good = partial(self._has_usable_locked_version, store, {ends[0].key: ends for ends in objects})
         if not has_good(layout.BANK, self._is_our_header):
             return layout.BANK
         for name in sorted(self.data_key_ids):
@@ -62,17 +69,17 @@ class RequiredKeys:
         header = BankHeader.parse(body, layout.BANK)
         return self.keys is None or header.bank_id == self.keys.bank_id
 
-    def _has_good(
-        self, store: VersionedStore, objects: dict[str, Ends], key: str, opens: Callable[[bytes], object]
+    def _has_usable_locked_version(
+        self, store: VersionedStore, objects: dict[str, NewestAndFirst], key: str, opens: Callable[[bytes], object]
     ) -> bool:
         """Return True if either copy of `key` has a locked version, its newest or its first, that `opens` accepts."""
 
         def is_good(version: Version) -> bool:
-            with suppress(*redundancy.DAMAGE):
+            with suppress(*redundancy.DAMAGE_ERRORS):
                 return not version.is_marker and bool(opens(store.get_version(version, MAX_CONTROL_BYTES) or b""))
             return False
 
         return any(
-            is_good(newest) or (first and is_good(first) and has_locked_twin(store, first, self.retention))
-            for newest, first in filter(None, map(objects.get, redundancy.both(key)))
+            is_good(newest) or (first and is_good(first) and has_locked_duplicate(store, first, self.retention))
+            for newest, first in filter(None, map(objects.get, redundancy.both_keys(key)))
         )

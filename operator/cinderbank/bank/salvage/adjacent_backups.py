@@ -56,11 +56,11 @@ class AdjacentBackups:
         older = [each for each in ids if each < left.backup_id]
         wanted = [base_id] if base_id in ids else []
         for backup_id in (*wanted, *reversed(older)):
-            self._before = _open(store, left, keys, backup_id)
+            self._before = _open_adjacent(store, left, keys, backup_id)
             if self._before is not None:
                 break
         for backup_id in (each for each in ids if each > left.backup_id):
-            found = _open(store, left, keys, backup_id)
+            found = _open_adjacent(store, left, keys, backup_id)
             if found is not None and found.reader.manifest.description.base_id == left.backup_id:
                 self._after = found
                 break
@@ -101,7 +101,9 @@ class AdjacentBackups:
                 yield each, entry
 
 
-def _open(store: ObjectStore, lost: FoundSession, keys: Keyring | None, backup_id: BackupId) -> AdjacentBackup | None:
+def _open_adjacent(
+    store: ObjectStore, lost: FoundSession, keys: Keyring | None, backup_id: BackupId
+) -> AdjacentBackup | None:
     """Open another backup of the volume; None if it is unreadable. A deleted one shows the content just as well."""
     assert lost.volume_id is not None
     try:
@@ -110,5 +112,5 @@ def _open(store: ObjectStore, lost: FoundSession, keys: Keyring | None, backup_i
             return None
         state.refuse_plain(read[0], keys)
         return AdjacentBackup(BackupReader(store, lost.site, read[0], keys))
-    except redundancy.DAMAGE:
+    except redundancy.DAMAGE_ERRORS:
         return None

@@ -23,22 +23,22 @@ from cinderbank.bank.format import chunk
 from cinderbank.bank.format.chunk import Envelope
 from cinderbank.bank.format.index import Entry, Geometry
 from cinderbank.bank.format.manifest import Manifest
-from cinderbank.bank.format.records import Seal
-from cinderbank.bank.layout import AttemptRef, SealKey
+from cinderbank.bank.format.records import CommitRecord
+from cinderbank.bank.layout import AttemptRef, CommitKey
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.inventory import read_rolls
+from cinderbank.bank.metadata.inventory import read_deletion_records
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.salvage.adjacent_backups import AdjacentBackups
 from cinderbank.bank.salvage.index import IndexSalvage
 from cinderbank.bank.salvage.lookup import FoundSession
-from cinderbank.bank.salvage.orphan_chunks import UNREADABLE, Found, OrphanChunks
+from cinderbank.bank.salvage.orphan_chunks import DECODE_ERRORS, ChunkObject, OrphanChunks
 from cinderbank.bank.store.interface import Buffer, ObjectStore
 from cinderbank.errors import DataCorrupt, Unsupported
 from cinderbank.facts import BackupId
 
 
 @dataclass(frozen=True, slots=True)
-class Piece:
+class SalvagedChunk:
     index: int
     read: Callable[[], Buffer] | None = None
     """Returns its bytes after comparing every known hash; raises DataCorrupt. None for zeros."""
@@ -56,29 +56,29 @@ class BackupSalvage:
         """Find what remains of the session `left`. Raises DataCorrupt when the chunk size cannot be found, InvalidSpec
         (BankKeyMissing, BankKeyWrong), and what the store raises."""
         self._store = store
-        self._left = left
+        self._session = left
         self._keys = keys
         self.problems: list[str] = []
         """Messages about lost objects other than chunks."""
         self.doubted: set[int] = set()
         """Chunks that were read but not verified: their hash is unknown, or differs in an index that may be damaged."""
-        self._seal, self.manifest = self._read_root()
-        self._loose = OrphanChunks(store, left.site, keys)
-        root = self._seal if self.manifest is None else self.manifest.description
+        self._commit, self.manifest = self._read_commit_and_manifest()
+        self._orphans = OrphanChunks(store, left.site, keys)
+        root = self._commit if self.manifest is None else self.manifest.description
         self._base_id = None if root is None else root.base_id
         self._neighbours = AdjacentBackups(store, left, keys, self._base_id)
         self._index = IndexSalvage(store, left, keys)
-        self.geometry = self._geometry()
-        self._lenders = sorted(self._possible_lenders() - {left.backup_id}, reverse=True)
+        self.geometry = self._find_geometry()
+        self._sources = sorted(self._possible_source_sessions() - {left.backup_id}, reverse=True)
 
-    def _read_root(self) -> tuple[Seal | None, Manifest | None]:
-        session, commit = self._left, None
+    def _read_commit_and_manifest(self) -> tuple[CommitRecord | None, Manifest | None]:
+        session, commit = self._session, None
         if session.volume_id is None:
             self.problems.append(f"backup {session.backup_id} has no manifest")
             return None, None
-        key = SealKey(session.site, session.backup_id, session.volume_id)
+        key = CommitKey(session.site, session.backup_id, session.volume_id)
         try:
-            if (found := state.read_ok_seal(self._store, *key)) is None:
+            if (found := state.read_ok_commit(self._store, *key)) is None:
                 raise DataCorrupt(f"backup {key.backup_id} has no commit record")
             commit = found.seal
         except (DataCorrupt, Unsupported) as error:
@@ -94,29 +94,29 @@ class BackupSalvage:
         state.refuse_plain(read[0], self._keys)
         return commit, read[0]
 
-    def _possible_lenders(self) -> set[BackupId]:
+    def _possible_source_sessions(self) -> set[BackupId]:
         if self.manifest is not None:
             return {each.backup_id for each in self.manifest.sessions}
-        site, volume_id = self._left.site, self._left.volume_id
-        records = () if volume_id is None else read_rolls(self._store, site, volume_id)
+        site, volume_id = self._session.site, self._session.volume_id
+        records = () if volume_id is None else read_deletion_records(self._store, site, volume_id)
         return self._neighbours.stored.union(self._neighbours.sessions, *(record.over for _, record in records))
 
-    def _geometry(self) -> Geometry:
+    def _find_geometry(self) -> Geometry:
         if self.manifest is not None:
             return self.manifest.geometry
-        backup_id = self._left.backup_id
-        chunk_bytes = self._loose.chunk_bytes(backup_id, self._neighbours.chunk_bytes)
+        backup_id = self._session.backup_id
+        chunk_bytes = self._orphans.chunk_bytes(backup_id, self._neighbours.chunk_bytes)
         if not chunk_bytes:
-            raise DataCorrupt(f"nothing is left of backup {backup_id} of site {self._left.site} that can be read")
+            raise DataCorrupt(f"nothing is left of backup {backup_id} of site {self._session.site} that can be read")
         entries, part_entries = self._index.shape()
-        if self._seal is not None:
-            return Geometry(self._seal.size_bytes, chunk_bytes, part_entries)
+        if self._commit is not None:
+            return Geometry(self._commit.size_bytes, chunk_bytes, part_entries)
         # Only a part that is not full shows that the index ends there.
         of_neighbours = 0 if entries % part_entries else -(-self._neighbours.size_bytes // chunk_bytes)
-        count = max(entries, of_neighbours, self._loose.chunk_count(backup_id), 1)
+        count = max(entries, of_neighbours, self._orphans.chunk_count(backup_id), 1)
         before_last = (count - 1) * chunk_bytes
         lengths = [each.reader.geometry.size_bytes - before_last for each in self._neighbours.all]
-        lengths.insert(0, self._loose.chunk_length(backup_id, count - 1) or 0)
+        lengths.insert(0, self._orphans.chunk_length(backup_id, count - 1) or 0)
         size_bytes = before_last + next((each for each in lengths if 0 < each <= chunk_bytes), chunk_bytes)
         if count != entries:
             self.problems.append(f"its size is not known; {size_bytes} bytes is an estimate")
@@ -126,61 +126,65 @@ class BackupSalvage:
         """Return an envelope that hashes chunks as the manifest's content hash requires; None without a manifest."""
         if self.manifest is None:
             return None
-        return BackupReader(self._store, self._left.site, self.manifest, self._keys).envelope()
+        return BackupReader(self._store, self._session.site, self.manifest, self._keys).envelope()
 
-    def pieces(self) -> Iterator[Piece]:
+    def pieces(self) -> Iterator[SalvagedChunk]:
         """Yield all chunks of the volume, in order."""
-        reader = self.manifest and BackupReader(self._store, self._left.site, self.manifest, self._keys)
+        reader = self.manifest and BackupReader(self._store, self._session.site, self.manifest, self._keys)
         for index, entry in enumerate(reader.entries_left() if reader else self._index.entries(self.geometry)):
             if entry is None:
-                yield self._without_entry(index)
+                yield self._guess_chunk(index)
             elif entry.is_hole:
-                yield Piece(index)
+                yield SalvagedChunk(index)
             else:
-                yield Piece(index, partial(reader.read_chunk, entry)) if reader else self._without_sessions(entry)
+                yield (
+                    SalvagedChunk(index, partial(reader.read_chunk, entry)) if reader else self._chunk_from_entry(entry)
+                )
 
-    def _without_sessions(self, wanted: Entry) -> Piece:
+    def _chunk_from_entry(self, wanted: Entry) -> SalvagedChunk:
         """Find the chunk of an index entry without the manifest, which named the session of each reused object. Use an
         adjacent backup with the same hash there, or look for the entry's last object in all possible sessions."""
-        index, site, is_pack = wanted.index, self._left.site, bool(wanted.packs)
+        index, site, is_pack = wanted.index, self._session.site, bool(wanted.packs)
         session, attempt, number, stored_bytes = (
             wanted.packs[-1] if is_pack else (wanted.session, wanted.attempt, index, wanted.stored_bytes)
         )
         if session == 0:
-            own = [Found(ref, number, is_pack) for ref in self._loose.attempts(self._left.backup_id)]
+            own = [ChunkObject(ref, number, is_pack) for ref in self._orphans.attempts(self._session.backup_id)]
             own.sort(key=lambda each: each.ref.attempt != attempt)
             # The session's own patch carries its hash, whereas the entry may be damaged.
-            return Piece(index, partial(self._read, own, index, b"" if is_pack else wanted.hash))
+            return SalvagedChunk(index, partial(self._read_first_intact, own, index, b"" if is_pack else wanted.hash))
         for neighbour, entry in self._neighbours.at(index):
             if entry.hash == wanted.hash and neighbour.fits(self.geometry, index):
-                return Piece(index, partial(neighbour.reader.read_chunk, entry))
-        candidates = (Found(AttemptRef(site, each, attempt), number, is_pack) for each in self._lenders)
-        found = [each for each in candidates if self._loose.size_of(each) == stored_bytes]
+                return SalvagedChunk(index, partial(neighbour.reader.read_chunk, entry))
+        candidates = (ChunkObject(AttemptRef(site, each, attempt), number, is_pack) for each in self._sources)
+        found = [each for each in candidates if self._orphans.size_of(each) == stored_bytes]
         if not found:
-            return Piece(index, is_lost=True)
-        read = partial(self._read, found, index, wanted.hash)
-        return Piece(index, read, is_unproven=self._keys is not None and not is_pack)
+            return SalvagedChunk(index, is_lost=True)
+        read = partial(self._read_first_intact, found, index, wanted.hash)
+        return SalvagedChunk(index, read, is_unproven=self._keys is not None and not is_pack)
 
-    def _without_entry(self, index: int) -> Piece:
+    def _guess_chunk(self, index: int) -> SalvagedChunk:
         """Recover a chunk whose index entry is lost: from the next backup, own objects, or else an earlier backup."""
         reused = self._neighbours.lent_by_us(index)
         if reused is not None and reused[0].fits(self.geometry, index):
-            return Piece(index, partial(reused[0].reader.read_chunk, reused[1]))
-        own = self._loose.at(self._left.backup_id, index)
+            return SalvagedChunk(index, partial(reused[0].reader.read_chunk, reused[1]))
+        own = self._orphans.at(self._session.backup_id, index)
         if not own:
-            return Piece(index, self._as_before(index), is_unproven=True)
+            return SalvagedChunk(index, self._earlier_chunk_reader(index), is_unproven=True)
         is_plain = self._keys is None or self._keys.accepts_plain
-        return Piece(index, partial(self._read, own, index), is_unproven=is_plain and not own[0].is_pack)
+        return SalvagedChunk(
+            index, partial(self._read_first_intact, own, index), is_unproven=is_plain and not own[0].is_pack
+        )
 
-    def _as_before(self, index: int) -> Callable[[], Buffer] | None:
+    def _earlier_chunk_reader(self, index: int) -> Callable[[], Buffer] | None:
         """Return a function that reads the chunk as it was before this backup; None for zeros. Backups between the
         previous readable one and this one are deleted or damaged, but their objects are newer, so they come first."""
         neighbour, entry = self._neighbours.before(index)
         since = "" if neighbour is None else neighbour.reader.manifest.description.backup_id
-        for session in () if since == self._base_id else self._lenders:
-            is_between = since < session < self._left.backup_id or session == self._base_id
-            if is_between and (found := self._loose.at(session, index)):
-                return partial(self._read, found, index)
+        for session in () if since == self._base_id else self._sources:
+            is_between = since < session < self._session.backup_id or session == self._base_id
+            if is_between and (found := self._orphans.at(session, index)):
+                return partial(self._read_first_intact, found, index)
         if neighbour is None or entry is None or entry.is_hole or not neighbour.fits(self.geometry, index):
             return None
         needed = (each.ref.session for each in neighbour.reader.manifest.objects(entry))
@@ -188,7 +192,7 @@ class BackupSalvage:
             return None
         return partial(neighbour.reader.read_chunk, entry)
 
-    def _read(self, candidates: Sequence[Found], index: int, wanted: bytes = b"") -> Buffer:
+    def _read_first_intact(self, candidates: Sequence[ChunkObject], index: int, wanted: bytes = b"") -> Buffer:
         """Read the first candidate that encryption or a hash verifies; all attempts have read the same snapshot.
         Failing that, return unverified bytes and add the chunk to `doubted`, or raise DataCorrupt. The hash of an
         encrypted full chunk cannot be compared with `wanted`, because only the manifest named its hash key."""
@@ -197,17 +201,17 @@ class BackupSalvage:
         for found in candidates:
             try:
                 if found.is_pack:
-                    return self._loose.read_patched(found, index, self.geometry, wanted)
-                plain, is_authentic = self._loose.read_full(found, self.geometry.chunk_length(index))
+                    return self._orphans.read_patched(found, index, self.geometry, wanted)
+                plain, is_authentic = self._orphans.read_full(found, self.geometry.chunk_length(index))
                 if is_authentic or chunk.digest(plain) == wanted:
                     return plain
                 unverified = unverified or plain
-            except UNREADABLE as error:
+            except DECODE_ERRORS as error:
                 problem = problem or error.message
         if unverified is not None:
             self.doubted.add(index)
             return unverified
         raise DataCorrupt(
-            f"backup {self._left.backup_id}: chunk {index} (bytes {self.geometry.byte_range(index)}) cannot be"
+            f"backup {self._session.backup_id}: chunk {index} (bytes {self.geometry.byte_range(index)}) cannot be"
             f" restored: {problem or 'its objects are missing'}"
         )

@@ -8,13 +8,13 @@ from dataclasses import replace
 
 from cinderbank.bank import layout
 from cinderbank.bank.format import index
-from cinderbank.bank.format.chunk import Header, Holds, max_object_bytes
+from cinderbank.bank.format.chunk import EnvelopeKind, Header, max_object_bytes
 from cinderbank.bank.format.index import (
     DEFAULT_PART_ENTRIES,
     ENTRY_BYTES,
-    FEWEST_BLOCKS,
     MAX_PART_ENTRIES,
-    MOST_WIDE_PART_ENTRIES,
+    MAX_WIDE_PART_ENTRIES,
+    MIN_BLOCKS,
     WIDE_ENTRY_BYTES,
     Entry,
     Geometry,
@@ -45,7 +45,7 @@ class IndexSalvage:
         prefix = layout.index_prefix(left.site, left.backup_id, left.volume_id)
         found = {
             (attempt_and_number, name)
-            for name in redundancy.names(store, prefix)
+            for name in redundancy.list_names(store, prefix)
             if (attempt_and_number := layout.parse_session_object(prefix, name)) is not None
         }
         for (_, number), name in sorted(found, reverse=True):
@@ -55,11 +55,11 @@ class IndexSalvage:
         """Return the number of entries of each part, from its header."""
         found = {}
         for number, names in self._parts.items():
-            for copy_key in redundancy.both(*names):
+            for copy_key in redundancy.both_keys(*names):
                 with suppress(DataCorrupt, Unsupported):
                     body = self._store.get(copy_key, max_object_bytes(MAX_PART_BYTES))
                     header = Header.parse(body or b"", copy_key)
-                    self._is_wide = header.holds is Holds.WIDE_ENTRIES
+                    self._is_wide = header.holds is EnvelopeKind.WIDE_ENTRIES
                     found[number] = header.plain_bytes // _entry_bytes(header)
                     break
         return found
@@ -68,7 +68,7 @@ class IndexSalvage:
         """Return the number of entries up to the last part that is left (0 without one), and of each part."""
         lengths = self.lengths()
         last = max(lengths, default=0)
-        usual = MOST_WIDE_PART_ENTRIES if self._is_wide else DEFAULT_PART_ENTRIES
+        usual = MAX_WIDE_PART_ENTRIES if self._is_wide else DEFAULT_PART_ENTRIES
         part_entries = next((length for number, length in lengths.items() if number < last), usual)
         return last * part_entries + lengths.get(last, 0), part_entries
 
@@ -76,39 +76,39 @@ class IndexSalvage:
         """Yield all entries in order; None for an unreadable one. Without the manifest, a `session` other than 0 means
         only that the object was reused, and does not identify who stored it."""
         for number in range(geometry.part_count):
-            yield from self._part(geometry, number) or [None] * geometry.part_length(number)
+            yield from self._read_part(geometry, number) or [None] * geometry.part_length(number)
 
-    def _part(self, geometry: Geometry, number: int) -> list[Entry | None]:
+    def _read_part(self, geometry: Geometry, number: int) -> list[Entry | None]:
         """Return the entries of one part; empty when all of its objects are damaged."""
         for name in self._parts.get(number, ()):
-            for copy_key in redundancy.both(name):
+            for copy_key in redundancy.both_keys(name):
                 try:
                     body = self._store.get(copy_key, max_object_bytes(MAX_PART_BYTES))
                     if body is not None:
                         header = Header.parse(body, name)
                         width, envelope = _entry_bytes(header), envelope_of(header, self._keys)
-                        holds = index.part_holds(width)
+                        holds = index.index_part_kind(width)
                         plain = envelope.decode(body, MAX_PART_BYTES, name, may_be_less=True, holds=holds)
-                        return _entries(plain, width, geometry, number, name)
+                        return _parse_entries(plain, width, geometry, number, name)
                 except (DataCorrupt, Unsupported):
                     continue
         return []
 
 
 def _entry_bytes(header: Header) -> int:
-    return WIDE_ENTRY_BYTES if header.holds is Holds.WIDE_ENTRIES else ENTRY_BYTES
+    return WIDE_ENTRY_BYTES if header.holds is EnvelopeKind.WIDE_ENTRIES else ENTRY_BYTES
 
 
-def _entries(plain: Buffer, width: int, geometry: Geometry, number: int, name: str) -> list[Entry | None]:
+def _parse_entries(plain: Buffer, width: int, geometry: Geometry, number: int, name: str) -> list[Entry | None]:
     """Parse the entries of a part; a damaged entry is None and does not affect the others."""
     first = number * geometry.part_entries
     found: list[Entry | None] = [None] * geometry.part_length(number)
     # Any nonzero block size selects the wide entry format.
-    form = replace(geometry, part_entries=1, block_bytes=geometry.chunk_bytes // FEWEST_BLOCKS * (width > ENTRY_BYTES))
+    form = replace(geometry, part_entries=1, block_bytes=geometry.chunk_bytes // MIN_BLOCKS * (width > ENTRY_BYTES))
     body = bytearray(plain[: len(plain) - len(plain) % width])
     if form.block_bytes:
         # The numbers of block hashes depend on the size of the volume, which may be a guess here.
-        rows = index.columns(body, width)
+        rows = index.entry_columns(body, width)
         rows["pack"] = rows["reserved"] = 0
     for position in range(min(len(found), len(body) // width)):
         with suppress(DataCorrupt, Unsupported):

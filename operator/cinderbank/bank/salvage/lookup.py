@@ -10,10 +10,10 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import Cause, Tombstone
-from cinderbank.bank.layout import SealKey, SessionRef
+from cinderbank.bank.format.records import Tombstone, TombstoneCause
+from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.inventory import read_rolls
+from cinderbank.bank.metadata.inventory import read_deletion_records
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore, is_empty
@@ -35,7 +35,7 @@ def find_traces(store: ObjectStore, site: str, backup_id: BackupId) -> FoundSess
     """Return what one site has of a session; None when it has nothing. Damaged objects count too. Reads only."""
     volumes: list[VolumeId] = []
     found: list[str] = []
-    for kind, volume_id in _told(store, site, backup_id):
+    for kind, volume_id in _list_traces(store, site, backup_id):
         found += [] if kind in found else [kind]
         volumes += [] if volume_id is None else [volume_id]
     if not found:
@@ -43,23 +43,23 @@ def find_traces(store: ObjectStore, site: str, backup_id: BackupId) -> FoundSess
     return FoundSession(site, backup_id, volumes[0] if volumes else None, tuple(found))
 
 
-def _told(store: ObjectStore, site: str, backup_id: BackupId) -> Iterator[tuple[str, VolumeId | None]]:
+def _list_traces(store: ObjectStore, site: str, backup_id: BackupId) -> Iterator[tuple[str, VolumeId | None]]:
     """Yield a description of each remaining object of a session, with the volume that it names, if any."""
-    for row in redundancy.list_both(store, layout.seal_prefix(site, backup_id)):
-        if (key := layout.parse_seal(layout.first(row.key))) is not None:
+    for row in redundancy.list_both(store, layout.commit_record_prefix(site, backup_id)):
+        if (key := layout.parse_commit_key(layout.first_copy(row.key))) is not None:
             yield "a seal", key.volume_id
     for name, volume_id in state.backup_objects(store, site, backup_id):
         kind = "stamps" if layout.parse_stamps(name) else "a manifest" if name.endswith("/manifest") else "an index"
         yield kind, volume_id
-    for kind, read in (("tomb", state.read_tomb), ("intent", state.read_intent)):
+    for kind, read in (("tomb", state.read_tombstone), ("intent", state.read_intent)):
         try:
             marker = read(store, site, backup_id)
             if marker is not None:
                 yield f"the {kind}", marker.volume_id
         except DataCorrupt:
             yield f"a damaged {kind}", None
-    for name, record in read_rolls(store, site):
-        key = layout.parse_roll(name)
+    for name, record in read_deletion_records(store, site):
+        key = layout.parse_deletion_record(name)
         if key is not None and backup_id in record.over | record.live:
             yield "a line in a roll", key.volume_id
     for kind, prefix in (
@@ -72,7 +72,7 @@ def _told(store: ObjectStore, site: str, backup_id: BackupId) -> Iterator[tuple[
 
 def find_traces_anywhere(store: ObjectStore, backup_id: BackupId, site: str | None) -> FoundSession:
     """Find a session at `site`, or at the only site that has it. Raises SourceGone: BackupNotFound, BackupAmbiguous."""
-    sites = [site] if site is not None else list(state.sites(store))
+    sites = [site] if site is not None else list(state.list_sites(store))
     found = [each for name in sites if (each := find_traces(store, name, backup_id)) is not None]
     if not found:
         raise SourceGone(
@@ -95,25 +95,25 @@ def begin_deletion(store: ObjectStore, left: FoundSession, keys: Keyring | None)
     Returns None when no backup of this site uses its chunks: then the session can be discarded. Idempotent. Raises
     Conflict (NeededPerhaps), with the remedy, while a backup that may need them cannot be read.
     """
-    volume_id = left.volume_id or volume_by_borrowers(store, left, keys)
+    volume_id = left.volume_id or volume_from_dependents(store, left, keys)
     if volume_id is None:
         return None
     tombstone = None
     with suppress(DataCorrupt):
-        tombstone = state.read_tomb(store, left.site, left.backup_id)
+        tombstone = state.read_tombstone(store, left.site, left.backup_id)
     if tombstone is None or tombstone.volume_id is None:
-        store.put(layout.tomb(left.site, left.backup_id), Tombstone(volume_id, Cause.DELETING).dump())
+        store.put(layout.tombstone(left.site, left.backup_id), Tombstone(volume_id, TombstoneCause.DELETING).dump())
     return volume_id
 
 
-def volume_by_borrowers(store: ObjectStore, left: FoundSession, keys: Keyring | None) -> VolumeId | None:
+def volume_from_dependents(store: ObjectStore, left: FoundSession, keys: Keyring | None) -> VolumeId | None:
     """Return the volume of a backup that reuses chunks of the session `left`; None if there is none. Raises
     Conflict (NeededPerhaps) if none is found, but some backups cannot be read."""
     wanted = SessionRef(left.site, left.backup_id)
-    visited: set[SealKey] = set()
+    visited: set[CommitKey] = set()
     unreadable: tuple[BackupId, str] | None = None
     for row in redundancy.list_both(store, layout.backups_prefix(left.site)):
-        parsed = layout.parse_backup_object(layout.first(row.key))
+        parsed = layout.parse_backup_object(layout.first_copy(row.key))
         if parsed is None or parsed.backup in visited:
             continue
         key = parsed.backup
@@ -125,17 +125,17 @@ def volume_by_borrowers(store: ObjectStore, left: FoundSession, keys: Keyring | 
             read = state.read_manifest(store, *key, keys)
             if read is not None and wanted in read[0].sessions:
                 return key.volume_id
-        except redundancy.DAMAGE as error:
+        except redundancy.DAMAGE_ERRORS as error:
             read, reason = None, error.message
         if read is None:
             unreadable = unreadable or (key.backup_id, reason)
     for row in store.list_keys(layout.folder(left.site, "seals")) if unreadable is None else ():
-        commit_key = layout.parse_seal(row.key)
+        commit_key = layout.parse_commit_key(row.key)
         if (
             commit_key is not None
             and commit_key not in visited
-            and not state.has_tomb(store, *commit_key.session)
-            and state.is_sealed_ok(store, commit_key)
+            and not state.has_tombstone(store, *commit_key.session)
+            and state.has_ok_commit(store, commit_key)
         ):
             unreadable = commit_key.backup_id, "its manifest is lost"
             break

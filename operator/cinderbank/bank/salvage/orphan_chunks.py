@@ -14,23 +14,23 @@ from functools import lru_cache, partial
 from itertools import islice
 
 from cinderbank.bank import layout
-from cinderbank.bank.data.pack_cache import HELD_PACKS, Pack
+from cinderbank.bank.data.pack_cache import CACHED_FULL_PACKS, Pack
 from cinderbank.bank.format import chunk
-from cinderbank.bank.format.chunk import HEADER_BYTES, Envelope, Header, Holds, max_object_bytes
+from cinderbank.bank.format.chunk import HEADER_BYTES, Envelope, EnvelopeKind, Header, max_object_bytes
 from cinderbank.bank.format.index import GROUP_CHUNKS, Geometry
-from cinderbank.bank.format.patch import Below, Patch, decode_pack, patched
+from cinderbank.bank.format.patch import Patch, PatchBase, apply_patches, decode_pack
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.metadata.keyring import Keyring
-from cinderbank.bank.store.interface import Buffer, Listed, ObjectStore, for_each, peek
+from cinderbank.bank.store.interface import Buffer, ListingRow, ObjectStore, map_parallel, peek
 from cinderbank.errors import DataCorrupt, Unsupported
 from cinderbank.facts import BackupId
 
-LOOKED_AT_CHUNKS = 16
+SIZE_SAMPLE_OBJECTS = 16
 """The number of objects that are sampled to find the chunk size: only the last chunk of a volume may be short."""
-PEEKS_AT_ONCE = 16
-UNREADABLE = (DataCorrupt, Unsupported)
+PARALLEL_PEEKS = 16
+DECODE_ERRORS = (DataCorrupt, Unsupported)
 
 
 def envelope_of(header: Header, keys: Keyring | None) -> Envelope:
@@ -41,7 +41,7 @@ def envelope_of(header: Header, keys: Keyring | None) -> Envelope:
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class ChunkObject:
     """The object in which a session has stored one chunk, or its patch."""
 
     ref: AttemptRef
@@ -62,65 +62,65 @@ class OrphanChunks:
         self._site = site
         self._keys = keys
         self._listing = ChunkListing(store)
-        self._pack = lru_cache(HELD_PACKS)(self._fetch_pack)
+        self._pack = lru_cache(CACHED_FULL_PACKS)(self._fetch_pack)
         self._attempts: dict[BackupId, list[AttemptRef]] = {}
-        self._groups: dict[BackupId, tuple[int, dict[int, list[Found]]]] = {}
+        self._groups: dict[BackupId, tuple[int, dict[int, list[ChunkObject]]]] = {}
         """For each session, the start of the group that was scanned last, and the objects of each chunk in it."""
 
     def attempts(self, session: BackupId) -> list[AttemptRef]:
         """Return the attempts that have objects, newest first."""
         if session not in self._attempts:
-            found = state.attempts(self._store, layout.session_chunks_prefix(self._site, session))
+            found = state.list_attempts(self._store, layout.session_chunks_prefix(self._site, session))
             self._attempts[session] = [AttemptRef(self._site, session, each) for each in sorted(found, reverse=True)]
         return self._attempts[session]
 
-    def size_of(self, found: Found) -> int | None:
+    def size_of(self, found: ChunkObject) -> int | None:
         return self._listing.size_of(found.ref, found.number)
 
-    def at(self, session: BackupId, index: int) -> list[Found]:
+    def at(self, session: BackupId, index: int) -> list[ChunkObject]:
         """Return what a session has stored for this chunk: packs first, because they can be proven. An object whose header
         is damaged counts as a full chunk, and a damaged pack as a patch of the chunk whose number it has."""
         first = index - index % GROUP_CHUNKS
         if session not in self._groups or self._groups[session][0] != first:
-            self._groups[session] = first, self._group(session, first)
+            self._groups[session] = first, self._scan_group(session, first)
         return sorted(self._groups[session][1].get(index, ()), key=lambda each: not each.is_pack)
 
-    def _group(self, session: BackupId, first: int) -> dict[int, list[Found]]:
-        candidates = (Found(ref, first + at) for ref in self.attempts(session) for at in range(GROUP_CHUNKS))
+    def _scan_group(self, session: BackupId, first: int) -> dict[int, list[ChunkObject]]:
+        candidates = (ChunkObject(ref, first + at) for ref in self.attempts(session) for at in range(GROUP_CHUNKS))
         sizes = {each: size for each in candidates if (size := self.size_of(each)) is not None}
-        chunks: dict[int, list[Found]] = {}
-        for each, header in zip(sizes, for_each(self._header, sizes.items(), PEEKS_AT_ONCE), strict=True):
-            holds = Holds.BY_KEY if header is None else header.holds
-            found, numbers = replace(each, is_pack=holds is Holds.PATCHES), {each.number}
+        chunks: dict[int, list[ChunkObject]] = {}
+        for each, header in zip(sizes, map_parallel(self._peek_header, sizes.items(), PARALLEL_PEEKS), strict=True):
+            holds = EnvelopeKind.BY_KEY if header is None else header.holds
+            found, numbers = replace(each, is_pack=holds is EnvelopeKind.PATCHES), {each.number}
             if found.is_pack:
-                with suppress(*UNREADABLE):
+                with suppress(*DECODE_ERRORS):
                     numbers |= self._pack(found.key).keys()
-            for number in () if holds is Holds.BLOCK_HASHES else numbers:
+            for number in () if holds is EnvelopeKind.BLOCK_HASHES else numbers:
                 chunks.setdefault(number, []).append(found)
         return chunks
 
-    def _header(self, listed: tuple[Found, int]) -> Header | None:
+    def _peek_header(self, listed: tuple[ChunkObject, int]) -> Header | None:
         key = listed[0].key
-        with suppress(*UNREADABLE):
-            peeked = peek(self._store, Listed(key, listed[1]), HEADER_BYTES)
+        with suppress(*DECODE_ERRORS):
+            peeked = peek(self._store, ListingRow(key, listed[1]), HEADER_BYTES)
             return None if peeked is None else Header.parse(peeked.first_bytes, key)
         return None
 
-    def _header_of(self, found: Found) -> Header | None:
+    def _header_of(self, found: ChunkObject) -> Header | None:
         size_bytes = self._store.head(found.key)
-        return None if size_bytes is None else self._header((found, size_bytes))
+        return None if size_bytes is None else self._peek_header((found, size_bytes))
 
     def chunk_bytes(self, session: BackupId, usual_bytes: int) -> int:
         """Infer a session's chunk size from its objects. `usual_bytes` (0 if unknown) helps if there are too few."""
         lengths: dict[int, int] = {}
         rows = state.session_chunks(self._store, SessionRef(self._site, session))
-        for attempt, number, row in islice(rows, LOOKED_AT_CHUNKS):
-            found = Found(AttemptRef(self._site, session, attempt), number)
-            header = self._header((found, row.size_bytes))
-            if header is not None and header.holds is Holds.PATCHES:
-                with suppress(*UNREADABLE):
-                    return self._patch(found, number).chunk_bytes
-            elif header is not None and header.holds is Holds.BY_KEY:
+        for attempt, number, row in islice(rows, SIZE_SAMPLE_OBJECTS):
+            found = ChunkObject(AttemptRef(self._site, session, attempt), number)
+            header = self._peek_header((found, row.size_bytes))
+            if header is not None and header.holds is EnvelopeKind.PATCHES:
+                with suppress(*DECODE_ERRORS):
+                    return self._read_patch(found, number).chunk_bytes
+            elif header is not None and header.holds is EnvelopeKind.BY_KEY:
                 lengths[number] = header.plain_bytes
         longest = max([*lengths.values(), usual_bytes if len(lengths) < 2 else 0])
         return longest and max(chunk.MIN_CHUNK_BYTES, 1 << (longest - 1).bit_length())
@@ -130,54 +130,56 @@ class OrphanChunks:
         ends = [0]
         for ref in self.attempts(session):
             numbers = array("I", (number for number, _ in state.stored_chunks(self._store, ref)))
-            if end := bisect_left(numbers, True, key=partial(self._is_behind_the_volume, ref)):
+            if end := bisect_left(numbers, True, key=partial(self._holds_block_hashes, ref)):
                 ends.append(numbers[end - 1] + 1)
         # The last object may be a pack with patches of later chunks.
         end = max(ends)
         return max((at + 1 for at in range(end, end + -end % GROUP_CHUNKS) if self.at(session, at)), default=end)
 
-    def _is_behind_the_volume(self, ref: AttemptRef, number: int) -> bool:
-        header = self._header_of(Found(ref, number))
-        return header is not None and header.holds is Holds.BLOCK_HASHES
+    def _holds_block_hashes(self, ref: AttemptRef, number: int) -> bool:
+        header = self._header_of(ChunkObject(ref, number))
+        return header is not None and header.holds is EnvelopeKind.BLOCK_HASHES
 
     def chunk_length(self, session: BackupId, index: int) -> int | None:
         """Return the length of a chunk that this session has stored or patched."""
         for found in self.at(session, index):
-            with suppress(*UNREADABLE):
-                header = self._header_of(self._found(self._patch(found, index).below[0]) if found.is_pack else found)
+            with suppress(*DECODE_ERRORS):
+                header = self._header_of(
+                    self._to_chunk_object(self._read_patch(found, index).below[0]) if found.is_pack else found
+                )
                 if header is not None:
                     return header.plain_bytes
         return None
 
-    def read_full(self, found: Found, length: int) -> tuple[Buffer, bool]:
+    def read_full(self, found: ChunkObject, length: int) -> tuple[Buffer, bool]:
         """Return the bytes of a full chunk, and whether encryption authenticates them. Raises `DECODE_ERRORS`."""
         body = self._get(found.key, length)
         header = Header.parse(body, found.key)
         plain = envelope_of(header, self._keys).decode(body, length, found.key)
         return plain, header.encryption != chunk.ENCRYPTION_NONE
 
-    def read_patched(self, pack: Found, index: int, geometry: Geometry, wanted: bytes = b"") -> Buffer:
+    def read_patched(self, pack: ChunkObject, index: int, geometry: Geometry, wanted: bytes = b"") -> Buffer:
         """Return a chunk after its patch in this pack, which must state the `wanted` hash if one is given. The bytes
         are verified by that hash, or by encryption, which binds each object to its key. Raises `DECODE_ERRORS`."""
-        last = self._patch(pack, index)
+        last = self._read_patch(pack, index)
         if wanted not in (b"", last.hash) or last.chunk_bytes != geometry.chunk_bytes:
             raise DataCorrupt(f"{pack.key} has another patch of chunk {index}")
-        full, *earlier = map(self._found, last.below)
-        patches = [*(self._patch(each, index) for each in earlier), last]
+        full, *earlier = map(self._to_chunk_object, last.below)
+        patches = [*(self._read_patch(each, index) for each in earlier), last]
         if full.number != index or any(each.below != last.below[:at] for at, each in enumerate(patches, 1)):
             raise DataCorrupt(f"{pack.key}: the objects below its patch of chunk {index} do not belong together")
         plain, is_authentic = self.read_full(full, geometry.chunk_length(index))
-        plain = patched(Envelope(), plain, patches, pack.key)
+        plain = apply_patches(Envelope(), plain, patches, pack.key)
         if not is_authentic and chunk.digest(plain) != last.hash:
             raise DataCorrupt(
                 f"{full.key} with its {len(patches)} patches does not have the hash that {pack.key} states"
             )
         return plain
 
-    def _found(self, below: Below) -> Found:
-        return Found(AttemptRef(self._site, below.backup_id, below.attempt), below.number)
+    def _to_chunk_object(self, below: PatchBase) -> ChunkObject:
+        return ChunkObject(AttemptRef(self._site, below.backup_id, below.attempt), below.number)
 
-    def _patch(self, pack: Found, index: int) -> Patch:
+    def _read_patch(self, pack: ChunkObject, index: int) -> Patch:
         patch = self._pack(pack.key).get(index)
         if patch is None:
             raise DataCorrupt(f"{pack.key} has no patch of chunk {index}")

@@ -18,27 +18,27 @@ from typing import NamedTuple
 
 IN_FLIGHT_BYTES = 24 << 20
 """The amount that may always be sent at once, even before the throughput has been measured."""
-ROOM_BYTES = 192 << 20
+MAX_BUFFER_BYTES = 192 << 20
 """A job's memory for chunks and packs, in all their forms. Fragmentation in malloc adds up to 50 %."""
-MOST_CHUNKS = 64
+MAX_POOL_CHUNKS = 64
 """Each chunk in flight needs a thread and a connection."""
-MOST_REQUESTS = 96
+MAX_REQUESTS = 96
 """Covers the requests for chunks, plus those for packs and listings."""
 
-NEAR_SECONDS = 0.010
+LOCAL_RTT_SECONDS = 0.010
 """The round-trip time of a small request within a data centre."""
 CONNECTION_BYTES = 1 << 20
 """What one connection is expected to carry in a round trip."""
-FASTEST_BYTES_PER_SECOND = 1 << 30
+MAX_BYTES_PER_SECOND = 1 << 30
 """No job is faster."""
-LATE_SECONDS = 30.0
+MAX_DRAIN_SECONDS = 30.0
 """Requests that share a link all finish late, so this is far below the default of timeouts.noProgress."""
-RATE_MEMORY_SECONDS = 60.0
-USE_MEMORY_SECONDS = 5.0
-SPARE = 1.5
+RATE_DECAY_SECONDS = 60.0
+USAGE_DECAY_SECONDS = 5.0
+HEADROOM_FACTOR = 1.5
 """Extra chunks for each request of the recent mean, because responses arrive in bursts and out of order."""
 
-FEWEST = 2
+MIN_REQUESTS = 2
 RECOVERY_SECONDS = 5.0
 """After each such period without SlowDown a quarter more requests are allowed, and at least one."""
 
@@ -63,38 +63,38 @@ class ConcurrencyState(NamedTuple):
     grown_at: float = -inf
 
 
-def unknown(most: int | None = None, bandwidth_bytes_per_second: int | None = None) -> ConcurrencyState:
+def initial_state(most: int | None = None, bandwidth_bytes_per_second: int | None = None) -> ConcurrencyState:
     """Return the state before the first request, given the user's limits of requests (`most`) and bandwidth."""
     # Four times the bandwidth, as a connection may carry less than expected.
-    wanted = min(FASTEST_BYTES_PER_SECOND, 4 * (bandwidth_bytes_per_second or FASTEST_BYTES_PER_SECOND))
-    return ConcurrencyState(most or MOST_REQUESTS, most or MOST_REQUESTS, wanted)
+    wanted = min(MAX_BYTES_PER_SECOND, 4 * (bandwidth_bytes_per_second or MAX_BYTES_PER_SECOND))
+    return ConcurrencyState(most or MAX_REQUESTS, most or MAX_REQUESTS, wanted)
 
 
 def may_begin(pace: ConcurrencyState, sent_bytes: int) -> bool:
     """Return True if a request with a body of this size need not wait. Always true if none is running."""
-    return pace.running < pace.allowed and (not sent_bytes or pace.sending_bytes < _safe_bytes(pace))
+    return pace.running < pace.allowed and (not sent_bytes or pace.sending_bytes < _max_bytes_in_flight(pace))
 
 
-def began(pace: ConcurrencyState, now: float, sent_bytes: int) -> ConcurrencyState:
-    return _aged(pace, now)._replace(running=pace.running + 1, sending_bytes=pace.sending_bytes + sent_bytes)
+def record_start(pace: ConcurrencyState, now: float, sent_bytes: int) -> ConcurrencyState:
+    return _decay_averages(pace, now)._replace(running=pace.running + 1, sending_bytes=pace.sending_bytes + sent_bytes)
 
 
-def ended(pace: ConcurrencyState, now: float, sent_bytes: int) -> ConcurrencyState:
+def record_end(pace: ConcurrencyState, now: float, sent_bytes: int) -> ConcurrencyState:
     """Return the state after a request has succeeded or failed. Raise the limit once in each recovery period."""
-    pace = _aged(pace, now)._replace(running=pace.running - 1, sending_bytes=pace.sending_bytes - sent_bytes)
+    pace = _decay_averages(pace, now)._replace(running=pace.running - 1, sending_bytes=pace.sending_bytes - sent_bytes)
     if now - max(pace.halved_at, pace.grown_at) < RECOVERY_SECONDS:
         return pace
     return pace._replace(allowed=min(pace.most, pace.allowed + max(1, pace.allowed // 4)), grown_at=now)
 
 
-def answered(pace: ConcurrencyState, seconds: float, moved_bytes: int) -> ConcurrencyState:
+def record_success(pace: ConcurrencyState, seconds: float, moved_bytes: int) -> ConcurrencyState:
     """Return the state with a successful request measured. Failures do not count: a nearby proxy may send them."""
     return pace._replace(
         round_trip_seconds=min(pace.round_trip_seconds, seconds), carried_bytes=pace.carried_bytes + moved_bytes
     )
 
 
-def refused(pace: ConcurrencyState, now: float, began_at: float, at_once: int) -> ConcurrencyState:
+def record_slow_down(pace: ConcurrencyState, now: float, began_at: float, at_once: int) -> ConcurrencyState:
     """Return the state with a halved limit, after a SlowDown response to one of `at_once` concurrent requests.
 
     A request that began before the last halving does not halve the limit again. Its retry does, so the five tries of
@@ -102,41 +102,43 @@ def refused(pace: ConcurrencyState, now: float, began_at: float, at_once: int) -
     """
     if began_at < pace.halved_at:
         return pace
-    return pace._replace(allowed=max(min(FEWEST, pace.most), min(pace.allowed, at_once) // 2), halved_at=now)
+    return pace._replace(allowed=max(min(MIN_REQUESTS, pace.most), min(pace.allowed, at_once) // 2), halved_at=now)
 
 
-def most_chunks(chunk_bytes: int, reserved_bytes: int) -> int:
+def max_chunks_in_memory(chunk_bytes: int, reserved_bytes: int) -> int:
     """Return how many chunks fit into a job's memory, in addition to `reserved_bytes` for packs and for computing."""
-    return max(1, min(MOST_CHUNKS, (ROOM_BYTES - reserved_bytes) // chunk_bytes))
+    return max(1, min(MAX_POOL_CHUNKS, (MAX_BUFFER_BYTES - reserved_bytes) // chunk_bytes))
 
 
 def chunks_in_flight(paces: Iterable[ConcurrencyState], chunk_bytes: int, least: int, most: int) -> int:
     """Return how many chunks may be in flight for these stores' states: `least` if all are nearby, up to `most`."""
-    return max(least, min(most, least + sum(_travelling(each, chunk_bytes, least) for each in paces)))
+    return max(least, min(most, least + sum(_extra_chunks(each, chunk_bytes, least) for each in paces)))
 
 
-def _travelling(state: ConcurrencyState, chunk_bytes: int, min_chunks: int) -> int:
+def _extra_chunks(state: ConcurrencyState, chunk_bytes: int, min_chunks: int) -> int:
     """Return how many chunks beyond `min_chunks` may be in flight to hide the latency of this store."""
     if state.round_trip_seconds == inf:
         return 0
-    chunk_seconds = (state.round_trip_seconds - NEAR_SECONDS) * (1 + chunk_bytes / CONNECTION_BYTES)
+    chunk_seconds = (state.round_trip_seconds - LOCAL_RTT_SECONDS) * (1 + chunk_bytes / CONNECTION_BYTES)
     by_latency = chunk_seconds * state.wanted_bytes_per_second / chunk_bytes
-    by_throughput = _safe_bytes(state) / chunk_bytes - min_chunks
+    by_throughput = _max_bytes_in_flight(state) / chunk_bytes - min_chunks
     # Each new request allows another, unless half of `min_chunks` already wait for something other than the store.
-    by_use = max(state.running - min_chunks // 2, SPARE * state.mean_running)
+    by_use = max(state.running - min_chunks // 2, HEADROOM_FACTOR * state.mean_running)
     return max(0, int(min(by_latency, by_throughput, by_use, state.allowed)))
 
 
-def _safe_bytes(state: ConcurrencyState) -> float:
-    return max(IN_FLIGHT_BYTES, LATE_SECONDS * state.carried_bytes / state.busy_seconds if state.busy_seconds else 0)
+def _max_bytes_in_flight(state: ConcurrencyState) -> float:
+    return max(
+        IN_FLIGHT_BYTES, MAX_DRAIN_SECONDS * state.carried_bytes / state.busy_seconds if state.busy_seconds else 0
+    )
 
 
-def _aged(state: ConcurrencyState, now: float) -> ConcurrencyState:
+def _decay_averages(state: ConcurrencyState, now: float) -> ConcurrencyState:
     seconds = now - state.at
-    mean = state.running + (state.mean_running - state.running) * exp(-seconds / USE_MEMORY_SECONDS)
+    mean = state.running + (state.mean_running - state.running) * exp(-seconds / USAGE_DECAY_SECONDS)
     # The measured throughput does not decay while the connection is idle.
-    decay = exp(-seconds / RATE_MEMORY_SECONDS) if state.running else 1.0
-    busy_seconds = state.busy_seconds * decay + RATE_MEMORY_SECONDS * (1 - decay)
+    decay = exp(-seconds / RATE_DECAY_SECONDS) if state.running else 1.0
+    busy_seconds = state.busy_seconds * decay + RATE_DECAY_SECONDS * (1 - decay)
     return state._replace(
         at=now, mean_running=mean, carried_bytes=state.carried_bytes * decay, busy_seconds=busy_seconds
     )

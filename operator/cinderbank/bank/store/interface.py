@@ -35,11 +35,11 @@ Body = Buffer | tuple[Buffer, ...]
 """The content of one object: its bytes, or pieces that follow one another."""
 MAX_CONTROL_BYTES = 64 * 1024
 """The maximum size of a valid intent, commit record, tombstone or bank.json."""
-BATCH_KEYS = 1000
+MAX_DELETE_KEYS = 1000
 
 
 @dataclass(frozen=True, slots=True)
-class Listed:
+class ListingRow:
     """One row of a listing: an object, or (with a delimiter) a common prefix."""
 
     key: str
@@ -53,7 +53,7 @@ class Listed:
 
 
 @dataclass(frozen=True, slots=True)
-class Peeked:
+class PeekResult:
     """The beginning of an object."""
 
     first_bytes: bytes
@@ -69,7 +69,7 @@ class DeleteFailure:
     code: str
 
 
-def joined(body: Body) -> bytes:
+def join_body(body: Body) -> bytes:
     """Return all bytes of a body; they are copied unless the body is a `bytes` object."""
     return b"".join(body) if isinstance(body, tuple) else bytes(body)
 
@@ -108,7 +108,7 @@ class ObjectStore(Protocol):
     def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
         """Delete up to 1000 keys, and return the refused ones. Absent keys count as deleted. Works on a full store."""
 
-    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
         """Yield every object under the prefix; memory does not grow with their number. Objects come in the order of
         their keys; common prefixes may come after the objects of their page."""
 
@@ -117,16 +117,16 @@ class ObjectStore(Protocol):
 class PeekingStore(Protocol):
     """A store that can return the beginning of an object alone."""
 
-    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
+    def peek(self, row: ListingRow, count_bytes: int) -> PeekResult | None:
         """Return the first bytes of a listed object, or None if it is absent."""
 
 
-def peek(store: ObjectStore, row: Listed, count_bytes: int) -> Peeked | None:
+def peek(store: ObjectStore, row: ListingRow, count_bytes: int) -> PeekResult | None:
     """Return the first bytes of a listed object; None when it is absent. Raises what `get` raises."""
     if isinstance(store, PeekingStore):
         return store.peek(row, count_bytes)
     body = store.get(row.key, row.size_bytes)
-    return None if body is None else Peeked(body[:count_bytes])
+    return None if body is None else PeekResult(body[:count_bytes])
 
 
 def first_versions(store: ObjectStore) -> ObjectStore | None:
@@ -161,7 +161,7 @@ def delete_or_raise(store: ObjectStore, keys: Sequence[str]) -> None:
 
 
 @contextmanager
-def deleted_at_the_end(store: ObjectStore, *keys: str) -> Iterator[None]:
+def delete_on_exit(store: ObjectStore, *keys: str) -> Iterator[None]:
     """Delete these temporary objects after the block. An error of the block takes precedence, as it explains more."""
     try:
         yield
@@ -172,18 +172,18 @@ def deleted_at_the_end(store: ObjectStore, *keys: str) -> Iterator[None]:
     delete_or_raise(store, keys)
 
 
-def _threads(at_once: int) -> Executor:
+def _new_thread_pool(at_once: int) -> Executor:
     return ThreadPoolExecutor(at_once, thread_name_prefix="bank")
 
 
-THREADS: ContextVar[Callable[[int], Executor]] = ContextVar("THREADS", default=_threads)
+EXECUTOR_FACTORY: ContextVar[Callable[[int], Executor]] = ContextVar("THREADS", default=_new_thread_pool)
 """Creates the executor for parallel requests. A simulation sets its own, to order or to count the calls."""
 
 
 def run_parallel(calls: Iterable[Callable[[], T]], at_once: int = 8) -> Generator[Future[T]]:
     """Run these calls in `at_once` threads, and yield their futures in the same order. `calls` is read while the results
     are taken, so memory holds `at_once` results. Close the generator to cancel the calls that have not started."""
-    pool, running = THREADS.get()(at_once), deque[Future[T]]()
+    pool, running = EXECUTOR_FACTORY.get()(at_once), deque[Future[T]]()
     try:
         for call in calls:
             running.append(pool.submit(call))
@@ -195,7 +195,7 @@ def run_parallel(calls: Iterable[Callable[[], T]], at_once: int = 8) -> Generato
         pool.shutdown(cancel_futures=True)
 
 
-def for_each(call: Callable[[Item], T], items: Iterable[Item], at_once: int = 8) -> list[T]:
+def map_parallel(call: Callable[[Item], T], items: Iterable[Item], at_once: int = 8) -> list[T]:
     """Return the result of `call` for each item, in their order. The calls run in parallel, so their order must not
     matter. Raises the error of the first item that has one. No call is running any more when it returns or raises."""
     rest = iter(items)
@@ -222,7 +222,7 @@ class TimedStore:
         self._seconds = seconds
         self._ends_at = now() + timedelta(seconds=seconds)
 
-    def _check(self) -> None:
+    def _check_deadline(self) -> None:
         if self._now() >= self._ends_at:
             raise OutOfTime(
                 f"the bank at {self._store.where()} could not be read within {self._seconds:.0f} s: the store is slow,"
@@ -233,15 +233,15 @@ class TimedStore:
         return self._store.where()
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
-        self._check()
+        self._check_deadline()
         return self._store.get(key, max_bytes)
 
     def head(self, key: str) -> int | None:
-        self._check()
+        self._check_deadline()
         return self._store.head(key)
 
-    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
-        self._check()
+    def peek(self, row: ListingRow, count_bytes: int) -> PeekResult | None:
+        self._check_deadline()
         return peek(self._store, row, count_bytes)
 
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
@@ -250,10 +250,10 @@ class TimedStore:
     def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
         return self._store.delete_many(keys)
 
-    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
-        self._check()
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
+        self._check_deadline()
         for row in self._store.list_keys(prefix, delimiter, start_after):
-            self._check()  # rows that the caller skips take time too
+            self._check_deadline()  # rows that the caller skips take time too
             yield row
 
 
@@ -275,11 +275,11 @@ def touch(store: ObjectStore, key: str, body: bytes) -> datetime:
     )
 
 
-def ask_clock(store: ObjectStore, site: str) -> tuple[datetime, bool]:
+def probe_clock(store: ObjectStore, site: str) -> tuple[datetime, bool]:
     """Return the store's time and whether it honours If-None-Match. Writes and deletes one small object."""
     token = str(uuid.uuid4())
     key, body = layout.probe(site, token), token.encode()
-    with deleted_at_the_end(store, key):
+    with delete_on_exit(store, key):
         now = touch(store, key, body)
         stored = store.put(key, body + b"2", if_absent=True)
         return now, not stored and store.get(key, MAX_CONTROL_BYTES) == body

@@ -10,11 +10,11 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import TypeVar
 
 from cinderbank.bank import layout
-from cinderbank.bank.store.interface import BATCH_KEYS, Listed, ObjectStore, batched
+from cinderbank.bank.store.interface import MAX_DELETE_KEYS, ListingRow, ObjectStore, batched
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Unsupported
 
 T = TypeVar("T")
-DAMAGE = (DataCorrupt, Unsupported, InvalidSpec)
+DAMAGE_ERRORS = (DataCorrupt, Unsupported, InvalidSpec)
 """The errors that damage can cause: a flipped bit in an envelope's header can name another version or a missing key."""
 
 
@@ -25,12 +25,12 @@ def read(store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], 
     Raises the error of the first copy when no copy can be read.
     """
     damage: CinderbankError | None = None
-    for copy_key in both(key):
+    for copy_key in both_keys(key):
         try:
             body = store.get(copy_key, max_bytes)
             if body is not None:
                 return parse(body)
-        except DAMAGE as error:
+        except DAMAGE_ERRORS as error:
             damage = damage or error
     if damage is not None:
         raise damage
@@ -39,17 +39,17 @@ def read(store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], 
 
 def put(store: ObjectStore, key: str, body: bytes) -> None:
     """Store both copies, the second one first: when the first exists, both do. Idempotent."""
-    store.put(layout.second(key), body)
+    store.put(layout.second_copy(key), body)
     store.put(key, body)
 
 
-def mend(store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], object]) -> list[str]:
+def repair(store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], object]) -> list[str]:
     """Restore the copy that is lost, or that `parse` finds damaged, from the other one. Returns the keys written.
 
     Sends two GETs. Writes nothing when neither copy exists. Raises the first copy's DataCorrupt when both are damaged.
     An object that is being deleted at the same time may reappear: the caller must check, and delete it again.
     """
-    intact, bad = compare(store, key, max_bytes, parse)
+    intact, bad = check_copies(store, key, max_bytes, parse)
     if intact is None:
         if damage := next(filter(None, bad.values()), None):
             raise damage
@@ -59,13 +59,13 @@ def mend(store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], 
     return list(bad)
 
 
-def compare(
+def check_copies(
     store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], object]
 ) -> tuple[bytes | None, dict[str, DataCorrupt | None]]:
     """Read both copies. Return the bytes of one that `parse` accepts, and each bad one's error (None if lost)."""
     intact: bytes | None = None
     bad: dict[str, DataCorrupt | None] = {}
-    for copy_key in both(key):
+    for copy_key in both_keys(key):
         try:
             body = store.get(copy_key, max_bytes)
             if body is None:
@@ -78,31 +78,31 @@ def compare(
     return intact, bad
 
 
-def both(*keys: str) -> Iterator[str]:
+def both_keys(*keys: str) -> Iterator[str]:
     """Yield each key, followed by the key of its second copy."""
     for key in keys:
         yield key
-        yield layout.second(key)
+        yield layout.second_copy(key)
 
 
-def list_both(store: ObjectStore, *prefixes: str) -> Iterator[Listed]:
+def list_both(store: ObjectStore, *prefixes: str) -> Iterator[ListingRow]:
     """List the first copies below each prefix, and then the second ones."""
-    return (row for prefix in both(*prefixes) for row in store.list_keys(prefix))
+    return (row for prefix in both_keys(*prefixes) for row in store.list_keys(prefix))
 
 
-def names(store: ObjectStore, prefix: str) -> set[str]:
+def list_names(store: ObjectStore, prefix: str) -> set[str]:
     """Return the key (of the first copy) of each object below a prefix of which at least one copy exists."""
-    return {layout.first(row.key) for row in list_both(store, prefix)}
+    return {layout.first_copy(row.key) for row in list_both(store, prefix)}
 
 
 def delete(store: ObjectStore, keys: Iterable[str]) -> list[str]:
     """Delete both copies of these objects, 500 objects in a request. Return the keys that the store refused."""
     refused: set[str] = set()
-    for batch in batched(both(*keys), BATCH_KEYS):
-        refused.update(layout.first(failure.key) for failure in store.delete_many(batch))
+    for batch in batched(both_keys(*keys), MAX_DELETE_KEYS):
+        refused.update(layout.first_copy(failure.key) for failure in store.delete_many(batch))
     return sorted(refused)
 
 
-def is_there(store: ObjectStore, key: str) -> bool:
+def exists(store: ObjectStore, key: str) -> bool:
     """Return True when at least one copy exists, damaged or not."""
-    return any(store.head(copy_key) is not None for copy_key in both(key))
+    return any(store.head(copy_key) is not None for copy_key in both_keys(key))

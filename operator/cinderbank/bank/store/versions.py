@@ -13,18 +13,18 @@ from itertools import groupby, islice, takewhile
 from operator import attrgetter
 from typing import Protocol, runtime_checkable
 
-from cinderbank.bank.store.interface import Body, DeleteFailure, Listed, ObjectStore, Peeked, peek
+from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, ObjectStore, PeekResult, peek
 from cinderbank.errors import Unsupported
 
 PAGE_VERSIONS = 1000
 """The number of versions in one page of an S3 listing."""
-MOST_VERSIONS = 100
+MAX_SEARCHED_VERSIONS = 100
 """The number of versions of one object that are searched for a lock."""
-NO_IDS = ("null", "")
+NULL_VERSION_IDS = ("null", "")
 """The version ids of an object that was written while its bucket was not versioned."""
-SKEW = timedelta(minutes=15)
+MAX_S3_CLOCK_SKEW = timedelta(minutes=15)
 """S3 refuses requests from a client whose clock differs from its own by more than this."""
-SEE_THE_PAST = (
+HISTORY_ADVICE = (
     "If somebody has deleted or overwritten objects, open an earlier state of the bank: from a snapshot of its"
     " directory, or, in a versioned bucket, with --bucket-time (spec.at of a new BackupBank) and a time from"
     " `cinderbank bank history`"
@@ -40,13 +40,13 @@ class LockMode(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Retention:
+class LockRetention:
     """The lock of one version. `until` is in whole seconds."""
 
     mode: LockMode
     until: datetime
 
-    def covers(self, wanted: Retention) -> bool:
+    def covers(self, wanted: LockRetention) -> bool:
         """Return True if this lock lasts at least as long as `wanted`, in a mode that is at least as strict."""
         return self.until >= wanted.until and self.mode in (wanted.mode, LockMode.COMPLIANCE)
 
@@ -74,8 +74,8 @@ class Version:
     storage_class: str = ""
 
     @property
-    def row(self) -> Listed:
-        return Listed(self.key, self.size_bytes, self.key.endswith("/"), self.last_modified, self.storage_class)
+    def row(self) -> ListingRow:
+        return ListingRow(self.key, self.size_bytes, self.key.endswith("/"), self.last_modified, self.storage_class)
 
     def looks_like(self, other: Version) -> bool:
         """Return True if size and ETag prove equal content. Under SSE-KMS, equal versions have different ETags."""
@@ -93,16 +93,16 @@ class VersionedStore(ObjectStore, Protocol):
     def get_version(self, version: Version, max_bytes: int) -> bytes | None:
         """Return the bytes of this version, as `get` does for the current one."""
 
-    def peek_version(self, version: Version, count_bytes: int) -> Peeked | None:
+    def peek_version(self, version: Version, count_bytes: int) -> PeekResult | None:
         """Return the first bytes of this version, or None if it is absent."""
 
-    def put_locked(self, key: str, body: Body, retention: Retention, if_absent: bool = False) -> bool:
+    def put_locked(self, key: str, body: Body, retention: LockRetention, if_absent: bool = False) -> bool:
         """Store an object as `put` does, and lock the new version in the same request."""
 
-    def retention(self, key: str, version_id: str = "") -> Retention | None:
+    def retention(self, key: str, version_id: str = "") -> LockRetention | None:
         """Return the lock of a version, by default of the current one; None if it has none, or does not exist."""
 
-    def retain(self, version: Version, retention: Retention) -> bool:
+    def retain(self, version: Version, retention: LockRetention) -> bool:
         """Set the lock of a version. Returns False if the store refuses: the version has a longer lock or one of the
         other mode, it is gone, or we lack the permission."""
 
@@ -110,7 +110,7 @@ class VersionedStore(ObjectStore, Protocol):
         """Return the bucket's Object Lock configuration. Raises Forbidden without the permission to read it."""
 
 
-def versioned(store: ObjectStore) -> VersionedStore:
+def as_versioned(store: ObjectStore) -> VersionedStore:
     """Return the store as a `VersionedStore`. Raises Unsupported if it does not implement that interface."""
     if not isinstance(store, VersionedStore):
         raise Unsupported(
@@ -126,22 +126,24 @@ def keeps_versions(store: ObjectStore) -> bool:
     return bool(getattr(store, "has_named_version", False))
 
 
-def moves_times(store: ObjectStore) -> bool:
+def locking_changes_mtime(store: ObjectStore) -> bool:
     """Return True once a version listing has identified a store that resets `last_modified` when it extends a lock."""
     return bool(getattr(store, "moves_times", False))
 
 
-def by_key(store: VersionedStore, prefix: str, start_after: str = "") -> Iterator[tuple[str, Iterator[Version]]]:
+def versions_by_key(
+    store: VersionedStore, prefix: str, start_after: str = ""
+) -> Iterator[tuple[str, Iterator[Version]]]:
     """Yield each key below the prefix with its versions, newest first. Consume them before the next key."""
     return groupby(store.list_versions(prefix, start_after), key=attrgetter("key"))
 
 
-def of_key(store: VersionedStore, key: str) -> Iterator[Version]:
+def versions_of_key(store: VersionedStore, key: str) -> Iterator[Version]:
     """Yield the versions of one key, newest first."""
     return takewhile(lambda each: each.key == key, store.list_versions(key))
 
 
-def oldest(versions: Iterator[Version]) -> Version | None:
+def oldest_version(versions: Iterator[Version]) -> Version | None:
     """Return the oldest version that is not a delete marker. `versions` must be newest first."""
     found = None
     for each in versions:
@@ -159,16 +161,16 @@ def has_same_bytes(store: VersionedStore, one: Version, other: Version) -> bool:
     return body is not None and body == store.get_version(other, other.size_bytes)
 
 
-def locks_of(store: VersionedStore, key: str) -> Iterator[tuple[Version, Retention]]:
+def locked_versions(store: VersionedStore, key: str) -> Iterator[tuple[Version, LockRetention]]:
     """Yield each locked version among the newest of a key, with its lock. Sends a request for each version."""
-    for version in islice(of_key(store, key), MOST_VERSIONS):
+    for version in islice(versions_of_key(store, key), MAX_SEARCHED_VERSIONS):
         if not version.is_marker and (found := store.retention(key, version.id)) is not None:
             yield version, found
 
 
-def has_locked_twin(store: VersionedStore, version: Version, wanted: Retention) -> bool:
+def has_locked_duplicate(store: VersionedStore, version: Version, wanted: LockRetention) -> bool:
     """Return True if the lock of any version with the same bytes covers `wanted`, as after a change of the mode."""
-    locked = (each for each, found in locks_of(store, version.key) if found.covers(wanted))
+    locked = (each for each, found in locked_versions(store, version.key) if found.covers(wanted))
     return any(has_same_bytes(store, each, version) for each in locked)
 
 
@@ -188,7 +190,7 @@ def folder_of(key: str) -> str:
     return key[: key.rfind("/") + 1] or key
 
 
-def versions_of(store: VersionedStore, keys: Iterable[str]) -> Iterator[tuple[str, Iterator[Version]]]:
+def versions_of_keys(store: VersionedStore, keys: Iterable[str]) -> Iterator[tuple[str, Iterator[Version]]]:
     """Yield each of these sorted keys with its versions, if any, newest first. Sends one LIST for 1000 adjacent keys,
     and never much more than one for each key."""
     for folder, wanted in groupby(keys, key=folder_of):
@@ -198,12 +200,12 @@ def versions_of(store: VersionedStore, keys: Iterable[str]) -> Iterator[tuple[st
             skipped = 0
             while current is not None and current[0] < key:
                 if listing is None or skipped == PAGE_VERSIONS:
-                    listing = by_key(store, folder, key[:-1] if len(key) > len(folder) else "")
+                    listing = versions_by_key(store, folder, key[:-1] if len(key) > len(folder) else "")
                 current, skipped = next(listing, None), skipped + 1
             yield current if current is not None and current[0] == key else (key, iter(()))
 
 
-class Forwarding:
+class ForwardingStore:
     """An `ObjectStore` that forwards every request to `inner`, for subclasses that override some of them."""
 
     def __init__(self, store: VersionedStore) -> None:
@@ -219,7 +221,7 @@ class Forwarding:
     def head(self, key: str) -> int | None:
         return self.inner.head(key)
 
-    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
+    def peek(self, row: ListingRow, count_bytes: int) -> PeekResult | None:
         return peek(self.inner, row, count_bytes)
 
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
@@ -228,5 +230,5 @@ class Forwarding:
     def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
         return self.inner.delete_many(keys)
 
-    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
         return self.inner.list_keys(prefix, delimiter, start_after)

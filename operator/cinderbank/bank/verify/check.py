@@ -28,17 +28,17 @@ from uuid import uuid4
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
-from cinderbank.bank.catalog.listing import Filter
+from cinderbank.bank.catalog.listing import BackupFilter
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.chunk import may_be_chunk
 from cinderbank.bank.format.index import GROUP_CHUNKS, Entry, ObjectSet, StoredObject
 from cinderbank.bank.layout import AttemptRef
-from cinderbank.bank.maintenance.repair import CopiesCompared, Defect, Kind, Repair
+from cinderbank.bank.maintenance.repair import CopyComparer, Defect, DefectKind, Repair
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
-from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, Ranges
+from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, RangeSet
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.concurrency import MOST_CHUNKS
+from cinderbank.bank.store.concurrency import MAX_POOL_CHUNKS
 from cinderbank.bank.store.interface import ARCHIVED_REASON, DataWithheld, first_versions, run_parallel
 from cinderbank.bank.store.parallel import ChunkPool
 from cinderbank.bank.verify.lock_check import LockCheck
@@ -64,7 +64,7 @@ class Level(StrEnum):
     """Reads all chunks and packs once. Also assembles the patched chunks of each volume's newest backup."""
 
 
-class Outcome(StrEnum):
+class CheckOutcome(StrEnum):
     OK = "ok"
     DAMAGED = "damaged"
     UNCHECKED = "unchecked"
@@ -73,11 +73,11 @@ class Outcome(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class CheckPlan:
     """What to check. `sample_percent` and `seed` are for level `sample`; the same seed selects the same chunks."""
 
     level: Level
-    wanted: Filter = field(default_factory=Filter)
+    wanted: BackupFilter = field(default_factory=BackupFilter)
     backup_id: BackupId | None = None
     sample_percent: float = 100.0
     seed: int = 0
@@ -86,18 +86,18 @@ class Plan:
 
     @property
     def covers_all(self) -> bool:
-        return self.backup_id is None and self.wanted == Filter()
+        return self.backup_id is None and self.wanted == BackupFilter()
 
     def is_sampled(self, ref: AttemptRef, index: int) -> bool:
         """Return True when this chunk is to be read."""
         if self.level is not Level.SAMPLE:
             return self.level is Level.FULL
-        return self._is_among(ref, index, self.sample_percent)
+        return self._is_in_sample(ref, index, self.sample_percent)
 
     def has_lock_checked(self, ref: AttemptRef, index: int) -> bool:
-        return self.is_sampled(ref, index) or self._is_among(ref, index, LOCK_SAMPLE_PERCENT)
+        return self.is_sampled(ref, index) or self._is_in_sample(ref, index, LOCK_SAMPLE_PERCENT)
 
-    def _is_among(self, ref: AttemptRef, index: int, percent: float) -> bool:
+    def _is_in_sample(self, ref: AttemptRef, index: int, percent: float) -> bool:
         # Chunks are hashed onto a circle. Each seed selects an arc of it, and the next seed the following arc.
         name = f"{ref.site}/{ref.backup_id}/{ref.attempt}/{index}"
         position = int.from_bytes(blake2b(name.encode(), digest_size=8).digest(), "little")
@@ -106,23 +106,23 @@ class Plan:
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class CheckVerdict:
     """The result for one backup. Ranges are in chunks; `chunk_bytes` and `size_bytes` (None when the manifest cannot
     be read) convert them to bytes."""
 
     site: str
     backup_id: BackupId
     volume_id: VolumeId
-    outcome: Outcome
+    outcome: CheckOutcome
     problem: str = ""
-    missing: Ranges = field(default_factory=Ranges)
-    bad: Ranges = field(default_factory=Ranges)
+    missing: RangeSet = field(default_factory=RangeSet)
+    bad: RangeSet = field(default_factory=RangeSet)
     chunk_bytes: int = 0
     size_bytes: int | None = None
 
     def lost(self) -> Iterator[tuple[int, int]]:
         """Yield first and last byte of each range of the volume that cannot be restored, in order."""
-        both = Ranges([*self.missing, *self.bad])
+        both = RangeSet([*self.missing, *self.bad])
         for first, last in both:
             end = (last + 1) * self.chunk_bytes
             yield first * self.chunk_bytes, min(end, self.size_bytes or end) - 1
@@ -133,17 +133,17 @@ class Verdict:
 
 PROGRESS_CHUNKS = 256
 MISSING, BAD = "missing", "bad"
-DOUBTED = (
+DRILL_MISMATCH = (
     "a restore drill returned data that differs from this backup; only a check at level full shows whether the bank"
     " is at fault"
 )
-NAMED_BY = 2
+MIN_CHUNKS_FOR_LOST_KEY = 2
 """When at least this many chunks name a missing data key, the key was lost. A single chunk may be damaged instead: one
 changed bit in its header names another key, which may never have existed."""
 
-NEAR_CHUNKS = max(4, min(8, os.cpu_count() or 1))
+NEARBY_PARALLEL_READS = max(4, min(8, os.cpu_count() or 1))
 """The number of chunks that are read at once from a nearby object store."""
-OPENED_AHEAD = 8
+READ_AHEAD_BACKUPS = 8
 """The number of backups that are opened while another one is checked: a bank with many small backups would otherwise
 wait for each of their small objects."""
 INDEX_AHEAD_BYTES = 2 << 20
@@ -173,10 +173,10 @@ class SharedChunks:
         return self._seen.add(ref, index)
 
 
-Refusals = dict[StoredObject, CinderbankError]
+ReadErrors = dict[StoredObject, CinderbankError]
 
 
-def _refusal(read: Callable[[], object]) -> CinderbankError | None:
+def _read_error(read: Callable[[], object]) -> CinderbankError | None:
     try:
         read()
     except (DataCorrupt, InvalidSpec) as error:
@@ -187,10 +187,10 @@ def _refusal(read: Callable[[], object]) -> CinderbankError | None:
 
 
 @dataclass(slots=True)
-class _Lost:
+class _LostChunks:
     """Lost chunks, both by their position in the volume and by the attempt that stored them."""
 
-    places: Ranges = field(default_factory=Ranges)
+    positions: RangeSet = field(default_factory=RangeSet)
     chunks: Damage = field(default_factory=Damage)
 
 
@@ -205,72 +205,79 @@ class BackupCheck:
     _is_newest: bool = True
 
     def __post_init__(self) -> None:
-        self._reading: deque[tuple[Entry, Sequence[StoredObject], Mapping[StoredObject, int], Future[Refusals]]]
-        self._reading = deque()
+        self._pending: deque[tuple[Entry, Sequence[StoredObject], Mapping[StoredObject, int], Future[ReadErrors]]]
+        self._pending = deque()
         """For each chunk being read: its entry, the objects to read, the sizes of the new ones, and the result."""
-        self._group = self._refused_at = -1
+        self._group = self._last_unreadable = -1
         """The current group, and the last chunk that is known to be unreadable."""
         self._new_packs: set[StoredObject] = set()
         """The packs of this group that are read: each of their chunks needs the result."""
-        self._lost: defaultdict[str, _Lost] = defaultdict(_Lost)
+        self._lost: defaultdict[str, _LostChunks] = defaultdict(_LostChunks)
         """Lost chunks of this backup, as in `SharedChunks.lost`."""
-        self._why_withheld = ""
+        self._withheld_reason = ""
         self.damage = Damage()
 
-    def check(self, key: layout.SealKey) -> Verdict:
+    def check(self, key: layout.CommitKey) -> CheckVerdict:
         """Check the backup and return its verdict. Continues after unreadable chunks, because later backups rely on the
         result for each chunk that was seen. Outages of the store propagate."""
-        geometry, problem, number, unknown = self._reader.geometry, "", -1, Ranges()
+        geometry, problem, number, unknown = self._reader.geometry, "", -1, RangeSet()
         try:
             for number, entry in enumerate(self._reader.entries()):
                 if number % PROGRESS_CHUNKS == 0:
                     self._checker.progress(number / geometry.chunk_count)
                 if not entry.is_hole:
-                    self._chunk(entry)
+                    self._check_chunk(entry)
         except (DataWithheld, Unsupported, InvalidSpec) as error:
-            self._why_withheld = error.message
+            self._withheld_reason = error.message
         except DataCorrupt as error:
             problem, self._checker.ledger.is_blind = error.message, True
             # Without the index the remaining chunks cannot be found.
             if number + 1 < geometry.chunk_count:
                 unknown.add(number + 1, geometry.chunk_count - 1)
-        while self._reading:
-            self._take(*self._reading.popleft())
-        missing, bad = self._sort_lost()
-        if self._why_withheld:
+        while self._pending:
+            self._record_read(*self._pending.popleft())
+        missing, bad = self._classify_lost()
+        if self._withheld_reason:
             self._checker.ledger.is_blind = True
         if not problem and (missing or bad):
             problem = f"{missing.count()} chunks are missing, {bad.count()} are damaged"
-        return Verdict(
+        return CheckVerdict(
             *key,
-            Outcome.DAMAGED if problem else Outcome.UNCHECKED if self._why_withheld else Outcome.OK,
-            "; ".join(filter(None, (problem, self._why_withheld))),
-            Ranges([*missing, *unknown]),
+            CheckOutcome.DAMAGED if problem else CheckOutcome.UNCHECKED if self._withheld_reason else CheckOutcome.OK,
+            "; ".join(filter(None, (problem, self._withheld_reason))),
+            RangeSet([*missing, *unknown]),
             bad,
             geometry.chunk_bytes,
             geometry.size_bytes,
         )
 
-    def _sort_lost(self) -> tuple[Ranges, Ranges]:
+    def _classify_lost(self) -> tuple[RangeSet, RangeSet]:
         """Fill `damage`, and return the missing and the bad chunks. Those whose data key is lost are neither."""
-        missing, bad = Ranges(), Ranges()
+        missing, bad = RangeSet(), RangeSet()
         for reason, lost in self._lost.items():
-            if reason not in (MISSING, BAD) and sum(each.count() for each in lost.chunks.chunks.values()) >= NAMED_BY:
-                self._why_withheld = reason
+            if (
+                reason not in (MISSING, BAD)
+                and sum(each.count() for each in lost.chunks.chunks.values()) >= MIN_CHUNKS_FOR_LOST_KEY
+            ):
+                self._withheld_reason = reason
                 continue
             self.damage.add_all(lost.chunks)
-            for first, last in lost.places:
+            for first, last in lost.positions:
                 (missing if reason == MISSING else bad).add(first, last)
         return missing, bad
 
-    def _chunk(self, entry: Entry) -> None:
+    def _check_chunk(self, entry: Entry) -> None:
         """Check a chunk's objects and queue the reads, each object once. A chunk is assembled when its full object is
         read, and in a volume's newest backup. Otherwise only new packs are read, which have their own hash."""
         full, *packs = objects = self._reader.manifest.objects(entry)
         shared, index, last = self._shared, entry.index, objects[-1].ref
         if index // GROUP_CHUNKS != self._group:
             self._group, self._new_packs = index // GROUP_CHUNKS, set()
-        sizes = {each: size for at, each in enumerate(objects) if (size := self._look_up(each, index, is_pack=at > 0))}
+        sizes = {
+            each: size
+            for at, each in enumerate(objects)
+            if (size := self._check_without_reading(each, index, is_pack=at > 0))
+        }
         self._new_packs.update(sizes.keys() - {full})
         if full in sizes:
             shared.chosen.add(full.ref, index)
@@ -278,40 +285,40 @@ class BackupCheck:
         if packs and self._is_newest:
             # Use only objects that were read for the older backups too, whose verdicts are already final.
             is_due |= all(self._checker.plan.is_sampled(each.ref, each.number) for each in objects)
-        assembles = is_due and index != self._refused_at and shared.put_together.add(last, index)
+        assembles = is_due and index != self._last_unreadable and shared.put_together.add(last, index)
         if wanted := [each for each in packs if assembles or each in self._new_packs] + [full] * assembles:
-            while self._reading and (self._reading[0][-1].done() or len(self._reading) >= 2 * MOST_CHUNKS):
-                self._take(*self._reading.popleft())
-            self._reading.append((entry, wanted, sizes, self._pool.submit(self._read, entry, wanted)))
+            while self._pending and (self._pending[0][-1].done() or len(self._pending) >= 2 * MAX_POOL_CHUNKS):
+                self._record_read(*self._pending.popleft())
+            self._pending.append((entry, wanted, sizes, self._pool.submit(self._read_objects, entry, wanted)))
 
-    def _look_up(self, stored: StoredObject, index: int, *, is_pack: bool) -> int | None:
+    def _check_without_reading(self, stored: StoredObject, index: int, *, is_pack: bool) -> int | None:
         """Record what is known of an object of chunk `index`. Return its size if it is new and must be read."""
         plan, (ref, number, stated_bytes) = self._checker.plan, stored
         suspect = self._checker.ledger.known.has_chunk(ref, number)
         if plan.level is Level.MANIFEST:
             if suspect:
-                self._is_lost(stored, index, BAD)
+                self._record_lost(stored, index, BAD)
             return None
         if not self._shared.is_new(ref, number):
             for reason, chunks in self._shared.lost.items():
                 if chunks.has_chunk(ref, number):
-                    self._is_lost(stored, index, reason)
+                    self._record_lost(stored, index, reason)
             if self._shared.withheld.has_chunk(ref, number):
-                self._why_withheld, self._refused_at = self._shared.why_withheld[ref], index
+                self._withheld_reason, self._last_unreadable = self._shared.why_withheld[ref], index
             return None
         self._checker.tally.chunks += 1
         size_bytes = self._shared.listing.size_of(ref, number)
         if not may_be_chunk(size_bytes, self._reader.geometry.most_plain_bytes(index, is_pack=is_pack)):
             if self._has_first_version(stored):
                 return stated_bytes
-            self._is_lost(stored, index, MISSING if size_bytes is None else BAD)
+            self._record_lost(stored, index, MISSING if size_bytes is None else BAD)
         # A size that differs from the index is no proof of damage, but a reason to read the chunk.
         elif suspect or size_bytes != stated_bytes or plan.is_sampled(ref, number):
             return size_bytes
         elif error := self._shared.listing.access(ref, number, self._reader.keys).refusal:
             if self._has_first_version(stored):
                 return stated_bytes
-            self._is_refused(stored, index, error)
+            self._record_error(stored, index, error)
         return None
 
     def _has_first_version(self, stored: StoredObject) -> bool:
@@ -319,20 +326,24 @@ class BackupCheck:
         originals = first_versions(self._checker.bank.store)
         return originals is not None and originals.head(stored.key) is not None
 
-    def _read(self, entry: Entry, objects: Sequence[StoredObject]) -> Refusals:
+    def _read_objects(self, entry: Entry, objects: Sequence[StoredObject]) -> ReadErrors:
         """Read these packs of a chunk, or the entire chunk if `objects` includes its full object. Return the errors by
         object, but no bytes, which would stay in memory while the result is queued."""
         full = self._reader.manifest.objects(entry)[0]
         packs = [each for each in objects if each != full]
         read_all = partial(self._reader.read_patches, packs=packs) if full not in objects else self._reader.read_chunk
-        if not (error := _refusal(partial(read_all, entry))):
+        if not (error := _read_error(partial(read_all, entry))):
             return {}
         # The reader remembers lost packs, so finding the culprit seldom costs a request.
-        of_packs = ((each, _refusal(partial(self._reader.read_patches, entry, (each,)))) for each in packs)
+        of_packs = ((each, _read_error(partial(self._reader.read_patches, entry, (each,)))) for each in packs)
         return {each: pack_error for each, pack_error in of_packs if pack_error} or {objects[-1]: error}
 
-    def _take(
-        self, entry: Entry, objects: Sequence[StoredObject], sizes: Mapping[StoredObject, int], result: Future[Refusals]
+    def _record_read(
+        self,
+        entry: Entry,
+        objects: Sequence[StoredObject],
+        sizes: Mapping[StoredObject, int],
+        result: Future[ReadErrors],
     ) -> None:
         """Wait for the read of one chunk, and record which of its objects are intact and which are not."""
         checker, shared, errors = self._checker, self._shared, result.result()
@@ -340,7 +351,7 @@ class BackupCheck:
         for each in objects:
             checker.tally.chunks_read += each in sizes
             if each in errors:
-                self._is_refused(each, entry.index, errors[each])
+                self._record_error(each, entry.index, errors[each])
             elif each != full or not errors:
                 checker.tally.bytes_read += sizes.get(each, 0)
                 # A backup that is not checked now may need the blocks that patches hide.
@@ -349,28 +360,28 @@ class BackupCheck:
         if full in objects and not errors:
             shared.intact.add(self._reader.manifest.objects(entry)[-1].ref, entry.index)
 
-    def _is_refused(self, stored: StoredObject, index: int, error: CinderbankError) -> None:
+    def _record_error(self, stored: StoredObject, index: int, error: CinderbankError) -> None:
         """Record why a listed object cannot be read."""
         if error.reason == ARCHIVED_REASON or isinstance(error, InvalidSpec):
             self._shared.withheld.add_chunk(stored.ref, stored.number)
-            self._why_withheld = self._shared.why_withheld.setdefault(stored.ref, error.message)
-            self._refused_at = max(self._refused_at, index)
+            self._withheld_reason = self._shared.why_withheld.setdefault(stored.ref, error.message)
+            self._last_unreadable = max(self._last_unreadable, index)
             if self._checker.ledger.known.has_chunk(stored.ref, stored.number):
-                self._is_lost(stored, index, BAD)
+                self._record_lost(stored, index, BAD)
         elif isinstance(error, DataWithheld):
-            self._is_lost(stored, index, error.message)
+            self._record_lost(stored, index, error.message)
         else:
             is_there = self._checker.bank.store.head(stored.key) is not None
-            self._is_lost(stored, index, BAD if is_there else MISSING)
+            self._record_lost(stored, index, BAD if is_there else MISSING)
 
-    def _is_lost(self, stored: StoredObject, index: int, reason: str) -> None:
-        self._refused_at = max(self._refused_at, index)
-        self._lost[reason].places.add(index)
+    def _record_lost(self, stored: StoredObject, index: int, reason: str) -> None:
+        self._last_unreadable = max(self._last_unreadable, index)
+        self._lost[reason].positions.add(index)
         self._lost[reason].chunks.add_chunk(stored.ref, stored.number)
         self._shared.lost.setdefault(reason, Damage()).add_chunk(stored.ref, stored.number)
 
 
-REPORT_AFTER = timedelta(minutes=10)
+REPORT_INTERVAL = timedelta(minutes=10)
 """How often found damage is written to the bank; also when a report is full. A check of a large bank takes days."""
 
 
@@ -380,8 +391,8 @@ class Checker:
     defect, and `on_progress` periodically. `ledger` collects the damage, and `tally` the counts."""
 
     bank: StoredBank
-    plan: Plan
-    on_verdict: Callable[[Verdict], None]
+    plan: CheckPlan
+    on_verdict: Callable[[CheckVerdict], None]
     on_flaw: Callable[[Defect], None] = lambda defect: None
     on_progress: Callable[[CheckProgress], None] = lambda tally: None
 
@@ -389,7 +400,7 @@ class Checker:
         self._store = self.bank.store
         self._reported_at = self.bank.now()
         self._backups_total = 0
-        self._doubted: list[BackupId] = []
+        self._drill_mismatches: list[BackupId] = []
         of_chunks = None if self.plan.level is Level.MANIFEST else self.plan.has_lock_checked
         self._locks = LockCheck(self._store, self.bank.now(), of_chunks)
         self.ledger = DamageLog()
@@ -401,7 +412,7 @@ class Checker:
     def problems(self) -> list[str]:
         """Messages about damage reports: those that cannot be read or deleted, and those that this level cannot judge."""
         kept = "reports damage that was repaired, but the store refused to delete it"
-        doubts = (f"backup {each}: {DOUBTED}" for each in self._doubted)
+        doubts = (f"backup {each}: {DRILL_MISMATCH}" for each in self._drill_mismatches)
         return [*self.ledger.unreadable.values(), *doubts, *(f"{key} {kept}" for key in self.reports_kept)]
 
     def run(self) -> CheckProgress:
@@ -412,16 +423,16 @@ class Checker:
         """
         self.bank.open()
         self.ledger = DamageLog.read(self._store)
-        keys = self._keys()
+        keys = self._select_backups()
         self._backups_total = len(keys)
         # Sorted by volume, oldest first: bases come before the backups that reuse their chunks.
         keys.sort(key=lambda key: (key.volume_id, key.backup_id))
         newest = set({(key.site, key.volume_id): key for key in keys}.values())
-        self._look_for_flaws(keys)
-        readers = run_parallel((partial(self._open, key) for key in keys), OPENED_AHEAD)
+        self._check_metadata(keys)
+        readers = run_parallel((partial(self._open, key) for key in keys), READ_AHEAD_BACKUPS)
         with closing(readers):
             for _, of_volume in groupby(keys, key=lambda key: key.volume_id):
-                self._volume(list(of_volume), readers, newest)
+                self._check_volume(list(of_volume), readers, newest)
         if not self.bank.read_only:
             covers_all = self.plan.covers_all and self.plan.level is not Level.MANIFEST
             reads_all = self.plan.level is Level.FULL
@@ -432,7 +443,7 @@ class Checker:
         self.on_progress(self.tally)
         return self.tally
 
-    def _open(self, key: layout.SealKey) -> BackupReader:
+    def _open(self, key: layout.CommitKey) -> BackupReader:
         reader = BackupReader.open(self._store, *key.session, self.bank.keys, key.volume_id)
         reader.read_ahead(INDEX_AHEAD_BYTES)
         return reader
@@ -441,40 +452,44 @@ class Checker:
         if self.plan.level is not Level.MANIFEST:
             shared.listing.prefetch(sessions)
 
-    def _keys(self) -> list[layout.SealKey]:
+    def _select_backups(self) -> list[layout.CommitKey]:
         wanted = self.plan.backup_id
         if wanted is None:
-            return list(listing.sealed_keys(self._store, self.plan.wanted))
+            return list(listing.list_backup_keys(self._store, self.plan.wanted))
         found = [
             key
-            for site in state.sites(self._store)
-            if self.plan.wanted.site in (None, site) and (key := state.existing(self._store, site, wanted)) is not None
+            for site in state.list_sites(self._store)
+            if self.plan.wanted.site in (None, site)
+            and (key := state.find_backup(self._store, site, wanted)) is not None
         ]
         if not found:
             msg = f"{self._store.where()} holds no backup {wanted}; `cinderbank bank repair` finds lost commit records"
             raise SourceGone(msg, reason="BackupNotFound")
         return found
 
-    def _look_for_flaws(self, keys: Sequence[layout.SealKey]) -> None:
+    def _check_metadata(self, keys: Sequence[layout.CommitKey]) -> None:
         if self.plan.covers_all:
             defects = Repair(self._store, self.bank.keys, self.bank.now(), mends=False).run()
         else:
-            comparer = CopiesCompared(self._store, self.bank.keys, reads_all=True)
+            comparer = CopyComparer(self._store, self.bank.keys, reads_all=True)
             defects = (defect for key in keys for defect in comparer.of_backup(key))
         legacy = 0
         for defect in defects:
-            if defect.kind is Kind.MANIFEST:
+            if defect.kind is DefectKind.MANIFEST:
                 continue  # the check of that backup reports it
             if not defect.is_loss:
                 legacy += 1
                 continue
-            self.ledger.is_blind = self.ledger.is_blind or defect.kind is not Kind.COPY
-            self._tell_flaw(defect)
+            self.ledger.is_blind = self.ledger.is_blind or defect.kind is not DefectKind.COPY
+            self._report_defect(defect)
         if legacy:
             log.warning("%d objects of cinderbank 0.1.0 have no second copy yet; maintenance writes them", legacy)
 
-    def _volume(
-        self, keys: Sequence[layout.SealKey], readers: Iterator[Future[BackupReader]], newest: Container[layout.SealKey]
+    def _check_volume(
+        self,
+        keys: Sequence[layout.CommitKey],
+        readers: Iterator[Future[BackupReader]],
+        newest: Container[layout.CommitKey],
     ) -> None:
         shared, broken = SharedChunks(ChunkListing(self._store)), Damage()
         self._prefetch(shared, (key.session for key in keys))
@@ -483,45 +498,47 @@ class Checker:
             try:
                 opened, workers = reader.result(), self.plan.workers
                 self._prefetch(shared, opened.manifest.sessions)
-                with ChunkPool.of_workers(workers) if workers else opened.flight(NEAR_CHUNKS) as pool:
+                with ChunkPool.of_workers(workers) if workers else opened.flight(NEARBY_PARALLEL_READS) as pool:
                     backup = BackupCheck(self, pool, shared, opened, key in newest)
                     verdict, damage = backup.check(key), backup.damage
-                if verdict.outcome is Outcome.OK and (defect := self._locks.of_backup(key, opened)):
-                    self._tell_flaw(defect)
+                if verdict.outcome is CheckOutcome.OK and (defect := self._locks.of_backup(key, opened)):
+                    self._report_defect(defect)
             except SourceGone:
                 continue
             except (DataWithheld, Unsupported, InvalidSpec) as error:
                 self.ledger.is_blind = True
-                verdict = Verdict(*key, Outcome.UNCHECKED, error.message)
+                verdict = CheckVerdict(*key, CheckOutcome.UNCHECKED, error.message)
             except DataCorrupt as error:
                 self.ledger.is_blind = True
-                verdict = Verdict(*key, Outcome.DAMAGED, error.message)
-            if verdict.outcome is Outcome.DAMAGED:
-                if state.has_tomb(self._store, *key.session) or not redundancy.is_there(self._store, layout.seal(*key)):
+                verdict = CheckVerdict(*key, CheckOutcome.DAMAGED, error.message)
+            if verdict.outcome is CheckOutcome.DAMAGED:
+                if state.has_tombstone(self._store, *key.session) or not redundancy.exists(
+                    self._store, layout.commit_record(*key)
+                ):
                     continue  # deleted in the meantime, so its objects may be missing
                 broken.backups[key.session] = key.volume_id
                 broken.add_all(damage)
-            elif verdict.outcome is Outcome.OK:
+            elif verdict.outcome is CheckOutcome.OK:
                 self.ledger.is_whole(key, was_read=self.plan.level is Level.FULL)
                 if self.ledger.is_doubted(key, self.bank.site):
-                    self._doubted.append(key.backup_id)
-            self._tell(verdict)
+                    self._drill_mismatches.append(key.backup_id)
+            self._report_verdict(verdict)
         self.ledger.found(broken)
-        is_due = self.ledger.is_full or self.bank.now() - self._reported_at > REPORT_AFTER
+        is_due = self.ledger.is_full or self.bank.now() - self._reported_at > REPORT_INTERVAL
         if is_due and not self.bank.read_only:
             self.ledger.write(self._put_report)
             self._reported_at = self.bank.now()
 
-    def _tell_flaw(self, defect: Defect) -> None:
-        self.tally.flaws += defect.kind is not Kind.UNCHECKED
-        self.tally.flaws_unchecked += defect.kind is Kind.UNCHECKED
+    def _report_defect(self, defect: Defect) -> None:
+        self.tally.flaws += defect.kind is not DefectKind.UNCHECKED
+        self.tally.flaws_unchecked += defect.kind is DefectKind.UNCHECKED
         self.on_flaw(defect)
 
-    def _tell(self, verdict: Verdict) -> None:
+    def _report_verdict(self, verdict: CheckVerdict) -> None:
         self.tally.backups += 1
-        self.tally.ok += verdict.outcome is Outcome.OK
-        self.tally.damaged += verdict.outcome is Outcome.DAMAGED
-        self.tally.unchecked += verdict.outcome is Outcome.UNCHECKED
+        self.tally.ok += verdict.outcome is CheckOutcome.OK
+        self.tally.damaged += verdict.outcome is CheckOutcome.DAMAGED
+        self.tally.unchecked += verdict.outcome is CheckOutcome.UNCHECKED
         self.on_verdict(verdict)
         self.progress(0.0)
 
@@ -534,6 +551,6 @@ class Checker:
     def _put_report(self, damage: Damage) -> str:
         """Write one report and return its key; `damage` must fit into one."""
         key = layout.scrub(self.bank.site, layout.ulid(uuid4().int))
-        report = damage_reports.Report(self.bank.now(), self.plan.level, damage)
+        report = damage_reports.DamageReport(self.bank.now(), self.plan.level, damage)
         redundancy.put(self._store, key, report.dump())
         return key

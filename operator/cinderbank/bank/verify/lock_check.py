@@ -12,19 +12,25 @@ from functools import partial
 
 from cinderbank.bank import layout
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.format.crypto import made_seconds
+from cinderbank.bank.format.crypto import key_created_seconds
 from cinderbank.bank.format.index import ObjectSet
-from cinderbank.bank.format.records import LockClaim
-from cinderbank.bank.history.point_in_time import View, shown
-from cinderbank.bank.layout import AttemptRef, SealKey
-from cinderbank.bank.maintenance.repair import Defect, Kind
-from cinderbank.bank.object_lock.locks import AT_ONCE, index_parts
+from cinderbank.bank.format.records import DeclaredLock
+from cinderbank.bank.history.point_in_time import VersionView, format_exact_time
+from cinderbank.bank.layout import AttemptRef, CommitKey
+from cinderbank.bank.maintenance.repair import Defect, DefectKind
+from cinderbank.bank.object_lock.locks import PARALLEL_LOCK_REQUESTS, index_parts
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore, run_parallel
-from cinderbank.bank.store.versions import Retention, has_locked_twin, of_key, oldest, versioned
+from cinderbank.bank.store.versions import (
+    LockRetention,
+    as_versioned,
+    has_locked_duplicate,
+    oldest_version,
+    versions_of_key,
+)
 from cinderbank.errors import DataCorrupt, Forbidden, Unsupported
 
-ALWAYS_CHECKED = 1000
+MIN_CHECKED_CHUNKS = 1000
 """This many chunks of each volume and generation are checked regardless of the sample."""
 
 
@@ -36,67 +42,67 @@ class LockCheck:
 
     def __init__(self, store: ObjectStore, now: datetime, is_sampled: Callable[[AttemptRef, int], bool] | None) -> None:
         self._store, self._now, self._is_sampled = store, now, is_sampled
-        self._is_blind = False
-        self._of_bank: dict[str, Retention] = {}
+        self._cannot_check = False
+        self._shared_locks: dict[str, LockRetention] = {}
         """The retention that was verified for bank.json and for each wrapped key."""
         self._keys: list[tuple[str, str]] | None = None
-        self._generation: tuple[str, Retention] | None = None
-        self._seen, self._count, self._lacking = ObjectSet(), 0, ObjectSet()
+        self._generation: tuple[str, LockRetention] | None = None
+        self._seen, self._count, self._unlocked = ObjectSet(), 0, ObjectSet()
 
-    def of_backup(self, key: SealKey, reader: BackupReader) -> Defect | None:
+    def of_backup(self, key: CommitKey, reader: BackupReader) -> Defect | None:
         """Return a defect if an existing object lacks the backup's unexpired lock, or locks cannot be checked."""
         declared = reader.lock
-        if declared is None or declared.retention.until <= self._now or self._is_blind:
+        if declared is None or declared.retention.until <= self._now or self._cannot_check:
             return None
         try:
-            unlocked = next(self._lacking_objects(key, reader, declared), None)
+            unlocked = next(self._unlocked_objects(key, reader, declared), None)
         except DataCorrupt:
             return None
         except (Forbidden, Unsupported) as error:
-            self._is_blind = True
-            return Defect(Kind.UNCHECKED, "", f"locks could not be checked: {error.message}", mendable=False)
+            self._cannot_check = True
+            return Defect(DefectKind.UNCHECKED, "", f"locks could not be checked: {error.message}", mendable=False)
         if unlocked is None:
             return None
         problem = (
-            f"backup {key.backup_id} of site {key.site} should be locked until {shown(declared.retention.until)}, but"
+            f"backup {key.backup_id} of site {key.site} should be locked until {format_exact_time(declared.retention.until)}, but"
             f" {unlocked} has a shorter lock or none: the bank was copied without its locks, somebody has removed this"
             " lock, or has overwritten the object (`cinderbank bank history` shows this). `cinderbank bank lock"
             " --run` locks it again"
         )
-        return Defect(Kind.LOCK, unlocked, problem, key, mendable=False)
+        return Defect(DefectKind.LOCK, unlocked, problem, key, mendable=False)
 
-    def _wrapped_keys(self, hash_key: str | None, declared: LockClaim) -> Iterator[str]:
+    def _wrapped_keys(self, hash_key: str | None, declared: DeclaredLock) -> Iterator[str]:
         """Yield the wrapped keys that a backup's declared lock covers. No backup uses a data key older than its hash
         key, and one that was created after the lock has that of later backups, which may be shorter."""
         if hash_key is None:
             return
         if self._keys is None:
-            names = redundancy.names(self._store, layout.KEYS)
+            names = redundancy.list_names(self._store, layout.KEYS)
             removed = set(map(layout.parse_retired_key, names))
             wrapped = sorted(filter(None, map(layout.parse_wrapped_key, names)))
             self._keys = [(name, kek_id) for name, kek_id in wrapped if kek_id not in removed] or wrapped
         for name, kek_id in self._keys:
-            if hash_key <= name and made_seconds(name) <= declared.since.timestamp():
+            if hash_key <= name and key_created_seconds(name) <= declared.since.timestamp():
                 yield layout.wrapped_key(name, kek_id)
 
-    def _lacking_objects(self, key: SealKey, reader: BackupReader, declared: LockClaim) -> Iterator[str]:
+    def _unlocked_objects(self, key: CommitKey, reader: BackupReader, declared: DeclaredLock) -> Iterator[str]:
         wanted = declared.retention
         for name in (layout.BANK, *self._wrapped_keys(reader.manifest.hash_key, declared)):
-            if name not in self._of_bank or not self._of_bank[name].covers(wanted):
-                if self._both_lack(name, wanted):
+            if name not in self._shared_locks or not self._shared_locks[name].covers(wanted):
+                if self._has_no_locked_copy(name, wanted):
                     yield name
-                self._of_bank[name] = wanted
-        for name in (layout.seal(*key), layout.manifest(*key), *index_parts(reader.manifest)):
-            if self._both_lack(name, wanted):
+                self._shared_locks[name] = wanted
+        for name in (layout.commit_record(*key), layout.manifest(*key), *index_parts(reader.manifest)):
+            if self._has_no_locked_copy(name, wanted):
                 yield name
         if self._is_sampled is not None:
-            yield from self._lacking_chunks(key, reader, wanted, self._is_sampled)
+            yield from self._unlocked_chunks(key, reader, wanted, self._is_sampled)
 
-    def _lacking_chunks(
-        self, key: SealKey, reader: BackupReader, wanted: Retention, is_sampled: Callable[[AttemptRef, int], bool]
+    def _unlocked_chunks(
+        self, key: CommitKey, reader: BackupReader, wanted: LockRetention, is_sampled: Callable[[AttemptRef, int], bool]
     ) -> Iterator[str]:
         if self._generation != (key.volume_id, wanted):
-            self._generation, self._seen, self._count, self._lacking = (
+            self._generation, self._seen, self._count, self._unlocked = (
                 (key.volume_id, wanted),
                 ObjectSet(),
                 0,
@@ -112,39 +118,41 @@ class LockCheck:
                 for ref, number, _ in () if entry.is_hole else reader.manifest.objects(entry):
                     if unlocked:
                         return
-                    if self._lacking.has(ref, number):
+                    if self._unlocked.has(ref, number):
                         unlocked.append(layout.chunk(*ref, number))
-                    elif self._seen.add(ref, number) and (self._count < ALWAYS_CHECKED or is_sampled(ref, number)):
+                    elif self._seen.add(ref, number) and (self._count < MIN_CHECKED_CHUNKS or is_sampled(ref, number)):
                         self._count += 1
                         yield partial(check, ref, number)
 
-        with closing(run_parallel(calls(), AT_ONCE)) as results:
+        with closing(run_parallel(calls(), PARALLEL_LOCK_REQUESTS)) as results:
             for ref, number, is_unlocked in (each.result() for each in results):
                 if is_unlocked:
-                    self._lacking.add(ref, number)
+                    self._unlocked.add(ref, number)
                     unlocked.append(layout.chunk(*ref, number))
         yield from unlocked[:1]
 
-    def _both_lack(self, key: str, wanted: Retention) -> bool:
+    def _has_no_locked_copy(self, key: str, wanted: LockRetention) -> bool:
         """Return True if the object exists but no copy is locked. One is enough: a repair writes without a lock."""
         found = []
-        for each in redundancy.both(key):
+        for each in redundancy.both_keys(key):
             if is_locked := self._is_locked(each, wanted):
                 return False
             found.append(is_locked)
         return False in found
 
-    def _is_locked(self, key: str, wanted: Retention) -> bool | None:
+    def _is_locked(self, key: str, wanted: LockRetention) -> bool | None:
         """Return whether any version with the object's current bytes has the lock; None if the object is absent."""
-        view = self._store if isinstance(self._store, View) else None
-        store = view.inner if view else versioned(self._store)
+        view = self._store if isinstance(self._store, VersionView) else None
+        store = view.inner if view else as_versioned(self._store)
         current = view.version(key) if view else None
         if view and current is None:
             return None
         if (found := store.retention(key, current.id if current else "")) is not None and found.covers(wanted):
             return True
-        current = current or next(of_key(store, key), None)
+        current = current or next(versions_of_key(store, key), None)
         if current is None or current.is_marker:
             return None
-        first = oldest(of_key(store, key)) if view else None  # a view reads this if the current version is damaged
-        return any(has_locked_twin(store, each, wanted) for each in (current, first) if each)
+        first = (
+            oldest_version(versions_of_key(store, key)) if view else None
+        )  # a view reads this if the current version is damaged
+        return any(has_locked_duplicate(store, each, wanted) for each in (current, first) if each)

@@ -24,18 +24,18 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES, HEADER_BYTES, max_object_bytes
 from cinderbank.bank.format.records import to_json
 from cinderbank.bank.object_lock.locks import require_locking
-from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, delete_or_raise, deleted_at_the_end, touch
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, delete_on_exit, delete_or_raise, touch
 from cinderbank.errors import Forbidden, StoreFull, Unsupported
 from cinderbank.facts import StoreCapabilities
 
 WRITER_NAME = "cinderbank-writer"
-MOST_WRITERS = 1000
+MAX_WRITERS = 1000
 """The maximum number of markers to list: one page. Old markers are deleted, so there are never as many."""
-SILENT_AFTER = timedelta(hours=24)
+WRITER_TIMEOUT = timedelta(hours=24)
 """An operator without a marker for this time has stopped."""
-KEPT = timedelta(days=30)
-SPARED_FOR, ANSWERED_AFTER = timedelta(hours=12), timedelta(hours=1)
-LONGEST_INTERVAL = timedelta(hours=6)
+MARKER_RETENTION = timedelta(days=30)
+REWRITE_AFTER, REPLY_AFTER = timedelta(hours=12), timedelta(hours=1)
+MAX_MARKER_INTERVAL = timedelta(hours=6)
 """Between calls of `register_writer`. Plus `REWRITE_AFTER` it is below `WRITER_TIMEOUT`, so we never seem stopped."""
 
 
@@ -51,25 +51,25 @@ class OtherWriters:
     """All operators whose markers are still kept; None if the markers were not read."""
 
 
-def markers(store: ObjectStore, site: str) -> dict[str, datetime]:
+def list_writers(store: ObjectStore, site: str) -> dict[str, datetime]:
     """Return when each operator has last written its marker as this site, by the store's clock. Sends one LIST."""
     found: dict[str, datetime] = {}
-    for row in islice(store.list_keys(layout.folder(site, "writers")), MOST_WRITERS):
+    for row in islice(store.list_keys(layout.folder(site, "writers")), MAX_WRITERS):
         writer = row.key.removeprefix(layout.folder(site, "writers"))
         if layout.is_uuid(writer) and row.last_modified is not None:
             found[writer] = row.last_modified
     return found
 
 
-def active_writer(others: Mapping[str, datetime], site: str, now: datetime) -> str:
+def describe_active_writer(others: Mapping[str, datetime], site: str, now: datetime) -> str:
     """Return a message clause that names the latest of these writers; empty if all of them have stopped."""
     last = max(others, key=others.__getitem__, default=None)
-    if last is None or now - others[last] >= SILENT_AFTER:
+    if last is None or now - others[last] >= WRITER_TIMEOUT:
         return ""
     return f"another cluster ({last}) has written as site {site} within a day, last at {others[last]:%FT%TZ}"
 
 
-def sign(store: ObjectStore, site: str, writer: str, spares_at: datetime | None = None) -> OtherWriters:
+def register_writer(store: ObjectStore, site: str, writer: str, spares_at: datetime | None = None) -> OtherWriters:
     """Write our marker, and return the other operators. Sends three or four requests. Idempotent.
 
     In a versioned bucket, which keeps every write, pass the current time as `spares_at`. The marker is then written
@@ -78,22 +78,22 @@ def sign(store: ObjectStore, site: str, writer: str, spares_at: datetime | None 
     Raises Unavailable when the store does not say when an object was put, and what the store raises.
     """
     ours = layout.writer(site, writer)
-    found = markers(store, site)
+    found = list_writers(store, site)
     before = found.pop(writer, None)
     is_reply = before is not None and any(at > before for at in found.values())
-    if before and spares_at and abs(spares_at - before) < (ANSWERED_AFTER if is_reply else SPARED_FOR):
+    if before and spares_at and abs(spares_at - before) < (REPLY_AFTER if is_reply else REWRITE_AFTER):
         now = spares_at
     else:
         now = touch(store, ours, to_json({}, WRITER_NAME))
-    delete_or_raise(store, [layout.writer(site, w) for w, at in found.items() if now - at > KEPT])
+    delete_or_raise(store, [layout.writer(site, w) for w, at in found.items() if now - at > MARKER_RETENTION])
     return OtherWriters(
         beside_us=tuple(sorted(w for w, at in found.items() if before is not None and at > before)),
-        lately=tuple(sorted(w for w, at in found.items() if now - at < SILENT_AFTER)),
-        known=tuple(sorted(w for w, at in found.items() if now - at <= KEPT)),
+        lately=tuple(sorted(w for w, at in found.items() if now - at < WRITER_TIMEOUT)),
+        known=tuple(sorted(w for w, at in found.items() if now - at <= MARKER_RETENTION)),
     )
 
 
-RACERS = 8
+RACING_PUTS = 8
 RACED_KEYS = 3
 """Eight concurrent PUTs for each of three keys: enough to detect a store that checks first and writes later."""
 
@@ -116,44 +116,44 @@ def validate(bank: StoredBank, chunk_bytes: int = DEFAULT_CHUNK_BYTES) -> BankHe
     read but not write; StoreFull; Unsupported (BankObjectTooLarge, BankCannotLock). Faults of the store itself are in
     `problems`.
     """
-    _list(bank)
+    _probe_listing(bank)
     bank.store.get(layout.BANK, MAX_CONTROL_BYTES)
     # All reads have succeeded: a refusal from here on concerns a PUT or a DELETE.
-    with naming_missing_rights(bank):
+    with explain_denied_writes(bank):
         bank.open()
         found = None if bank.read_only else probe(bank.store, bank.site)
         if found is not None and found.fit:
-            _move_chunk(bank.store, bank.site, max_object_bytes(chunk_bytes))
+            _probe_full_chunk(bank.store, bank.site, max_object_bytes(chunk_bytes))
             if bank.lock is not None:
                 require_locking(bank.store, bank.site, bank.lock, bank.now(), tries=True)
-        return _health(bank, found)
+        return _open_and_assess(bank, found)
 
 
-def read(bank: StoredBank, proven: StoreCapabilities | None) -> BankHealth:
+def validate_reads(bank: StoredBank, proven: StoreCapabilities | None) -> BankHealth:
     """Test credentials, bucket and format with three reads; `proven` is the result of an earlier `validate`.
 
     Raises what `StoredBank.open` raises (which creates a bank where there is none).
     """
-    _list(bank)
-    return _health(bank, proven)
+    _probe_listing(bank)
+    return _open_and_assess(bank, proven)
 
 
-def _health(bank: StoredBank, proven: StoreCapabilities | None) -> BankHealth:
-    problems = () if proven is None else tuple(_problems(bank.store, proven))
+def _open_and_assess(bank: StoredBank, proven: StoreCapabilities | None) -> BankHealth:
+    problems = () if proven is None else tuple(_describe_problems(bank.store, proven))
     bank.open()
     return BankHealth(proven, problems)
 
 
-def _list(bank: StoredBank) -> None:
+def _probe_listing(bank: StoredBank) -> None:
     """Send one LIST. Call this first: unlike a GET, it always distinguishes a missing bucket from bad credentials."""
     next(iter(bank.store.list_keys(layout.BANK)), None)
 
 
-def _move_chunk(store: ObjectStore, site: str, size_bytes: int) -> None:
+def _probe_full_chunk(store: ObjectStore, site: str, size_bytes: int) -> None:
     """Write and read one object of the maximum size: a proxy in front of the store may refuse it."""
     key = layout.probe(site, str(uuid.uuid4()))
     head, rest = os.urandom(HEADER_BYTES), os.urandom(size_bytes - HEADER_BYTES)
-    with deleted_at_the_end(store, key):
+    with delete_on_exit(store, key):
         store.put(key, (head, rest))
         if store.get(key, size_bytes) != head + rest:
             raise Unsupported(
@@ -164,7 +164,7 @@ def _move_chunk(store: ObjectStore, site: str, size_bytes: int) -> None:
 
 
 @contextmanager
-def naming_missing_rights(bank: StoredBank) -> Iterator[None]:
+def explain_denied_writes(bank: StoredBank) -> Iterator[None]:
     """Replace a Forbidden from a write by one that names the missing permissions. Use it after all reads have
     succeeded, because only then does a refusal mean that the S3 credentials are read-only."""
     try:
@@ -180,7 +180,7 @@ def naming_missing_rights(bank: StoredBank) -> Iterator[None]:
         ) from error
 
 
-def require_fit(bank: StoredBank) -> None:
+def require_consistent_store(bank: StoredBank) -> None:
     """Test the store before a command deletes or writes something.
 
     Raises Unsupported (BankNotConsistent) when it returns stale reads or listings: the protocol is not safe on such a
@@ -191,10 +191,10 @@ def require_fit(bank: StoredBank) -> None:
     except StoreFull:
         return
     if not found.fit:
-        raise Unsupported(_problems(bank.store, found)[0], reason="BankNotConsistent")
+        raise Unsupported(_describe_problems(bank.store, found)[0], reason="BankNotConsistent")
 
 
-def _problems(store: ObjectStore, found: StoreCapabilities) -> list[str]:
+def _describe_problems(store: ObjectStore, found: StoreCapabilities) -> list[str]:
     faults = [
         message
         for passed, message in (
@@ -234,23 +234,23 @@ def probe(store: ObjectStore, site: str) -> StoreCapabilities:
     keys = [layout.probe(site, str(uuid.uuid4())) for _ in range(1 + RACED_KEYS)]
     first, *raced = keys
     body = first.encode()
-    with deleted_at_the_end(store, *keys):
+    with delete_on_exit(store, *keys):
         store.put(first, body)
         read = store.get(first, MAX_CONTROL_BYTES) == body
         listed = any(row.key == first for row in store.list_keys(first))
         created = store.put(first, body + b"2", if_absent=True)
         conditional = not created and store.get(first, MAX_CONTROL_BYTES) == body
-        conditional = conditional and all(_race(store, key) for key in raced)
+        conditional = conditional and all(_is_create_atomic(store, key) for key in raced)
     deleted = store.get(first, MAX_CONTROL_BYTES) is None and not any(
         row.key == first for row in store.list_keys(first)
     )
     return StoreCapabilities(read, listed, deleted, conditional)
 
 
-def _race(store: ObjectStore, key: str) -> bool:
+def _is_create_atomic(store: ObjectStore, key: str) -> bool:
     """Create one key many times at once. Returns True when at most one request succeeded, and its content is stored."""
-    bodies = [f"{number} {key}".encode() for number in range(RACERS)]
-    with ThreadPoolExecutor(RACERS, thread_name_prefix="race") as pool:
+    bodies = [f"{number} {key}".encode() for number in range(RACING_PUTS)]
+    with ThreadPoolExecutor(RACING_PUTS, thread_name_prefix="race") as pool:
         won = list(pool.map(lambda body: store.put(key, body, if_absent=True), bodies))
     winners = [body for body, first in zip(bodies, won, strict=True) if first]
     # None may succeed: when the response to the first one was lost, its retry finds that the object exists.

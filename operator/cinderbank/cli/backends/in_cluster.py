@@ -11,41 +11,47 @@ from datetime import timedelta
 from functools import cached_property
 
 from cinderbank import kube_yaml
-from cinderbank.api.view import BackupBank, VolumeBackup, stored, view
+from cinderbank.api.view import BackupBank, VolumeBackup, raw_json, view_as
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli import kube_context
-from cinderbank.cli.backends.interface import Catalog, Finish, Order, Project
+from cinderbank.cli.backends.interface import BackupCandidates, Finish, ProjectVolumes, RunOrder
 from cinderbank.cli.backends.restarted_pods import wait_for_pods
-from cinderbank.cli.cluster import command, print_labeled
+from cinderbank.cli.cluster import print_labeled, suggest
 from cinderbank.cli.exit_codes import FAILED, INTERRUPTED, OK, TRY_AGAIN
-from cinderbank.cli.object_lookup import catalogue_state, named_objects, next_step, run_of
+from cinderbank.cli.object_lookup import describe_catalog, find_objects, next_step_for, run_of
 from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.output.sanitize import Verbatim
-from cinderbank.cli.progress import Progress, report
-from cinderbank.client.advice import has_delivered, has_failed, is_reserved, is_stalled
-from cinderbank.client.cancellation import TooLate, cancel, too_late
+from cinderbank.cli.progress import ProgressDisplay, report_results
+from cinderbank.client.advice import has_failed, has_succeeded, is_reserved, is_stalled
+from cinderbank.client.cancellation import CancelRefusal, cancel, cancel_refusal
 from cinderbank.client.catalog import from_cluster
 from cinderbank.client.catalog.from_bank import BackupRow
-from cinderbank.client.catalog.sync import Synced, synced
+from cinderbank.client.catalog.sync import CatalogSyncResult, sync_and_wait
 from cinderbank.client.cluster import Cluster, title
-from cinderbank.client.policy.specs import selecting
-from cinderbank.client.restore.dry_run import Planned, plan, volumes_in, with_excluded, with_lost
+from cinderbank.client.policy.specs import policies_by_volume
+from cinderbank.client.restore.dry_run import (
+    PlannedRestore,
+    plan_restores,
+    volumes_in_catalog,
+    with_excluded_warnings,
+    with_lost_warnings,
+)
 from cinderbank.client.restore.plan import RestorePlan, start_plan
 from cinderbank.client.standby import only_other_site
 from cinderbank.errors import Forbidden, InvalidSpec
-from cinderbank.facts import BackupSelector, VolumeFacts, Warned
+from cinderbank.facts import BackupSelector, RunWarning, VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
-from cinderbank.kube.paths import claim_path
+from cinderbank.kube.paths import pvc_path
 
-UNSEEN_SECONDS = 900
+FIRST_STATUS_TIMEOUT_SECONDS = 900
 """Without --timeout, how long a command waits for the operator to write any status."""
-SILENT_SECONDS = 24 * 3600
+IDLE_TIMEOUT_SECONDS = 24 * 3600
 """How long it then waits for a change. The operator fails a run without progress sooner (runs/wait_limits.py)."""
 
 
-class InCluster:
+class OperatorBackend:
     """Implements `Backend`. It reads only what the command needs, because the user may have few permissions."""
 
     is_local, listing_command = False, "cinderbank get points"
@@ -55,30 +61,30 @@ class InCluster:
         self.namespace = cluster.namespace
         self._is_without_bank = vars(arguments).get("standby") == "as-is"
 
-    def for_bank(self, namespace: str, bank: str | None) -> InCluster:
-        return InCluster(
+    def for_bank(self, namespace: str, bank: str | None) -> OperatorBackend:
+        return OperatorBackend(
             Cluster(self.cluster.api, namespace), argparse.Namespace(**vars(self._arguments) | {"bank": bank})
         )
 
     def suggest(self, *words: str) -> str:
-        return command(argparse.Namespace(**vars(self._arguments) | {"namespace": self.namespace}), *words)
+        return suggest(argparse.Namespace(**vars(self._arguments) | {"namespace": self.namespace}), *words)
 
     @cached_property
     def _bank(self) -> Raw:
         return self.cluster.bank(self._arguments.bank)
 
     @cached_property
-    def _synced(self) -> Synced:
+    def _synced_bank(self) -> CatalogSyncResult:
         """The BackupBank after a catalog sync. `get`, which changes nothing, and `--standby as-is` skip the sync."""
         skips_sync = "kind" in vars(self._arguments) or self._is_without_bank
-        return Synced(self._bank) if skips_sync else synced(self.cluster, self._bank)
+        return CatalogSyncResult(self._bank) if skips_sync else sync_and_wait(self.cluster, self._bank)
 
-    def _listed(self) -> list[BackupRow]:
-        read = from_cluster.up_to_standby if self._is_without_bank else from_cluster.in_cluster
-        return read(self.cluster, BackupBank(self._synced.bank).metadata.name)
+    def _list_backups(self) -> list[BackupRow]:
+        read = from_cluster.list_up_to_standby if self._is_without_bank else from_cluster.list_in_cluster
+        return read(self.cluster, BackupBank(self._synced_bank.bank).metadata.name)
 
     def catalog_state(self) -> str:
-        return catalogue_state(self._synced.bank)
+        return describe_catalog(self._synced_bank.bank)
 
     @property
     def bank_name(self) -> str:
@@ -91,23 +97,23 @@ class InCluster:
     def cloud(self) -> JobCloud:
         return self.cluster.cloud(self.credentials)
 
-    def project(self) -> Project:
+    def project(self) -> ProjectVolumes:
         cloud = self.cloud()
         # The SDK takes a second to load.
-        from cinderbank.client.clouds import connected
+        from cinderbank.client.clouds import open_connection
         from cinderbank.openstack.cinder import OpenStackCinder
-        from cinderbank.openstack.session import whereabouts
+        from cinderbank.openstack.session import describe_connection
 
-        with connected(cloud) as connection:
-            return Project(whereabouts(connection), OpenStackCinder(connection).volumes())
+        with open_connection(cloud) as connection:
+            return ProjectVolumes(describe_connection(connection), OpenStackCinder(connection).volumes())
 
     def missing_claims(self, names: Sequence[str]) -> list[str]:
         with suppress(Forbidden):  # a backup does not need permission to read PVCs
-            return [each for each in names if self.cluster.api.get(claim_path(self.namespace, each)) is None]
+            return [each for each in names if self.cluster.api.get(pvc_path(self.namespace, each)) is None]
         return []
 
     def policies_of(self, volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
-        return selecting(self.cluster.all(VOLUME_BACKUP_POLICY), self.cluster.all(VOLUME_BACKUP), volumes)
+        return policies_by_volume(self.cluster.all(VOLUME_BACKUP_POLICY), self.cluster.all(VOLUME_BACKUP), volumes)
 
     def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
         from cinderbank.cli.servers import server_backups  # its SDK takes a second to load
@@ -122,48 +128,52 @@ class InCluster:
                 raise InvalidSpec(f"no VolumeStandby has a volume of site {site}; see `cinderbank get standbys`")
             return [*found]
         say(self.catalog_state())
-        return volumes_in(self.cluster, self._synced.bank, site)
+        return volumes_in_catalog(self.cluster, self._synced_bank.bank, site)
 
     def history(self) -> list[Point]:
-        return [each.point for each in self._listed()]
+        return [each.point for each in self._list_backups()]
 
-    def catalogue(self) -> Catalog:
-        return Catalog(self._listed(), self._made_elsewhere(), may_lag=True)
+    def catalogue(self) -> BackupCandidates:
+        return BackupCandidates(self._list_backups(), self._backups_elsewhere(), may_lag=True)
 
-    def _made_elsewhere(self) -> list[Point]:
+    def _backups_elsewhere(self) -> list[Point]:
         selector = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)
-        return from_cluster.made_elsewhere(self.cluster, self.bank_name, selector)
+        return from_cluster.find_in_other_banks(self.cluster, self.bank_name, selector)
 
-    def gaps(self) -> list[Warned]:
+    def gaps(self) -> list[RunWarning]:
         given = vars(self._arguments)
         needs_only_volumes = "kind" in given or given.get("claims") or (given.get("all") and not given.get("as_of"))
-        bank, outdated = self._synced
-        return [*from_cluster.catalogue_gaps(bank, newest_only=bool(needs_only_volumes)), *outdated]
+        bank, outdated = self._synced_bank
+        return [*from_cluster.catalog_warnings(bank, newest_only=bool(needs_only_volumes)), *outdated]
 
-    def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
-        return plan(self.cluster, {label: self._in_own_project(spec) for label, spec in specs.items()})
+    def plan(self, specs: Mapping[str, Raw]) -> list[PlannedRestore]:
+        return plan_restores(self.cluster, {label: self._with_backup_project(spec) for label, spec in specs.items()})
 
-    def _in_own_project(self, spec: Raw) -> Raw:
+    def _with_backup_project(self, spec: Raw) -> Raw:
         """Return the spec with the credentials of the VolumeBackup that it names, unless --credentials is given."""
-        ref = view(VolumeRestoreSpec, spec).source.backup_ref
+        ref = view_as(VolumeRestoreSpec, spec).source.backup_ref
         if ref is None or self._arguments.credentials or not (backup := self.cluster.get(VOLUME_BACKUP, ref.name)):
             return spec
-        return spec | {"cloudCredentialsRef": dict(stored(VolumeBackup(backup).spec.cloud_credentials_ref))}
+        return spec | {"cloudCredentialsRef": dict(raw_json(VolumeBackup(backup).spec.cloud_credentials_ref))}
 
-    def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
+    def with_known_backups(self, plans: list[PlannedRestore]) -> list[PlannedRestore]:
         return self.with_lost(plans)
 
-    def with_lost(self, plans: list[Planned]) -> list[Planned]:
+    def with_lost(self, plans: list[PlannedRestore]) -> list[PlannedRestore]:
         """Add a warning for each newer VolumeBackup whose backup is not in this bank, or that an option excludes."""
         if _has_selector(plans):
             with suppress(Forbidden):  # a restore does not need permission to list backups
-                lost = [each.point for each in from_cluster.made_in(self.cluster, self.bank_name) if each.point.fault]
-                lost += self._made_elsewhere()
-                plans = [with_lost(each, lost) for each in plans]
+                lost = [
+                    each.point
+                    for each in from_cluster.volume_backup_rows(self.cluster, self.bank_name)
+                    if each.point.fault
+                ]
+                lost += self._backups_elsewhere()
+                plans = [with_lost_warnings(each, lost) for each in plans]
                 if self._is_without_bank or vars(self._arguments).get("site"):
-                    catalog = (each.point for each in from_cluster.in_cluster(self.cluster, self.bank_name))
+                    catalog = (each.point for each in from_cluster.list_in_cluster(self.cluster, self.bank_name))
                     selector = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)
-                    plans = [*with_excluded(plans, catalog, selector)]
+                    plans = [*with_excluded_warnings(plans, catalog, selector)]
         return plans
 
     def require_writable(self, spec: Raw) -> None:
@@ -176,25 +186,25 @@ class InCluster:
         """Return None, because the operator resumes its runs without a command."""
         return None
 
-    def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
+    def start(self, orders: Sequence[RunOrder], finish: Finish | None = None) -> int:
         return start(self.cluster, [each.body for each in orders], self._arguments, finish)
 
     def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
-        return _show_start(self.cluster, start_plan(self.cluster, plan), self._arguments, finish)
+        return _create_all(self.cluster, start_plan(self.cluster, plan), self._arguments, finish)
 
     def wait(self, names: Sequence[str]) -> int:
-        return follow(self.cluster, named_runs(self.cluster, names), self._arguments, has_failed)
+        return follow(self.cluster, find_runs(self.cluster, names), self._arguments, has_failed)
 
     def cancel(self, names: Sequence[str]) -> int:
         kube_context.announce()
         code = OK
-        for raw in named_runs(self.cluster, names):
+        for raw in find_runs(self.cluster, names):
             is_dry = vars(self._arguments).get("dry_run")
-            refusal = too_late(raw) if is_dry else cancel(self.cluster, raw)
+            refusal = cancel_refusal(raw) if is_dry else cancel(self.cluster, raw)
             if outcome := run_of(raw).status.outcome:
                 say(f"{title(raw)} is already {outcome.phase}")
-            elif refusal is TooLate.SWAPPING:
-                undo = command(self._arguments, "rollback", "--undo", title(raw))
+            elif refusal is CancelRefusal.SWAPPING:
+                undo = suggest(self._arguments, "rollback", "--undo", title(raw))
                 say(f"{title(raw)} cannot be canceled any more, as Pods may use the new volumes. {undo} reverts it.")
                 code = FAILED
             else:
@@ -202,13 +212,13 @@ class InCluster:
         return code
 
 
-def _has_selector(plans: Iterable[Planned]) -> bool:
+def _has_selector(plans: Iterable[PlannedRestore]) -> bool:
     return any(each and each.selector for each in (it.restore.spec.source.bank for it in plans))
 
 
-def named_runs(cluster: Cluster, names: Sequence[str]) -> list[Raw]:
+def find_runs(cluster: Cluster, names: Sequence[str]) -> list[Raw]:
     """Return the VolumeBackups and VolumeRestores with these names. Raises SourceGone, InvalidSpec."""
-    found = named_objects(cluster, names)
+    found = find_objects(cluster, names)
     for raw in found:
         if raw["kind"] not in (VOLUME_BACKUP, VOLUME_RESTORE):
             raise InvalidSpec(f"{title(raw)} is neither a backup nor a restore")
@@ -218,11 +228,11 @@ def named_runs(cluster: Cluster, names: Sequence[str]) -> list[Raw]:
 def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace, finish: Finish | None = None) -> int:
     """Create the objects, and follow them if --wait, --timeout or `finish` is given. Return the exit code."""
     if vars(arguments).get("dry_run"):
-        return _show_only(list(bodies), arguments)
-    return _show_start(cluster, map(cluster.create, bodies), arguments, finish)
+        return _print_dry_run(list(bodies), arguments)
+    return _create_all(cluster, map(cluster.create, bodies), arguments, finish)
 
 
-def _show_start(cluster: Cluster, creating: Iterator[Raw], arguments: argparse.Namespace, finish: Finish | None) -> int:
+def _create_all(cluster: Cluster, creating: Iterator[Raw], arguments: argparse.Namespace, finish: Finish | None) -> int:
     created: list[Raw] = []
     try:
         created.extend(creating)
@@ -236,11 +246,11 @@ def _show_start(cluster: Cluster, creating: Iterator[Raw], arguments: argparse.N
         print_json({"items": created})
     else:
         print(*map(title, created), sep="\n", flush=True)
-    _say_how_to_follow(created, arguments)
+    _print_wait_hint(created, arguments)
     return OK
 
 
-def _show_only(bodies: Sequence[Raw], arguments: argparse.Namespace) -> int:
+def _print_dry_run(bodies: Sequence[Raw], arguments: argparse.Namespace) -> int:
     if arguments.output == "json":
         print_json({"items": bodies})
     else:
@@ -249,12 +259,12 @@ def _show_only(bodies: Sequence[Raw], arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _states(
+def _poll_states(
     cluster: Cluster, objects: list[Raw], arguments: argparse.Namespace, began: float | None = None
 ) -> Iterator[list[Raw]]:
     """Poll the objects, show their progress and yield them, until --timeout has passed since the monotonic time
     `began`. Without that option, stop when the operator or the API server has been silent for too long."""
-    progress = Progress()
+    progress = ProgressDisplay()
     deadline = (time.monotonic() if began is None else began) + (arguments.timeout or float("inf"))
     changed_at = time.monotonic()
     for current in cluster.follow(objects):
@@ -262,9 +272,9 @@ def _states(
         yield current
         if current != objects:
             objects, changed_at = current, time.monotonic()
-        limit = SILENT_SECONDS if any(raw.get("status") for raw in current) else UNSEEN_SECONDS
+        limit = IDLE_TIMEOUT_SECONDS if any(raw.get("status") for raw in current) else FIRST_STATUS_TIMEOUT_SECONDS
         if not arguments.timeout and time.monotonic() - changed_at > limit:
-            doctor = command(arguments, "doctor")
+            doctor = suggest(arguments, "doctor")
             say(
                 f"Nothing has changed for {timedelta(seconds=limit)}, so this command exits."
                 f" {doctor} checks the operator."
@@ -282,7 +292,7 @@ def watch(
     began: float | None = None,
 ) -> list[Raw]:
     """Show the progress until every object is done or --timeout has passed, and return their last state."""
-    for current in _states(cluster, objects, arguments, began):
+    for current in _poll_states(cluster, objects, arguments, began):
         if all(map(is_done, current)):
             break
     return current
@@ -299,23 +309,23 @@ def follow(
     """Show the progress until each run succeeds or matches `gives_up`. Print the results; return the exit code."""
     running, began = objects, time.monotonic()
     try:
-        for current in _states(cluster, objects, arguments):
+        for current in _poll_states(cluster, objects, arguments):
             objects = current
-            running = [] if all_give_up(objects) else [it for it in objects if not (has_delivered(it) or gives_up(it))]
+            running = [] if all_give_up(objects) else [it for it in objects if not (has_succeeded(it) or gives_up(it))]
             if not running:
                 break
     except KeyboardInterrupt:
         say("")
-        _say_how_to_follow(objects, arguments)
+        _print_wait_hint(objects, arguments)
         if finish:
             finish(objects)
         return INTERRUPTED
-    code = report(objects, arguments.output)
+    code = report_results(objects, arguments.output)
     print_labeled(
-        (("Next:", next_step(raw, arguments)) for raw in objects if gives_up(raw) or is_reserved(raw)), sys.stderr
+        (("Next:", next_step_for(raw, arguments)) for raw in objects if gives_up(raw) or is_reserved(raw)), sys.stderr
     )
     if running:
-        _say_how_to_follow(running, arguments)
+        _print_wait_hint(running, arguments)
     if finish:
         code = finish(objects) or code
     elif code == OK:
@@ -323,5 +333,5 @@ def follow(
     return TRY_AGAIN if running else code
 
 
-def _say_how_to_follow(objects: Sequence[Raw], arguments: argparse.Namespace) -> None:
-    say(f"The work continues in the cluster. {command(arguments, 'wait', *map(title, objects))} shows its progress.")
+def _print_wait_hint(objects: Sequence[Raw], arguments: argparse.Namespace) -> None:
+    say(f"The work continues in the cluster. {suggest(arguments, 'wait', *map(title, objects))} shows its progress.")

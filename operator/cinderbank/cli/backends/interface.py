@@ -17,7 +17,7 @@ Finish = Callable[[Sequence[Raw]], int]
 """A callback that gets the objects when the command stops waiting for them, and returns an exit code."""
 
 
-class Order(NamedTuple):
+class RunOrder(NamedTuple):
     """A backup or restore to start."""
 
     asked: Raw
@@ -25,7 +25,7 @@ class Order(NamedTuple):
     body: Raw
 
 
-class Catalog(NamedTuple):
+class BackupCandidates(NamedTuple):
     """The backups from which the set of a server is chosen."""
 
     listed: Sequence[BackupRow]
@@ -35,7 +35,7 @@ class Catalog(NamedTuple):
     """True if the bank may have newer backups."""
 
 
-class Project(NamedTuple):
+class ProjectVolumes(NamedTuple):
     whereabouts: str
     """A description of the cloud, project and region, for display."""
     volumes: Sequence[VolumeFacts]
@@ -55,7 +55,7 @@ class Backend(PlanningBackend, Protocol):
     def cloud(self) -> JobCloud:
         """Return the cloud credentials, for requests that the command sends itself."""
 
-    def project(self) -> Project:
+    def project(self) -> ProjectVolumes:
         """List the project's volumes with a request from this machine. Does not create the bank."""
 
     def missing_claims(self, names: Sequence[str]) -> list[str]:
@@ -67,7 +67,7 @@ class Backend(PlanningBackend, Protocol):
     def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
         """Return the VolumeBackup fields `source`, `server` and `set` for each volume of these servers."""
 
-    def catalogue(self) -> Catalog: ...
+    def catalogue(self) -> BackupCandidates: ...
 
     def require_writable(self, spec: Raw) -> None:
         """Raise InvalidSpec if the bank of this backup is known to accept no backups. Changes nothing."""
@@ -75,7 +75,7 @@ class Backend(PlanningBackend, Protocol):
     def prepare(self, kind: str) -> None:
         """Prepare to start runs of this kind. Call it before `unfinished` and `start`, and never in a dry run."""
 
-    def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
+    def start(self, orders: Sequence[RunOrder], finish: Finish | None = None) -> int:
         """Start the runs, print them, and return the exit code. With `finish`, always wait for them."""
 
     def restore(self, plan: RestorePlan, finish: Finish | None) -> int:

@@ -25,33 +25,33 @@ from tempfile import TemporaryDirectory
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog.selector import Point
-from cinderbank.bank.history.point_in_time import shown
+from cinderbank.bank.history.point_in_time import format_exact_time
 from cinderbank.bank.verify.store_check import validate
-from cinderbank.cli.backends.interface import Catalog, Finish, Order, Project
-from cinderbank.cli.bank_config.file import BankFile, opened_bank
-from cinderbank.cli.bank_config.location import FILE_VARIABLE, file_or_url
+from cinderbank.cli.backends.interface import BackupCandidates, Finish, ProjectVolumes, RunOrder
+from cinderbank.cli.bank_config.file import BankFile, open_bank_in
+from cinderbank.cli.bank_config.location import FILE_VARIABLE, parse_path_or_url
 from cinderbank.cli.ceph_options import ceph_files
-from cinderbank.cli.cluster import command
+from cinderbank.cli.cluster import suggest
 from cinderbank.cli.exit_codes import BUG, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import say
-from cinderbank.cli.progress import Progress, report
-from cinderbank.client.advice import Problem, explained
+from cinderbank.cli.progress import ProgressDisplay, report_results
+from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.catalog import from_bank
-from cinderbank.client.clouds import connected, read_cloud
-from cinderbank.client.cluster import new, title
+from cinderbank.client.clouds import open_connection, read_cloud
+from cinderbank.client.cluster import new_object, title
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS
-from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.dry_run import PlannedRestore
 from cinderbank.client.restore.plan import RestorePlan
-from cinderbank.client.restore.servers import MOST_MANIFESTS
+from cinderbank.client.restore.servers import MAX_SERVER_MANIFESTS
 from cinderbank.errors import BrokenInvariant, Forbidden, InvalidSpec, SourceGone, StoreFull, Unsupported
-from cinderbank.facts import VolumeFacts, Warned
+from cinderbank.facts import RunWarning, VolumeFacts
 from cinderbank.jobs.job import JobAccess, JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
-from cinderbank.local.loop import BANK_FULL, RENEWAL_SECONDS, Site, work
-from cinderbank.local.records import Begun, FileRecords, RunFolder
-from cinderbank.local.stuck_cleanup import crowding
+from cinderbank.local.loop import BANK_FULL, RENEWAL_SECONDS, Site, reconcile_runs
+from cinderbank.local.records import CommandRuns, FileRecords, RunFolder
+from cinderbank.local.stuck_cleanup import find_blocking_backups
 from cinderbank.openstack.cinder import OpenStackCinder
-from cinderbank.openstack.session import Connection, whereabouts
+from cinderbank.openstack.session import Connection, describe_connection
 from cinderbank.process import private_folder, state_folder
 from cinderbank.runs.state import Phase
 from cinderbank.stores.filesystem import FilesystemStore
@@ -61,14 +61,14 @@ from cinderbank.stores.opening import Store
 BANK = "file"
 CREDENTIALS = LOCAL_CREDENTIALS
 
-AT_ONCE = 4
-PLANS_AT_ONCE = 100
+MAX_PARALLEL_RUNS = 4
+MAX_PARALLEL_PLANS = 100
 """Each plan holds an open file."""
 EARLIER_CLEAN_UP_SECONDS = 60.0
 """The longest time for which the unfinished clean-up of an earlier command delays new work."""
 
 
-class Local:
+class LocalBackend:
     """Implements `Backend`. It opens the cloud and the bank on first use, so invalid arguments create no bank."""
 
     is_local = True
@@ -82,7 +82,7 @@ class Local:
                 raise InvalidSpec(f"{flag} needs a cluster, and cannot be used with a bank configuration file")
         self._arguments, self._stack = arguments, ExitStack()
         self._opened: tuple[Site, RunFolder] | None = None
-        self._earlier: list[FileRecords] | None = None
+        self._earlier_runs: list[FileRecords] | None = None
         self._ceph = ceph_files(arguments)
         if self._ceph:
             _ = self._ceph.access  # otherwise a mistyped path would only lead to another transport
@@ -101,7 +101,7 @@ class Local:
             raise InvalidSpec(
                 f"--os-cloud and --clouds-file apply only without Kubernetes; add --bank FILE, or set {FILE_VARIABLE}"
             )
-        return BankFile.read(file_or_url(str(given)))
+        return BankFile.read(parse_path_or_url(str(given)))
 
     @cached_property
     def _cloud(self) -> JobCloud:
@@ -116,14 +116,14 @@ class Local:
         _ = self._store  # detect an invalid bank file before logging in
         if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:  # so that the files with the secrets of jobs are deleted
             signal.signal(signal.SIGTERM, lambda *_: sys.exit(INTERRUPTED))
-        return self._stack.enter_context(connected(self._cloud))
+        return self._stack.enter_context(open_connection(self._cloud))
 
     def _open(self, *, creates: bool = False) -> tuple[Site, RunFolder]:
         """Open the cloud, the bank, and the folder with the run records for this pair. The result is cached."""
         if self._opened is None:
             connection = self._connection
             at = vars(self._arguments).get("at")
-            bank = opened_bank(self._file, self._store, writes=True, creates=creates, at=at)
+            bank = open_bank_in(self._file, self._store, writes=True, creates=creates, at=at)
 
             def access() -> JobAccess:
                 return JobAccess(self._file.for_job(bank), self._cloud, renewal_seconds=RENEWAL_SECONDS)
@@ -137,13 +137,13 @@ class Local:
             self._opened = site, self._stack.enter_context(closing(RunFolder(state_folder() / name)))
         return self._opened
 
-    def _claim(self, *, backs_up: bool) -> tuple[Site, RunFolder]:
+    def _lock_bank(self, *, backs_up: bool) -> tuple[Site, RunFolder]:
         """Open the bank, and lock it if it is a directory. If locking fails, restores continue read-only without
         pins."""
         site, folder = self._open()
         if isinstance(self._store, FilesystemStore) and not site.bank.read_only:
             try:
-                self._store.claim()
+                self._store.acquire_host_lock()
             except (Forbidden, StoreFull) as error:
                 if backs_up:
                     raise
@@ -162,8 +162,8 @@ class Local:
     def cloud(self) -> JobCloud:
         return self._cloud
 
-    def project(self) -> Project:
-        return Project(whereabouts(self._connection), OpenStackCinder(self._connection).volumes())
+    def project(self) -> ProjectVolumes:
+        return ProjectVolumes(describe_connection(self._connection), OpenStackCinder(self._connection).volumes())
 
     def missing_claims(self, names: Sequence[str]) -> list[str]:
         return list(names)
@@ -180,30 +180,30 @@ class Local:
     def history(self) -> list[Point]:
         return from_bank.history_in_bank(self._bank, vars(self._arguments).get("as_of"))
 
-    def catalogue(self) -> Catalog:
-        return Catalog(from_bank.in_bank(self._bank, MOST_MANIFESTS))
+    def catalogue(self) -> BackupCandidates:
+        return BackupCandidates(from_bank.list_in_bank(self._bank, MAX_SERVER_MANIFESTS))
 
     def suggest(self, *words: str) -> str:
-        return command(self._arguments, *words)
+        return suggest(self._arguments, *words)
 
-    def gaps(self) -> list[Warned]:
+    def gaps(self) -> list[RunWarning]:
         return []
 
-    def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
+    def plan(self, specs: Mapping[str, Raw]) -> list[PlannedRestore]:
         site, _ = self._open()
-        plans, remaining = list[Planned](), iter(specs.items())
-        while batch := dict(islice(remaining, PLANS_AT_ONCE)):
+        plans, remaining = list[PlannedRestore](), iter(specs.items())
+        while batch := dict(islice(remaining, MAX_PARALLEL_PLANS)):
             with TemporaryDirectory(dir=site.temporary_folder) as path, closing(RunFolder(Path(path))) as folder:
                 runs = folder.begin(
-                    [(spec, new(VOLUME_RESTORE, "plan", spec | {"dryRun": True})) for spec in batch.values()]
+                    [(spec, new_object(VOLUME_RESTORE, "plan", spec | {"dryRun": True})) for spec in batch.values()]
                 )
                 self._use_ceph(runs)
-                for _pause in work(site, runs, len(runs)):
+                for _pause in reconcile_runs(site, runs, len(runs)):
                     pass
-                plans += (Planned(label, run.raw) for label, run in zip(batch, runs, strict=True))
+                plans += (PlannedRestore(label, run.raw) for label, run in zip(batch, runs, strict=True))
         return plans
 
-    def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
+    def with_known_backups(self, plans: list[PlannedRestore]) -> list[PlannedRestore]:
         """Return the plans unchanged, because without a cluster only the bank records backups."""
         return plans
 
@@ -215,63 +215,66 @@ class Local:
     def prepare(self, kind: str) -> None:
         """Test the store, and clean up after earlier commands. The first backup creates the bank."""
         self._open(creates=kind == VOLUME_BACKUP)
-        site, folder = self._claim(backs_up=kind == VOLUME_BACKUP)
+        site, folder = self._lock_bank(backs_up=kind == VOLUME_BACKUP)
         if kind == VOLUME_RESTORE:
             with suppress(StoreFull):  # a full store can be read
-                _require_fit(site.bank)
+                _require_consistent_store(site.bank)
         else:
-            _require_fit(site.bank)
-        _clean_up_earlier(site, folder)
+            _require_consistent_store(site.bank)
+        _clean_up_earlier_runs(site, folder)
 
     def unfinished(self, spec: Raw) -> Raw | None:
-        if self._earlier is None:  # cached, because this is called for each of thousands of volumes
-            self._earlier = self._open()[1].all()
-        return next((run.raw for run in self._earlier if run.serves(spec)), None)
+        if self._earlier_runs is None:  # cached, because this is called for each of thousands of volumes
+            self._earlier_runs = self._open()[1].all()
+        return next((run.raw for run in self._earlier_runs if run.serves(spec)), None)
 
-    def start(self, orders: Sequence[Order], finish: Finish | None = None) -> int:
+    def start(self, orders: Sequence[RunOrder], finish: Finish | None = None) -> int:
         """Execute the runs. Call `finish` only if all complete, because repeating the command resumes the rest."""
         site, folder = self._open()
         if all(each.body["kind"] == VOLUME_BACKUP for each in orders):
-            stuck = {_volume_of(run.raw): run for run in crowding(folder.idle(), OpenStackCinder(site.connection))}
-            skipped = [stuck[volume] for each in orders if (volume := _volume_of(each.body)) in stuck]
-            wanted = [each for each in orders if _volume_of(each.body) not in stuck]
+            stuck = {
+                _source_of(run.raw): run
+                for run in find_blocking_backups(folder.idle(), OpenStackCinder(site.connection))
+            }
+            skipped = [stuck[volume] for each in orders if (volume := _source_of(each.body)) in stuck]
+            wanted = [each for each in orders if _source_of(each.body) not in stuck]
             begun = folder.begin_backups(wanted, datetime.now(UTC))._replace(stuck=skipped)
         else:  # all or none: a command that is repeated for a skipped volume would restore the others again
-            begun = Begun(folder.begin(orders))
+            begun = CommandRuns(folder.begin(orders))
         self._use_ceph([*begun.outdated, *begun.own])
-        code = _finish(site, folder, begun, self._arguments)
+        code = _run_and_report(site, folder, begun, self._arguments)
         return code or (finish([run.raw for run in begun.own]) if finish else OK)
 
     def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
         bodies = {**plan.existing, **plan.objects}
-        return self.start([Order(plan.requested[label], body) for label, body in bodies.items()], finish)
+        return self.start([RunOrder(plan.requested[label], body) for label, body in bodies.items()], finish)
 
     def wait(self, names: Sequence[str]) -> int:
-        runs = _named(self._open()[1], names)
-        site, folder = self._claim(backs_up=any(run.is_backup for run in runs))
-        return _finish(site, folder, Begun(runs), self._arguments)
+        runs = _take_named_runs(self._open()[1], names)
+        site, folder = self._lock_bank(backs_up=any(run.is_backup for run in runs))
+        return _run_and_report(site, folder, CommandRuns(runs), self._arguments)
 
     def cancel(self, names: Sequence[str]) -> int:
-        runs = _named(self._open()[1], names)
+        runs = _take_named_runs(self._open()[1], names)
         if vars(self._arguments).get("dry_run"):
             say(f"These would be canceled: {' '.join(title(run.raw) for run in runs)}")
             return OK
-        site, folder = self._claim(backs_up=any(run.is_backup for run in runs))
+        site, folder = self._lock_bank(backs_up=any(run.is_backup for run in runs))
         for run in runs:
             run.cancel()
-        _show_work(site, runs, math.inf)
+        _run_with_progress(site, runs, math.inf)
         folder.retire(runs)
         return OK if all(run.has_ended for run in runs) else TRY_AGAIN
 
 
-def _require_fit(bank: StoredBank) -> None:
+def _require_consistent_store(bank: StoredBank) -> None:
     """Test the store, as the operator does before it uses a BackupBank. Raises Unsupported."""
     health = validate(bank)
     if health.capabilities is not None and not health.capabilities.fit:
         raise Unsupported("; ".join(health.problems), reason="BankNotConsistent")
 
 
-def _named(folder: RunFolder, names: Sequence[str]) -> list[FileRecords]:
+def _take_named_runs(folder: RunFolder, names: Sequence[str]) -> list[FileRecords]:
     wanted = {name.rpartition("/")[2] for name in names}
     runs = folder.take(lambda run: run.name in wanted)
     if missing := wanted - {run.name for run in runs}:
@@ -282,11 +285,11 @@ def _named(folder: RunFolder, names: Sequence[str]) -> list[FileRecords]:
     return runs
 
 
-def _finish(site: Site, folder: RunFolder, begun: Begun, arguments: argparse.Namespace) -> int:
+def _run_and_report(site: Site, folder: RunFolder, begun: CommandRuns, arguments: argparse.Namespace) -> int:
     """Execute the runs, print their results, and return the exit code."""
     runs = list(dict.fromkeys([*begun.outdated, *begun.own]))
-    skipped = {title(run.raw): _already_running(run) for run in begun.busy}
-    skipped |= {title(run.raw): _left_out(run) for run in begun.stuck}
+    skipped = {title(run.raw): _already_running_problem(run) for run in begun.busy}
+    skipped |= {title(run.raw): _quota_problem(run) for run in begun.stuck}
     for problem in skipped.values():
         say(f"Warning: {problem.message}.")
     for run in runs:
@@ -294,19 +297,19 @@ def _finish(site: Site, folder: RunFolder, begun: Begun, arguments: argparse.Nam
             suffix = " A new backup of the current data follows." * (run in begun.outdated)
             say(f"Continuing {title(run.raw)}, which began at {started:%Y-%m-%d %H:%M:%S}Z.{suffix}")
     try:
-        is_interrupted = _show_work(site, runs, arguments.timeout or math.inf)
+        is_interrupted = _run_with_progress(site, runs, arguments.timeout or math.inf)
         # An outdated backup is not a result of this command. It is reported only if it blocks its successor.
         results = [run for run in runs if run not in begun.outdated or run.memory.outcome is None]
-        code = report([run.raw for run in results], arguments.output, skipped)
+        code = report_results([run.raw for run in results], arguments.output, skipped)
         # Until all runs have an outcome, a repeated command must find the volumes that are already restored.
         is_decided = all(run.memory.outcome for run in runs)
         folder.retire([run for run in runs if is_decided or run.is_over])
     finally:
         folder.close()
-        _say_what_is_left([run for run in folder.idle() if not (run.is_over and run.has_ended)], arguments)
+        _report_unfinished([run for run in folder.idle() if not (run.is_over and run.has_ended)], arguments)
     if is_interrupted:
         return INTERRUPTED
-    if any(map(_has_met_a_bug, runs)):
+    if any(map(_has_internal_error, runs)):
         return BUG
     outcomes = [outcome for run in results if (outcome := run.memory.outcome)]
     if {each.reason for each in outcomes if each.phase is not Phase.COMPLETED} == {BANK_FULL}:
@@ -314,41 +317,41 @@ def _finish(site: Site, folder: RunFolder, begun: Begun, arguments: argparse.Nam
     return (code or (TRY_AGAIN if skipped else OK)) if is_decided else TRY_AGAIN
 
 
-def _volume_of(backup: Raw) -> str:
+def _source_of(backup: Raw) -> str:
     source = backup["spec"]["source"]
     return str(source.get("volumeName") or source.get("volumeID") or f"of snapshot {source.get('snapshotID')}")
 
 
-def _already_running(run: FileRecords) -> Problem:
-    message = f"volume {_volume_of(run.raw)} is skipped, because another command on this machine works on {run.name}"
-    return explained("AlreadyRunning", message)
+def _already_running_problem(run: FileRecords) -> ObjectProblem:
+    message = f"volume {_source_of(run.raw)} is skipped, because another command on this machine works on {run.name}"
+    return explain_reason("AlreadyRunning", message)
 
 
-def _left_out(run: FileRecords) -> Problem:
+def _quota_problem(run: FileRecords) -> ObjectProblem:
     message = (
-        f"volume {_volume_of(run.raw)} is skipped, because {run.name} cannot delete its temporary resources, and the"
+        f"volume {_source_of(run.raw)} is skipped, because {run.name} cannot delete its temporary resources, and the"
         " other volumes need the remaining quota"
     )
-    return explained("VolumesLeftOut", message, "in a shell")
+    return explain_reason("VolumesLeftOut", message, "in a shell")
 
 
-def _has_met_a_bug(run: FileRecords) -> bool:
+def _has_internal_error(run: FileRecords) -> bool:
     error = run.memory.last_error if run.memory.failures else None
     return error is not None and error.reason == BrokenInvariant.default_reason
 
 
-def _clean_up_earlier(site: Site, folder: RunFolder) -> None:
+def _clean_up_earlier_runs(site: Site, folder: RunFolder) -> None:
     if runs := folder.take(lambda run: run.is_over):
         say("Cleaning up after an earlier command.")
-        if _show_work(site, runs, EARLIER_CLEAN_UP_SECONDS):
+        if _run_with_progress(site, runs, EARLIER_CLEAN_UP_SECONDS):
             raise KeyboardInterrupt
         folder.retire(runs)
         folder.close()
 
 
-def _show_work(site: Site, runs: Sequence[FileRecords], seconds: float) -> bool:
+def _run_with_progress(site: Site, runs: Sequence[FileRecords], seconds: float) -> bool:
     """Reconcile the runs for up to `seconds`. Return True if Ctrl-C canceled them; a second Ctrl-C propagates."""
-    progress, deadline = Progress(), time.monotonic() + seconds
+    progress, deadline = ProgressDisplay(), time.monotonic() + seconds
     is_interrupted = is_canceled = False
 
     def interrupt(*_: object) -> None:
@@ -358,13 +361,13 @@ def _show_work(site: Site, runs: Sequence[FileRecords], seconds: float) -> bool:
 
     previous_handler = signal.signal(signal.SIGINT, interrupt)
     try:
-        with closing(work(site, runs, AT_ONCE)) as pauses:
+        with closing(reconcile_runs(site, runs, MAX_PARALLEL_RUNS)) as pauses:
             for _ in pauses:
                 if is_interrupted and not is_canceled:
                     for run in runs:
                         run.cancel()
                     say("Canceling and cleaning up. Press Ctrl-C again to leave that to the next command.")
-                    progress, is_canceled = Progress(), True
+                    progress, is_canceled = ProgressDisplay(), True
                 progress.show([run.raw for run in runs])
                 if time.monotonic() > deadline:
                     break
@@ -373,14 +376,14 @@ def _show_work(site: Site, runs: Sequence[FileRecords], seconds: float) -> bool:
     return is_interrupted
 
 
-def _say_what_is_left(runs: Sequence[FileRecords], arguments: argparse.Namespace) -> None:
+def _report_unfinished(runs: Sequence[FileRecords], arguments: argparse.Namespace) -> None:
     if runs:
         values = dict(vars(arguments))
         if values["bank"] and os.path.isdir(values["bank"]):  # the commands may be run in another directory
             values["bank"] = Path(values["bank"]).absolute()
         flags = {"--bank": values["bank"], "--clouds-file": values["clouds"], "--os-cloud": values["cloud"]}
         options = [f"{flag}={value}" for flag, value in flags.items() if value]
-        options += [f"--bucket-time={shown(at)}"] if (at := vars(arguments).get("at")) else []
+        options += [f"--bucket-time={format_exact_time(at)}"] if (at := vars(arguments).get("at")) else []
         command_line = shlex.join([*(title(run.raw) for run in runs), *options])
         say("Some work is not finished, and may have temporary resources in the cloud.")
         say(f"To continue: cinderbank wait {command_line}")

@@ -6,25 +6,25 @@ import argparse
 import time
 from collections.abc import Sequence
 
-from cinderbank.cli.cluster import command
+from cinderbank.cli.cluster import suggest
 from cinderbank.cli.exit_codes import OK, TRY_AGAIN
 from cinderbank.cli.output.formats import say
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc.lookup import pod_problems
-from cinderbank.client.pvc.swaps import ClaimRestore
+from cinderbank.client.pvc.rollbacks import PvcRestore
 from cinderbank.errors import Forbidden, Unavailable, format_names
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 
-READY_SECONDS = 600
+READY_TIMEOUT_SECONDS = 600
 
 
 def wait_for_pods(cluster: Cluster, completed: Sequence[Raw], arguments: argparse.Namespace, began: float) -> int:
     """Wait for the Pods of rolled-back PVCs; return the exit code. --timeout counts from `began` (monotonic)."""
-    restores = [ClaimRestore(raw) for raw in completed if raw["kind"] == VOLUME_RESTORE]
+    restores = [PvcRestore(raw) for raw in completed if raw["kind"] == VOLUME_RESTORE]
     titles = {each.claim: each.title for each in restores if each.is_swap}
     if not titles:
         return OK
-    deadline = began + arguments.timeout if arguments.timeout else time.monotonic() + READY_SECONDS
+    deadline = began + arguments.timeout if arguments.timeout else time.monotonic() + READY_TIMEOUT_SECONDS
     shown = ""
     while True:
         try:
@@ -39,7 +39,7 @@ def wait_for_pods(cluster: Cluster, completed: Sequence[Raw], arguments: argpars
             return OK
         if time.monotonic() > deadline:
             say(f"The volumes were replaced, but the Pods are not ready: {missing}. `kubectl describe` shows why.")
-            say(f"{command(arguments, 'wait', *titles.values())} waits for them again.")
+            say(f"{suggest(arguments, 'wait', *titles.values())} waits for them again.")
             return TRY_AGAIN
         if missing != shown:
             say(f"Waiting for {missing}")

@@ -10,31 +10,31 @@ from dataclasses import fields
 from pathlib import Path
 from typing import TypeVar
 
-from cinderbank.bank.history.point_in_time import shown
+from cinderbank.bank.history.point_in_time import format_exact_time
 from cinderbank.cli import kube_context
-from cinderbank.cli.backends.in_cluster import InCluster
+from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.interface import Backend
-from cinderbank.cli.bank_config.location import FILE_VARIABLE, OF_CLUSTER, is_without_cluster
+from cinderbank.cli.bank_config.location import CLUSTER_OPTIONS, FILE_VARIABLE, is_path_or_url
 from cinderbank.cli.ceph_options import CEPH, first_ceph_option
 from cinderbank.cli.cluster import CREDENTIALS, SET, cluster_of
-from cinderbank.cli.command import CLUSTER, OUTPUT, Option, duration
+from cinderbank.cli.command import CLUSTER, OUTPUT, Option, duration_arg
 from cinderbank.cli.output.formats import say
-from cinderbank.cli.time_options import AT
+from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.client.run_specs import RunRequest
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.kube.objects import BACKUP_BANK
 
 R = TypeVar("R", bound=RunRequest)
 
-_CHOOSE_CLUSTER = ("bank", "credentials", "claim", "to_claim", *OF_CLUSTER)
+_CLUSTER_ARGS = ("bank", "credentials", "claim", "to_claim", *CLUSTER_OPTIONS)
 
 
-def _seconds(given: str) -> float:
-    return duration(given).total_seconds()
+def _parse_seconds(given: str) -> float:
+    return duration_arg(given).total_seconds()
 
 
 WAIT = Option("-w", "--wait", action="store_true", help="show progress until the work finishes or needs attention")
-TIMEOUT = Option("--timeout", type=_seconds, metavar="DURATION", help="stop waiting after this time, such as 30m")
+TIMEOUT = Option("--timeout", type=_parse_seconds, metavar="DURATION", help="stop waiting after this time, such as 30m")
 BANK = Option(
     "--bank",
     metavar="BANK",
@@ -62,10 +62,10 @@ LOCAL = (
         metavar="FILE",
         help="the bank configuration file, directory or URL, for work that was started without Kubernetes",
     ),
-    AT,
+    BUCKET_TIME,
     *CLOUD,
 )
-SHARED = (SET, WAIT, TIMEOUT, BANK, *CLOUD, *CEPH, CREDENTIALS, *CLUSTER, OUTPUT)
+RUN_OPTIONS = (SET, WAIT, TIMEOUT, BANK, *CLOUD, *CEPH, CREDENTIALS, *CLUSTER, OUTPUT)
 
 
 def request_of(kind: type[R], arguments: argparse.Namespace) -> R:
@@ -78,9 +78,9 @@ def is_local(arguments: argparse.Namespace) -> bool:
     file variable and a bare directory name count too, unless a BackupBank would do the work."""
     if _means_directory(arguments):
         arguments.bank = f"./{arguments.bank}"  # suggested commands need the explicit path
-    if arguments.clouds or arguments.cloud or is_without_cluster(arguments.bank or ""):
+    if arguments.clouds or arguments.cloud or is_path_or_url(arguments.bank or ""):
         return True
-    if not os.environ.get(FILE_VARIABLE) or any(vars(arguments).get(each) for each in _CHOOSE_CLUSTER):
+    if not os.environ.get(FILE_VARIABLE) or any(vars(arguments).get(each) for each in _CLUSTER_ARGS):
         return False
     if "has_backup_bank" not in arguments:
         arguments.has_backup_bank = _has_backup_bank(arguments)
@@ -90,13 +90,13 @@ def is_local(arguments: argparse.Namespace) -> bool:
 def _means_directory(arguments: argparse.Namespace) -> bool:
     """Return True if --bank is a bare directory name. A BackupBank of that name wins: the directory may be a copy."""
     name = arguments.bank
-    if not name or is_without_cluster(name) or not os.path.isdir(name):
+    if not name or is_path_or_url(name) or not os.path.isdir(name):
         return False
     if arguments.clouds or arguments.cloud:
         return True
     from cinderbank.stores.directories import is_bank_or_empty
 
-    if any(vars(arguments).get(each) for each in _CHOOSE_CLUSTER if each != "bank") or not is_bank_or_empty(name):
+    if any(vars(arguments).get(each) for each in _CLUSTER_ARGS if each != "bank") or not is_bank_or_empty(name):
         return False
     try:
         return all(raw["metadata"]["name"] != name for raw in cluster_of(arguments).all(BACKUP_BANK))
@@ -107,11 +107,11 @@ def _means_directory(arguments: argparse.Namespace) -> bool:
         raise
 
 
-def refuse_at_in_cluster(arguments: argparse.Namespace) -> None:
+def refuse_bucket_time_in_cluster(arguments: argparse.Namespace) -> None:
     if (at := vars(arguments).get("at")) and not is_local(arguments):
         raise InvalidSpec(
             "in a cluster, --bucket-time is a setting of the BackupBank. Create a second BackupBank for the bucket with"
-            f" `cinderbank init --bank before --bucket-time {shown(at)} ...`, and add --bank before to this command"
+            f" `cinderbank init --bank before --bucket-time {format_exact_time(at)} ...`, and add --bank before to this command"
             " (docs/stolen-keys.md). --as-of selects an older backup"
         )
 
@@ -141,15 +141,15 @@ def _has_backup_bank(arguments: argparse.Namespace) -> bool:
 
 
 @contextmanager
-def backend_of(arguments: argparse.Namespace) -> Iterator[Backend]:
+def open_backend(arguments: argparse.Namespace) -> Iterator[Backend]:
     """Yield the local or the cluster backend, as the arguments select. Raises InvalidSpec."""
-    refuse_at_in_cluster(arguments)
+    refuse_bucket_time_in_cluster(arguments)
     refuse_ceph_in_cluster(arguments)
     if is_local(arguments):
-        from cinderbank.cli.backends.local import Local  # its SDKs take a second to load
+        from cinderbank.cli.backends.local import LocalBackend  # its SDKs take a second to load
 
         kube_context.forget()
-        with closing(Local(arguments)) as local:
+        with closing(LocalBackend(arguments)) as local:
             yield local
     else:
-        yield InCluster(cluster_of(arguments), arguments)
+        yield OperatorBackend(cluster_of(arguments), arguments)

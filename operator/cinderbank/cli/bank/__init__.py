@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from cinderbank.cli import dispatch, registry
 
-VERBS = {name: each for name, each in registry.below("bank").items() if each.module}
+VERBS = {name: each for name, each in registry.commands_in("bank").items() if each.module}
 
 
 def run(argv: Sequence[str]) -> int:

@@ -8,20 +8,13 @@ from dataclasses import replace
 from itertools import islice
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.maintenance.gc import CollectRules, KeptVolume, collect
+from cinderbank.bank.maintenance.gc import GcRules, SkippedVolume, collect
 from cinderbank.bank.maintenance.repair import Defect
-from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
-from cinderbank.bank.verify.store_check import require_fit
+from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
+from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.facts import JobFailed
 from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS
-from cinderbank.ports.jobs import (
-    CheckEnded,
-    CheckProgress,
-    CheckRequest,
-    CollectionEnded,
-    CollectionRequest,
-    DamagedBackup,
-)
+from cinderbank.ports.jobs import CheckEnded, CheckProgress, CheckRequest, DamagedBackup, GcEnded, GcRequest
 
 # Limits of the result for the operator, which must fit into one event and into a status.
 MAX_EXAMPLES = 20
@@ -33,7 +26,7 @@ PROGRESS_SECONDS = 0.5
 
 def run_check(request: CheckRequest, bank: StoredBank, tell: Callable[[CheckProgress], None]) -> CheckEnded:
     """Check the bank, passing the progress to `tell` at most twice a second. Raises what `Checker.run` raises."""
-    plan = Plan(
+    plan = CheckPlan(
         Level(request.level),
         backup_id=request.backup_id,
         sample_percent=request.sample_percent,
@@ -44,8 +37,8 @@ def run_check(request: CheckRequest, bank: StoredBank, tell: Callable[[CheckProg
     defects: list[str] = []
     reported_at = -PROGRESS_SECONDS
 
-    def on_verdict(verdict: Verdict) -> None:
-        if verdict.outcome is not Outcome.OK and len(examples) < MAX_EXAMPLES:
+    def on_verdict(verdict: CheckVerdict) -> None:
+        if verdict.outcome is not CheckOutcome.OK and len(examples) < MAX_EXAMPLES:
             example = DamagedBackup(
                 verdict.backup_id,
                 verdict.site,
@@ -77,24 +70,24 @@ def run_check(request: CheckRequest, bank: StoredBank, tell: Callable[[CheckProg
     return CheckEnded(totals, tuple(problems[:MAX_PROBLEMS]))
 
 
-def run_collection(request: CollectionRequest, bank: StoredBank) -> CollectionEnded | JobFailed:
+def run_gc(request: GcRequest, bank: StoredBank) -> GcEnded | JobFailed:
     """Run garbage collection, and return its totals or why it was refused. Raises what `StoredBank.open` raises."""
     bank.require_writable()
-    require_fit(bank)
-    rules = CollectRules(dry_run=False, max_delete_percent=request.max_delete_percent)
+    require_consistent_store(bank)
+    rules = GcRules(dry_run=False, max_delete_percent=request.max_delete_percent)
     report = collect(bank.store, bank.site, bank.keys, rules)
     if report.refusal is not None:
         return replace(report.refusal, message=report.refusal.message[:MAX_MESSAGE_CHARACTERS])
-    return CollectionEnded(
+    return GcEnded(
         report.freed_objects,
         report.freed_bytes,
         sum(report.refused_deletes.values()),
         report.complete,
         len(report.kept),
-        kept_message(report.kept[0])[:MAX_MESSAGE_CHARACTERS] if report.kept else None,
+        format_kept_volume(report.kept[0])[:MAX_MESSAGE_CHARACTERS] if report.kept else None,
     )
 
 
-def kept_message(volume: KeptVolume) -> str:
+def format_kept_volume(volume: SkippedVolume) -> str:
     """Explain why garbage collection freed no space of a volume, and which command fixes that."""
     return f"no space of volume {volume.volume_id} at site {volume.site} was freed: {volume.message}"

@@ -11,36 +11,36 @@ from dataclasses import asdict
 from itertools import islice
 from typing import Any
 
-from cinderbank.api.run_status import shown_bytes
+from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.maintenance.repair import Defect
 from cinderbank.bank.metadata.damage_reports import DamageLog
-from cinderbank.bank.store.versions import SEE_THE_PAST
-from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
-from cinderbank.cli.bank.arguments import BACKUP_ID, FILTER, WORKERS, filter_of
-from cinderbank.cli.bank_config.file import find_seal, open_bank
+from cinderbank.bank.store.versions import HISTORY_ADVICE
+from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
+from cinderbank.cli.bank.arguments import BACKUP_ID, FILTER, WORKERS, build_filter
+from cinderbank.cli.bank_config.file import find_commit_record, open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
 from cinderbank.cli.output import formats
-from cinderbank.cli.output.formats import camel, clean
-from cinderbank.cli.time_options import AT
+from cinderbank.cli.output.formats import camel_case, clean
+from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.errors import InvalidSpec
 from cinderbank.ports.jobs import CheckProgress
 
-MAX_TOLD_RANGES = 100
-MAX_TOLD_FLAWS = 1000
-WAY_OUT = (
+MAX_REPORTED_RANGES = 100
+MAX_REPORTED_DEFECTS = 1000
+DAMAGE_ADVICE = (
     "damaged: `cinderbank bank repair --run` repairs commit records and manifests, and the next backup of the volume"
     " stores lost chunks again. `cinderbank bank export BACKUP_ID FILE --salvage` writes what is left;"
-    f" `cinderbank bank delete BACKUP_ID --yes` deletes the backup. {SEE_THE_PAST}"
+    f" `cinderbank bank delete BACKUP_ID --yes` deletes the backup. {HISTORY_ADVICE}"
 )
-IN_THE_PAST = (
+POINT_IN_TIME_ADVICE = (
     "This is a point-in-time view, so do not repair anything. Intact backups can be restored. For the others,"
     " `cinderbank bank history` may suggest another time."
 )
 
 
-def _level(text: str) -> tuple[Level, float]:
+def _parse_level(text: str) -> tuple[Level, float]:
     """Parse --level into the level and the percentage of chunks to sample."""
     name, _, percent = text.partition("=")
     try:
@@ -59,7 +59,10 @@ def _level(text: str) -> tuple[Level, float]:
     *FILTER,
     Option("backup", type=BACKUP_ID, metavar="BACKUP_ID", nargs="?", help="check only this backup"),
     Option(
-        "--level", type=_level, default=(Level.EXISTENCE, 100.0), help="how thoroughly to check (default: existence)"
+        "--level",
+        type=_parse_level,
+        default=(Level.EXISTENCE, 100.0),
+        help="how thoroughly to check (default: existence)",
     ),
     Option("--seed", type=int, help="for a sample: the same seed selects the same chunks (default: random)"),
     WORKERS,
@@ -70,7 +73,7 @@ def _level(text: str) -> tuple[Level, float]:
         help="read all of BACKUP_ID, and clear the differences that drills have reported if it is intact",
         successor="use `cinderbank bank check BACKUP_ID --level full`",
     ),
-    AT,
+    BUCKET_TIME,
     *BANK_AND_OUTPUT,
 )
 def check(arguments: argparse.Namespace) -> int:
@@ -108,30 +111,30 @@ def check(arguments: argparse.Namespace) -> int:
     rows: list[dict[str, Any]] = []
     defects: list[Defect] = []
 
-    def on_verdict(verdict: Verdict) -> None:
-        if verdict.outcome is not Outcome.OK or arguments.ok:
+    def on_verdict(verdict: CheckVerdict) -> None:
+        if verdict.outcome is not CheckOutcome.OK or arguments.ok:
             rows.append(_verdict_document(verdict))
 
     def on_defect(defect: Defect) -> None:
-        if len(defects) < MAX_TOLD_FLAWS:
+        if len(defects) < MAX_REPORTED_DEFECTS:
             defects.append(defect)
 
     def on_progress(tally: CheckProgress) -> None:
         done = f"{tally.backups} backups, {tally.damaged} damaged"
-        bar.tell(tally.percent, f"{done}, {shown_bytes(tally.bytes_read)} read")
+        bar.tell(tally.percent, f"{done}, {format_binary_size(tally.bytes_read)} read")
 
-    with formats.Bar() as bar, open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as bank:
-        plan = Plan(level, filter_of(arguments, bank), arguments.backup, percent, seed, arguments.workers)
+    with formats.ProgressBar() as bar, open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as bank:
+        plan = CheckPlan(level, build_filter(arguments, bank), arguments.backup, percent, seed, arguments.workers)
         checker = Checker(bank, plan, on_verdict, on_defect, on_progress)
-        with _differences(bank, arguments) as cleared:
+        with _count_cleared_differences(bank, arguments) as cleared:
             tally = checker.run()
     if arguments.output == "json":
-        documents = [flaw_document(defect) for defect in defects]
-        formats.print_json({"backups": rows, "flaws": documents, "summary": _summary(checker), **cleared})
+        documents = [defect_document(defect) for defect in defects]
+        formats.print_json({"backups": rows, "flaws": documents, "summary": _summary_document(checker), **cleared})
     else:
         if formats.print_table("backupID site volumeID outcome problem lostBytes", rows):
             print()
-        _print_tally(checker, defects)
+        _print_summary(checker, defects)
         if cleared:
             print(f"{cleared['forgotten']} differences cleared that drills had found in {arguments.backup}")
     if tally.damaged or tally.flaws:
@@ -140,14 +143,14 @@ def check(arguments: argparse.Namespace) -> int:
 
 
 @contextmanager
-def _differences(bank: StoredBank, arguments: argparse.Namespace) -> Iterator[dict[str, Any]]:
+def _count_cleared_differences(bank: StoredBank, arguments: argparse.Namespace) -> Iterator[dict[str, Any]]:
     """Yield a dict that, with --forget-difference, is filled on exit with how many drill reports the check cleared."""
     fields: dict[str, Any] = {}
     if not arguments.forget_difference:
         yield fields
         return
     bank.require_writable()
-    key = find_seal(bank, arguments.backup, arguments.site).key
+    key = find_commit_record(bank, arguments.backup, arguments.site).key
 
     def drill_reports() -> set[str]:
         return {name for name, damage in DamageLog.read(bank.store).drills.items() if key.session in damage.backups}
@@ -157,7 +160,7 @@ def _differences(bank: StoredBank, arguments: argparse.Namespace) -> Iterator[di
     fields.update(backupID=key.backup_id, site=key.site, by=bank.site, forgotten=len(before - drill_reports()))
 
 
-def _verdict_document(verdict: Verdict) -> dict[str, Any]:
+def _verdict_document(verdict: CheckVerdict) -> dict[str, Any]:
     return {
         "backupID": verdict.backup_id,
         "site": verdict.site,
@@ -167,14 +170,14 @@ def _verdict_document(verdict: Verdict) -> dict[str, Any]:
         "missingChunks": verdict.missing.count(),
         "badChunks": verdict.bad.count(),
         "lostBytes": verdict.lost_bytes(),
-        "lost": [{"first": first, "last": last} for first, last in islice(verdict.lost(), MAX_TOLD_RANGES)],
+        "lost": [{"first": first, "last": last} for first, last in islice(verdict.lost(), MAX_REPORTED_RANGES)],
     }
 
 
-def _summary(checker: Checker) -> dict[str, Any]:
+def _summary_document(checker: Checker) -> dict[str, Any]:
     plan, is_sample = checker.plan, checker.plan.level is Level.SAMPLE
     counts = {
-        camel(name): count for name, count in asdict(checker.tally).items() if name not in ("percent", "examples")
+        camel_case(name): count for name, count in asdict(checker.tally).items() if name not in ("percent", "examples")
     }
     return {
         "level": plan.level.value,
@@ -185,7 +188,7 @@ def _summary(checker: Checker) -> dict[str, Any]:
     }
 
 
-def flaw_document(flaw: Defect) -> dict[str, Any]:
+def defect_document(flaw: Defect) -> dict[str, Any]:
     backup = flaw.backup
     return {
         "kind": flaw.kind.value,
@@ -198,7 +201,7 @@ def flaw_document(flaw: Defect) -> dict[str, Any]:
     }
 
 
-def _print_tally(checker: Checker, defects: Sequence[Defect]) -> None:
+def _print_summary(checker: Checker, defects: Sequence[Defect]) -> None:
     tally, plan = checker.tally, checker.plan
     for defect in defects:
         print(clean(defect.problem))
@@ -212,11 +215,11 @@ def _print_tally(checker: Checker, defects: Sequence[Defect]) -> None:
     print(
         f"{tally.ok} ok, {tally.damaged} damaged, {tally.unchecked} could not be checked "
         f"(level {level}; {tally.chunks} chunks checked, {tally.chunks_read} read, "
-        f"{shown_bytes(tally.bytes_read)})"
+        f"{format_binary_size(tally.bytes_read)})"
     )
     if checker.bank.at is not None and (tally.damaged or tally.flaws):
-        print(IN_THE_PAST, file=sys.stderr)
+        print(POINT_IN_TIME_ADVICE, file=sys.stderr)
     elif tally.damaged:
-        print(WAY_OUT, file=sys.stderr)
+        print(DAMAGE_ADVICE, file=sys.stderr)
     for problem in checker.problems:
         print(problem, file=sys.stderr)

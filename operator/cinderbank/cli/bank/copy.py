@@ -8,25 +8,25 @@ import sys
 from collections.abc import Sequence
 from typing import Any
 
-from cinderbank.api.run_status import shown_bytes
+from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.manifest import Manifest
-from cinderbank.bank.verify.store_check import require_fit
+from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.cli.bank.arguments import BACKUPS, SITE
-from cinderbank.cli.bank_config.file import BankFile, open_backup, open_bank, open_store, opened_bank
-from cinderbank.cli.bank_config.location import place_of
-from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options
+from cinderbank.cli.bank_config.file import BankFile, open_backup, open_bank, open_bank_in, open_store
+from cinderbank.cli.bank_config.location import resolve_bank_place
+from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output import formats
-from cinderbank.cli.time_options import AT
+from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, TransferProgress
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import CopyTransfer
-from cinderbank.process import SystemClock, UlidMint
+from cinderbank.process import SystemClock, UlidGenerator
 from cinderbank.stores.filesystem import FilesystemStore
 from cinderbank.stores.opening import Store
-from cinderbank.transfer.copy import refuse_other_site, refuse_plain, refuse_wrong_pair, run_copy
+from cinderbank.transfer.copy import require_copyable, require_plain_allowed, require_same_site, run_copy
 from cinderbank.transfer.progress import ProgressMeter
 
 
@@ -34,7 +34,7 @@ from cinderbank.transfer.progress import ProgressMeter
     BACKUPS,
     SITE,
     Option("--from", dest="bank", metavar="BANK", help="the source bank; the same as --bank"),
-    Option("--to", dest="target", resolve=place_of, required=True, metavar="BANK", help="the target bank"),
+    Option("--to", dest="target", resolve=resolve_bank_place, required=True, metavar="BANK", help="the target bank"),
     Option(
         "--create",
         action="store_true",
@@ -50,8 +50,8 @@ from cinderbank.transfer.progress import ProgressMeter
         action="store_true",
         help="give each copy a new ID: needed when the backup was deleted or interrupted in the target bank",
     ),
-    AGREEMENT,
-    AT,
+    CONFIRMATION,
+    BUCKET_TIME,
     *BANK_AND_OUTPUT,
 )
 def copy(arguments: argparse.Namespace) -> int:
@@ -68,7 +68,7 @@ def copy(arguments: argparse.Namespace) -> int:
       cinderbank bank copy 01JD8X4V7Q2M5N9R3T6W0YZABC --from bank.yaml --to offsite.yaml
     """
     if arguments.dry_run:
-        return _show(arguments)
+        return _print_plan(arguments)
     with (
         open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as source,
         open_store(arguments.target) as (file, store),
@@ -76,42 +76,44 @@ def copy(arguments: argparse.Namespace) -> int:
         # Everything is checked first, so that nothing is created or copied when one backup is refused.
         originals = [open_backup(source, each, arguments.site).manifest for each in arguments.backup]
         sites = dict.fromkeys(each.description.site for each in originals)
-        targets = {site: _target(file, store, site, originals, arguments) for site in sites}
+        targets = {site: _open_target(file, store, site, originals, arguments) for site in sites}
         for site, target in targets.items():
-            refuse_wrong_pair(site, source, target)
+            require_copyable(site, source, target)
         for target in targets.values():
-            require_fit(target)
-        copied = [_copy(each.description, source, targets[each.description.site], arguments) for each in originals]
+            require_consistent_store(target)
+        copied = [
+            _copy_backup(each.description, source, targets[each.description.site], arguments) for each in originals
+        ]
     columns = "backupID site volumeID sizeBytes storedBytes sharedBytes copyID"
     formats.print_result(arguments.output, {"backups": copied}, columns, copied)
     return OK
 
 
-def _as_site(file: BankFile, site: str) -> BankFile:
+def _with_default_site(file: BankFile, site: str) -> BankFile:
     """Set `site` for a directory bank that has none configured. File permissions do not distinguish sites."""
     has_no_site = file.directory is not None and "site" not in file.model_fields_set
     return file.model_copy(update={"site": site}) if has_no_site else file
 
 
-def _target(
+def _open_target(
     file: BankFile, store: Store, site: str, originals: Sequence[Manifest], arguments: argparse.Namespace
 ) -> StoredBank:
     """Open the target bank for the backups of `site`. A new bank is created only if it would accept all `originals`."""
     try:
-        return opened_bank(_as_site(file, site), store, writes=True, creates=False)
+        return open_bank_in(_with_default_site(file, site), store, writes=True, creates=False)
     except InvalidSpec as error:
         creates = arguments.create or (isinstance(store, FilesystemStore) and os.path.isdir(store.path))
         if error.reason != "BankNotFound" or not creates:
             raise
     for original in originals:
-        planned = _as_site(file, original.description.site).bank(store, writes=True)
-        refuse_other_site(original.description.site, planned)
+        planned = _with_default_site(file, original.description.site).bank(store, writes=True)
+        require_same_site(original.description.site, planned)
         if not planned.keks:
-            refuse_plain(original, planned, allow_plain=arguments.allow_plain)
-    return opened_bank(_as_site(file, site), store, writes=True, creates=True)
+            require_plain_allowed(original, planned, allow_plain=arguments.allow_plain)
+    return open_bank_in(_with_default_site(file, site), store, writes=True, creates=True)
 
 
-def _show(arguments: argparse.Namespace) -> int:
+def _print_plan(arguments: argparse.Namespace) -> int:
     with open_bank(arguments.bank, at=vars(arguments).get("at")) as source:
         found = [open_backup(source, each, arguments.site).manifest.description for each in arguments.backup]
     rows = [
@@ -124,17 +126,17 @@ def _show(arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _copy(
+def _copy_backup(
     backup: BackupDescription, source: StoredBank, target: StoredBank, arguments: argparse.Namespace
 ) -> dict[str, Any]:
     def show_progress(progress: TransferProgress) -> None:
         percent = 100 * progress.bytes_processed / progress.bytes_total
-        rate = shown_bytes(int(progress.rate_bytes_per_second))
+        rate = format_binary_size(int(progress.rate_bytes_per_second))
         bar.tell(percent, f"{backup.backup_id}  {rate}/s" if progress.rate_bytes_per_second else backup.backup_id)
 
-    copy_id = UlidMint(SystemClock()).mint_backup_id() if arguments.new_id else backup.backup_id
+    copy_id = UlidGenerator(SystemClock()).mint_backup_id() if arguments.new_id else backup.backup_id
     transfer = CopyTransfer(backup.site, backup.backup_id, BackupId(copy_id), backup.size_bytes, arguments.allow_plain)
-    with formats.Bar() as bar:
+    with formats.ProgressBar() as bar:
         manifest = run_copy(transfer, source, target, ProgressMeter(backup.size_bytes, show_progress))
     return {
         "backupID": backup.backup_id,

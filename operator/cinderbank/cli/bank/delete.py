@@ -8,18 +8,18 @@ from typing import Any
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.salvage.lookup import FoundSession, begin_deletion, find_traces_anywhere
-from cinderbank.bank.verify.store_check import require_fit
+from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.cli.bank.arguments import BACKUPS, SITE
-from cinderbank.cli.bank.gc import held_space
-from cinderbank.cli.bank_config.file import find_seal, objects_of, open_bank
-from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, options
+from cinderbank.cli.bank.gc import held_space_hint
+from cinderbank.cli.bank_config.file import find_commit_record, open_bank, volume_backups_by_id
+from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, options
 from cinderbank.cli.exit_codes import OK, USAGE
 from cinderbank.cli.output import formats
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId
 
 
-@options(BACKUPS, SITE, AGREEMENT, *BANK_AND_OUTPUT)
+@options(BACKUPS, SITE, CONFIRMATION, *BANK_AND_OUTPUT)
 def delete(arguments: argparse.Namespace) -> int:
     """Permanently delete backups, or the remains of damaged backups.
 
@@ -31,15 +31,15 @@ def delete(arguments: argparse.Namespace) -> int:
     """
     with open_bank(arguments.bank, writes=True) as bank:
         # All IDs are checked first, so that nothing is deleted when one is wrong.
-        found = [_find(bank, backup_id, arguments.site) for backup_id in arguments.backup]
-        _refuse_those_with_objects(arguments)
+        found = [_find_backup_or_remains(bank, backup_id, arguments.site) for backup_id in arguments.backup]
+        _refuse_managed_backups(arguments)
         if arguments.yes:
-            require_fit(bank)
+            require_consistent_store(bank)
             for row, _ in found:
                 bank.require_own(row["site"])
             for row, traces in found:
                 delete_until_done(bank, row["site"], row["backupID"], traces)
-        hint = held_space(bank.store) if arguments.yes else ""
+        hint = held_space_hint(bank.store) if arguments.yes else ""
     rows = [row for row, _ in found]
     if arguments.output == "json":
         formats.print_json({"deleted": arguments.yes, "backups": rows})
@@ -58,18 +58,20 @@ def delete(arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _refuse_those_with_objects(arguments: argparse.Namespace) -> None:
+def _refuse_managed_backups(arguments: argparse.Namespace) -> None:
     """Refuse backups that have a VolumeBackup: it may have a hold, and would keep reporting the backup as good."""
-    objects = objects_of(arguments.bank)
+    objects = volume_backups_by_id(arguments.bank)
     if managed := [objects[each] for each in arguments.backup if each in objects]:
         raise InvalidSpec(f"{managed[0]} represents this backup; `cinderbank delete {managed[0]}` deletes both")
 
 
-def _find(bank: StoredBank, backup_id: BackupId, site: str | None) -> tuple[dict[str, Any], FoundSession | None]:
+def _find_backup_or_remains(
+    bank: StoredBank, backup_id: BackupId, site: str | None
+) -> tuple[dict[str, Any], FoundSession | None]:
     """Return the output row of a backup, and its remains if it has no readable commit record."""
     row: dict[str, Any] = {"backupID": backup_id}
     try:
-        committed = find_seal(bank, backup_id, site)
+        committed = find_commit_record(bank, backup_id, site)
     except (SourceGone, DataCorrupt) as error:
         if error.reason == "BackupAmbiguous":
             raise

@@ -9,30 +9,30 @@ from dataclasses import asdict
 from datetime import timedelta
 from typing import Any
 
-from cinderbank.api.run_status import shown_bytes
+from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
-from cinderbank.bank.metadata.inventory import holders
+from cinderbank.bank.maintenance.gc import GcReport, GcRules, collect
+from cinderbank.bank.metadata.inventory import find_gc_blockers
 from cinderbank.bank.store.interface import ObjectStore
-from cinderbank.bank.verify.store_check import require_fit
+from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.cli.bank.arguments import RUN_OR_NOT
-from cinderbank.cli.bank.as_job import kept_message
+from cinderbank.cli.bank.as_job import format_kept_volume
 from cinderbank.cli.bank_config.file import open_bank
-from cinderbank.cli.command import BANK_AND_OUTPUT, Option, number, options
+from cinderbank.cli.command import BANK_AND_OUTPUT, Option, int_arg, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, REFUSED
 from cinderbank.cli.output import formats
-from cinderbank.cli.output.formats import camel
+from cinderbank.cli.output.formats import camel_case
 from cinderbank.errors import CinderbankError
 
-MAX_TOLD_SESSIONS = 1000
+MAX_REPORTED_SESSIONS = 1000
 HOUR = timedelta(hours=1)
-REFUSED_DELETES = (
+REFUSED_DELETES_ADVICE = (
     "some space was not freed, because the store refused deletes; correct the owner and the permissions of the"
     " directory, or use S3 credentials that may delete the objects of every site, and run it again"
 )
 
-_DEFAULTS = CollectRules()
-_ALSO_TOLD = {
+_DEFAULTS = GcRules()
+_COUNTER_LABELS = {
     "mended_copies": "lost copies of metadata objects restored",
     "broken_sessions": "dead sessions ended",
     "broken_readers": "dead readers ended",
@@ -47,7 +47,7 @@ _ALSO_TOLD = {
     RUN_OR_NOT,
     Option(
         "--max-delete-percent",
-        type=number(0, 100),
+        type=int_arg(0, 100),
         default=_DEFAULTS.max_delete_percent,
         metavar="N",
         help=f"refuse to delete a larger share of all chunks (default: {_DEFAULTS.max_delete_percent})",
@@ -57,7 +57,7 @@ _ALSO_TOLD = {
     ),
     Option(
         "--dead-after-hours",
-        type=number(1, 1_000_000),
+        type=int_arg(1, 1_000_000),
         metavar="N",
         help="end backups and readers that have not written to the bank for N hours; they fail if they still run",
         successor=f"omit it: the limit is {_DEFAULTS.dead_after // HOUR} hours",
@@ -76,37 +76,37 @@ def gc(arguments: argparse.Namespace) -> int:
       cinderbank bank gc --bank bank.yaml
       cinderbank bank gc --bank bank.yaml --run
     """
-    rules = CollectRules(
+    rules = GcRules(
         dry_run=not arguments.run,
         max_delete_percent=100 if arguments.force else arguments.max_delete_percent,
         dead_after=arguments.dead_after_hours * HOUR if arguments.dead_after_hours else _DEFAULTS.dead_after,
     )
-    with formats.Bar() as bar, open_bank(arguments.bank, writes=arguments.run) as bank:
+    with formats.ProgressBar() as bar, open_bank(arguments.bank, writes=arguments.run) as bank:
         if arguments.run:
             bank.require_writable()
-            require_fit(bank)
+            require_consistent_store(bank)
         report = collect(bank.store, bank.site, bank.keys, rules, lambda text: bar.tell(0, text))
-        hint = held_space(bank.store)
+        hint = held_space_hint(bank.store)
     if arguments.output == "json":
         # foreignKeys stays for compatibility. It is null because garbage collection does not list foreign objects.
-        formats.print_json({**_renamed(asdict(report)), "foreignKeys": None})
+        formats.print_json({**_with_camel_keys(asdict(report)), "foreignKeys": None})
     else:
         _print_report(report)
     if hint:
         print(hint, file=sys.stderr)
     if report.refused_deletes:
-        print(REFUSED_DELETES, file=sys.stderr)
+        print(REFUSED_DELETES_ADVICE, file=sys.stderr)
     if report.refusal is None:
         return DAMAGED if report.kept or report.refused_deletes else OK
     print(f"cinderbank bank gc: {report.refusal.reason}: {report.refusal.message}", file=sys.stderr)
     return REFUSED
 
 
-def held_space(store: ObjectStore) -> str:
+def held_space_hint(store: ObjectStore) -> str:
     """Return a sentence about the pins and unfinished backups that keep space in use, or "" if none is known."""
     unfinished, pins = list[SessionRef](), 0
     with suppress(CinderbankError):  # a hint must not fail work that is done
-        unfinished, pins = holders(store)
+        unfinished, pins = find_gc_blockers(store)
     counts = {"pin": pins, "unfinished backup": len(unfinished)}
     if not (held := " and ".join(f"{count} {noun}{'s' * (count > 1)}" for noun, count in counts.items() if count)):
         return ""
@@ -120,31 +120,31 @@ def held_space(store: ObjectStore) -> str:
     return hint
 
 
-def _renamed(value: Any) -> Any:
+def _with_camel_keys(value: Any) -> Any:
     if isinstance(value, list):
-        return [_renamed(item) for item in value]
+        return [_with_camel_keys(item) for item in value]
     if isinstance(value, dict):
-        return {camel(name) if name.islower() else name: _renamed(v) for name, v in value.items()}
+        return {camel_case(name) if name.islower() else name: _with_camel_keys(v) for name, v in value.items()}
     return value
 
 
-def _print_report(report: CollectReport) -> None:
-    sessions = _renamed([asdict(each) for each in report.sessions[:MAX_TOLD_SESSIONS]])
+def _print_report(report: GcReport) -> None:
+    sessions = _with_camel_keys([asdict(each) for each in report.sessions[:MAX_REPORTED_SESSIONS]])
     if formats.print_table("backupID site why objects bytes", sessions):
         print()
     print(
-        f"{report.freed_objects} objects, {shown_bytes(report.freed_bytes)}"
+        f"{report.freed_objects} objects, {format_binary_size(report.freed_bytes)}"
         f" {'would be deleted' if report.dry_run or report.refusal else 'deleted'} "
         f"({report.delete_percent:.1f} % of {report.chunks_seen} chunks); "
         f"{report.live_backups} backups are kept"
     )
-    for name, label in _ALSO_TOLD.items():
+    for name, label in _COUNTER_LABELS.items():
         if count := getattr(report, name):
             print(f"{count} {label}")
     for code, count in report.refused_deletes.items():
         print(f"{count} deletes refused by the store ({code}), e.g. {report.refused_example}")
-    for volume in report.kept[:MAX_TOLD_SESSIONS]:
-        print(kept_message(volume), file=sys.stderr)
+    for volume in report.kept[:MAX_REPORTED_SESSIONS]:
+        print(format_kept_volume(volume), file=sys.stderr)
     if report.dry_run:
         print("nothing was deleted; add --run to do it", file=sys.stderr)
     elif not report.complete:

@@ -5,9 +5,15 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from cinderbank.bank.history.losses import Fate, History, Life, best_time, first_damage
-from cinderbank.bank.history.point_in_time import Originals, shown
-from cinderbank.bank.store.versions import require_versions, versioned
+from cinderbank.bank.history.losses import (
+    BackupHistory,
+    BackupIntegrity,
+    BankHistory,
+    best_recovery_time,
+    first_damaged_backup,
+)
+from cinderbank.bank.history.point_in_time import FirstVersionView, format_exact_time
+from cinderbank.bank.store.versions import as_versioned, require_versions
 from cinderbank.cli.bank.arguments import FILTER
 from cinderbank.cli.bank_config.file import open_store
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
@@ -38,16 +44,16 @@ def history(arguments: argparse.Namespace) -> int:
     Examples:
       cinderbank bank history --bank bank.yaml
     """
-    with formats.Bar() as bar, open_store(arguments.bank) as (file, store):
-        scan = History(Originals(versioned(store)), file.keks())
+    with formats.ProgressBar() as bar, open_store(arguments.bank) as (file, store):
+        scan = BankHistory(FirstVersionView(as_versioned(store)), file.keks())
         if not scan.bank_ids:
             raise InvalidSpec(
                 f"{store.where()} has no version of a bank: correct endpoint, bucket and prefix. If they are right, the"
                 " bucket has kept no versions, and only a copy in another bank can help",
                 reason="BankNotFound",
             )
-        require_versions(versioned(store))
-        all_backups, histories = scan.backups(), list[Life]()
+        require_versions(as_versioned(store))
+        all_backups, histories = scan.backups(), list[BackupHistory]()
         keys = [key for key in all_backups if arguments.site in (None, key.site)]
         if all_backups and not keys:
             sites = ", ".join(sorted({key.site for key in all_backups}))
@@ -57,36 +63,42 @@ def history(arguments: argparse.Namespace) -> int:
         for each in scan.lives(keys):
             histories.append(each)
             bar.tell(100 * len(histories) / len(keys), f"{len(histories)} backups")
-        omitted = scan.left_out(histories, at := best_time(histories))
-    affected = sorted((each for each in histories if each.fate is not Fate.WHOLE), key=lambda each: each.key.backup_id)
-    damage = first_damage(histories)
+        omitted = scan.left_out(histories, at := best_recovery_time(histories))
+    affected = sorted(
+        (each for each in histories if each.fate is not BackupIntegrity.WHOLE), key=lambda each: each.key.backup_id
+    )
+    damage = first_damaged_backup(histories)
     began = damage.hit_at if damage else None
-    earlier = best_time(histories, began) if began else None
+    earlier = best_recovery_time(histories, began) if began else None
     summary = {
-        "damageBegan": began and shown(began),
+        "damageBegan": began and format_exact_time(began),
         "firstObject": damage and damage.object_key,
         "wholeNow": len(histories) - len(affected),
-        "at": at and shown(at),
+        "at": at and format_exact_time(at),
         "wholeThen": at and sum(each.is_whole_at(at) for each in histories),
-        "beforeDamage": earlier and shown(earlier),
+        "beforeDamage": earlier and format_exact_time(earlier),
         "wholeAtOtherTimes": sum(bool(each.whole_at and not (at and each.is_whole_at(at))) for each in affected),
-        "newestAtOtherTimes": [_row(each) for each in omitted],
+        "newestAtOtherTimes": [_history_row(each) for each in omitted],
         "newerUnreadable": sum(bool(each.problem and at and each.sealed_at > at) for each in affected),
     }
     if problems := [each.problem for each in affected if each.problem]:
         formats.say(f"{len(problems)} backups could not be read: {problems[0]}")
     if arguments.output == "json":
-        formats.print_json({"backups": [_row(each) for each in affected], **summary})
+        formats.print_json({"backups": [_history_row(each) for each in affected], **summary})
     else:
-        if formats.print_table("backupID site volumeID sealed lockedUntil state since at", map(_row, affected)):
+        if formats.print_table("backupID site volumeID sealed lockedUntil state since at", map(_history_row, affected)):
             print()
         _print_summary(summary)
     return (
-        DAMAGED if any(each.fate in (Fate.DAMAGED, Fate.LOST) for each in affected) else UNCHECKED if problems else OK
+        DAMAGED
+        if any(each.fate in (BackupIntegrity.DAMAGED, BackupIntegrity.LOST) for each in affected)
+        else UNCHECKED
+        if problems
+        else OK
     )
 
 
-def _row(backup: Life) -> dict[str, Any]:
+def _history_row(backup: BackupHistory) -> dict[str, Any]:
     return {
         "backupID": backup.key.backup_id,
         "site": backup.key.site,
@@ -97,7 +109,7 @@ def _row(backup: Life) -> dict[str, Any]:
         "since": backup.hit_at,
         "object": backup.object_key or None,
         "problem": backup.problem or None,
-        "at": backup.whole_at and shown(backup.whole_at),
+        "at": backup.whole_at and format_exact_time(backup.whole_at),
     }
 
 

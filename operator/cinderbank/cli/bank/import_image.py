@@ -13,45 +13,45 @@ from typing import Any
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.manifest import Manifest
-from cinderbank.bank.verify.store_check import require_fit
-from cinderbank.cli.backup_lookup import CLAIM, OBJECTS
+from cinderbank.bank.verify.store_check import require_consistent_store
+from cinderbank.cli.backup_lookup import OBJECT_PREFIXES, PVC_PREFIXES
 from cinderbank.cli.bank.import_owner import OWNER, OWNER_VARIABLE, default_owner
 from cinderbank.cli.bank_config.file import open_bank
-from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options, pairs
+from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options, pair_option
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output import formats
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import TransferProgress
-from cinderbank.ports.bank import Unreadable
-from cinderbank.process import SystemClock, UlidMint, keep_freed_memory
+from cinderbank.ports.bank import UnreadableBackup
+from cinderbank.process import SystemClock, UlidGenerator, keep_freed_memory
 from cinderbank.runs.image_format import REFUSED_AS_RAW
-from cinderbank.runs.volume_properties import is_put_back
-from cinderbank.transfer.disk_import.backup import Import, run_import
+from cinderbank.runs.volume_properties import is_restored_property
+from cinderbank.transfer.disk_import.backup import ImportSpec, run_import
 from cinderbank.transfer.disk_import.boot_settings import boot_warnings, inherit_boot_settings, last_import
 from cinderbank.transfer.disk_import.image_formats import FORMATS
 from cinderbank.transfer.disk_import.inspection import MAX_DISK_BYTES
 from cinderbank.transfer.disk_import.local_disk import LocalDisk, open_disk
 from cinderbank.transfer.progress import ProgressMeter
 
-MOST_CHARACTERS = 255
+MAX_TEXT_LENGTH = 255
 """Cinder's limit for a name, a description or a metadata value, in characters."""
-MOST_PAIRS = 32
+MAX_PAIRS = 32
 
 
-def _text(given: str) -> str:
-    if len(given) > MOST_CHARACTERS or not given.isprintable():
+def _parse_text(given: str) -> str:
+    if len(given) > MAX_TEXT_LENGTH or not given.isprintable():
         raise argparse.ArgumentTypeError(
-            f"{given[:300]!r} is not printable text of at most {MOST_CHARACTERS} characters"
+            f"{given[:300]!r} is not printable text of at most {MAX_TEXT_LENGTH} characters"
         )
     return given
 
 
-def _name(given: str) -> str:
-    if not _text(given) or given != given.strip():
+def _parse_name(given: str) -> str:
+    if not _parse_text(given) or given != given.strip():
         raise argparse.ArgumentTypeError(f"{given!r} is empty, or begins or ends with a space")
     if layout.is_uuid(given.lower()) or layout.is_backup_id(given):
         raise argparse.ArgumentTypeError(f"other commands would mistake {given!r} for an ID; add a word to it")
-    if given.startswith(CLAIM + OBJECTS):
+    if given.startswith(PVC_PREFIXES + OBJECT_PREFIXES):
         kind = given.partition("/")[0]
         raise argparse.ArgumentTypeError(
             f"{given!r} begins with {kind}/, so other commands would take it for a Kubernetes object; write {kind}- instead"
@@ -59,7 +59,7 @@ def _name(given: str) -> str:
     return given
 
 
-def _size_bytes(given: str) -> int:
+def _parse_size_bytes(given: str) -> int:
     found = re.fullmatch("([0-9]{1,19})(?:([KMGT])(?:I|IB)?)?", given.upper())
     size_bytes = int(found[1]) << 10 * " KMGT".index(found[2] or " ") if found else 0
     if not 0 < size_bytes <= MAX_DISK_BYTES:
@@ -71,25 +71,27 @@ def _size_bytes(given: str) -> int:
 
 @options(
     Option("file", metavar="FILE", help="a disk image or a block device, or - for stdin"),
-    Option("--name", type=_name, required=True, help="the name of the volume, by which it is restored"),
+    Option("--name", type=_parse_name, required=True, help="the name of the volume, by which it is restored"),
     Option("--format", choices=FORMATS, help="format of FILE; required if it looks like anything but a raw disk"),
-    Option("--size", type=_size_bytes, help="the exact length of stdin or a pipe, in bytes or such as 20GiB"),
+    Option("--size", type=_parse_size_bytes, help="the exact length of stdin or a pipe, in bytes or such as 20GiB"),
     Option("--bootable", action="store_true", help="restore it as a bootable volume"),
-    pairs("--image-property", "NAME=VALUE", "give the restored volume this property, such as hw_firmware_type=uefi"),
+    pair_option(
+        "--image-property", "NAME=VALUE", "give the restored volume this property, such as hw_firmware_type=uefi"
+    ),
     Option(
         "--reset-boot-settings",
         action="store_true",
         help="do not keep --bootable and the image properties of the last import",
     ),
-    pairs("--tag", "NAME=VALUE", "store this tag with the backup"),
-    Option("--description", type=_text, default="", metavar="TEXT", help="store this text with the backup"),
+    pair_option("--tag", "NAME=VALUE", "store this tag with the backup"),
+    Option("--description", type=_parse_text, default="", metavar="TEXT", help="store this text with the backup"),
     Option(
         "--owner",
         type=OWNER,
         help=f"continue the imports of this owner, as shown by `bank show` (default: {OWNER_VARIABLE}, or this host)",
     ),
     Option("--full", action="store_true", help="create a full backup instead of an incremental one"),
-    AGREEMENT,
+    CONFIRMATION,
     *BANK_AND_OUTPUT,
 )
 def import_image(arguments: argparse.Namespace) -> int:
@@ -105,10 +107,10 @@ def import_image(arguments: argparse.Namespace) -> int:
       cinderbank bank import web.vmdk --format vmdk --name web --bootable --image-property hw_firmware_type=uefi
       ssh old-host cat /dev/sdb | cinderbank bank import - --size 500GiB --name data
     """
-    spec = _asked(arguments)
+    spec = _build_spec(arguments)
     keep_freed_memory()
     # The disk is opened first, so that invalid input does not create a bank.
-    with _interrupted_by_sigterm(), open_disk(arguments.file, arguments.format, arguments.size) as disk:
+    with _interrupt_on_sigterm(), open_disk(arguments.file, arguments.format, arguments.size) as disk:
         if disk.is_in_use:
             formats.say(
                 f"Warning: {arguments.file} is mounted or in use. If anything writes to it during the import, the backup"
@@ -124,7 +126,7 @@ def import_image(arguments: argparse.Namespace) -> int:
             )
             formats.say("nothing was imported, and the bank was not opened, so the plan omits earlier boot settings")
             return OK
-        stored = _store(spec, disk, arguments)
+        stored = _import_disk(spec, disk, arguments)
     backup = stored.description
     row = {"backupID": backup.backup_id, "bankID": stored.bank_id, "site": backup.site, **row, "baseID": backup.base_id}
     row |= {"storedBytes": backup.stored_bytes, "sharedBytes": backup.reused_bytes, "zeroBytes": stored.zero_bytes}
@@ -139,54 +141,59 @@ def import_image(arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _asked(arguments: argparse.Namespace) -> Import:
-    tags, properties = _checked("--tag", arguments.tag), _checked("--image-property", arguments.image_property)
+def _build_spec(arguments: argparse.Namespace) -> ImportSpec:
+    tags, properties = (
+        _validate_pairs("--tag", arguments.tag),
+        _validate_pairs("--image-property", arguments.image_property),
+    )
     if reserved := [name for name in tags if name.startswith("cinderbank.io/")]:
         raise InvalidSpec(f"--tag {reserved[0]}: the prefix cinderbank.io/ is reserved; choose another name")
-    if bad := [name for name in properties if not is_put_back(name)]:
+    if bad := [name for name in properties if not is_restored_property(name)]:
         raise InvalidSpec(
             f"--image-property {bad[0]!r} cannot be set on a restored volume: it refers to a key or a signature, or has"
             " other characters than letters, digits, spaces and _:./-"
         )
     owner, is_incremental = arguments.owner or default_owner(), not arguments.full
-    return Import(owner, arguments.name, arguments.description, arguments.bootable, properties, tags, is_incremental)
+    return ImportSpec(
+        owner, arguments.name, arguments.description, arguments.bootable, properties, tags, is_incremental
+    )
 
 
-def _checked(option: str, given: list[tuple[str, str]]) -> dict[str, str]:
-    if len(given) > MOST_PAIRS:
-        raise InvalidSpec(f"{option} is given {len(given)} times; at most {MOST_PAIRS} are stored")
+def _validate_pairs(option: str, given: list[tuple[str, str]]) -> dict[str, str]:
+    if len(given) > MAX_PAIRS:
+        raise InvalidSpec(f"{option} is given {len(given)} times; at most {MAX_PAIRS} are stored")
     try:
-        return {_text(name): _text(value) for name, value in given}
+        return {_parse_text(name): _parse_text(value) for name, value in given}
     except argparse.ArgumentTypeError as error:
         raise InvalidSpec(f"{option}: {error}") from None
 
 
-def _store(spec: Import, disk: LocalDisk, arguments: argparse.Namespace) -> Manifest:
+def _import_disk(spec: ImportSpec, disk: LocalDisk, arguments: argparse.Namespace) -> Manifest:
     def show_progress(progress: TransferProgress) -> None:
-        bar.tell_bytes(progress.bytes_processed, progress.bytes_total)
+        bar.show_bytes(progress.bytes_processed, progress.bytes_total)
 
-    with open_bank(arguments.bank, writes=True, creates=True) as bank, formats.Bar() as bar:
+    with open_bank(arguments.bank, writes=True, creates=True) as bank, formats.ProgressBar() as bar:
         bank.require_writable()
         if not arguments.reset_boot_settings:
             spec = _with_last_boot_settings(spec, bank)
         _warn(*boot_warnings(spec, disk))
-        require_fit(bank)
-        backup_id = UlidMint(SystemClock()).mint_backup_id()
+        require_consistent_store(bank)
+        backup_id = UlidGenerator(SystemClock()).mint_backup_id()
         return run_import(spec, disk, bank, backup_id, ProgressMeter(disk.size_bytes, show_progress))
 
 
-def _with_last_boot_settings(spec: Import, bank: StoredBank) -> Import:
+def _with_last_boot_settings(spec: ImportSpec, bank: StoredBank) -> ImportSpec:
     last = last_import(bank, spec.volume_id)
     if last is None:
         return spec
-    if isinstance(last, Unreadable):
+    if isinstance(last, UnreadableBackup):
         _warn(f"the last import cannot be read ({last.reason}), so only the boot settings that you give now apply")
         return spec
     merged = inherit_boot_settings(spec, last.about)
-    if len(merged.image_properties) > MOST_PAIRS:
+    if len(merged.image_properties) > MAX_PAIRS:
         raise InvalidSpec(
             f"--image-property: with those of the last import there are {len(merged.image_properties)} properties, and at"
-            f" most {MOST_PAIRS} are stored; add --reset-boot-settings"
+            f" most {MAX_PAIRS} are stored; add --reset-boot-settings"
         )
     kept = ["bootable"] if merged.bootable and not spec.bootable else []
     kept += [f"{name}={value}" for name, value in merged.image_properties.items() if name not in spec.image_properties]
@@ -203,7 +210,7 @@ def _warn(*warnings: str) -> None:
 
 
 @contextmanager
-def _interrupted_by_sigterm() -> Iterator[None]:
+def _interrupt_on_sigterm() -> Iterator[None]:
     """Within the block SIGTERM acts like Ctrl-C, so that the session is discarded."""
     if threading.current_thread() is not threading.main_thread():
         yield

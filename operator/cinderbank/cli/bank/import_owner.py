@@ -9,19 +9,19 @@ import socket
 from contextlib import suppress
 from pathlib import Path
 
-from cinderbank.cli.command import text
+from cinderbank.cli.command import text_arg
 from cinderbank.errors import InvalidSpec
 
 OWNER_VARIABLE = "CINDERBANK_OWNER"
 MACHINE_ID_FILES = (Path("/etc/machine-id"), Path("/var/lib/dbus/machine-id"))
-_FORM = "1 to 63 letters, digits, dots, dashes or underscores"
+_OWNER_SYNTAX = "1 to 63 letters, digits, dots, dashes or underscores"
 
 
-def is_owner(given: str) -> bool:
+def is_valid_owner(given: str) -> bool:
     return re.fullmatch("[A-Za-z0-9_][A-Za-z0-9._-]{0,62}", given) is not None
 
 
-OWNER = text(is_owner, f"owner ({_FORM})")
+OWNER = text_arg(is_valid_owner, f"owner ({_OWNER_SYNTAX})")
 
 
 def owner_of_host(host_name: str, machine_id: bytes) -> str:
@@ -34,13 +34,13 @@ def owner_of_host(host_name: str, machine_id: bytes) -> str:
 def default_owner() -> str:
     """Return $CINDERBANK_OWNER, or else the owner name of this host. Raises InvalidSpec."""
     if given := os.environ.get(OWNER_VARIABLE):
-        if not is_owner(given):
-            raise InvalidSpec(f"{OWNER_VARIABLE}={given!r} is not a valid owner; use {_FORM}")
+        if not is_valid_owner(given):
+            raise InvalidSpec(f"{OWNER_VARIABLE}={given!r} is not a valid owner; use {_OWNER_SYNTAX}")
         return given
-    return owner_of_host(socket.gethostname(), _machine_id())
+    return owner_of_host(socket.gethostname(), _read_machine_id())
 
 
-def _machine_id() -> bytes:
+def _read_machine_id() -> bytes:
     """Return the machine ID, or b"" if there is none, as in most containers."""
     for path in MACHINE_ID_FILES:
         with suppress(OSError):

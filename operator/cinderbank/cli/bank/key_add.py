@@ -7,13 +7,13 @@ import sys
 from pathlib import Path
 
 from cinderbank.bank.metadata.keyring import add_kek, read_key_file
-from cinderbank.cli.bank.keys import answer, ring_with
+from cinderbank.cli.bank.keys import keyring_or_new, print_key_result
 from cinderbank.cli.bank_config.file import open_bank
-from cinderbank.cli.bank_config.warnings import of_first_key
-from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options
+from cinderbank.cli.bank_config.warnings import first_key_warning
+from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options
 
 
-@options(Option("file", type=Path, help="the file of the key to add"), AGREEMENT, *BANK_AND_OUTPUT)
+@options(Option("file", type=Path, help="the file of the key to add"), CONFIRMATION, *BANK_AND_OUTPUT)
 def key_add(arguments: argparse.Namespace) -> int:
     """Add the encryption key in FILE to the keys that can decrypt the bank.
 
@@ -22,11 +22,11 @@ def key_add(arguments: argparse.Namespace) -> int:
     """
     with open_bank(arguments.bank, writes=not arguments.dry_run) as bank:
         new_key = read_key_file(arguments.file)
-        if warning := of_first_key(
+        if warning := first_key_warning(
             bank.store, "set `plainBackups: true` in the bank configuration file, or Readable in the BackupBank"
         ):
             print(warning, file=sys.stderr)
         if arguments.dry_run:
-            return answer(arguments, {"key": new_key.id}, "key {key} would be added")
-        fields = {"key": new_key.id, "dataKeys": add_kek(ring_with(bank, new_key), new_key)}
-    return answer(arguments, fields, "key {key} decrypts all {dataKeys} data keys")
+            return print_key_result(arguments, {"key": new_key.id}, "key {key} would be added")
+        fields = {"key": new_key.id, "dataKeys": add_kek(keyring_or_new(bank, new_key), new_key)}
+    return print_key_result(arguments, fields, "key {key} decrypts all {dataKeys} data keys")

@@ -7,8 +7,8 @@ import sys
 from pathlib import Path
 
 from cinderbank.bank.metadata.keyring import generate_kek
-from cinderbank.cli.bank.keys import answer
-from cinderbank.cli.bank_config.warnings import KEEP_THE_KEY
+from cinderbank.cli.bank.keys import print_key_result
+from cinderbank.cli.bank_config.warnings import KEEP_KEY_ADVICE
 from cinderbank.cli.command import BANK, OUTPUT, Option, options
 
 
@@ -26,6 +26,6 @@ def key_generate(arguments: argparse.Namespace) -> int:
       cinderbank bank key generate bank.key
     """
     key = generate_kek(arguments.file)
-    print(KEEP_THE_KEY, file=sys.stderr)
+    print(KEEP_KEY_ADVICE, file=sys.stderr)
     fields: dict[str, object] = {"key": key.id, "file": str(arguments.file)}
-    return answer(arguments, fields, "created key {key} in {file}")
+    return print_key_result(arguments, fields, "created key {key} in {file}")

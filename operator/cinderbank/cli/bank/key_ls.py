@@ -11,10 +11,10 @@ from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output.formats import print_json, print_table
-from cinderbank.cli.time_options import AT
+from cinderbank.cli.time_options import BUCKET_TIME
 
 
-@options(AT, *BANK_AND_OUTPUT)
+@options(BUCKET_TIME, *BANK_AND_OUTPUT)
 def key_ls(arguments: argparse.Namespace) -> int:
     """List the data keys of a bank, and the encryption keys that decrypt each one.
 

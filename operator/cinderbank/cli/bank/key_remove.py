@@ -7,14 +7,16 @@ import argparse
 from cinderbank.bank.format.crypto import list_keys
 from cinderbank.bank.metadata.keyring import remove_kek
 from cinderbank.cli.bank.arguments import KEY_ID
-from cinderbank.cli.bank.keys import answer, tell_left_behind
+from cinderbank.cli.bank.keys import print_key_result, warn_of_outdated_keys
 from cinderbank.cli.bank_config.file import open_bank
-from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, Option, options
+from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options
 from cinderbank.errors import InvalidSpec
 
 
 @options(
-    Option("id", metavar="ID", type=KEY_ID, help="ID of the key, as shown by `key list`"), AGREEMENT, *BANK_AND_OUTPUT
+    Option("id", metavar="ID", type=KEY_ID, help="ID of the key, as shown by `key list`"),
+    CONFIRMATION,
+    *BANK_AND_OUTPUT,
 )
 def key_remove(arguments: argparse.Namespace) -> int:
     """Remove an encryption key from the bank.
@@ -37,9 +39,9 @@ def key_remove(arguments: argparse.Namespace) -> int:
                 if arguments.id in list_keys(bank.store).kek_ids
                 else "is not a key of this bank"
             )
-            return answer(arguments, {"key": arguments.id}, "key {key} " + outcome)
+            return print_key_result(arguments, {"key": arguments.id}, "key {key} " + outcome)
         count = remove_kek(bank.keys, arguments.id)
-        tell_left_behind(bank.keys)
+        warn_of_outdated_keys(bank.keys)
     fields = {"removed": arguments.id, "dataKeys": count}
     sentence = "key {removed} was removed; it decrypted {dataKeys} data keys"
-    return answer(arguments, fields, sentence)
+    return print_key_result(arguments, fields, sentence)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from cinderbank.bank.metadata.keyring import read_key_file, replace_kek
 from cinderbank.cli.bank.arguments import KEY_ID
-from cinderbank.cli.bank.keys import answer, ring_with, tell_left_behind
+from cinderbank.cli.bank.keys import keyring_or_new, print_key_result, warn_of_outdated_keys
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 
@@ -28,8 +28,8 @@ def key_rotate(arguments: argparse.Namespace) -> int:
     """
     with open_bank(arguments.bank, writes=True) as bank:
         new = read_key_file(arguments.file)
-        keyring = ring_with(bank, new)
+        keyring = keyring_or_new(bank, new)
         count = replace_kek(keyring, arguments.old_id, new)
-        tell_left_behind(keyring.holding([each for each in (*keyring.keks, new) if each.id != arguments.old_id]))
+        warn_of_outdated_keys(keyring.holding([each for each in (*keyring.keks, new) if each.id != arguments.old_id]))
     fields = {"key": new.id, "removed": arguments.old_id, "dataKeys": count}
-    return answer(arguments, fields, "key {key} decrypts all {dataKeys} data keys; key {removed} was removed")
+    return print_key_result(arguments, fields, "key {key} decrypts all {dataKeys} data keys; key {removed} was removed")

@@ -7,23 +7,23 @@ import sys
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.metadata.keyring import Keyring, opening
+from cinderbank.bank.metadata.keyring import Keyring, check_keys
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output.formats import print_json
 
 
-def ring_with(bank: StoredBank, new: KeyEncryptionKey) -> Keyring:
+def keyring_or_new(bank: StoredBank, new: KeyEncryptionKey) -> Keyring:
     """Return the keyring of the configured keys or, if there are none, a keyring that holds only `new`."""
     return bank.keys or bank.keyring_of([new], bank.open().bank_id)
 
 
-def tell_left_behind(ring: Keyring) -> None:
+def warn_of_outdated_keys(ring: Keyring) -> None:
     """Warn about keys that cannot decrypt new backups, because only the configured keys wrap the new data key."""
-    for problem in opening(ring.store, ring).problems:
+    for problem in check_keys(ring.store, ring).problems:
         print(problem, file=sys.stderr)
 
 
-def answer(arguments: argparse.Namespace, fields: dict[str, object], sentence: str) -> int:
+def print_key_result(arguments: argparse.Namespace, fields: dict[str, object], sentence: str) -> int:
     if arguments.output == "json":
         print_json(fields)
     else:

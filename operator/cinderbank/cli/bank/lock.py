@@ -9,8 +9,8 @@ from contextlib import suppress
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.metadata import state
-from cinderbank.bank.object_lock.locks import lock_whole, require_enabled
-from cinderbank.bank.store.versions import versioned
+from cinderbank.bank.object_lock.locks import lock_entire_backup, require_enabled
+from cinderbank.bank.store.versions import as_versioned
 from cinderbank.cli.bank.arguments import RUN_OR_NOT
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
@@ -34,16 +34,18 @@ def lock(arguments: argparse.Namespace) -> int:
       cinderbank bank lock --bank bank.yaml --run
     """
     rows = []
-    with formats.Bar() as bar, open_bank(arguments.bank, writes=arguments.run) as bank:
-        store = versioned(bank.store)
+    with formats.ProgressBar() as bar, open_bank(arguments.bank, writes=arguments.run) as bank:
+        store = as_versioned(bank.store)
         if arguments.run:
             bank.require_writable()
-        keys = sorted(listing.sealed_keys(bank.store, listing.Filter(bank.site)), key=lambda key: key.backup_id)
+        keys = sorted(
+            listing.list_backup_keys(bank.store, listing.BackupFilter(bank.site)), key=lambda key: key.backup_id
+        )
         for number, key in enumerate(keys):
             bar.tell(100 * number / len(keys), key.backup_id)
             until = problem = None
             try:
-                commit = state.committed(bank.store, *key)
+                commit = state.read_live_commit(bank.store, *key)
                 if commit is None or commit.seal.lock is None or commit.seal.lock.retention.until <= bank.now():
                     continue
                 until = commit.seal.locked_until
@@ -52,7 +54,7 @@ def lock(arguments: argparse.Namespace) -> int:
                         require_enabled(bank.store)
                     reader = BackupReader.of_seal(bank.store, *key.session, commit, bank.keys)
                     retention = commit.seal.lock.retention
-                    lock_whole(store, reader.manifest, reader.entries(), retention, bank.keys)
+                    lock_entire_backup(store, reader.manifest, reader.entries(), retention, bank.keys)
             except DataCorrupt as error:
                 problem = error.message
             rows.append(

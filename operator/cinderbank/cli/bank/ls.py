@@ -13,22 +13,22 @@ from operator import attrgetter
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
-from cinderbank.bank.catalog.listing import CatalogEntry, Filter
+from cinderbank.bank.catalog.listing import BackupFilter, CatalogEntry
 from cinderbank.bank.metadata import damage_reports
 from cinderbank.bank.metadata.damage_reports import Damage
 from cinderbank.bank.store.interface import run_parallel
-from cinderbank.cli.bank.arguments import FILTER, filters_of
+from cinderbank.cli.bank.arguments import FILTER, build_filters
 from cinderbank.cli.bank_config.file import open_bank
-from cinderbank.cli.command import BANK_AND_OUTPUT, Option, number, options
+from cinderbank.cli.command import BANK_AND_OUTPUT, Option, int_arg, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output import formats
-from cinderbank.cli.time_options import AT
-from cinderbank.client.catalog.from_bank import row_of
-from cinderbank.client.catalog.restored_volumes import restored_text
+from cinderbank.cli.time_options import BUCKET_TIME
+from cinderbank.client.catalog.from_bank import read_row
+from cinderbank.client.catalog.restored_volumes import describe_restore_origin
 from cinderbank.facts import PointKey
 
-MAX_LISTED = 100
-_ID = attrgetter("backup_id")
+DEFAULT_LIMIT = 100
+_BY_ID = attrgetter("backup_id")
 
 
 @options(
@@ -36,14 +36,14 @@ _ID = attrgetter("backup_id")
     [
         Option(
             "--limit",
-            type=number(1, 1_000_000),
-            default=MAX_LISTED,
+            type=int_arg(1, 1_000_000),
+            default=DEFAULT_LIMIT,
             metavar="N",
-            help=f"maximum number of backups, newest first (default: {MAX_LISTED})",
+            help=f"maximum number of backups, newest first (default: {DEFAULT_LIMIT})",
         ),
         Option("--all", action="store_true", help="list all backups, oldest first", successor="use --limit N"),
     ],
-    AT,
+    BUCKET_TIME,
     *BANK_AND_OUTPUT,
 )
 def ls(arguments: argparse.Namespace) -> int:
@@ -58,20 +58,20 @@ def ls(arguments: argparse.Namespace) -> int:
     """
     with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
         damage = damage_reports.known_damage(bank.store, here=bank.site, skips_unreadable=True)
-        filters = filters_of(arguments, bank)
+        filters = build_filters(arguments, bank)
         found: Iterable[CatalogEntry]
         if arguments.all:
-            found, more = oldest_first(bank, filters), False
+            found, more = list_oldest_first(bank, filters), False
         else:
-            pages = [listing.newest_first(bank.store, arguments.limit, each) for each in filters]
-            newest = sorted((it for page, _ in pages for it in page), key=_ID, reverse=True)
+            pages = [listing.list_newest_first(bank.store, arguments.limit, each) for each in filters]
+            newest = sorted((it for page, _ in pages for it in page), key=_BY_ID, reverse=True)
             found, more = newest[: arguments.limit], len(newest) > arguments.limit or any(it for _, it in pages)
-        rows = _rows(bank, found, damage)
+        rows = _read_rows(bank, found, damage)
         if arguments.output == "json":
             formats.print_json({"backups": list(rows), "more": more})
             return OK
         locks = " lockedUntil" if bank.lock or (not arguments.all and any(it.locked_until for it in found)) else ""
-        first = list(islice(rows, formats.ROWS_AT_ONCE))
+        first = list(islice(rows, formats.ROWS_PER_BLOCK))
         columns = "backupID begun site volumeID sizeBytes storedBytes state name claim" + locks
         if not formats.print_table(columns + " origin" * any(row["origin"] for row in first), chain(first, rows)):
             print("no backups", file=sys.stderr)
@@ -80,13 +80,13 @@ def ls(arguments: argparse.Namespace) -> int:
     return OK
 
 
-def oldest_first(bank: StoredBank, filters: Iterable[Filter]) -> Iterator[CatalogEntry]:
-    return heapq.merge(*(listing.oldest_first(bank.store, each) for each in filters), key=_ID)
+def list_oldest_first(bank: StoredBank, filters: Iterable[BackupFilter]) -> Iterator[CatalogEntry]:
+    return heapq.merge(*(listing.list_oldest_first(bank.store, each) for each in filters), key=_BY_ID)
 
 
-def _rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> Iterator[formats.Row]:
-    def read_row(entry: CatalogEntry) -> formats.Row:
-        listed = None if entry.problem else row_of(bank, PointKey(entry.site, entry.backup_id, entry.volume_id))
+def _read_rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> Iterator[formats.Row]:
+    def table_row(entry: CatalogEntry) -> formats.Row:
+        listed = None if entry.problem else read_row(bank, PointKey(entry.site, entry.backup_id, entry.volume_id))
         point = listed.point if listed and not listed.point.unreadable else None
         return {
             "backupID": entry.backup_id,
@@ -95,19 +95,19 @@ def _rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage) -> 
             "volumeID": entry.volume_id,
             "sizeBytes": entry.size_bytes,
             "storedBytes": entry.stored_bytes,
-            "state": state_of(entry, damage),
+            "state": backup_state(entry, damage),
             "problem": entry.problem,
             "name": point and point.name,
             "claim": point and point.claim and "/".join(point.claim),
             "lockedUntil": entry.locked_until,
-            "origin": point and restored_text(point.metadata),
+            "origin": point and describe_restore_origin(point.metadata),
         }
 
-    with closing(run_parallel((partial(read_row, each) for each in entries), listing.READERS)) as futures:
+    with closing(run_parallel((partial(table_row, each) for each in entries), listing.READERS)) as futures:
         yield from (each.result() for each in futures)
 
 
-def state_of(entry: CatalogEntry, damage: Damage) -> str:
+def backup_state(entry: CatalogEntry, damage: Damage) -> str:
     if entry.problem is not None:
         return "Unreadable"
     return "Degraded" if damage.has_backup(entry.site, entry.backup_id) else "OK"

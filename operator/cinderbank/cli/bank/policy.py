@@ -6,14 +6,14 @@ import argparse
 import json
 import sys
 
-from cinderbank.bank.object_lock.locks import Lock
+from cinderbank.bank.object_lock.locks import LockSetting
 from cinderbank.cli.bank_config.file import BankFile
 from cinderbank.cli.bank_config.location import ClusterBank
 from cinderbank.cli.command import BANK, CLUSTER, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.errors import Unsupported
-from cinderbank.stores.s3.bucket_policy import lifecycle, rights
+from cinderbank.stores.s3.bucket_policy import access_policy, lifecycle_configuration
 
 
 @options(
@@ -48,7 +48,7 @@ def policy(arguments: argparse.Namespace) -> int:
 
         spec = BackupBankSpec.read(cluster_of(arguments).bank(arguments.bank.name)["spec"], "spec")
         bucket, prefix, site, read_only = spec.s3.bucket, spec.s3.prefix or "", spec.site, is_read_only(spec)
-        lock = Lock(spec.lock.mode, spec.lock.days) if spec.lock else None
+        lock = LockSetting(spec.lock.mode, spec.lock.days) if spec.lock else None
     else:
         file = BankFile.read(arguments.bank)
         if file.directory is not None:
@@ -58,12 +58,12 @@ def policy(arguments: argparse.Namespace) -> int:
                 reason="BankFeatureMissing",
             )
         bucket, prefix, site, read_only = file.bucket, file.prefix, file.site, file.read_only or file.at is not None
-        lock = Lock(file.lock.mode, file.lock.days) if file.lock else None
+        lock = LockSetting(file.lock.mode, file.lock.days) if file.lock else None
     folder, writer = prefix.strip("/"), None if read_only or arguments.read_only else site
     if arguments.lifecycle:
-        document = lifecycle(folder)
+        document = lifecycle_configuration(folder)
     else:
-        document = rights(bucket, folder, writer, lock, arguments.principal)
+        document = access_policy(bucket, folder, writer, lock, arguments.principal)
         locks = f", with locks of {lock.days} days" if lock else ", without locks"
         print(
             f"This policy allows {f'backups as site {writer}{locks}' if writer else 'only restores'}.", file=sys.stderr

@@ -8,39 +8,39 @@ from collections.abc import Sequence
 from dataclasses import replace
 from zoneinfo import ZoneInfo
 
-from cinderbank.api.volume_backup_policy import Retention
+from cinderbank.api.volume_backup_policy import RetentionSpec
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.metadata import state
-from cinderbank.bank.verify.store_check import require_fit
-from cinderbank.cli.bank.arguments import VOLUME, volumes_of
+from cinderbank.bank.verify.store_check import require_consistent_store
+from cinderbank.cli.bank.arguments import VOLUME, resolve_volume_ids
 from cinderbank.cli.bank.delete import delete_until_done
 from cinderbank.cli.bank.import_owner import OWNER
-from cinderbank.cli.bank.prune_owner import pruner_of
-from cinderbank.cli.bank_config.file import objects_of, open_bank
-from cinderbank.cli.command import AGREEMENT, BANK_AND_OUTPUT, CLOUDS_FILE, Option, number, options, pairs
+from cinderbank.cli.bank.prune_owner import identify_pruner
+from cinderbank.cli.bank_config.file import open_bank, volume_backups_by_id
+from cinderbank.cli.command import BANK_AND_OUTPUT, CLOUDS_FILE, CONFIRMATION, Option, int_arg, options, pair_option
 from cinderbank.cli.exit_codes import DAMAGED, OK, TRY_AGAIN, UNCHECKED, USAGE
 from cinderbank.cli.output import formats
-from cinderbank.cli.retention_options import KEEP, retention_of, zone_of
+from cinderbank.cli.retention_options import RETENTION_OPTIONS, retention_of, time_zone_of
 from cinderbank.client.catalog import from_bank
 from cinderbank.client.catalog.from_bank import BackupRow
-from cinderbank.client.prune_owners import refusals
-from cinderbank.client.pruning import default_limit, is_of_an_operator, verdicts_on
+from cinderbank.client.prune_owners import prune_refusals
+from cinderbank.client.pruning import default_delete_limit, is_operator_backup, retention_verdicts
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.facts import BackupId, PointKey
 from cinderbank.lineage import IMPORTER_TAG, NOT_OWNER
 from cinderbank.policy import retention
-from cinderbank.policy.retention import Verdict, Why
+from cinderbank.policy.retention import RetentionReason, RetentionVerdict
 from cinderbank.policy.volume_selection import ChildState
 
 
 @options(
-    *KEEP,
+    *RETENTION_OPTIONS,
     VOLUME,
-    pairs("--tag", "NAME=VALUE", "consider only backups with this tag"),
+    pair_option("--tag", "NAME=VALUE", "consider only backups with this tag"),
     Option(
         "--max-deletes",
-        type=number(0, 10_000),
+        type=int_arg(0, 10_000),
         metavar="N",
         help="delete at most N backups (default: twice the number of volumes or of new backups, and at least 10)",
     ),
@@ -62,7 +62,7 @@ from cinderbank.policy.volume_selection import ChildState
         metavar="NAME",
         help="the cloud whose project's backups are pruned (default: the same as for `backup`)",
     ),
-    AGREEMENT,
+    CONFIRMATION,
     *BANK_AND_OUTPUT,
 )
 def prune(arguments: argparse.Namespace) -> int:
@@ -79,21 +79,21 @@ def prune(arguments: argparse.Namespace) -> int:
       cinderbank bank prune --keep-daily 7 --keep-weekly 4 --dry-run
       cinderbank bank prune --keep-last 3 --volume db --yes
     """
-    rules, zone = _rules(arguments), ZoneInfo(zone_of(arguments))
+    rules, zone = _parse_retention(arguments), ZoneInfo(time_zone_of(arguments))
     with open_bank(arguments.bank, writes=arguments.yes) as bank:
-        backups = _considered(bank, arguments)
+        backups = _find_candidates(bank, arguments)
         if rules.max_deletes_per_run is None:
-            deleted_at = max(filter(None, (at for _, at in state.tombs(bank.store, bank.site))), default=None)
-            rules = replace(rules, max_deletes_per_run=default_limit(list(backups.values()), deleted_at))
-        verdicts = _proven(bank, backups, rules, zone)
+            deleted_at = max(filter(None, (at for _, at in state.list_tombstones(bank.store, bank.site))), default=None)
+            rules = replace(rules, max_deletes_per_run=default_delete_limit(list(backups.values()), deleted_at))
+        verdicts = _plan_retention(bank, backups, rules, zone)
         to_delete = [BackupId(each.child.name) for each in verdicts if not each.kept]
         if to_delete and arguments.yes:
             bank.require_writable()
-            require_fit(bank)
+            require_consistent_store(bank)
             for backup_id in to_delete:
                 delete_until_done(bank, bank.site, backup_id)
                 formats.say(f"deleted {backup_id}")
-    _show(verdicts, backups, arguments)
+    _print_verdicts(verdicts, backups, arguments)
     if to_delete and not (arguments.yes or arguments.dry_run):
         return USAGE
     unusable = [backups[each.child.name].point for each in verdicts if each.child.state is ChildState.LOST]
@@ -101,45 +101,45 @@ def prune(arguments: argparse.Namespace) -> int:
         formats.say(f"{point}: {point.problem}")
     if unusable:
         return DAMAGED if any(not each.is_locked for each in unusable) else UNCHECKED
-    is_behind = arguments.max_deletes is None and any(Why.DELETES_LIMITED in each.why for each in verdicts)
+    is_behind = arguments.max_deletes is None and any(RetentionReason.DELETES_LIMITED in each.why for each in verdicts)
     return TRY_AGAIN if is_behind and arguments.yes else OK
 
 
-def _rules(arguments: argparse.Namespace) -> retention.Retention:
+def _parse_retention(arguments: argparse.Namespace) -> retention.RetentionRules:
     fields = retention_of(arguments)
     if not any(fields.values()):
         raise InvalidSpec("specify what to keep, for example --keep-daily 7; nothing was deleted")
-    return Retention.read(fields | {"maxDeletesPerRun": arguments.max_deletes}, "retention").to_domain()
+    return RetentionSpec.read(fields | {"maxDeletesPerRun": arguments.max_deletes}, "retention").to_domain()
 
 
-def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, BackupRow]:
+def _find_candidates(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, BackupRow]:
     """Return the selected backups that this user may prune, by backup ID. Print why the others are skipped."""
-    keys = [PointKey(*each) for each in listing.sealed_keys(bank.store, listing.Filter(bank.site))]
-    if not keys and (others := [each for each in state.sites(bank.store) if each != bank.site]):
+    keys = [PointKey(*each) for each in listing.list_backup_keys(bank.store, listing.BackupFilter(bank.site))]
+    if not keys and (others := [each for each in state.list_sites(bank.store) if each != bank.site]):
         formats.say(
             f"site {bank.site} has no backups; each site prunes only its own. Sites with backups: {', '.join(others)}"
         )
-    objects, tags = objects_of(arguments.bank), dict(arguments.tag).items()
-    everything = from_bank.read(bank, keys)
+    objects, tags = volume_backups_by_id(arguments.bank), dict(arguments.tag).items()
+    everything = from_bank.read_rows(bank, keys)
     if importer := vars(arguments).get("imported_by"):
         everything = [it for it in everything if it.point.unreadable or it.point.tags.get(IMPORTER_TAG) == importer]
         if not everything:
             raise InvalidSpec(f"--imported-by {importer}: site {bank.site} has no import of this owner")
-    refused = refusals(everything, pruner_of(bank, everything, arguments))
+    refused = prune_refusals(everything, identify_pruner(bank, everything, arguments))
     refused |= dict.fromkeys(objects, "of an operator are left to its retention, because they have VolumeBackups")
     matching = [each for each in everything if each.point.unreadable or tags <= each.point.tags.items()]
     own = [each for each in matching if each.point.key.backup_id not in refused]
     skipped = [each.point.key.backup_id for each in matching if each.point.key.backup_id in refused]
     for reason, count in Counter(refused[each] for each in skipped).items():
         formats.say(f"{count} backups {reason}")
-    if not own and any(not is_of_an_operator(each) and each.point.key.backup_id not in objects for each in matching):
+    if not own and any(not is_operator_backup(each) and each.point.key.backup_id not in objects for each in matching):
         raise Forbidden(
             f"no backup of site {bank.site} is known to belong to this project or host, so nothing was deleted."
             " Check the cloud credentials, and give each project a site of its own in the bank configuration file",
             reason=NOT_OWNER,
         )
     if arguments.volume is not None:
-        wanted = set(volumes_of(bank, arguments.volume, bank.site))
+        wanted = set(resolve_volume_ids(bank, arguments.volume, bank.site))
         servers = (each.server for each in own if each.server and each.point.key.volume_id in wanted)
         if any(it.volume_id not in wanted and not it.excluded for server in servers for it in server.volumes):
             raise InvalidSpec(
@@ -149,16 +149,18 @@ def _considered(bank: StoredBank, arguments: argparse.Namespace) -> dict[str, Ba
     return {each.point.key.backup_id: each for each in own}
 
 
-def _proven(
-    bank: StoredBank, backups: dict[str, BackupRow], rules: retention.Retention, zone: ZoneInfo
-) -> Sequence[Verdict]:
+def _plan_retention(
+    bank: StoredBank, backups: dict[str, BackupRow], rules: retention.RetentionRules, zone: ZoneInfo
+) -> Sequence[RetentionVerdict]:
     """Decide which backups to keep. For each volume that would lose a backup, check that the chunks of its newest good
     backup exist. If that is not confirmed, record the fault in `backups` and decide again."""
-    verdicts = verdicts_on(list(backups.values()), rules, zone, bank.now())
+    verdicts = retention_verdicts(list(backups.values()), rules, zone, bank.now())
     checked: set[str] = set()
     while True:
         pruned = {each.child.volume_id for each in verdicts if not each.kept}
-        newest = {it.child.name for it in verdicts if Why.MIN_GOOD in it.why and it.child.volume_id in pruned}
+        newest = {
+            it.child.name for it in verdicts if RetentionReason.MIN_GOOD in it.why and it.child.volume_id in pruned
+        }
         if not (unchecked := newest - checked):
             return verdicts
         for backup_id in unchecked:
@@ -168,10 +170,12 @@ def _proven(
                 fault = chunks.problem or (f"{chunks.missing} chunks are missing" if chunks.missing else timed_out)
                 backups[backup_id] = row._replace(point=replace(row.point, fault=fault))
         checked |= unchecked
-        verdicts = verdicts_on(list(backups.values()), rules, zone, bank.now())
+        verdicts = retention_verdicts(list(backups.values()), rules, zone, bank.now())
 
 
-def _show(verdicts: Sequence[Verdict], backups: dict[str, BackupRow], arguments: argparse.Namespace) -> None:
+def _print_verdicts(
+    verdicts: Sequence[RetentionVerdict], backups: dict[str, BackupRow], arguments: argparse.Namespace
+) -> None:
     rows = [
         {
             "backupID": each.child.name,
@@ -187,7 +191,7 @@ def _show(verdicts: Sequence[Verdict], backups: dict[str, BackupRow], arguments:
     formats.print_result(arguments.output, document, "backupID snapshotAt volumeID kept why name", rows)
     kept = sum(each.kept for each in verdicts)
     formats.say(f"{len(rows) - kept} backups {'were' if arguments.yes else 'would be'} deleted, {kept} are kept")
-    if deferred := sum(Why.DELETES_LIMITED in each.why for each in verdicts):
+    if deferred := sum(RetentionReason.DELETES_LIMITED in each.why for each in verdicts):
         formats.say(f"{deferred} more are left for the next time; --max-deletes raises that limit")
     if kept < len(rows):
         hint = "`cinderbank bank gc --run` frees what is left of them" if arguments.yes else "add --yes to delete them"

@@ -10,28 +10,32 @@ from dataclasses import replace
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.verify import store_check
 from cinderbank.cli.bank.import_owner import default_owner
-from cinderbank.cli.bank_config.from_cluster import writer_of
+from cinderbank.cli.bank_config.from_cluster import writer_and_namespaces
 from cinderbank.cli.bank_config.location import ClusterBank
 from cinderbank.client.catalog.from_bank import BackupRow
-from cinderbank.client.prune_owners import Pruner, projects_of, recent_without_maker
+from cinderbank.client.prune_owners import PruneContext, projects_of, recent_without_owner
 from cinderbank.errors import CinderbankError, InvalidSpec
-from cinderbank.lineage import maker_of
+from cinderbank.lineage import creator_from_tags
 
 
-def pruner_of(bank: StoredBank, backups: Sequence[BackupRow], arguments: argparse.Namespace) -> Pruner:
+def identify_pruner(bank: StoredBank, backups: Sequence[BackupRow], arguments: argparse.Namespace) -> PruneContext:
     """Determine who prunes, logging in to the cloud only if necessary. Raises store, cluster and cloud errors."""
-    markers, now, writer, namespaces = store_check.markers(bank.store, bank.site), bank.now(), "", set[str]()
+    markers, now, writer, namespaces = store_check.list_writers(bank.store, bank.site), bank.now(), "", set[str]()
     if isinstance(arguments.bank, ClusterBank):
-        writer, namespaces = writer_of(arguments.bank, {maker_of(each.point.tags).namespace for each in backups} - {""})
-    pruner = Pruner(
+        writer, namespaces = writer_and_namespaces(
+            arguments.bank, {creator_from_tags(each.point.tags).namespace for each in backups} - {""}
+        )
+    pruner = PruneContext(
         now,
         arguments.adopt,
-        other_operator=store_check.active_writer(markers, bank.site, now),
-        other_cluster=store_check.active_writer({it: at for it, at in markers.items() if it != writer}, bank.site, now),
+        other_operator=store_check.describe_active_writer(markers, bank.site, now),
+        other_cluster=store_check.describe_active_writer(
+            {it: at for it, at in markers.items() if it != writer}, bank.site, now
+        ),
         other_namespaces=namespaces,
         importer=vars(arguments).get("imported_by") or default_owner(),
     )
-    needs_volumes = bool(recent_without_maker(backups, now))
+    needs_volumes = bool(recent_without_owner(backups, now))
     if not (needs_volumes or projects_of(backups)):
         return pruner
     try:
@@ -41,9 +45,9 @@ def pruner_of(bank: StoredBank, backups: Sequence[BackupRow], arguments: argpars
         raise
 
 
-def _with_project(pruner: Pruner, arguments: argparse.Namespace, *, needs_volumes: bool) -> Pruner:
+def _with_project(pruner: PruneContext, arguments: argparse.Namespace, *, needs_volumes: bool) -> PruneContext:
     # The SDKs take a second to load.
-    from cinderbank.client.clouds import connected, read_cloud
+    from cinderbank.client.clouds import open_connection, read_cloud
     from cinderbank.openstack.cinder import OpenStackCinder
 
     try:
@@ -52,6 +56,6 @@ def _with_project(pruner: Pruner, arguments: argparse.Namespace, *, needs_volume
         if arguments.clouds or arguments.cloud or os.environ.get("OS_AUTH_URL") or os.environ.get("OS_CLOUD"):
             raise
         return pruner  # a project that has the site to itself needs no credentials
-    with connected(cloud) as connection:
+    with open_connection(cloud) as connection:
         volumes = {each.id for each in OpenStackCinder(connection).volumes()} if needs_volumes else None
         return replace(pruner, project=connection.session.get_project_id() or "", volumes=volumes)

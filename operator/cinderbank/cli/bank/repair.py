@@ -9,12 +9,12 @@ from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 
 from cinderbank.bank.bank import rebuild_header
-from cinderbank.bank.maintenance.repair import CopiesCompared, Defect, Kind, Repair
+from cinderbank.bank.maintenance.repair import CopyComparer, Defect, DefectKind, Repair
 from cinderbank.bank.metadata.state import REPAIR
-from cinderbank.bank.store.interface import ask_clock
-from cinderbank.bank.verify.store_check import require_fit
+from cinderbank.bank.store.interface import probe_clock
+from cinderbank.bank.verify.store_check import require_consistent_store
 from cinderbank.cli.bank.arguments import RUN_OR_NOT
-from cinderbank.cli.bank.check import flaw_document
+from cinderbank.cli.bank.check import defect_document
 from cinderbank.cli.bank_config.file import open_bank, open_store
 from cinderbank.cli.bank_config.location import BankPlace
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
@@ -53,15 +53,17 @@ def repair(arguments: argparse.Namespace) -> int:
     if rebuilt and not as_json:
         print("repaired: bank.json was rebuilt from the other objects")
     found: list[Defect] = []
-    header_defects = _flaws_of_header(arguments.bank) if runs else []
-    with formats.Bar() as bar, open_bank(arguments.bank, writes=runs) as bank:
+    header_defects = _find_header_defects(arguments.bank) if runs else []
+    with formats.ProgressBar() as bar, open_bank(arguments.bank, writes=runs) as bank:
         now = datetime.now(UTC)
         if runs:
             bank.require_writable()
-            require_fit(bank)
-            now = ask_clock(bank.store, bank.site)[0]
+            require_consistent_store(bank)
+            now = probe_clock(bank.store, bank.site)[0]
         bar.tell(0, "comparing objects")
-        for defect in _with(Repair(bank.store, bank.keys, now, mends=runs, lock=bank.lock).run(), header_defects):
+        for defect in _merge_defects(
+            Repair(bank.store, bank.keys, now, mends=runs, lock=bank.lock).run(), header_defects
+        ):
             found.append(defect)
             if not as_json:
                 bar.clear()
@@ -71,7 +73,7 @@ def repair(arguments: argparse.Namespace) -> int:
     repairable = sum(defect.mendable for defect in found) + bool(rebuilt)
     remaining = len(found) + bool(rebuilt) - repairable
     if as_json:
-        defects = [flaw_document(defect) for defect in found]
+        defects = [defect_document(defect) for defect in found]
         formats.print_json({"ran": runs, "headerRebuilt": bool(rebuilt), "flaws": defects})
     else:
         if repairable or remaining:
@@ -80,18 +82,18 @@ def repair(arguments: argparse.Namespace) -> int:
     if not runs and repairable:
         print("nothing was written; add --run to do it", file=sys.stderr)
         return DAMAGED
-    if any(not defect.mendable and defect.kind is not Kind.UNCHECKED for defect in found):
+    if any(not defect.mendable and defect.kind is not DefectKind.UNCHECKED for defect in found):
         return DAMAGED
     return UNCHECKED if remaining else OK
 
 
-def _flaws_of_header(place: BankPlace) -> list[Defect]:
+def _find_header_defects(place: BankPlace) -> list[Defect]:
     """Return the defects of the copies of bank.json. Call this first: opening the bank for writing repairs them."""
     with open_bank(place) as bank:
-        return list(CopiesCompared(bank.store, reads_all=True).of_header())
+        return list(CopyComparer(bank.store, reads_all=True).compare_header())
 
 
-def _with(defects: Iterable[Defect], earlier: list[Defect]) -> Iterator[Defect]:
+def _merge_defects(defects: Iterable[Defect], earlier: list[Defect]) -> Iterator[Defect]:
     """Yield `defects`, and then those of `earlier` that were not found again."""
     remaining = {defect.key: defect for defect in earlier}
     for defect in defects:

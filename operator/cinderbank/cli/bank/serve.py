@@ -9,19 +9,19 @@ from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 
-from cinderbank.cli.backup_lookup import CHOICE, WHICH, one_backup
+from cinderbank.cli.backup_lookup import BACKUP_HELP, LOOKUP_OPTIONS, open_named_backup
 from cinderbank.cli.command import Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK
 from cinderbank.cli.output.formats import say
-from cinderbank.nbd.server import served, uri_of
+from cinderbank.nbd.server import nbd_uri, serve_backup
 
 
 @options(
-    Option("backup", metavar="BACKUP", help=WHICH),
+    Option("backup", metavar="BACKUP", help=BACKUP_HELP),
     Option(
         "--socket", type=Path, required=True, metavar="PATH", help="the Unix socket to create; only you can open it"
     ),
-    *CHOICE,
+    *LOOKUP_OPTIONS,
 )
 def serve(arguments: argparse.Namespace) -> int:
     """Serve a backup as a read-only NBD disk for qemu, nbdcopy or guestfish.
@@ -40,14 +40,14 @@ def serve(arguments: argparse.Namespace) -> int:
     def report_once(message: str) -> None:
         say(f"I/O error: {message}")
 
-    with one_backup(arguments.backup, arguments) as (bank, reader):
+    with open_named_backup(arguments.backup, arguments) as (bank, reader):
         if reader.manifest.description.encryption is not None:
             print("The disk is a LUKS container, because Cinder had encrypted the volume.", file=sys.stderr)
         with (
-            served(bank, reader, arguments.socket, lambda error: report_once(error.message)),
+            serve_backup(bank, reader, arguments.socket, lambda error: report_once(error.message)),
             suppress(KeyboardInterrupt, SystemExit),
         ):
-            print(uri_of(arguments.socket), flush=True)
+            print(nbd_uri(arguments.socket), flush=True)
             while True:
                 time.sleep(1)  # signal.pause() would miss a signal that came just before it, or to another thread
     return DAMAGED if report_once.cache_info().currsize else OK

@@ -14,10 +14,10 @@ from cinderbank.cli.bank_config.file import open_backup, open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output import formats
-from cinderbank.cli.time_options import AT
+from cinderbank.cli.time_options import BUCKET_TIME
 
 
-@options(BACKUP, SITE, AT, *BANK_AND_OUTPUT)
+@options(BACKUP, SITE, BUCKET_TIME, *BANK_AND_OUTPUT)
 def show(arguments: argparse.Namespace) -> int:
     """Show all details in the manifest of a backup.
 
@@ -32,13 +32,15 @@ def show(arguments: argparse.Namespace) -> int:
             backup.site, backup.backup_id
         )
     lock = {"lockedUntil": locking.retention.until, "lockMode": locking.retention.mode.value} if locking else {}
-    (formats.print_json if arguments.output == "json" else formats.print_fields)(_document(manifest, degraded) | lock)
+    (formats.print_json if arguments.output == "json" else formats.print_fields)(
+        _manifest_document(manifest, degraded) | lock
+    )
     if degraded:
         print("the backup is degraded: `cinderbank bank check` shows what is lost", file=sys.stderr)
     return OK
 
 
-def _document(manifest: Manifest, degraded: bool) -> dict[str, Any]:
+def _manifest_document(manifest: Manifest, degraded: bool) -> dict[str, Any]:
     backup, source = manifest.description, manifest.source_hash
     return {
         "backupID": backup.backup_id,

@@ -9,23 +9,23 @@ from datetime import datetime
 from cinderbank.bank import layout
 from cinderbank.bank.metadata import damage_reports
 from cinderbank.bank.store.interface import ObjectStore
-from cinderbank.cli.bank.arguments import FILTER, filters_of
-from cinderbank.cli.bank.ls import oldest_first, state_of
+from cinderbank.cli.bank.arguments import FILTER, build_filters
+from cinderbank.cli.bank.ls import backup_state, list_oldest_first
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output import formats
-from cinderbank.cli.output.formats import camel
-from cinderbank.cli.time_options import AT
+from cinderbank.cli.output.formats import camel_case
+from cinderbank.cli.time_options import BUCKET_TIME
 
-KINDS = (
+SITE_FOLDERS = (
     "backups", "beats", "chunks", "intents", "journal", "names", "probes", "rolls", "seals", "second", "tombs", "writers",
 )  # fmt: skip
 FOREIGN = "(foreign)"
 
 
 @dataclass(slots=True)
-class _Site:
+class _SiteTotals:
     backups: int = 0
     degraded: int = 0
     unreadable: int = 0
@@ -43,7 +43,7 @@ class _Site:
         help="also count the objects of each site by kind, with one LIST request per 1000 objects",
         successor="`cinderbank bank gc` counts the chunks, and what can be freed",
     ),
-    AT,
+    BUCKET_TIME,
     *BANK_AND_OUTPUT,
 )
 def stats(arguments: argparse.Namespace) -> int:
@@ -52,11 +52,11 @@ def stats(arguments: argparse.Namespace) -> int:
     Examples:
       cinderbank bank stats --bank bank.yaml
     """
-    sites: dict[str, _Site] = {}
+    sites: dict[str, _SiteTotals] = {}
     with open_bank(arguments.bank, at=vars(arguments).get("at")) as bank:
         damage = damage_reports.known_damage(bank.store, here=bank.site, skips_unreadable=True)
-        for entry in oldest_first(bank, filters_of(arguments, bank)):
-            count, state = sites.setdefault(entry.site, _Site()), state_of(entry, damage)
+        for entry in list_oldest_first(bank, build_filters(arguments, bank)):
+            count, state = sites.setdefault(entry.site, _SiteTotals()), backup_state(entry, damage)
             count.backups += 1
             count.degraded += state == "Degraded"
             count.unreadable += state == "Unreadable"
@@ -65,9 +65,10 @@ def stats(arguments: argparse.Namespace) -> int:
             count.first, count.last = count.first or entry.begun, entry.begun
         objects = _count_objects(bank.store, arguments.site) if arguments.objects else {}
         bank_id = bank.open().bank_id
-    sites = {site: _Site() for site in objects} | sites
+    sites = {site: _SiteTotals() for site in objects} | sites
     rows = {
-        site: {camel(name): value for name, value in asdict(count).items()} for site, count in sorted(sites.items())
+        site: {camel_case(name): value for name, value in asdict(count).items()}
+        for site, count in sorted(sites.items())
     }
     if arguments.output == "json":
         if arguments.objects:
@@ -96,7 +97,7 @@ def _count_objects(store: ObjectStore, site: str | None) -> dict[str, dict[str, 
     found: dict[str, dict[str, dict[str, int]]] = {}
     for row in store.list_keys(layout.SITES if site is None else layout.site_prefix(site)):
         owner, kind = row.key.split("/")[1:3] if row.key.count("/") >= 3 else (FOREIGN, FOREIGN)
-        owner, kind = owner if layout.is_site(owner) else FOREIGN, kind if kind in KINDS else FOREIGN
+        owner, kind = owner if layout.is_site(owner) else FOREIGN, kind if kind in SITE_FOLDERS else FOREIGN
         total = found.setdefault(owner, {}).setdefault(kind, {"count": 0, "bytes": 0})
         total["count"] += 1
         total["bytes"] += row.size_bytes

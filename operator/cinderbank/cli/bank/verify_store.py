@@ -8,12 +8,12 @@ from dataclasses import asdict
 from typing import Any
 
 from cinderbank.bank.verify.store_check import validate
-from cinderbank.cli.bank_config.file import open_store, opened_bank
+from cinderbank.cli.bank_config.file import open_bank_in, open_store
 from cinderbank.cli.command import BANK_AND_OUTPUT, options
 from cinderbank.cli.exit_codes import OK, UNFIT
 from cinderbank.cli.output import formats
-from cinderbank.cli.output.formats import camel
-from cinderbank.client.diagnostics.s3_permissions import exposure_of, findings
+from cinderbank.cli.output.formats import camel_case
+from cinderbank.client.diagnostics.s3_permissions import exposure_findings, probe_exposure
 from cinderbank.stores.s3.store import S3Store
 
 
@@ -31,20 +31,20 @@ def verify_store(arguments: argparse.Namespace) -> int:
       cinderbank bank verify-store --bank bank.yaml
     """
     with open_store(arguments.bank) as (file, store):
-        bank = opened_bank(file, store, writes=True, creates=False)
+        bank = open_bank_in(file, store, writes=True, creates=False)
         health = validate(bank)
         risks = [
             "Anyone who can write to this directory can destroy every backup. Immutable backups need S3 Object Lock."
         ]
         if isinstance(store, S3Store):
-            risks = [each.text for each in findings(exposure_of(bank, store, writes=True), "this bank")]
+            risks = [each.text for each in exposure_findings(probe_exposure(bank, store, writes=True), "this bank")]
         document: dict[str, Any] = {
             "bankID": bank.open().bank_id,
             "where": bank.store.where(),
             "writable": not bank.read_only,
         }
     tested = None if health.capabilities is None else asdict(health.capabilities)
-    document["capabilities"] = tested and {camel(name): is_supported for name, is_supported in tested.items()}
+    document["capabilities"] = tested and {camel_case(name): is_supported for name, is_supported in tested.items()}
     if arguments.output == "json":
         # rangeReads stays for compatibility. A bank does not depend on range requests, so they are not tested.
         capabilities = tested and {**document["capabilities"], "rangeReads": None}

@@ -10,17 +10,17 @@ from urllib.parse import parse_qsl, unquote
 from cinderbank import user_yaml
 from cinderbank.cli.output.formats import say
 from cinderbank.errors import InvalidSpec
-from cinderbank.stores.s3.user_credentials import aws_endpoint, split_url, usual_store
+from cinderbank.stores.s3.user_credentials import aws_endpoint, find_store_settings, split_url
 from cinderbank.text_files import read_text
 
 MAX_FILE_BYTES = 64 * 1024
-_NOT_TEXT = ("readOnly", "insecureSkipVerify", "plainBackups", "patches", "concurrentRequests")
-_LIST = "keyFiles"
-_PARTS = ("lock", "serverSideEncryption", "webIdentity")
+_TYPED_FIELDS = ("readOnly", "insecureSkipVerify", "plainBackups", "patches", "concurrentRequests")
+_LIST_FIELD = "keyFiles"
+_SECTIONS = ("lock", "serverSideEncryption", "webIdentity")
 """The fields that have nested fields. A URL writes these with a dot, as in lock.days."""
 
 
-def fields_of_file(path: Path) -> Any:
+def read_file_fields(path: Path) -> Any:
     """Return the fields of a bank configuration file, or None if it is not a mapping. `prefix: 2026` is read as a
     string, a field without a value is omitted, and a single key file needs no list. Raises InvalidSpec."""
     try:
@@ -37,14 +37,14 @@ def fields_of_file(path: Path) -> Any:
         say(f"Warning: bank configuration file {path} has {name[:80]} {count} times; the last value is used.")
 
     try:
-        fields = user_yaml.load_as_text(text, f"bank configuration file {path}", typed=_NOT_TEXT, on_repeated=warn)
+        fields = user_yaml.load_as_text(text, f"bank configuration file {path}", typed=_TYPED_FIELDS, on_repeated=warn)
     except InvalidSpec as error:
         message = re.sub(r"is not YAML: (line \d+)", r"is not YAML (\1)", error.message)
         raise InvalidSpec(f"{message}; docs/bank-cli.md has an example") from None
     if not isinstance(fields, dict):
         return None
-    if isinstance(fields.get(_LIST), str):
-        fields[_LIST] = [fields[_LIST]]
+    if isinstance(fields.get(_LIST_FIELD), str):
+        fields[_LIST_FIELD] = [fields[_LIST_FIELD]]
     if isinstance(count := fields.get("concurrentRequests"), str) and re.fullmatch("[0-9]{1,9}", count):
         fields["concurrentRequests"] = int(count)  # templates quote every value
     return _without_unset(fields)
@@ -56,26 +56,26 @@ def _without_unset(value: Any) -> Any:
     return {name: _without_unset(each) for name, each in value.items() if each is not None}
 
 
-def fields_of_url(url: str) -> dict[str, Any]:
+def parse_url_fields(url: str) -> dict[str, Any]:
     """Return the fields of an s3:// or file:// URL with its query, or of a directory. Raises InvalidSpec, OSError."""
     if url.lower().startswith("file:/"):
         place, _, text = url.partition("?")
         query = parse_qsl(text.replace("+", "%2B"), keep_blank_values=True)  # + is a space only in web forms
         if any(name == "directory" for name, _ in query):
             raise InvalidSpec("the file:// URL: directory: its path names the directory; remove the parameter")
-        return _with_query({"directory": _path_of(place)}, query)
+        return _with_query({"directory": _parse_file_url(place)}, query)
     if not url.lower().startswith("s3://"):
         return {"directory": url}
     bucket, prefix, query = split_url(url)
     fields: dict[str, Any] = {"bucket": bucket, "prefix": prefix}
     if not any(name == "endpoint" for name, _ in query):  # the user's AWS settings do not apply to another endpoint
-        store = usual_store()
+        store = find_store_settings()
         fields["endpoint"] = store.endpoint or aws_endpoint(dict(query).get("region", store.region))
         fields |= {name: value for name, value in (("region", store.region), ("caFile", store.ca_file)) if value}
     return _with_query(fields, query)
 
 
-def _path_of(url: str) -> str:
+def _parse_file_url(url: str) -> str:
     """Return the path of a file URL (RFC 8089). Also accept file://./PATH and file://~/PATH, which are unambiguous."""
     path = url[len("file:") :]
     if path.startswith("//"):
@@ -91,13 +91,15 @@ def _path_of(url: str) -> str:
 
 def _with_query(fields: dict[str, Any], query: list[tuple[str, str]]) -> dict[str, Any]:
     for name, text in query:
-        if name == _LIST:
+        if name == _LIST_FIELD:
             fields.setdefault(name, []).append(text)
         elif (
-            (parent := name.partition(".")[0]) in _PARTS and parent != name and isinstance(fields.get(parent, {}), dict)
+            (parent := name.partition(".")[0]) in _SECTIONS
+            and parent != name
+            and isinstance(fields.get(parent, {}), dict)
         ):
             fields.setdefault(parent, {})[name.partition(".")[2]] = text
-        elif name in _NOT_TEXT:
+        elif name in _TYPED_FIELDS:
             fields[name] = int(text[:9]) if text.isdecimal() else {"true": True, "false": False}.get(text.lower(), text)
         else:
             fields[name] = text

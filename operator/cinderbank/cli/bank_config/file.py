@@ -23,18 +23,18 @@ from pydantic import (
 )
 
 from cinderbank.bank import layout
-from cinderbank.bank.bank import StoredBank, find_header, no_bank
+from cinderbank.bank.bank import StoredBank, find_header, no_bank_error
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.format.crypto import KeyEncryptionKey, kek_of_file
+from cinderbank.bank.format.crypto import KeyEncryptionKey, parse_kek_file
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.state import Sealed, site_of, with_ways_out
-from cinderbank.bank.object_lock.locks import MOST_DAYS, Lock, require_locking
-from cinderbank.bank.store.versions import SEE_THE_PAST, LockMode
-from cinderbank.cli.bank_config.fields import MAX_FILE_BYTES, fields_of_file, fields_of_url
-from cinderbank.cli.bank_config.location import BankPlace, ClusterBank, file_or_url
-from cinderbank.cli.bank_config.warnings import of_new_bank
-from cinderbank.cli.output.formats import camel, say
-from cinderbank.client.times import exact_time
+from cinderbank.bank.metadata.state import StoredCommit, site_of, with_recovery_hint
+from cinderbank.bank.object_lock.locks import MAX_LOCK_DAYS, LockSetting, require_locking
+from cinderbank.bank.store.versions import HISTORY_ADVICE, LockMode
+from cinderbank.cli.bank_config.fields import MAX_FILE_BYTES, parse_url_fields, read_file_fields
+from cinderbank.cli.bank_config.location import BankPlace, ClusterBank, parse_path_or_url
+from cinderbank.cli.bank_config.warnings import new_bank_warning
+from cinderbank.cli.output.formats import camel_case, say
+from cinderbank.client.times import parse_exact_time
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId
 from cinderbank.stores import directories, opening
@@ -45,40 +45,40 @@ from cinderbank.stores.s3.credential_renewal import Renewal
 from cinderbank.stores.s3.put_headers import PutOptions
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.user_credentials import (
-    PLACES,
+    CREDENTIALS_HINT,
+    find_keys,
+    find_web_identity,
     key_in_file,
-    own_identity,
-    unusable_keys,
-    usual_identity,
-    usual_keys,
+    unusable_keys_hint,
+    user_web_identity,
 )
 from cinderbank.stores.s3.web_identity import WebIdentity
 
 
-class _Lock(BaseModel, extra="forbid"):
+class _LockFields(BaseModel, extra="forbid"):
     mode: Annotated[LockMode, BeforeValidator(lambda word: word.capitalize() if isinstance(word, str) else word)]
-    days: Annotated[int, Field(ge=1, le=MOST_DAYS)]
+    days: Annotated[int, Field(ge=1, le=MAX_LOCK_DAYS)]
 
 
-class _ServerSideEncryption(BaseModel, extra="forbid", alias_generator=camel):
+class _ServerSideEncryption(BaseModel, extra="forbid", alias_generator=camel_case):
     algorithm: str
     key_id: str = ""
 
 
-class _WebIdentity(BaseModel, extra="forbid", alias_generator=camel):
+class _WebIdentity(BaseModel, extra="forbid", alias_generator=camel_case):
     role_arn: str
     token_file: str
     sts_endpoint: str = ""
 
 
-_PARTS: dict[object, type[BaseModel]] = {
-    ("lock",): _Lock,
+_SECTION_MODELS: dict[object, type[BaseModel]] = {
+    ("lock",): _LockFields,
     ("serverSideEncryption",): _ServerSideEncryption,
     ("webIdentity",): _WebIdentity,
 }
 
 
-_OF_S3 = (
+_S3_FIELDS = (
     "endpoint", "bucket", "prefix", "region", "addressing", "accessKeyIDFile", "secretAccessKeyFile", "sessionTokenFile",
     "webIdentity", "caFile", "insecureSkipVerify", "lock", "at", "serverSideEncryption", "storageClass",
 )  # fmt: skip
@@ -87,7 +87,7 @@ _OF_S3 = (
 class BankFile(BaseModel):
     """A bank configuration file: YAML with field names in camel case. Paths are relative to the file's directory."""
 
-    model_config = ConfigDict(alias_generator=camel, extra="forbid", strict=True)
+    model_config = ConfigDict(alias_generator=camel_case, extra="forbid", strict=True)
 
     endpoint: str
     bucket: str
@@ -109,7 +109,7 @@ class BankFile(BaseModel):
     newest_data_key_id: str | None = None
     patches: bool | None = None
     concurrent_requests: int | None = Field(default=None, ge=1, le=1000)
-    lock: _Lock | None = None
+    lock: _LockFields | None = None
     at: datetime | None = None
     server_side_encryption: _ServerSideEncryption | None = None
     storage_class: str = ""
@@ -120,39 +120,39 @@ class BankFile(BaseModel):
 
     @model_validator(mode="before")
     @classmethod
-    def _is_one_kind(cls, fields: object) -> object:
+    def _validate_store_kind(cls, fields: object) -> object:
         if not isinstance(fields, dict) or fields.get("directory") is None:
             return fields
-        if name := next((name for name in _OF_S3 if name in fields), None):
+        if name := next((name for name in _S3_FIELDS if name in fields), None):
             raise ValueError(f"{name}: needs an S3 bucket, and this bank is a directory; remove the field")
         return {**fields, "endpoint": "", "bucket": ""}
 
     @field_validator("directory")
     @classmethod
-    def _is_path(cls, value: str | None) -> str | None:
+    def _validate_directory(cls, value: str | None) -> str | None:
         if value is not None and (not value.strip() or "\0" in value or "://" in value):
             raise ValueError("not a path, such as /mnt/backups")
         return value
 
     @field_validator("site")
     @classmethod
-    def _is_site(cls, value: str) -> str:
+    def _validate_site(cls, value: str) -> str:
         if not layout.is_site(value):
             raise ValueError("not a DNS label, such as paris-1")
         return value
 
     @field_validator("newest_data_key_id")
     @classmethod
-    def _is_data_key(cls, value: str | None) -> str | None:
+    def _validate_data_key_id(cls, value: str | None) -> str | None:
         if value is not None and not layout.is_data_key_id(value):
             raise ValueError("not the ID of a data key, as shown by `key list`")
         return value
 
     @field_validator("at", mode="before")
     @classmethod
-    def _is_time(cls, value: object) -> object:
+    def _parse_time(cls, value: object) -> object:
         try:
-            return exact_time(value) if isinstance(value, str) else value
+            return parse_exact_time(value) if isinstance(value, str) else value
         except InvalidSpec:
             raise ValueError("not a date with a time, such as 2026-03-01T04:00:00Z") from None
 
@@ -160,21 +160,21 @@ class BankFile(BaseModel):
     def read(cls, path: Path | str) -> BankFile:
         """Read a bank configuration file, a URL or the path of a directory. Raises InvalidSpec, which names the file
         and the field, but not the value, because that may be a secret."""
-        place = file_or_url(str(path)) if isinstance(path, str) or os.path.isdir(path) else path
+        place = parse_path_or_url(str(path)) if isinstance(path, str) or os.path.isdir(path) else path
         origin = (
             f"bank configuration file {place}"
             if isinstance(place, Path)
             else f"the {place.partition(':')[0].lower()}:// URL"
         )
         try:
-            file = cls.model_validate(fields_of_file(place) if isinstance(place, Path) else fields_of_url(place))
+            file = cls.model_validate(read_file_fields(place) if isinstance(place, Path) else parse_url_fields(place))
         except ValidationError as error:
             problem = error.errors(include_url=False, include_input=False)[0]
-            part = _PARTS.get(problem["loc"][:-1], cls)
+            part = _SECTION_MODELS.get(problem["loc"][:-1], cls)
             messages = {
                 "missing": "missing",
                 "model_type": "not a mapping; docs/bank-cli.md has an example",
-                "extra_forbidden": f"unknown; the known fields are {', '.join(map(camel, part.model_fields))}",
+                "extra_forbidden": f"unknown; the known fields are {', '.join(map(camel_case, part.model_fields))}",
             }
             message = messages.get(problem["type"], problem["msg"].removeprefix("Value error, "))
             if problem["loc"] == ("endpoint",) and message == "missing":
@@ -184,7 +184,7 @@ class BankFile(BaseModel):
         if isinstance(place, Path):
             file._source = place
         elif file.directory == place:  # unlike a URL, a plain path does not say that it means a directory
-            directories.refuse_missing_config(directories.absolute(file._path(place)))
+            directories.refuse_missing_config(directories.absolute_path(file._resolve(place)))
         return file
 
     def holding(
@@ -195,7 +195,7 @@ class BankFile(BaseModel):
         self._contents, self._origin, self._reread = contents, origin, reread
         return self
 
-    def _path(self, name: str) -> Path:
+    def _resolve(self, name: str) -> Path:
         return (self._source.parent if self._source else Path()) / os.path.expanduser(name)
 
     def local_paths(self) -> list[Path]:
@@ -203,17 +203,17 @@ class BankFile(BaseModel):
         token_file = self.web_identity.token_file if self.web_identity else None
         credentials = (self.access_key_id_file, self.secret_access_key_file, self.session_token_file, token_file)
         names = (*self.key_files, *credentials, self.ca_file)
-        paths = [self._path(name) for name in names if name and name not in self._contents]
+        paths = [self._resolve(name) for name in names if name and name not in self._contents]
         if self._source:
             paths.append(self._source)
         if self.directory is not None:
-            paths += directories.reserved_paths(self._path(self.directory))
+            paths += directories.reserved_paths(self._resolve(self.directory))
         return paths
 
-    def _bytes(self, name: str, field: str) -> bytes:
+    def _read_file(self, name: str, field: str) -> bytes:
         if name in self._contents:
             return self._contents[name]
-        path = self._path(name)
+        path = self._resolve(name)
         try:
             with path.open("rb") as file:
                 return file.read(MAX_FILE_BYTES)
@@ -223,41 +223,43 @@ class BankFile(BaseModel):
                 reason="CredentialsMissing",
             ) from None
 
-    def _key(self, field: str) -> str | None:
+    def _read_key(self, field: str) -> str | None:
         """Read an S3 key from the file that `field` names. Return None if the field is not set."""
         if (name := getattr(self, field)) is None:
             return None
-        where = f"{self._origin}: {camel(field)}: {name}"
-        if not (key := key_in_file(self._bytes(name, camel(field)), where)) and field != "session_token_file":
+        where = f"{self._origin}: {camel_case(field)}: {name}"
+        if not (key := key_in_file(self._read_file(name, camel_case(field)), where)) and field != "session_token_file":
             raise InvalidSpec(f"{where} is empty; write the key into it", reason="CredentialsMissing")
         return key
 
-    def _credentials(self) -> S3Credentials | WebIdentity:
+    def _load_credentials(self) -> S3Credentials | WebIdentity:
         """Return the configured S3 credentials or web identity, or else the user's defaults. Raises InvalidSpec."""
         if (role := self.web_identity) is not None:
             if self.access_key_id_file or self.secret_access_key_file or self.session_token_file:
                 raise InvalidSpec(
                     f"{self._origin}: it has webIdentity and files with S3 credentials; remove one of them"
                 )
-            return own_identity(
-                role.role_arn, self._path(role.token_file), role.sts_endpoint, self.endpoint, self.region
+            return user_web_identity(
+                role.role_arn, self._resolve(role.token_file), role.sts_endpoint, self.endpoint, self.region
             )
-        access, secret, token = map(self._key, ("access_key_id_file", "secret_access_key_file", "session_token_file"))
+        access, secret, token = map(
+            self._read_key, ("access_key_id_file", "secret_access_key_file", "session_token_file")
+        )
         files = "accessKeyIDFile and secretAccessKeyFile of the bank configuration file"
         source = f"the Secret of {self._origin}" if self._contents else files
-        if access is None and secret is None and (default := usual_keys()):
+        if access is None and secret is None and (default := find_keys()):
             return replace(default, session_token=token or default.session_token)
-        if access is None and secret is None and (identity := usual_identity(self.endpoint, self.region)):
+        if access is None and secret is None and (identity := find_web_identity(self.endpoint, self.region)):
             return identity
         if access is None and secret is None and self._origin != "bank configuration file":
             raise InvalidSpec(
                 f"{self._origin} has spec.s3.webIdentity, which only the operator can use."
-                f" Use your own credentials: {PLACES}" + unusable_keys(),
+                f" Use your own credentials: {CREDENTIALS_HINT}" + unusable_keys_hint(),
                 reason="CredentialsMissing",
             )
         if access is None:  # a token belongs to its access key, and is never sent with another
-            access, token = _variable("AWS_ACCESS_KEY_ID"), token or _variable("AWS_SESSION_TOKEN")
-        secret = _variable("AWS_SECRET_ACCESS_KEY") if secret is None else secret
+            access, token = _getenv("AWS_ACCESS_KEY_ID"), token or _getenv("AWS_SESSION_TOKEN")
+        secret = _getenv("AWS_SECRET_ACCESS_KEY") if secret is None else secret
         if (not access or not secret) and (self.access_key_id_file or self.secret_access_key_file):
             missing = (
                 "secretAccessKeyFile nor AWS_SECRET_ACCESS_KEY" if access else "accessKeyIDFile nor AWS_ACCESS_KEY_ID"
@@ -268,15 +270,15 @@ class BankFile(BaseModel):
             )
         if not access or not secret:
             raise InvalidSpec(
-                f"no S3 credentials: {PLACES}, or name files in accessKeyIDFile and secretAccessKeyFile of the bank"
-                " configuration file" + unusable_keys(),
+                f"no S3 credentials: {CREDENTIALS_HINT}, or name files in accessKeyIDFile and secretAccessKeyFile of the bank"
+                " configuration file" + unusable_keys_hint(),
                 reason="CredentialsMissing",
             )
         return S3Credentials(access, secret, token or None, source)
 
     def _location(self) -> S3Location | Directory:
         if self.directory is not None:
-            return Directory(directories.absolute(self._path(self.directory)))
+            return Directory(directories.absolute_path(self._resolve(self.directory)))
         sse = self.server_side_encryption
         return S3Location(
             self.endpoint.rstrip("/"),
@@ -284,16 +286,16 @@ class BankFile(BaseModel):
             self.prefix.strip("/"),
             self.region,
             self.addressing.lower(),
-            str(self._path(self.ca_file).absolute()) if self.ca_file else None,
+            str(self._resolve(self.ca_file).absolute()) if self.ca_file else None,
             self.insecure_skip_verify,
             PutOptions(*((sse.algorithm, sse.key_id) if sse else ("", "")), self.storage_class),
         )
 
-    def _config(self, *, with_credentials: bool) -> BankConfig:
+    def _to_config(self, *, with_credentials: bool) -> BankConfig:
         """Return the `BankConfig` without encryption keys. Credentials are optional: loading them may run a program."""
         return BankConfig(
             self._location(),
-            self._credentials() if with_credentials and self.directory is None else None,
+            self._load_credentials() if with_credentials and self.directory is None else None,
             self.site,
             read_only=self.read_only,
             bank_id=self.bank_id,
@@ -301,7 +303,7 @@ class BankFile(BaseModel):
             accepts_plain=self.plain_backups,
             patches=self.patches,
             concurrent_requests=self.concurrent_requests,
-            lock=Lock(self.lock.mode, self.lock.days) if self.lock else None,
+            lock=LockSetting(self.lock.mode, self.lock.days) if self.lock else None,
             at=self.at,
         )
 
@@ -309,12 +311,14 @@ class BankFile(BaseModel):
         """Open the bank's store, which reloads rejected S3 credentials. Raises InvalidSpec (CredentialsMissing)."""
         if self._source:
             directories.remember_config(self._source)
-        return opening.open_store(self._config(with_credentials=True), Renewal(self._reread or self._credentials))
+        return opening.open_store(
+            self._to_config(with_credentials=True), Renewal(self._reread or self._load_credentials)
+        )
 
     def for_job(self, bank: StoredBank) -> BankConfig:
         """Return what a job needs to open `bank`, which is the bank of this file."""
         return replace(
-            self._config(with_credentials=True),
+            self._to_config(with_credentials=True),
             site=bank.site,
             read_only=bank.read_only,
             bank_id=bank.open().bank_id,
@@ -326,16 +330,17 @@ class BankFile(BaseModel):
     def keks(self) -> tuple[KeyEncryptionKey, ...]:
         """Read the key encryption keys from `keyFiles`. Raises InvalidSpec (BankKeyInvalid)."""
         return tuple(
-            kek_of_file(self._bytes(name, "keyFiles"), f"{self._origin}: keyFiles: {name}") for name in self.key_files
+            parse_kek_file(self._read_file(name, "keyFiles"), f"{self._origin}: keyFiles: {name}")
+            for name in self.key_files
         )
 
     def bank(self, store: Store, *, writes: bool, at: datetime | None = None) -> StoredBank:
         """Return the bank, not yet opened. `at` overrides the file's `at`. Raises InvalidSpec (BankKeyInvalid)."""
-        config, read_only = self._config(with_credentials=False), self.read_only or not writes
+        config, read_only = self._to_config(with_credentials=False), self.read_only or not writes
         return opening.open_bank(replace(config, read_only=read_only, keks=self.keks(), at=at or self.at), store)
 
 
-def _variable(name: str) -> str:
+def _getenv(name: str) -> str:
     return os.environ.get(name, "").strip()
 
 
@@ -345,10 +350,10 @@ def open_store(path: BankPlace) -> Iterator[tuple[BankFile, Store]]:
     with ExitStack() as stack:
         if isinstance(path, ClusterBank):
             from cinderbank.cli.bank_config.from_cluster import (
-                bank_file_of,  # the Kubernetes client takes a second to load
+                load_bank_file,  # the Kubernetes client takes a second to load
             )
 
-            found = stack.enter_context(bank_file_of(path))
+            found = stack.enter_context(load_bank_file(path))
             file = BankFile.model_validate(found.fields).holding(found.contents, found.title, found.reread)
         else:
             file = BankFile.read(path)
@@ -362,14 +367,16 @@ def open_bank(
     """Open the bank at `path`, and close its connections on exit. A missing bank is created only with `creates`.
     Without `writes`, the bank is always read-only. Raises InvalidSpec and what `StoredBank.open` raises."""
     with open_store(path) as (file, store):
-        yield opened_bank(file, store, writes=writes, creates=creates, at=at)
+        yield open_bank_in(file, store, writes=writes, creates=creates, at=at)
 
 
-def opened_bank(file: BankFile, store: Store, *, writes: bool, creates: bool, at: datetime | None = None) -> StoredBank:
+def open_bank_in(
+    file: BankFile, store: Store, *, writes: bool, creates: bool, at: datetime | None = None
+) -> StoredBank:
     """Open the bank in a store that is already open. The options and errors are those of `open_bank`."""
     bank = file.bank(store, writes=writes, at=at)
     if isinstance(store, FilesystemStore):
-        directories.prepare(store, creates=creates and not bank.read_only and file.bank_id is None)
+        directories.prepare_directory(store, creates=creates and not bank.read_only and file.bank_id is None)
     header = find_header(bank.store)
     if isinstance(store, FilesystemStore) and header is not None and file.bank_id not in (None, header.bank_id):
         raise InvalidSpec(
@@ -379,63 +386,63 @@ def opened_bank(file: BankFile, store: Store, *, writes: bool, creates: bool, at
         )
     is_new = header is None
     if is_new and (not creates or bank.at is not None):
-        raise no_bank(bank.store)
+        raise no_bank_error(bank.store)
     if is_new and bank.lock is not None and not bank.read_only:
         require_locking(store, bank.site, bank.lock, bank.now())
     bank.open()
     if isinstance(store, FilesystemStore):
-        directories.remember(store.path)
+        directories.remember_bank(store.path)
     if is_new:
-        say(of_new_bank(store.where(), file.site, is_encrypted=bool(file.key_files)))
+        say(new_bank_warning(store.where(), file.site, is_encrypted=bool(file.key_files)))
     return bank
 
 
-def objects_of(place: BankPlace) -> Mapping[str, str]:
+def volume_backups_by_id(place: BankPlace) -> Mapping[str, str]:
     """Map backup IDs to the VolumeBackups in the bank's namespace. Return {} unless `place` is a BackupBank."""
     if not isinstance(place, ClusterBank):
         return {}
     from cinderbank.cli.bank_config import from_cluster
 
-    return from_cluster.objects_of(place)
+    return from_cluster.volume_backups_by_id(place)
 
 
 def open_backup(bank: StoredBank, backup_id: BackupId, site: str | None) -> BackupReader:
     """Open the backup with this ID. Raises SourceGone (BackupNotFound; BackupAmbiguous when no site is given and
     several sites have it), DataCorrupt, InvalidSpec (BankKeyMissing, BankKeyWrong, ...)."""
-    backup_site = site or _only_site(bank, backup_id)
-    with way_out_of_damage(backup_site, backup_id):
+    backup_site = site or _find_site(bank, backup_id)
+    with add_damage_advice(backup_site, backup_id):
         return BackupReader.open(bank.store, backup_site, backup_id, bank.keys)
 
 
 @contextmanager
-def way_out_of_damage(site: str, backup_id: BackupId) -> Iterator[None]:
+def add_damage_advice(site: str, backup_id: BackupId) -> Iterator[None]:
     """Append the suggested recovery commands to the message of a DataCorrupt that the block raises."""
     try:
         yield
     except DataCorrupt as error:
-        message = with_ways_out(error, site, backup_id)
+        message = with_recovery_hint(error, site, backup_id)
         raise DataCorrupt(message, reason=error.reason) from error
 
 
-def find_seal(bank: StoredBank, backup_id: BackupId, site: str | None) -> Sealed:
+def find_commit_record(bank: StoredBank, backup_id: BackupId, site: str | None) -> StoredCommit:
     """Return the commit record of a backup. Raises SourceGone as `open_backup` does, and DataCorrupt."""
-    backup_site = site or _only_site(bank, backup_id)
-    committed = state.committed(bank.store, backup_site, backup_id)
+    backup_site = site or _find_site(bank, backup_id)
+    committed = state.read_live_commit(bank.store, backup_site, backup_id)
     if committed is None:
-        raise _not_found(bank, backup_id, f" of site {backup_site}")
+        raise _not_found_error(bank, backup_id, f" of site {backup_site}")
     return committed
 
 
-def _only_site(bank: StoredBank, backup_id: BackupId) -> str:
+def _find_site(bank: StoredBank, backup_id: BackupId) -> str:
     site = site_of(bank.store, backup_id, way_out="Select one with --site")
     if site is None:
-        raise _not_found(bank, backup_id)
+        raise _not_found_error(bank, backup_id)
     return site
 
 
-def _not_found(bank: StoredBank, backup_id: BackupId, of_site: str = "") -> SourceGone:
+def _not_found_error(bank: StoredBank, backup_id: BackupId, of_site: str = "") -> SourceGone:
     return SourceGone(
         f"the bank at {bank.store.where()} holds no backup {backup_id}{of_site}; `cinderbank bank list` lists them, and"
-        f" `cinderbank bank repair` finds those that have lost their commit record. {SEE_THE_PAST}",
+        f" `cinderbank bank repair` finds those that have lost their commit record. {HISTORY_ADVICE}",
         reason="BackupNotFound",
     )

@@ -19,16 +19,16 @@ from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
 from cinderbank.bank.format.crypto import parse_kek
 from cinderbank.cli import kube_context
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, ClusterBank
-from cinderbank.client.cluster import Cluster, kind_and_name, title
+from cinderbank.client.cluster import Cluster, split_kind_name, title
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.kube.client import may_exist
+from cinderbank.kube.client import namespace_may_exist
 from cinderbank.kube.objects import VOLUME_BACKUP
 from cinderbank.process import secret_files
 from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.user_credentials import key_in_file
 
 
-class AsFile(NamedTuple):
+class ClusterBankFile(NamedTuple):
     fields: dict[str, Any]
     contents: Mapping[str, bytes]
     """The contents of the files that `fields` names."""
@@ -37,7 +37,7 @@ class AsFile(NamedTuple):
     """Reads the Secret with the S3 keys again."""
 
 
-def _cluster(place: ClusterBank) -> Cluster:
+def _connect(place: ClusterBank) -> Cluster:
     try:
         api, namespace = kube_context.connect(place.kubeconfig, place.context)
     except InvalidSpec as error:
@@ -51,20 +51,20 @@ def _cluster(place: ClusterBank) -> Cluster:
 
 
 @contextmanager
-def bank_file_of(place: ClusterBank) -> Iterator[AsFile]:
+def load_bank_file(place: ClusterBank) -> Iterator[ClusterBankFile]:
     """Yield a BackupBank as a bank configuration file, whose keys stay in memory. With a web identity, it names no S3
     credentials, so the user's own are used. Raises InvalidSpec and what `KubeApi` raises."""
-    cluster = _cluster(place)
+    cluster = _connect(place)
     raw = cluster.bank(place.name)
     spec, status = BackupBankSpec.read(raw["spec"], "spec"), BackupBank(raw).status
     s3, key_status = spec.s3, status.encryption
     secret = s3.credentials_secret_ref
-    access = _s3_entries(cluster, secret.name) if secret else {}
-    keys = _entries(cluster, spec.encryption.key_secret_ref.name) if spec.encryption else {}
+    access = _read_s3_secret(cluster, secret.name) if secret else {}
+    keys = _read_secret(cluster, spec.encryption.key_secret_ref.name) if spec.encryption else {}
     removed = key_status.removed_key_ids if key_status else ()
     if keys and not (keys := {name: key for name, key in keys.items() if parse_kek(key, name).id not in removed}):
         raise InvalidSpec(f"all keys of {title(raw)} were removed from the bank", reason="BankKeyRetired")
-    ca = _entries(cluster, s3.ca_secret_ref.name, s3.ca_secret_ref.key) if s3.ca_secret_ref else {}
+    ca = _read_secret(cluster, s3.ca_secret_ref.name, s3.ca_secret_ref.key) if s3.ca_secret_ref else {}
     with secret_files({"ca": b"".join(ca.values())}) as folder:
         fields = {
             "endpoint": s3.endpoint,
@@ -88,22 +88,24 @@ def bank_file_of(place: ClusterBank) -> Iterator[AsFile]:
             "storageClass": s3.storage_class or "",
             "concurrentRequests": spec.limits.concurrent_requests,
         }
-        yield AsFile(fields, access | keys, title(raw), partial(_s3_keys, cluster, secret.name) if secret else None)
+        yield ClusterBankFile(
+            fields, access | keys, title(raw), partial(_read_s3_keys, cluster, secret.name) if secret else None
+        )
 
 
-def _s3_entries(cluster: Cluster, name: str) -> dict[str, bytes]:
+def _read_s3_secret(cluster: Cluster, name: str) -> dict[str, bytes]:
     """Return the entries for the access key, the secret key and any session token, in that order."""
-    return _entries(cluster, name, ACCESS_KEY_ID, SECRET_ACCESS_KEY, optional=SESSION_TOKEN)
+    return _read_secret(cluster, name, ACCESS_KEY_ID, SECRET_ACCESS_KEY, optional=SESSION_TOKEN)
 
 
-def _s3_keys(cluster: Cluster, name: str) -> S3Credentials:
-    access, secret, *token = (key_in_file(content, where) for where, content in _s3_entries(cluster, name).items())
+def _read_s3_keys(cluster: Cluster, name: str) -> S3Credentials:
+    access, secret, *token = (key_in_file(content, where) for where, content in _read_s3_secret(cluster, name).items())
     if not access or not secret:
         raise InvalidSpec(f"Secret {cluster.namespace}/{name} has an empty key", reason="SecretKeyMissing")
     return S3Credentials(access, secret, "".join(token) or None)
 
 
-def _entries(cluster: Cluster, name: str, *required: str, optional: str = "") -> dict[str, bytes]:
+def _read_secret(cluster: Cluster, name: str, *required: str, optional: str = "") -> dict[str, bytes]:
     """Return the requested entries of a Secret (by default all), keyed by "Secret NAMESPACE/NAME, KEY"."""
     where, data = f"Secret {cluster.namespace}/{name}", cluster.secret(name)
     if not data or (missing := [key for key in required if key not in data]):
@@ -114,26 +116,26 @@ def _entries(cluster: Cluster, name: str, *required: str, optional: str = "") ->
     return {f"{where}, {key}": data[key] for key in (*(required or data), optional) if key in data}
 
 
-def objects_of(place: ClusterBank) -> Mapping[str, str]:
+def volume_backups_by_id(place: ClusterBank) -> Mapping[str, str]:
     """Map backup IDs to the display names of their VolumeBackups in the bank's namespace."""
-    found = ((VolumeBackup(raw).status.backup_id, title(raw)) for raw in _cluster(place).all(VOLUME_BACKUP))
+    found = ((VolumeBackup(raw).status.backup_id, title(raw)) for raw in _connect(place).all(VOLUME_BACKUP))
     return {backup_id: name for backup_id, name in found if backup_id}
 
 
-def writer_of(place: ClusterBank, namespaces: Set[str]) -> tuple[str, set[str]]:
+def writer_and_namespaces(place: ClusterBank, namespaces: Set[str]) -> tuple[str, set[str]]:
     """Return the writer ID of the BackupBank's operator, and which of `namespaces`, other than its own, may exist."""
-    cluster = _cluster(place)
-    others = {each for each in namespaces if each != cluster.namespace and may_exist(cluster.api, each)}
+    cluster = _connect(place)
+    others = {each for each in namespaces if each != cluster.namespace and namespace_may_exist(cluster.api, each)}
     return BackupBank(cluster.bank(place.name)).status.writer_id or "", others
 
 
-def namespace_of(place: ClusterBank) -> str:
-    return _cluster(place).namespace
+def resolve_namespace(place: ClusterBank) -> str:
+    return _connect(place).namespace
 
 
-def backup_of(place: ClusterBank, given: str) -> tuple[ClusterBank, str, str]:
+def resolve_backup(place: ClusterBank, given: str) -> tuple[ClusterBank, str, str]:
     """Return bank, site and ID of backup/NAME or point/NAME. Prefer a bank that `place` names: it may have a copy."""
-    cluster, (kind, name) = _cluster(place), kind_and_name(given)
+    cluster, (kind, name) = _connect(place), split_kind_name(given)
     if kind is None or (raw := cluster.get(kind, name)) is None:
         raise SourceGone(
             f"namespace {cluster.namespace} has no {given}; `cinderbank get` lists them", reason="BackupNotFound"

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from cinderbank.errors import InvalidSpec
 
 FILE_VARIABLE = "CINDERBANK_BANK_FILE"
-OF_CLUSTER = ("namespace", "context", "kubeconfig")
+CLUSTER_OPTIONS = ("namespace", "context", "kubeconfig")
 
 
 class ClusterBank(NamedTuple):
@@ -30,12 +30,12 @@ BankPlace = Path | str | ClusterBank
 """A Path is a bank configuration file. A string is a URL or a directory, whose slashes a Path would drop."""
 
 
-def is_without_cluster(given: str) -> bool:
+def is_path_or_url(given: str) -> bool:
     """Return True if the form of `given` shows that it is a path or a URL, and not the name of a BackupBank."""
     return "/" in given or given.endswith((".yaml", ".yml", ".json")) or given in (".", "..", "~")
 
 
-def file_or_url(given: str) -> Path | str:
+def parse_path_or_url(given: str) -> Path | str:
     """Return a bank configuration file as a Path, and a URL or directory as a string that cannot name a BackupBank.
     Raises InvalidSpec for "", so that an unset shell variable does not select the current directory."""
     if not given:
@@ -44,7 +44,7 @@ def file_or_url(given: str) -> Path | str:
         return given
     path = os.path.expanduser(given)
     if _may_become_directory(path) or os.path.isdir(path):  # in this order: another command may create it meanwhile
-        return given if is_without_cluster(given) else f"./{given}"
+        return given if is_path_or_url(given) else f"./{given}"
     return Path(path)
 
 
@@ -57,15 +57,15 @@ def _may_become_directory(path: str) -> bool:
     return path.endswith("/") or not (Path(path).suffix or has_file)
 
 
-def place_of(given: BankPlace | None, arguments: argparse.Namespace) -> BankPlace:
+def resolve_bank_place(given: BankPlace | None, arguments: argparse.Namespace) -> BankPlace:
     """Resolve --bank for `cinderbank bank`. An existing path takes precedence over a BackupBank of the same name."""
     if isinstance(given, Path | ClusterBank):
         return given
-    cluster = [vars(arguments).get(name) for name in OF_CLUSTER]
+    cluster = [vars(arguments).get(name) for name in CLUSTER_OPTIONS]
     if given is None and not any(cluster) and (from_environment := os.environ.get(FILE_VARIABLE)):
-        return file_or_url(from_environment)
+        return parse_path_or_url(from_environment)
     if given is not None and (
-        not re.fullmatch("[a-z0-9][a-z0-9.-]*", given) or is_without_cluster(given) or os.path.exists(given)
+        not re.fullmatch("[a-z0-9][a-z0-9.-]*", given) or is_path_or_url(given) or os.path.exists(given)
     ):
-        return file_or_url(given)
+        return parse_path_or_url(given)
     return ClusterBank(given, *cluster)

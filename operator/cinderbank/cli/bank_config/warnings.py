@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.format.crypto import list_keys
-from cinderbank.bank.object_lock.locks import Lock
+from cinderbank.bank.object_lock.locks import LockSetting
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.bank.store.versions import LockMode
 
-KEEP_THE_KEY = "Keep a copy of the key in another place: without it nobody can restore the backups that it encrypts."
+KEEP_KEY_ADVICE = "Keep a copy of the key in another place: without it nobody can restore the backups that it encrypts."
 
 
-def of_new_bank(where: str, site: str, *, is_encrypted: bool) -> str:
+def new_bank_warning(where: str, site: str, *, is_encrypted: bool) -> str:
     store, place = ("directory", "the path") if where.startswith("/") else ("bucket", "bucket and prefix")
     how = (
-        f"encrypted. {KEEP_THE_KEY}" if is_encrypted else f"not encrypted: whoever can read the {store} can read them."
+        f"encrypted. {KEEP_KEY_ADVICE}"
+        if is_encrypted
+        else f"not encrypted: whoever can read the {store} can read them."
     )
     return (
         f"This creates a new bank at {where}. If you expected backups there, correct {place}. New backups"
@@ -22,17 +24,17 @@ def of_new_bank(where: str, site: str, *, is_encrypted: bool) -> str:
     )
 
 
-def of_first_key(store: ObjectStore, way_to_read: str) -> str:
+def first_key_warning(store: ObjectStore, way_to_read: str) -> str:
     """Return a warning if the bank has backups but no key, else "". `way_to_read` says how to keep them readable."""
-    if list_keys(store).wrapped or next(listing.sealed_keys(store), None) is None:
+    if list_keys(store).wrapped or next(listing.list_backup_keys(store), None) is None:
         return ""
     return (
         f"Warning: the bank has backups, and they stay unencrypted. With a key, a restore refuses them unless you {way_to_read}."
-        f" Every site needs the key from now on, and encryption cannot be turned off again. {KEEP_THE_KEY}"
+        f" Every site needs the key from now on, and encryption cannot be turned off again. {KEEP_KEY_ADVICE}"
     )
 
 
-def of_lock(lock: Lock, chunk_size_mib: int) -> str:
+def lock_warning(lock: LockSetting, chunk_size_mib: int) -> str:
     who = (
         "Nobody can end or shorten such a lock, not even the owner of the store, and the bucket cannot be deleted meanwhile."
         if lock.mode is LockMode.COMPLIANCE

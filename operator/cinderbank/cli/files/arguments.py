@@ -8,18 +8,18 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from cinderbank.cli.backup_lookup import CHOICE, WHICH, one_backup
+from cinderbank.cli.backup_lookup import BACKUP_HELP, LOOKUP_OPTIONS, open_named_backup
 from cinderbank.cli.command import Option
 from cinderbank.errors import InvalidSpec
-from cinderbank.file_restore.filesystems import Volume, opened
-from cinderbank.file_restore.guestfish import require_program
+from cinderbank.file_restore.filesystems import GuestVolume, open_guest_volume
+from cinderbank.file_restore.guestfish import require_guestfish
 
 SOURCE = (
     Option(
         "words",
         nargs="*",
         metavar="VOLUME PATH",
-        help=f"first the {WHICH}; then paths from the root of its file system",
+        help=f"first the {BACKUP_HELP}; then paths from the root of its file system",
     ),
     Option("--pvc", was="--claim", metavar="[NAMESPACE/]NAME", help="read the backup of this PVC instead of VOLUME"),
     Option(
@@ -27,7 +27,7 @@ SOURCE = (
         metavar="NAME",
         help="file system to read, such as sda2, vg/root or a label (default: the largest)",
     ),
-    *CHOICE,
+    *LOOKUP_OPTIONS,
 )
 
 
@@ -40,17 +40,17 @@ def source_and_paths(arguments: argparse.Namespace) -> tuple[str, list[bytes]]:
 
 
 @contextmanager
-def open_volume(source: str, arguments: argparse.Namespace) -> Iterator[tuple[Volume, str]]:
-    """Open a backup in libguestfs, and yield it with its ID. Raises as `one_backup` and `open_guest_volume`."""
-    require_program()
-    with one_backup(source, arguments) as (bank, reader):
+def open_volume(source: str, arguments: argparse.Namespace) -> Iterator[tuple[GuestVolume, str]]:
+    """Open a backup in libguestfs, and yield it with its ID. Raises as `open_named_backup` and `open_guest_volume`."""
+    require_guestfish()
+    with open_named_backup(source, arguments) as (bank, reader):
         if sys.stderr.isatty():
             print("Starting libguestfs, which takes up to a minute without KVM.", file=sys.stderr)
-        with opened(bank, reader) as volume:
+        with open_guest_volume(bank, reader) as volume:
             yield volume, reader.manifest.description.backup_id
 
 
-def mount(volume: Volume, arguments: argparse.Namespace) -> None:
+def mount(volume: GuestVolume, arguments: argparse.Namespace) -> None:
     """Mount the selected file system. Without --file-system, also print the others, which may have the wanted file."""
     chosen = volume.mount(arguments.file_system)
     if chosen.caveat:

@@ -11,18 +11,18 @@ from itertools import chain
 from pathlib import Path
 from posixpath import basename, dirname, join
 
-from cinderbank.api.run_status import shown_bytes
+from cinderbank.api.run_status import format_binary_size
 from cinderbank.cli.command import OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.files.arguments import SOURCE, mount, open_volume, source_and_paths
 from cinderbank.cli.output import formats
 from cinderbank.cli.output.destination import Destination, is_stdout
 from cinderbank.errors import InvalidSpec
-from cinderbank.file_restore.archive import Member, as_tar, shown
-from cinderbank.file_restore.extract import require_free, target_exists, write_tree
+from cinderbank.file_restore.archive import TarMember, escape_name, stream_tar
+from cinderbank.file_restore.extract import require_unused_path, target_exists_error, write_tree
 from cinderbank.file_restore.filesystems import top_name
 
-MOST_TOLD = 20
+MAX_REPORTED_SKIPS = 20
 
 
 @options(
@@ -58,35 +58,40 @@ def get(arguments: argparse.Namespace) -> int:
     source, paths = source_and_paths(arguments)
     destination = _check_target(arguments, paths)
     is_piped, skipped = is_stdout(arguments.tar or arguments.to), list[bytes]()
-    with open_volume(source, arguments) as (volume, backup_id), formats.Bar() as bar:
+    with open_volume(source, arguments) as (volume, backup_id), formats.ProgressBar() as bar:
         mount(volume, arguments)
         found = [(path, file, top_name(path, backup_id)) for path, file in map(volume.find, paths)]
         if duplicates := [name for name, count in Counter(top for *_, top in found).items() if count > 1]:
-            raise InvalidSpec(f"two paths end in {shown(duplicates[0])}; fetch them into different places")
-        tally = _Tally(bar, sum(volume.used_bytes(path, file) for path, file, _ in found) if sys.stderr.isatty() else 0)
-        streams = (tally.counted(volume.members(*each)) for each in found)
+            raise InvalidSpec(f"two paths end in {escape_name(duplicates[0])}; fetch them into different places")
+        tally = _FileCounter(
+            bar, sum(volume.used_bytes(path, file) for path, file, _ in found) if sys.stderr.isatty() else 0
+        )
+        streams = (tally.count_members(volume.members(*each)) for each in found)
         if destination and not arguments.tar:
             if (kind := found[0][1].kind) != "file":
-                raise InvalidSpec(f"--to - is for one file, and {shown(found[0][0])} is a {kind}; use --tar -")
+                raise InvalidSpec(f"--to - is for one file, and {escape_name(found[0][0])} is a {kind}; use --tar -")
             destination.write(piece for member in next(streams) for piece in member.content)
             written = []
         elif destination:
-            destination.write(as_tar(chain.from_iterable(streams)))
+            destination.write(stream_tar(chain.from_iterable(streams)))
             written = [Path(arguments.tar)]
         else:
             written = [Path(arguments.to, os.fsdecode(top)) for *_, top in found]
             for each in written:
-                require_free(each)
+                require_unused_path(each)
             Path(arguments.to).mkdir(parents=True, exist_ok=True)
             for target, members in zip(written, streams, strict=True):
                 write_tree(target, members, skipped.append)
     for path, file, _ in found:
         if file.target is not None:
-            hint = f"for its content, fetch {shown(join(dirname(path), file.target))}"
-            print(f"{shown(path)} is a symbolic link, and was saved as a link; {hint}", file=sys.stderr)
-    for name in skipped[:MOST_TOLD]:
-        print(f"Skipped, because it is a device or FIFO: {shown(name)}", file=sys.stderr)
-    names, out = [] if is_piped else [shown(bytes(each)) for each in written], sys.stderr if is_piped else sys.stdout
+            hint = f"for its content, fetch {escape_name(join(dirname(path), file.target))}"
+            print(f"{escape_name(path)} is a symbolic link, and was saved as a link; {hint}", file=sys.stderr)
+    for name in skipped[:MAX_REPORTED_SKIPS]:
+        print(f"Skipped, because it is a device or FIFO: {escape_name(name)}", file=sys.stderr)
+    names, out = (
+        [] if is_piped else [escape_name(bytes(each)) for each in written],
+        sys.stderr if is_piped else sys.stdout,
+    )
     if arguments.output == "json":
         counts = {"files": tally.files, "sizeBytes": tally.size_bytes, "leftOut": len(skipped)}
         print(formats.json_text({"backupID": backup_id, "written": names, **counts}), file=out)
@@ -103,7 +108,7 @@ def _check_target(arguments: argparse.Namespace, paths: list[bytes]) -> Destinat
         )
     if arguments.tar is not None:
         try:
-            return Destination(arguments.tar, if_exists=target_exists(Path(arguments.tar)))
+            return Destination(arguments.tar, if_exists=target_exists_error(Path(arguments.tar)))
         except OSError as error:
             raise InvalidSpec(f"--tar {arguments.tar}: {error.strerror}") from error
     if is_stdout(arguments.to):
@@ -113,24 +118,24 @@ def _check_target(arguments: argparse.Namespace, paths: list[bytes]) -> Destinat
     if os.path.lexists(arguments.to) and not os.path.isdir(arguments.to):
         raise InvalidSpec(f"--to {arguments.to} is not a directory; each file keeps its own name")
     for name in set(map(basename, paths)) - {b"", b".", b".."}:
-        require_free(Path(arguments.to, os.fsdecode(name)))
+        require_unused_path(Path(arguments.to, os.fsdecode(name)))
     return None
 
 
-class _Tally:
-    def __init__(self, bar: formats.Bar, expected_bytes: int) -> None:
+class _FileCounter:
+    def __init__(self, bar: formats.ProgressBar, expected_bytes: int) -> None:
         self._bar, self._expected_bytes = bar, expected_bytes
         self.files = self.size_bytes = 0
 
     def __str__(self) -> str:
-        return f"{self.files} file{'s' * (self.files != 1)}, {shown_bytes(self.size_bytes)}"
+        return f"{self.files} file{'s' * (self.files != 1)}, {format_binary_size(self.size_bytes)}"
 
-    def counted(self, members: Iterable[Member]) -> Iterator[Member]:
+    def count_members(self, members: Iterable[TarMember]) -> Iterator[TarMember]:
         for info, content in members:
             self.files += not info.isdir()
-            yield Member(info, map(self._count, content))
+            yield TarMember(info, map(self._count_bytes, content))
 
-    def _count(self, piece: bytes) -> bytes:
+    def _count_bytes(self, piece: bytes) -> bytes:
         self.size_bytes += len(piece)
         # Holes are not in the estimate.
         self._bar.tell(min(99.0, 100 * self.size_bytes / max(1, self._expected_bytes)), str(self))

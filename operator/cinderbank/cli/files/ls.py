@@ -16,10 +16,10 @@ from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.files.arguments import SOURCE, mount, open_volume, source_and_paths
 from cinderbank.cli.output import formats
 from cinderbank.errors import SourceGone
-from cinderbank.file_restore.archive import shown
-from cinderbank.file_restore.filesystems import File, Volume
+from cinderbank.file_restore.archive import escape_name
+from cinderbank.file_restore.filesystems import GuestFile, GuestVolume
 
-FILES_AT_ONCE = 1000
+FILES_PER_BATCH = 1000
 
 
 @options(*SOURCE, Option("--file-systems", action="store_true", help="list the file systems instead"), OUTPUT)
@@ -47,7 +47,7 @@ def ls(arguments: argparse.Namespace) -> int:
             formats.print_result(arguments.output, document, "name type label sizeBytes", systems)
             return OK
         mount(volume, arguments)
-        rows = (row for path in paths or [b"/"] for row in _rows(volume, path))
+        rows = (row for path in paths or [b"/"] for row in _list_rows(volume, path))
         if arguments.output == "json":
             mounted = volume.mounted and volume.mounted.name
             formats.print_json({"backupID": backup_id, "fileSystem": mounted, "files": list(rows)})
@@ -56,27 +56,27 @@ def ls(arguments: argparse.Namespace) -> int:
     return OK
 
 
-def _rows(volume: Volume, path: bytes) -> Iterator[dict[str, Any]]:
+def _list_rows(volume: GuestVolume, path: bytes) -> Iterator[dict[str, Any]]:
     real, file = volume.find(path)
     is_folder = file.kind == "folder"
     if file.kind == "link":
         with suppress(SourceGone):
             is_folder = volume.find(real + b"/")[1].kind == "folder"
     if not is_folder:
-        yield _row(dirname(real), file)
+        yield _file_row(dirname(real), file)
         return
     folder, names = volume.names(real)
-    for first in range(0, len(names), FILES_AT_ONCE):
-        yield from (_row(folder, each) for each in volume.files(folder, names[first : first + FILES_AT_ONCE]))
+    for first in range(0, len(names), FILES_PER_BATCH):
+        yield from (_file_row(folder, each) for each in volume.files(folder, names[first : first + FILES_PER_BATCH]))
 
 
-def _row(folder: bytes, file: File) -> dict[str, Any]:
+def _file_row(folder: bytes, file: GuestFile) -> dict[str, Any]:
     modified = None
     with suppress(ValueError, OverflowError, OSError):
         modified = datetime.fromtimestamp(file.modified_ns // 10**9, UTC)
     return {
-        "name": shown(file.name),
-        "path": shown(join(folder, file.name)),
+        "name": escape_name(file.name),
+        "path": escape_name(join(folder, file.name)),
         "pathBase64": base64.b64encode(join(folder, file.name)).decode(),
         "type": file.kind,
         "mode": stat.filemode(file.mode),
@@ -84,5 +84,5 @@ def _row(folder: bytes, file: File) -> dict[str, Any]:
         "gid": file.gid,
         "sizeBytes": file.size_bytes,
         "modified": modified,
-        "target": None if file.target is None else shown(file.target),
+        "target": None if file.target is None else escape_name(file.target),
     }

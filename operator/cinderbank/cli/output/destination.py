@@ -19,8 +19,8 @@ from pathlib import Path
 from typing import TextIO
 
 from cinderbank.bank.store.interface import Buffer
-from cinderbank.cli.output.disk_checks import claim_device, require_unused
-from cinderbank.cli.output.streams import cleanup_on_termination, stdout_required
+from cinderbank.cli.output.disk_checks import open_exclusively, require_unused
+from cinderbank.cli.output.streams import cleanup_on_termination, require_stdout
 from cinderbank.errors import InvalidSpec
 from cinderbank.file_restore.extract import rename_without_replacing, temporary_name
 from cinderbank.stores import mounts
@@ -64,7 +64,7 @@ class _Stdout(Sink):
         sys.stdout.flush()
 
     def write(self, plain: Buffer) -> None:
-        with stdout_required():
+        with require_stdout():
             sys.stdout.buffer.write(plain)
             sys.stdout.buffer.flush()
 
@@ -108,7 +108,7 @@ class Destination:
         self._path = Path(os.path.realpath(name))
         self._status: os.stat_result | None = None
         if self._number == _STDOUT:
-            self._name, self._status = "stdout", _status_of(sys.stdout)
+            self._name, self._status = "stdout", _stat_stream(sys.stdout)
             self._refuse_terminal(sys.stdout.isatty())
         else:
             with suppress(FileNotFoundError):
@@ -140,12 +140,12 @@ class Destination:
             if self._number is not None:  # reopening it would lose its offset, and the effect of >>
                 if is_device:
                     with suppress(PermissionError):  # a more privileged user has opened it for us
-                        claim_device(stack, os.path.realpath(f"/dev/fd/{self._number}"), size_bytes)
+                        open_exclusively(stack, os.path.realpath(f"/dev/fd/{self._number}"), size_bytes)
                 yield _Stdout(is_device) if self._number == _STDOUT else Sink(self._number, is_device)
             elif is_device:
-                yield Sink(claim_device(stack, self._name, size_bytes), sync=True)
+                yield Sink(open_exclusively(stack, self._name, size_bytes), sync=True)
             elif stat.S_ISREG(self._mode):
-                yield self._new_file(stack, size_bytes)
+                yield self._open_new_file(stack, size_bytes)
             else:
                 stack.callback(os.close, descriptor := os.open(self._name, os.O_WRONLY | os.O_NOCTTY))
                 self._refuse_terminal(os.isatty(descriptor))
@@ -175,24 +175,24 @@ class Destination:
                 raise InvalidSpec(f"there is no device {self._path}; `lsblk --paths` lists the devices")
 
     def _is_shared_with(self, stream: TextIO) -> bool:
-        other = _status_of(stream)
+        other = _stat_stream(stream)
         return bool(self._status and other and os.path.samestat(self._status, other)) and not stat.S_ISCHR(self._mode)
 
     def _refuse_terminal(self, is_terminal: bool) -> None:
         if is_terminal and not self._is_text:
             raise InvalidSpec(f"{self._name} is a terminal: redirect it, or name a file")
 
-    def _new_file(self, stack: ExitStack, size_bytes: int) -> Sink:
+    def _open_new_file(self, stack: ExitStack, size_bytes: int) -> Sink:
         path, old = self._path, self._status
         if old:
             require_unused(self._name)
-            if any(mount.point == path for mount in mounts.read(mounts.MOUNTED)):
-                raise self._cannot("replace a mount point", OSError(errno.EBUSY, os.strerror(errno.EBUSY)))
+            if any(mount.point == path for mount in mounts.read(mounts.PROC_MOUNTS)):
+                raise self._write_error("replace a mount point", OSError(errno.EBUSY, os.strerror(errno.EBUSY)))
         temporary = temporary_name(path)
         try:
             descriptor = _create_temporary(temporary)
         except OSError as error:
-            raise self._cannot(f"create a file in {path.parent}", error) from error
+            raise self._write_error(f"create a file in {path.parent}", error) from error
         stack.callback(temporary.unlink, missing_ok=True)
         stack.callback(os.close, descriptor)
         os.ftruncate(descriptor, size_bytes)
@@ -201,10 +201,10 @@ class Destination:
         try:
             _copy_permissions(path, old, descriptor)
         except OSError as error:
-            raise self._cannot(f"keep its owner {old.st_uid}:{old.st_gid} and its mode", error) from error
+            raise self._write_error(f"keep its owner {old.st_uid}:{old.st_gid} and its mode", error) from error
         return _NewFile(descriptor, temporary, partial(os.replace, temporary, path))
 
-    def _cannot(self, action: str, error: OSError) -> OSError:
+    def _write_error(self, action: str, error: OSError) -> OSError:
         in_place = f", or overwrite it in place with `- > {shlex.quote(self._name)}`" if self._status else ""
         return OSError(error.errno, f"cannot {action}: {error.strerror}; choose another path{in_place}", self._name)
 
@@ -253,7 +253,7 @@ def _descriptor_number(name: str) -> int | None:
     return None
 
 
-def _status_of(stream: TextIO) -> os.stat_result | None:
+def _stat_stream(stream: TextIO) -> os.stat_result | None:
     try:
         return os.fstat(stream.fileno())
     except (OSError, AttributeError):  # a program that calls `main` collects the output in memory

@@ -15,7 +15,7 @@ from cinderbank.errors import InvalidSpec
 _BLKROGET = 0x125E
 
 
-def claim_device(stack: ExitStack, path: str, size_bytes: int) -> int:
+def open_exclusively(stack: ExitStack, path: str, size_bytes: int) -> int:
     """Open a block device for writing. Nobody can mount it until `stack` closes. Raises InvalidSpec, OSError."""
     try:
         # Linux refuses O_EXCL if the device, one of its partitions or the disk that contains it has a holder.
@@ -23,7 +23,9 @@ def claim_device(stack: ExitStack, path: str, size_bytes: int) -> int:
     except OSError as error:
         if error.errno != errno.EBUSY:
             raise
-        raise _in_use(path, "a mount, swap, LVM, RAID or a program, possibly through a partition (see lsblk)") from None
+        raise _in_use_error(
+            path, "a mount, swap, LVM, RAID or a program, possibly through a partition (see lsblk)"
+        ) from None
     stack.callback(os.close, descriptor)
     require_unused(path)
     if sys.platform == "linux":
@@ -48,13 +50,15 @@ def require_unused(path: str) -> None:
     target_stats = [status, *(loops.pop(name) for name in devices.values() if name in loops)]
     for name, backing in loops.items():
         if backing.st_rdev in devices or any(os.path.samestat(backing, each) for each in target_stats):
-            raise _in_use(path, name)
+            raise _in_use_error(path, name)
     for name in (path, *devices.values()):
         with suppress(OSError), open(name, "r+b", buffering=0) as file:
             try:
                 fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
-                raise _in_use(name, "a program that has locked it, such as a virtual machine (see lslocks)") from None
+                raise _in_use_error(
+                    name, "a program that has locked it, such as a virtual machine (see lslocks)"
+                ) from None
 
 
 def _backing_files() -> dict[str, os.stat_result]:
@@ -76,5 +80,5 @@ def _overlapping_devices(number: int) -> dict[int, str]:
     return found
 
 
-def _in_use(path: str, user: str) -> InvalidSpec:
+def _in_use_error(path: str, user: str) -> InvalidSpec:
     return InvalidSpec(f"{path} is in use by {user}; release it, or name another target", reason="TargetInUse")

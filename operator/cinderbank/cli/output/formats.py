@@ -11,16 +11,16 @@ from datetime import UTC, datetime
 from itertools import islice
 from typing import Any
 
-from cinderbank.api.run_status import shown_bytes
+from cinderbank.api.run_status import format_binary_size
 from cinderbank.cli.output.sanitize import Verbatim
 
 JSON_VERSION = 1
 """The `version` in every JSON output. Within one version, fields are added and never changed."""
 
-ROWS_AT_ONCE = 1000
+ROWS_PER_BLOCK = 1000
 _SUFFIX = re.compile("(ID|At|Bytes)$")
 BAR_CHARACTERS = 30
-BAR_SECONDS = 0.2
+REDRAW_SECONDS = 0.2
 _HEADINGS = {"claim": "PVC", "sealed": "COMMITTED", "begun": "STARTED", "keptAt": "RETAINED"}
 """The table headings that differ from their JSON keys."""
 
@@ -55,8 +55,8 @@ def print_table(columns: str, rows: Iterable[Row]) -> int:
     headings = [_HEADINGS.get(name) or _SUFFIX.sub("", name).upper() for name in names]
     count, widths = 0, list(map(len, headings))
     source = iter(rows)
-    while block := list(islice(source, ROWS_AT_ONCE)):
-        cells = [[_cell(name, row[name]) for name in names] for row in block]
+    while block := list(islice(source, ROWS_PER_BLOCK)):
+        cells = [[_format_cell(name, row[name]) for name in names] for row in block]
         widths = [max([w, *(len(r[i]) for r in cells)]) for i, w in enumerate(widths)]
         numeric = {i for i, name in enumerate(names) if _is_number(name, block[0][name])}
         for row in cells if count else [headings, *cells]:
@@ -72,7 +72,7 @@ def _is_number(name: str, value: object) -> bool:
     return (isinstance(value, int) and not isinstance(value, bool)) or name.lower().endswith("bytes")
 
 
-def _cell(name: str, value: Any) -> str:
+def _format_cell(name: str, value: Any) -> str:
     if value is None:
         return "?" if name.endswith(("Bytes", "ID")) else ""
     if isinstance(value, datetime):
@@ -81,21 +81,21 @@ def _cell(name: str, value: Any) -> str:
         return "yes" if value else "no"
     if isinstance(value, list):
         return clean(", ".join(map(str, value)))
-    return shown_bytes(value) if name.lower().endswith("bytes") else clean(str(value))
+    return format_binary_size(value) if name.lower().endswith("bytes") else clean(str(value))
 
 
 def print_fields(document: Row) -> None:
     """Print one object, with a line for each field that is set. The names are those in JSON, joined by dots."""
-    fields = {clean(name): _cell(name, value) for name, value in _flat(document)}
+    fields = {clean(name): _format_cell(name, value) for name, value in _flatten(document)}
     width = max(map(len, fields)) + 1
     for name, value in fields.items():
         print(f"{name + ':':<{width}}  {value}")
 
 
-def _flat(document: Row) -> Iterator[tuple[str, Any]]:
+def _flatten(document: Row) -> Iterator[tuple[str, Any]]:
     for name, value in document.items():
         if isinstance(value, Mapping):
-            yield from ((f"{name}.{inner}", each) for inner, each in _flat(value))
+            yield from ((f"{name}.{inner}", each) for inner, each in _flatten(value))
         elif value not in (None, "", []):
             yield name, value
 
@@ -112,7 +112,7 @@ def _json_time(moment: datetime) -> str:
     return moment.astimezone(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
 
 
-def camel(name: str) -> str:
+def camel_case(name: str) -> str:
     first, *rest = name.split("_")
     return first + "".join(word.upper() if word in ("id", "arn") else word.capitalize() for word in rest)
 
@@ -121,15 +121,15 @@ def bar_text(percent: float, width: int) -> str:
     return f"[{'#' * int(width * min(percent, 100) / 100):.<{width}}]"
 
 
-class Bar:
+class ProgressBar:
     """A progress bar on stderr that is erased on exit. It prints nothing unless stderr is a terminal."""
 
     def __init__(self) -> None:
-        self._on = sys.stderr.isatty()
-        self._told_at = 0.0
+        self._enabled = sys.stderr.isatty()
+        self._drawn_at = 0.0
         self._length = 0
 
-    def __enter__(self) -> Bar:
+    def __enter__(self) -> ProgressBar:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -137,15 +137,15 @@ class Bar:
 
     def tell(self, percent: float, text: str) -> None:
         now = time.monotonic()
-        if not self._on or (now - self._told_at < BAR_SECONDS and percent < 100):
+        if not self._enabled or (now - self._drawn_at < REDRAW_SECONDS and percent < 100):
             return
-        self._told_at = now
+        self._drawn_at = now
         line = f"{bar_text(percent, BAR_CHARACTERS)} {percent:5.1f} %  {text}"
         print(Verbatim("\r" + clean(line).ljust(self._length)), end="", file=sys.stderr, flush=True)
         self._length = len(line)
 
-    def tell_bytes(self, done: int, total: int) -> None:
-        self.tell(100 * done / total, f"{shown_bytes(done)} of {shown_bytes(total)}")
+    def show_bytes(self, done: int, total: int) -> None:
+        self.tell(100 * done / total, f"{format_binary_size(done)} of {format_binary_size(total)}")
 
     def clear(self) -> None:
         """Remove the bar; call it before anything else is printed."""

@@ -23,14 +23,14 @@ class Verbatim(str):
         return self  # `print` calls this, and would otherwise write a plain copy
 
 
-def printable(text: str) -> str:
+def to_printable(text: str) -> str:
     """Replace each control character, including line feeds, with a question mark. All Unicode spaces are kept."""
     if text.isprintable():
         return text
     return "".join(c if c.isprintable() or unicodedata.category(c) == "Zs" else "?" for c in text)
 
 
-class _Filter:
+class _FilteredStream:
     def __init__(self, stream: TextIO, rewrite: Callable[[str], str]) -> None:
         self._stream, self._rewrite = stream, rewrite
 
@@ -38,7 +38,7 @@ class _Filter:
         if isinstance(text, Verbatim):
             return self._stream.write(text)
         # Line feeds around the text only end a line, or add an empty one.
-        self._stream.write(re.sub(r"(?s)[^\n](?:.*[^\n])?", lambda line: printable(self._rewrite(line[0])), text))
+        self._stream.write(re.sub(r"(?s)[^\n](?:.*[^\n])?", lambda line: to_printable(self._rewrite(line[0])), text))
         return len(text)
 
     def writelines(self, lines: Iterable[str]) -> None:
@@ -50,9 +50,9 @@ class _Filter:
 
 
 @contextmanager
-def filtered(rewrite: Callable[[str], str] = str) -> Iterator[None]:
+def filter_output(rewrite: Callable[[str], str] = str) -> Iterator[None]:
     """Within the block, pass each line for stdout and stderr through `rewrite` and then `to_printable`."""
-    out: Any = _Filter(sys.stdout, rewrite)
-    err: Any = _Filter(sys.stderr, rewrite)
+    out: Any = _FilteredStream(sys.stdout, rewrite)
+    err: Any = _FilteredStream(sys.stderr, rewrite)
     with redirect_stdout(out), redirect_stderr(err):
         yield

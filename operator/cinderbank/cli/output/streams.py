@@ -18,7 +18,7 @@ from typing import Any, TextIO
 from cinderbank.cli.exit_codes import INTERRUPTED
 
 
-class _Descriptor(io.RawIOBase):
+class _DescriptorWriter(io.RawIOBase):
     """Writes to a file descriptor, which it never closes."""
 
     def __init__(self, number: int) -> None:
@@ -50,34 +50,34 @@ class _Descriptor(io.RawIOBase):
 
 
 @contextmanager
-def protected() -> Iterator[None]:
+def tolerate_write_errors() -> Iterator[None]:
     """Within the block, the three standard streams exist, and a write to stdout or stderr raises no OSError."""
     _occupy_closed_descriptors()
     previous = sys.stdin, sys.stdout, sys.stderr
     sys.stdin = sys.stdin or io.StringIO()
-    sys.stdout, sys.stderr = wrapped = _protected(sys.stdout, 1), _protected(sys.stderr, 2)
+    sys.stdout, sys.stderr = wrapped = _wrap_stream(sys.stdout, 1), _wrap_stream(sys.stderr, 2)
     try:
         yield
     finally:
         for stream in wrapped:
-            loss_of(stream)
+            flush_error(stream)
         sys.stdin, sys.stdout, sys.stderr = previous
 
 
-def loss_of(stream: TextIO) -> OSError | None:
+def flush_error(stream: TextIO) -> OSError | None:
     """Flush a stream, and return the error if any of its output was lost, now or earlier."""
     try:
         stream.flush()
     except OSError as error:
         return error
-    writer = _descriptor_of(stream)
+    writer = _writer_of(stream)
     return writer.error if writer else None
 
 
 @contextmanager
-def stdout_required() -> Iterator[None]:
+def require_stdout() -> Iterator[None]:
     """Within the block, a failed write to stdout raises OSError. For work that is useless without a reader."""
-    writer = _descriptor_of(sys.stdout) or _Descriptor(1)
+    writer = _writer_of(sys.stdout) or _DescriptorWriter(1)
     previous, writer.raises = writer.raises, True
     try:
         yield
@@ -86,7 +86,7 @@ def stdout_required() -> Iterator[None]:
 
 
 @contextmanager
-def hangup_ignored() -> Iterator[None]:
+def ignore_hangup() -> Iterator[None]:
     """Within the block, the process and its new children outlive their terminal, as with nohup."""
     if threading.current_thread() is not threading.main_thread() or signal.getsignal(signal.SIGHUP) != signal.SIG_DFL:
         yield
@@ -124,7 +124,7 @@ def _occupy_closed_descriptors() -> None:
             os.set_inheritable(os.open(path, os.O_RDONLY), True)  # `open` returns the lowest free number
 
 
-def _protected(stream: TextIO | None, number: int) -> TextIO:
+def _wrap_stream(stream: TextIO | None, number: int) -> TextIO:
     """Return a stream that records write errors. `stream` is None if descriptor `number` was closed at start-up."""
     if stream is not None:
         try:
@@ -135,13 +135,13 @@ def _protected(stream: TextIO | None, number: int) -> TextIO:
             stream.flush()
     errors = getattr(stream, "errors", None) or "strict"
     return io.TextIOWrapper(
-        io.BufferedWriter(_Descriptor(number)),
+        io.BufferedWriter(_DescriptorWriter(number)),
         encoding=getattr(stream, "encoding", "utf-8"),
         errors="backslashreplace" if errors == "strict" else errors,  # for a name that the terminal's encoding lacks
         line_buffering=any(getattr(stream, name, True) for name in ("line_buffering", "write_through")),
     )
 
 
-def _descriptor_of(stream: TextIO) -> _Descriptor | None:
+def _writer_of(stream: TextIO) -> _DescriptorWriter | None:
     raw = getattr(getattr(stream, "buffer", None), "raw", None)
-    return raw if isinstance(raw, _Descriptor) else None
+    return raw if isinstance(raw, _DescriptorWriter) else None

@@ -7,35 +7,35 @@ import dataclasses
 import sys
 from collections.abc import Iterable
 
-from cinderbank.cli.backends.in_cluster import InCluster
+from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.interface import Backend, Finish
 from cinderbank.cli.backends.select import (
-    SHARED,
-    backend_of,
+    RUN_OPTIONS,
     is_local,
-    refuse_at_in_cluster,
+    open_backend,
+    refuse_bucket_time_in_cluster,
     refuse_ceph_in_cluster,
     request_of,
 )
 from cinderbank.cli.cluster import cluster_of, print_labeled
-from cinderbank.cli.command import AGREEMENT, SITE_NAME, Option, names, number, options, pairs
+from cinderbank.cli.command import CONFIRMATION, SITE_NAME, Option, int_arg, list_option, options, pair_option
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.restore.confirm import remind, review
-from cinderbank.cli.restore.pvc_options import NEED_CLUSTER, OF_CLAIMS, check_claim_options, given, label_of
+from cinderbank.cli.restore.confirm import print_reminders, review_plan
+from cinderbank.cli.restore.in_place import roll_back, undo_rollback
+from cinderbank.cli.restore.pvc_options import NEED_CLUSTER, PVC_OPTIONS, check_pvc_options, label_of, used_flags
 from cinderbank.cli.restore.reserve import reserve
-from cinderbank.cli.restore.swap import replace, undo
-from cinderbank.cli.time_options import AS_OF_HELP, AT, read_as_of
+from cinderbank.cli.time_options import AS_OF_HELP, BUCKET_TIME, read_as_of
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.plan_volumes import plan_all, plan_named
 from cinderbank.client.restore.requests import AllVolumesRequest, ServerRequest
 from cinderbank.client.restore.servers import members_of
-from cinderbank.client.run_specs import STANDBY_MODES, RestoreRequest, restore_specs
+from cinderbank.client.run_specs import STANDBY_MODES, UserRestoreRequest, restore_specs
 from cinderbank.errors import CinderbankError, InvalidSpec
-from cinderbank.facts import Warned
+from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import VOLUME_RESTORE
 
 
-class _AsOf(argparse.Action):
+class _AsOfAction(argparse.Action):
     """Stores the parsed time as `as_of`, and the original text as `as_of_text`."""
 
     def __call__(
@@ -48,29 +48,29 @@ class _AsOf(argparse.Action):
         namespace.as_of_text = values
 
 
-_JOBS = {"--replace": replace, "--undo": undo, "--all-pvcs": reserve, "--reserve": reserve}
-_INSTEAD = "with --server: use this instead of the server's original setting"
-OF_SERVER = (
+_MODE_HANDLERS = {"--replace": roll_back, "--undo": undo_rollback, "--all-pvcs": reserve, "--reserve": reserve}
+_OVERRIDE = "with --server: use this instead of the server's original setting"
+SERVER_OPTIONS = (
     Option(
         "--allow-incomplete", action="store_true", help="with --server: use the newest set, even if volumes are missing"
     ),
     Option("--create-server", action="store_true", help="with --server: also create the server"),
-    Option("--flavor", metavar="NAME", help=_INSTEAD),
-    Option("--image", metavar="NAME", help=_INSTEAD),
-    Option("--key-name", metavar="NAME", help=f"{_INSTEAD}; '' for none"),
-    Option("--network", action="append", metavar="NAME", help=f"{_INSTEAD}; '' for none; can be repeated"),
-    Option("--security-group", action="append", metavar="NAME", help=f"{_INSTEAD}; can be repeated"),
+    Option("--flavor", metavar="NAME", help=_OVERRIDE),
+    Option("--image", metavar="NAME", help=_OVERRIDE),
+    Option("--key-name", metavar="NAME", help=f"{_OVERRIDE}; '' for none"),
+    Option("--network", action="append", metavar="NAME", help=f"{_OVERRIDE}; '' for none; can be repeated"),
+    Option("--security-group", action="append", metavar="NAME", help=f"{_OVERRIDE}; can be repeated"),
 )
 BACKUP_OPTIONS = (
-    Option("--as-of", action=_AsOf, metavar="TIME", help=AS_OF_HELP),
+    Option("--as-of", action=_AsOfAction, metavar="TIME", help=AS_OF_HELP),
     Option("--site", type=SITE_NAME, help="use only backups that this site wrote"),
-    pairs("--tag", "NAME=VALUE", "use only backups with this tag"),
+    pair_option("--tag", "NAME=VALUE", "use only backups with this tag"),
 )
 VOLUME_OPTIONS = (
     Option("--name", help="name of the new volume (default: the original name)"),
     Option("--volume-type", was="--type", help="volume type of the new volumes"),
     Option("--availability-zone", was="--zone", help="availability zone of the new volumes"),
-    Option("--size-gib", type=number(1, 1 << 24), metavar="GIB", help="size of the new volumes"),
+    Option("--size-gib", type=int_arg(1, 1 << 24), metavar="GIB", help="size of the new volumes"),
     Option(
         "--standby",
         choices=tuple(STANDBY_MODES),
@@ -86,19 +86,21 @@ VOLUME_OPTIONS = (
         metavar="VOLUME",
         help="name or ID of the backed-up volume, or a specific backup as its ID, backup/NAME or point/NAME",
     ),
-    names("--pvc", "restore this PersistentVolumeClaim (PVC) under the same name", "[NAMESPACE/]NAME", was="--claim"),
-    names("--server", "restore all volumes of the server with this name or ID, and wait (docs/servers.md)"),
+    list_option(
+        "--pvc", "restore this PersistentVolumeClaim (PVC) under the same name", "[NAMESPACE/]NAME", was="--claim"
+    ),
+    list_option("--server", "restore all volumes of the server with this name or ID, and wait (docs/servers.md)"),
     Option(
         "--all-volumes", was="--all", action="store_true", help="restore every volume of one site in the bank's catalog"
     ),
     *BACKUP_OPTIONS,
     Option("--to-pvc", was="--to-claim", metavar="NAME", help="bind the new volume to this PVC"),
     *VOLUME_OPTIONS,
-    AT,
-    *OF_CLAIMS,
-    *OF_SERVER,
-    AGREEMENT,
-    *SHARED,
+    BUCKET_TIME,
+    *PVC_OPTIONS,
+    *SERVER_OPTIONS,
+    CONFIRMATION,
+    *RUN_OPTIONS,
 )
 def restore(arguments: argparse.Namespace) -> int:
     """Restore backups as new volumes or PVCs, at any site that can read the bank.
@@ -113,16 +115,16 @@ def restore(arguments: argparse.Namespace) -> int:
       cinderbank restore --all-pvcs --all-namespaces --same-run --wait
     """
     _check_server_options(arguments)
-    check_claim_options(arguments)
-    refuse_at_in_cluster(arguments)
+    check_pvc_options(arguments)
+    refuse_bucket_time_in_cluster(arguments)
     refuse_ceph_in_cluster(arguments)
-    if is_local(arguments) and (found := given(arguments, *NEED_CLUSTER)):
+    if is_local(arguments) and (found := used_flags(arguments, *NEED_CLUSTER)):
         raise InvalidSpec(f"{label_of(found[0])} needs a cluster, and cannot be used with a bank configuration file")
-    for option, handler in _JOBS.items():
-        if given(arguments, option):
-            return handler(InCluster(cluster_of(arguments), arguments), arguments)
-    with backend_of(arguments) as backend:
-        kind = ServerRequest if arguments.server else AllVolumesRequest if arguments.all else RestoreRequest
+    for option, handler in _MODE_HANDLERS.items():
+        if used_flags(arguments, option):
+            return handler(OperatorBackend(cluster_of(arguments), arguments), arguments)
+    with open_backend(arguments) as backend:
+        kind = ServerRequest if arguments.server else AllVolumesRequest if arguments.all else UserRestoreRequest
         request = request_of(kind, arguments)
         specs = restore_specs(request, backend.bank_name, backend.credentials, backend.namespace)
         if specs and arguments.all:
@@ -136,21 +138,21 @@ def restore(arguments: argparse.Namespace) -> int:
         if isinstance(request, ServerRequest):
             return _restore_servers(backend, request, arguments)
         if isinstance(request, AllVolumesRequest):
-            return _start(backend, plan_all(backend, request, _warn), arguments)
-        return _start(backend, plan_named(backend, request), arguments)
+            return _run_plan(backend, plan_all(backend, request, _warn), arguments)
+        return _run_plan(backend, plan_named(backend, request), arguments)
 
 
 def _check_server_options(arguments: argparse.Namespace) -> None:
     if arguments.server:
-        if arguments.volumes or given(arguments, "--pvc", "--all-volumes", "--to-pvc"):
+        if arguments.volumes or used_flags(arguments, "--pvc", "--all-volumes", "--to-pvc"):
             raise InvalidSpec("--server cannot be combined with volumes, --pvc, --to-pvc, --all-volumes or --all-pvcs")
         if any(field.endswith("drill") for field, _ in arguments.set):
             raise InvalidSpec("--server cannot be combined with a drill; name the volumes instead")
-    elif misplaced := given(arguments, *(each.names[0] for each in OF_SERVER)):
+    elif misplaced := used_flags(arguments, *(each.names[0] for each in SERVER_OPTIONS)):
         raise InvalidSpec(f"{misplaced[0]} needs --server")
 
 
-def _warn(warnings: Iterable[Warned]) -> None:
+def _warn(warnings: Iterable[RunWarning]) -> None:
     print_labeled((("Warning:", each.message) for each in warnings), sys.stderr)
 
 
@@ -164,17 +166,17 @@ def _restore_servers(backend: Backend, request: ServerRequest, arguments: argpar
     except CinderbankError:
         _warn(gaps)
         raise
-    return _start(backend, servers.plan(backend, gaps, may_lag=catalog.may_lag), arguments, servers.finish)
+    return _run_plan(backend, servers.plan(backend, gaps, may_lag=catalog.may_lag), arguments, servers.finish)
 
 
-def _start(backend: Backend, plan: RestorePlan, arguments: argparse.Namespace, finish: Finish | None = None) -> int:
+def _run_plan(backend: Backend, plan: RestorePlan, arguments: argparse.Namespace, finish: Finish | None = None) -> int:
     """Confirm and start the plan, and return the exit code. Interrupted restores resume even if the user declines."""
     code = FAILED if plan.problems else OK
-    if plan.dry_runs and (stop_code := review(plan, arguments)) is not None:
+    if plan.dry_runs and (stop_code := review_plan(plan, arguments)) is not None:
         plan, code = dataclasses.replace(plan, objects={}), stop_code
     if not (plan.objects or plan.existing):
         return code
     # If only a part of a set continues, there is no server to create.
     code = backend.restore(plan, finish if code == OK else None) or code
-    remind(plan)
+    print_reminders(plan)
     return code

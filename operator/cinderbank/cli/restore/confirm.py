@@ -13,21 +13,21 @@ from cinderbank.cli import kube_context
 from cinderbank.cli.cluster import print_labeled, problem_lines
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import Row, print_json, print_table, say
-from cinderbank.cli.output.streams import loss_of
+from cinderbank.cli.output.streams import flush_error
 from cinderbank.client.restore.choice import NO_COMMON_RUN
 from cinderbank.client.restore.plan import PlanTable, RestorePlan
-from cinderbank.client.times import told
+from cinderbank.client.times import format_local_and_utc
 
 FIRST_BACKUP_IS_FULL = "the first backup of a restored volume is a full backup"
 
 
-def review(plan: RestorePlan, arguments: argparse.Namespace, *, asks: bool = True) -> int | None:
+def review_plan(plan: RestorePlan, arguments: argparse.Namespace, *, asks: bool = True) -> int | None:
     """Show the plan and ask for confirmation. Return None if the plan may start, and otherwise the exit code."""
     show_restore_plan(plan, arguments)
     if arguments.dry_run:
         return FAILED if plan.problems else OK
     standbys = sum(bool(row.get("standby")) for row in plan.rows)
-    if not asks or (plan.objects and confirmed(len(plan.objects), arguments, plan.pods, standbys=standbys)):
+    if not asks or (plan.objects and confirm_restores(len(plan.objects), arguments, plan.pods, standbys=standbys)):
         return None
     say("Nothing was restored." if plan.pods is None else "Nothing was changed.")
     return FAILED
@@ -37,10 +37,10 @@ def show_restore_plan(plan: RestorePlan, arguments: argparse.Namespace) -> None:
     lines = [("Note:", FIRST_BACKUP_IS_FULL)] if plan.keeps_new_volumes else []
     if plan.pods is not None and plan.objects:
         lines.insert(0, ("Pods that restart:", ", ".join(plan.pods) or "none"))
-    show_sheet(plan, arguments, None if plan.pods is None else {"pods": plan.pods}, lines)
+    print_plan(plan, arguments, None if plan.pods is None else {"pods": plan.pods}, lines)
 
 
-def show_sheet(
+def print_plan(
     sheet: PlanTable, arguments: argparse.Namespace, fields: Row | None = None, lines: Iterable[tuple[str, object]] = ()
 ) -> None:
     """Print a plan, to stdout in a dry run and otherwise to stderr. `fields` extend the JSON, `lines` the text."""
@@ -49,7 +49,7 @@ def show_sheet(
         refused = [{"name": label, **asdict(problem)} for label, problem in sheet.problems.items()]
         document = {
             "asOf": as_of,
-            "context": kube_context.name(),
+            "context": kube_context.context_name(),
             "clouds": sheet.clouds,
             "plan": sheet.rows,
             "warnings": sheet.warnings,
@@ -59,7 +59,7 @@ def show_sheet(
         return
     with redirect_stdout(sys.stdout if arguments.dry_run else sys.stderr):
         if as_of:
-            print(f"The newest backups up to {told(as_of)}:")
+            print(f"The newest backups up to {format_local_and_utc(as_of)}:")
         print_table(sheet.columns, sheet.rows)
         print_labeled([kube_context.plan_line()])
         print_labeled(
@@ -73,37 +73,37 @@ def show_sheet(
         print_labeled(("Attention:", text) for text in sheet.reminders)
 
 
-def remind(plan: PlanTable) -> None:
+def print_reminders(plan: PlanTable) -> None:
     """Repeat, after the progress output, that runs are mixed, newer backups are skipped, or a group is omitted."""
     refused = dict.fromkeys(it for it in plan.problems.values() if it.reason == NO_COMMON_RUN)
     print_labeled((("Attention:", text) for text in plan.reminders), sys.stderr)
     print_labeled((("Not restored:", f"{each.message}. {each.action}") for each in refused), sys.stderr)
 
 
-def confirmed(
+def confirm_restores(
     count: int, arguments: argparse.Namespace, pods: Sequence[str] | None = None, *, standbys: int = 0
 ) -> bool:
     """Return True if the user agrees to start `count` restores. They are a rollback unless `pods` is None."""
     if pods is None and standbys:
-        return asked(f"Restore {count} volume{'s' * (count > 1)}, and take {standbys} from the standby?", arguments)
+        return confirm(f"Restore {count} volume{'s' * (count > 1)}, and take {standbys} from the standby?", arguments)
     if pods is None:
-        return asked(f"Create {count} new volume{'s' * (count > 1)}?", arguments)
+        return confirm(f"Create {count} new volume{'s' * (count > 1)}?", arguments)
     restart = f"{len(pods)} Pod{'s' * (len(pods) != 1)}" if pods else "the Pods that use them at that time"
     question = f"Replace the volumes of {count} PVC{'s' * (count > 1)}, and restart {restart}?"
-    return asked(f"{question} The current volumes are retained.", arguments)
+    return confirm(f"{question} The current volumes are retained.", arguments)
 
 
-def asked(question: str, arguments: argparse.Namespace) -> bool:
+def confirm(question: str, arguments: argparse.Namespace) -> bool:
     """Return True if the user agrees or gave --yes. Accept no reply if the plan or question could not be shown."""
     if arguments.yes:
         return True
-    if context := kube_context.name():
+    if context := kube_context.context_name():
         question += f" (context {context})"
     print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
     if not sys.stdin.isatty():
         say("There is no terminal to ask for confirmation; add --yes.")
         return False
-    if loss_of(sys.stdout) or loss_of(sys.stderr):
+    if flush_error(sys.stdout) or flush_error(sys.stderr):
         say("A part of the output is lost, so no answer is accepted; add --yes.")
         return False
     return sys.stdin.readline().strip().lower() in ("y", "yes")

@@ -4,45 +4,45 @@ from __future__ import annotations
 
 import argparse
 
-from cinderbank.cli.command import Option, pair
-from cinderbank.client.cluster import kind_and_name
+from cinderbank.cli.command import Option, parse_pair
+from cinderbank.client.cluster import split_kind_name
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE
 
 
-def _old_and_new(given: str) -> tuple[str, str]:
+def _parse_mapping(given: str) -> tuple[str, str]:
     if not all(given.partition("=")):
         raise argparse.ArgumentTypeError(f"{given!r} is not OLD=NEW")
-    return pair(given)
+    return parse_pair(given)
 
 
-def _mapping(name: str, subject: str) -> Option:
+def _mapping_option(name: str, subject: str) -> Option:
     text = f"use another name for {subject}; can be repeated"
-    return Option(f"--map-{name}", type=_old_and_new, action="append", default=[], metavar="OLD=NEW", help=text)
+    return Option(f"--map-{name}", type=_parse_mapping, action="append", default=[], metavar="OLD=NEW", help=text)
 
 
 def _flag(*names: str, text: str) -> Option:
     return Option(*names, action="store_true", help=text)
 
 
-def _imply_all_and_claims(is_given: bool, arguments: argparse.Namespace) -> bool:
+def _expand_all_pvcs(is_given: bool, arguments: argparse.Namespace) -> bool:
     if is_given:
         arguments.all = arguments.claims = True
     return is_given
 
 
 MAPPING_OPTIONS = (
-    _mapping("namespace", "the namespace of the backed-up PVCs"),
-    _mapping("class", "a StorageClass"),
-    _mapping("type", "a volume type"),
-    _mapping("zone", "an availability zone"),
+    _mapping_option("namespace", "the namespace of the backed-up PVCs"),
+    _mapping_option("class", "a StorageClass"),
+    _mapping_option("type", "a volume type"),
+    _mapping_option("zone", "an availability zone"),
 )
-OF_CLAIMS = (
+PVC_OPTIONS = (
     [
         Option(
             "--all-pvcs",
             action="store_true",
-            resolve=_imply_all_and_claims,
+            resolve=_expand_all_pvcs,
             help="restore the volume of every PVC in the bank, and reserve it for that PVC (docs/disaster-recovery.md)",
         ),
         _flag("--claims", text="with --all: same as --all-pvcs"),
@@ -71,11 +71,11 @@ _NEEDS = {
     "--map-namespace": ("--pvc", "--all-pvcs", "--replace"),
 }
 """Each key requires at least one of the listed options."""
-_OF_BACKUP = ("--as-of", "--site", "--tag", "--mixed-runs", "--same-run")
-_OF_VOLUME = ("--name", "--to-pvc", "--volume-type", "--availability-zone", "--size-gib", "--standby", *_MAPPINGS)
+_BACKUP_FLAGS = ("--as-of", "--site", "--tag", "--mixed-runs", "--same-run")
+_VOLUME_FLAGS = ("--name", "--to-pvc", "--volume-type", "--availability-zone", "--size-gib", "--standby", *_MAPPINGS)
 _EXCLUDES = {
     "--replace": ("--all-volumes", "--server"),
-    "--undo": ("--all-volumes", "--server", *_OF_BACKUP, *_OF_VOLUME),
+    "--undo": ("--all-volumes", "--server", *_BACKUP_FLAGS, *_VOLUME_FLAGS),
     "--all-pvcs": ("--pvc", "--server", "--name", "--to-pvc", "--size-gib"),
     "--reserve": ("--all-volumes", "--server"),
     "--mixed-runs": ("--server",),
@@ -94,7 +94,7 @@ _ATTRIBUTES = {
 """The options that have another name in the parsed arguments."""
 
 
-def given(arguments: argparse.Namespace, *options: str) -> list[str]:
+def used_flags(arguments: argparse.Namespace, *options: str) -> list[str]:
     """Return the `options` that are set on the command line."""
     return [each for each in options if vars(arguments)[_ATTRIBUTES.get(each, each[2:].replace("-", "_"))]]
 
@@ -104,27 +104,27 @@ def label_of(option: str) -> str:
     return "a rollback" if option == "--replace" else option
 
 
-def check_claim_options(arguments: argparse.Namespace) -> None:
+def check_pvc_options(arguments: argparse.Namespace) -> None:
     """Raise InvalidSpec for an invalid combination of options."""
-    for option in given(arguments, *_EXCLUDES):  # first, so that an undo is never told to add --replace
-        if others := given(arguments, *_EXCLUDES[option]):
+    for option in used_flags(arguments, *_EXCLUDES):  # first, so that an undo is never told to add --replace
+        if others := used_flags(arguments, *_EXCLUDES[option]):
             raise InvalidSpec(f"{option} cannot be combined with {others[0]}")
-    for option in given(arguments, *_NEEDS):
-        if not given(arguments, *_NEEDS[option]):
+    for option in used_flags(arguments, *_NEEDS):
+        if not used_flags(arguments, *_NEEDS[option]):
             raise InvalidSpec(f"{option} needs {' or '.join(_NEEDS[option])}")
     for option in _MAPPINGS:
         pairs = vars(arguments)[option[2:].replace("-", "_")]
         if conflicts := [old for old, new in pairs if dict(pairs)[old] != new]:
             raise InvalidSpec(f"{option} gives {conflicts[0]!r} two new names; give one")
-    for action in given(arguments, *_ACTIONS):
-        _check_subject(arguments, label_of(action))
+    for action in used_flags(arguments, *_ACTIONS):
+        _check_pvc_selection(arguments, label_of(action))
 
 
-def _check_subject(arguments: argparse.Namespace, action: str) -> None:
-    has_pvcs, names = bool(given(arguments, "--pvc", "--statefulset", "--selector")), arguments.volumes
+def _check_pvc_selection(arguments: argparse.Namespace, action: str) -> None:
+    has_pvcs, names = bool(used_flags(arguments, "--pvc", "--statefulset", "--selector")), arguments.volumes
     selectors = "--pvc NAME, --statefulset NAME or --selector LABELS"
     if arguments.undo:
-        is_restore = len(names) == 1 and kind_and_name(names[0])[0] in (None, VOLUME_RESTORE)
+        is_restore = len(names) == 1 and split_kind_name(names[0])[0] in (None, VOLUME_RESTORE)
         if has_pvcs == bool(names) or (names and not is_restore):
             raise InvalidSpec(f"--undo needs either one restore/NAME, or {selectors}")
     elif names:

@@ -6,28 +6,28 @@ import argparse
 import time
 from dataclasses import replace
 
-from cinderbank.cli.backends.in_cluster import InCluster, watch
+from cinderbank.cli.backends.in_cluster import OperatorBackend, watch
 from cinderbank.cli.backends.select import request_of
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import print_json, say
-from cinderbank.cli.progress import report
-from cinderbank.cli.restore.confirm import remind, review
-from cinderbank.client.advice import has_delivered, is_stalled
+from cinderbank.cli.progress import report_results
+from cinderbank.cli.restore.confirm import print_reminders, review_plan
+from cinderbank.client.advice import has_succeeded, is_stalled
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.pvc.existing_data import OTHER_BACKUP
-from cinderbank.client.pvc.plan_reservations import outlook_of, plan_reservations
+from cinderbank.client.pvc.plan_reservations import assess_readiness, plan_reservations
 from cinderbank.client.restore.plan import RestorePlan, start_plan
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest
 from cinderbank.errors import CinderbankError, format_names
 from cinderbank.kube.objects import Raw
 
 
-def reserve(backend: InCluster, arguments: argparse.Namespace) -> int:
+def reserve(backend: OperatorBackend, arguments: argparse.Namespace) -> int:
     """Plan, confirm and start restores that reserve their volumes for PVCs. Return the exit code."""
     request = request_of(ReserveRequest if arguments.claim else AllPvcsRequest, arguments)
     plan = plan_reservations(backend, request)
-    shown = replace(plan, problems={**plan.problems, **outlook_of(plan.namespaces, request).problems})
-    if (code := review(shown, arguments, asks=bool(plan.rows))) is not None:
+    shown = replace(plan, problems={**plan.problems, **assess_readiness(plan.namespaces, request).problems})
+    if (code := review_plan(shown, arguments, asks=bool(plan.rows))) is not None:
         return code
     code, parts = FAILED if plan.problems else OK, {}
     for namespace, part in plan.namespaces.items():
@@ -38,10 +38,10 @@ def reserve(backend: InCluster, arguments: argparse.Namespace) -> int:
             say(f"Namespace {namespace} is not complete: {error.reason}: {error.message}")
             code = FAILED
         parts[namespace] = replace(part, existing=restores)
-    return _conclude(backend.cluster, replace(plan, namespaces=parts), request, arguments, code)
+    return _report_readiness(backend.cluster, replace(plan, namespaces=parts), request, arguments, code)
 
 
-def _conclude(
+def _report_readiness(
     cluster: Cluster, plan: RestorePlan, request: ReserveRequest, arguments: argparse.Namespace, code: int
 ) -> int:
     """Wait for the restores if requested, print whether GitOps may create the PVCs, and return the exit code."""
@@ -51,25 +51,25 @@ def _conclude(
         if waits and part.existing:
             if arguments.all_namespaces:
                 say(f"Namespace {namespace}:")
-            last = watch(Cluster(cluster.api, namespace), [*part.existing.values()], arguments, _has_answer, began)
+            last = watch(Cluster(cluster.api, namespace), [*part.existing.values()], arguments, _is_settled, began)
             parts[namespace] = replace(part, existing=dict(zip(part.existing, last, strict=True)))
     restores = [raw for part in parts.values() for raw in part.existing.values()]
     if waits:
-        code = report(restores, arguments.output) or code
+        code = report_results(restores, arguments.output) or code
     elif arguments.output == "json":
         print_json({"items": restores})
     elif restores:
         print(*map(title, restores), sep="\n", flush=True)
-    outlook = outlook_of(parts, request)
+    outlook = assess_readiness(parts, request)
     if restores:
-        remind(plan)
-    if not all(map(_has_answer, restores)):
+        print_reminders(plan)
+    if not all(map(_is_settled, restores)):
         say("The work continues in the cluster. Do not sync yet: run the same command with --wait first.")
         return TRY_AGAIN if waits else FAILED if outlook.problems else code
     if other := [label for label, each in plan.problems.items() if each.reason == OTHER_BACKUP]:
         say(f"Do not sync yet: these PVCs have another backup than this command would restore: {format_names(other)}.")
         return FAILED
-    if code or not all(map(has_delivered, restores)):
+    if code or not all(map(has_succeeded, restores)):
         say(
             "Not every PVC has its restored volume, so a PVC that is created now may get an empty volume."
             " Follow the advice above, or run the same command to retry."
@@ -80,5 +80,5 @@ def _conclude(
     return FAILED if outlook.problems else OK
 
 
-def _has_answer(raw: Raw) -> bool:
-    return has_delivered(raw) or is_stalled(raw)
+def _is_settled(raw: Raw) -> bool:
+    return has_succeeded(raw) or is_stalled(raw)

@@ -6,7 +6,7 @@ import argparse
 
 from cinderbank.cli.backends.select import TIMEOUT, WAIT
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET
-from cinderbank.cli.command import AGREEMENT, CLUSTER, OUTPUT, Option, names, options, parse
+from cinderbank.cli.command import CLUSTER, CONFIRMATION, OUTPUT, Option, list_option, options, parse
 from cinderbank.cli.restore.command import BACKUP_OPTIONS, VOLUME_OPTIONS, restore
 from cinderbank.cli.restore.pvc_options import MAPPING_OPTIONS
 
@@ -15,7 +15,7 @@ from cinderbank.cli.restore.pvc_options import MAPPING_OPTIONS
     Option(
         "restores", nargs="*", metavar="RESTORE", help="with --undo: one VolumeRestore of the rollback, as restore/NAME"
     ),
-    names("--pvc", "roll back this PVC", "[NAMESPACE/]NAME", was="--claim"),
+    list_option("--pvc", "roll back this PVC", "[NAMESPACE/]NAME", was="--claim"),
     Option("--statefulset", metavar="NAME", help="roll back all PVCs of this StatefulSet"),
     Option("-l", "--selector", metavar="LABELS", help="roll back the PVCs with these labels, such as app=db"),
     Option("--undo", action="store_true", help="undo a rollback: bind the PVCs to their retained volumes again"),
@@ -24,7 +24,7 @@ from cinderbank.cli.restore.pvc_options import MAPPING_OPTIONS
     Option("--to-pvc", was="--to-claim", metavar="NAME", help="replace the volume of this PVC, from a backup of --pvc"),
     *VOLUME_OPTIONS,
     *MAPPING_OPTIONS,
-    AGREEMENT,
+    CONFIRMATION,
     SET,
     Option(*WAIT.names, action="store_true", help=argparse.SUPPRESS),  # a rollback always waits
     TIMEOUT,

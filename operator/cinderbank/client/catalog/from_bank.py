@@ -7,44 +7,46 @@ from datetime import datetime
 from itertools import compress
 from typing import NamedTuple
 
-from cinderbank.backup.server_metadata import Server
+from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import volume_listing
-from cinderbank.bank.catalog.listing import READERS, begun_at, entry, first_id
-from cinderbank.bank.catalog.search import around_restores
+from cinderbank.bank.catalog.listing import READERS, begun_at, first_id, read_entry
+from cinderbank.bank.catalog.search import keys_around_restores
 from cinderbank.bank.catalog.selector import DAMAGED, Point
 from cinderbank.bank.catalog.volume_listing import VolumeListing
 from cinderbank.bank.metadata import state
-from cinderbank.bank.store.interface import for_each
+from cinderbank.bank.store.interface import map_parallel
 from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import PointKey, VolumeId
-from cinderbank.ports.bank import Choice, Described
+from cinderbank.ports.bank import CatalogFilter, ReadableBackup
 
 
 class BackupRow(NamedTuple):
     """One row of a list of backups, whether it comes from a bank or from a cluster."""
 
     point: Point
-    server: Server | None = None
+    server: ServerDescription | None = None
     bootable: bool = True
 
 
-def in_bank(bank: StoredBank, most: int) -> list[BackupRow]:
-    return read(bank, StoredCatalog(bank).newest(Choice(most), frozenset(), bank.now()).keys)
+def list_in_bank(bank: StoredBank, most: int) -> list[BackupRow]:
+    return read_rows(bank, StoredCatalog(bank).newest(CatalogFilter(most), frozenset(), bank.now()).keys)
 
 
 def volumes_in_bank(bank: StoredBank, site: str | None) -> list[tuple[str, str]]:
     """Return the site and ID of each backed-up volume of one site. Raises InvalidSpec if the site is not clear."""
 
     def has_backup(volume: VolumeListing) -> bool:
-        return any(entry(bank.store, key) for key in volume.newest_first())
+        return any(read_entry(bank.store, key) for key in volume.newest_first())
 
     def volumes(site_name: str) -> list[tuple[str, str]]:
-        listed = volume_listing.of_site(bank.store, site_name, bank.now()).volumes
-        return sorted((site_name, each) for each in compress(listed, for_each(has_backup, listed.values(), READERS)))
+        listed = volume_listing.list_site(bank.store, site_name, bank.now()).volumes
+        return sorted(
+            (site_name, each) for each in compress(listed, map_parallel(has_backup, listed.values(), READERS))
+        )
 
-    sites = list(state.sites(bank.store))
+    sites = list(state.list_sites(bank.store))
     if site in sites and (own := volumes(site)):
         return own
     found = {each: own for each in sites if (own := volumes(each))}
@@ -57,32 +59,36 @@ def volumes_in_bank(bank: StoredBank, site: str | None) -> list[tuple[str, str]]
 def history_in_bank(bank: StoredBank, until: datetime | None) -> list[Point]:
     """Read a sample of the backups begun before `until`: each volume's oldest, its two newest (one may be unreadable or
     too late), and those that show whether it has changed since a restore."""
-    end, keys = volume_listing.END if until is None else first_id(until), list[PointKey]()
+    end, keys = volume_listing.END_ID if until is None else first_id(until), list[PointKey]()
     listed: dict[tuple[str, str], VolumeListing] = {}
-    for site in state.sites(bank.store):
-        for volume in volume_listing.of_site(bank.store, site, bank.now()).volumes.values():
+    for site in state.list_sites(bank.store):
+        for volume in volume_listing.list_site(bank.store, site, bank.now()).volumes.values():
             listed[site, volume.volume_id] = volume
             count = volume.ids.before(end)
             keys += (volume.key(index) for index in sorted({0, count - 2, count - 1}) if 0 <= index < count)
-    found = [each.point for each in read(bank, keys)]
-    return found + [each.point for each in read(bank, sorted(around_restores(found, listed).difference(keys)))]
+    found = [each.point for each in read_rows(bank, keys)]
+    return found + [
+        each.point for each in read_rows(bank, sorted(keys_around_restores(found, listed).difference(keys)))
+    ]
 
 
-def read(bank: StoredBank, keys: Sequence[PointKey]) -> list[BackupRow]:
+def read_rows(bank: StoredBank, keys: Sequence[PointKey]) -> list[BackupRow]:
     damaged = StoredCatalog(bank).damaged(set(keys))
-    return list(filter(None, for_each(lambda key: row_of(bank, key, DAMAGED if key in damaged else ""), keys, READERS)))
+    return list(
+        filter(None, map_parallel(lambda key: read_row(bank, key, DAMAGED if key in damaged else ""), keys, READERS))
+    )
 
 
-def row_of(bank: StoredBank, key: PointKey, fault: str = "") -> BackupRow | None:
+def read_row(bank: StoredBank, key: PointKey, fault: str = "") -> BackupRow | None:
     """Read a backup's manifest. Return None if the backup was never committed, or was deleted in the meantime."""
     described = StoredCatalog(bank).look(key)
-    if not isinstance(described, Described):
+    if not isinstance(described, ReadableBackup):
         return None if described is None else BackupRow(Point(key, begun_at(key.backup_id), unreadable=described))
     point = Point.of(described.about, fault, described.fingerprint)
-    return BackupRow(point, Server.from_text(described.about.server), described.about.bootable)
+    return BackupRow(point, ServerDescription.from_text(described.about.server), described.about.bootable)
 
 
-def volumes_called(bank: StoredBank, name: str, site: str | None) -> list[VolumeId]:
+def find_volumes_named(bank: StoredBank, name: str, site: str | None) -> list[VolumeId]:
     """Return the volumes that have this name or PVC in their first or last backups, or raise SourceGone."""
     points = [each for each in history_in_bank(bank, None) if site in (None, each.key.site)]
     names = ((each, (each.name, "/".join(each.claim or ()), (each.claim or ("", ""))[1])) for each in points)

@@ -14,21 +14,21 @@ from cinderbank.api.view import BackupBank, or_empty
 from cinderbank.bank.catalog.selector import NOT_ALL_SEARCHED
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.errors import CinderbankError, StoreFull
-from cinderbank.facts import Warned
+from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import Raw
 
-PATIENCE_SECONDS = 60.0
+SYNC_TIMEOUT_SECONDS = 60.0
 
 
-class Synced(NamedTuple):
+class CatalogSyncResult(NamedTuple):
     bank: Raw
-    warnings: tuple[Warned, ...] = ()
+    warnings: tuple[RunWarning, ...] = ()
     """Why the catalog is not current."""
 
 
-def takes_requests(bank: Raw) -> bool:
+def can_request_sync(bank: Raw) -> bool:
     """Return False if the catalog is suspended or was never synced, or if the operator is of an earlier release."""
-    return _catalog(bank).observed_request is not None and not BackupBank(bank).spec.catalog.suspend
+    return _catalog_status(bank).observed_request is not None and not BackupBank(bank).spec.catalog.suspend
 
 
 def request_sync(cluster: Cluster, bank: Raw) -> Raw:
@@ -37,35 +37,35 @@ def request_sync(cluster: Cluster, bank: Raw) -> Raw:
     return cluster.api.merge_patch(cluster.path(bank), {"metadata": metadata})
 
 
-def synced(cluster: Cluster, bank: Raw) -> Synced:
+def sync_and_wait(cluster: Cluster, bank: Raw) -> CatalogSyncResult:
     """Request a new catalog sync and wait for it. A failure is only a warning: it must not prevent a restore."""
-    if not takes_requests(bank):
-        return Synced(bank)
-    deadline, requests = time.monotonic() + PATIENCE_SECONDS, set[str]()
+    if not can_request_sync(bank):
+        return CatalogSyncResult(bank)
+    deadline, requests = time.monotonic() + SYNC_TIMEOUT_SECONDS, set[str]()
     try:
         bank = request_sync(cluster, bank)
         while time.monotonic() < deadline:
-            found, catalog = BackupBank(bank), _catalog(bank)
+            found, catalog = BackupBank(bank), _catalog_status(bank)
             if request := found.metadata.annotations.get(SYNC_ANNOTATION):
                 requests.add(request)  # a later request of another user is as good as ours
             if catalog.observed_request in requests and (catalog.reason or not catalog.pending):
-                return _outdated(bank, catalog.reason) if catalog.reason else Synced(bank)
+                return _outdated_result(bank, catalog.reason) if catalog.reason else CatalogSyncResult(bank)
             ready = found.condition("Ready")
             if ready.status == "False" and ready.reason != StoreFull.default_reason:
-                return _outdated(bank, f"the bank is not Ready ({ready.reason})")
+                return _outdated_result(bank, f"the bank is not Ready ({ready.reason})")
             cluster.pause()
             bank = cluster.again(bank)
     except CinderbankError as error:
-        return _outdated(bank, error.message[:300])
-    return _outdated(bank, f"the operator has not finished within {PATIENCE_SECONDS:.0f} seconds")
+        return _outdated_result(bank, error.message[:300])
+    return _outdated_result(bank, f"the operator has not finished within {SYNC_TIMEOUT_SECONDS:.0f} seconds")
 
 
-def _catalog(bank: Raw) -> CatalogStatus:
+def _catalog_status(bank: Raw) -> CatalogStatus:
     return or_empty(BackupBank(bank).status.catalog, CatalogStatus)
 
 
-def _outdated(bank: Raw, reason: str) -> Synced:
-    at = _catalog(bank).last_sync_time
+def _outdated_result(bank: Raw, reason: str) -> CatalogSyncResult:
+    at = _catalog_status(bank).last_sync_time
     since = f" made after {at:%Y-%m-%dT%H:%M:%SZ}" if at else ""
     message = f"the catalog of {title(bank)} may lack backups{since}, because it could not be synced now: {reason}"
-    return Synced(bank, (Warned(NOT_ALL_SEARCHED, message),))
+    return CatalogSyncResult(bank, (RunWarning(NOT_ALL_SEARCHED, message),))

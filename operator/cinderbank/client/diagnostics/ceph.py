@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from cinderbank.ceph.check import Permissions, key_command, permissions, require_libraries
+from cinderbank.ceph.check import Permissions, create_key_command, probe_permissions, require_libraries
 from cinderbank.ceph.credentials import CephFiles, read_access
 from cinderbank.client.diagnostics.findings import Finding, Level
 from cinderbank.config import CephCluster
@@ -17,39 +17,39 @@ _TOPIC = "ceph"
 
 def examine_files(files: CephFiles, glance_pools: Sequence[str]) -> Iterator[Finding]:
     """Check a key that may be meant for backups or for restores."""
-    yield (libraries := _libraries())
+    yield (libraries := _check_libraries())
     if libraries.level == "ok":
-        yield from _key(lambda: files.access, glance_pools, writes=None)
-    yield from _commands(files.pools, glance_pools)
+        yield from _check_key(lambda: files.access, glance_pools, writes=None)
+    yield from _suggest_key_commands(files.pools, glance_pools)
 
 
 def examine_clusters(clusters: Sequence[CephCluster], glance_pools: Sequence[str]) -> Iterator[Finding]:
     """Check the keys of the operator."""
-    yield (libraries := _libraries())
+    yield (libraries := _check_libraries())
     for cluster in clusters:
         if libraries.level == "ok":
-            yield from _cluster(cluster, glance_pools)
-        yield from _commands(cluster.pools, glance_pools)
+            yield from _check_cluster(cluster, glance_pools)
+        yield from _suggest_key_commands(cluster.pools, glance_pools)
 
 
-def without_key(pools: Sequence[str], glance_pools: Sequence[str]) -> Iterator[Finding]:
+def report_missing_key(pools: Sequence[str], glance_pools: Sequence[str]) -> Iterator[Finding]:
     text = (
         "There is no key to check. Add --ceph-keyring FILE, or set the chart's value `ceph.clusters` and run this"
         " command in the operator's Pod (docs/ceph.md)."
     )
     yield Finding("problem", _TOPIC, text)
-    yield from _commands(pools, glance_pools)
+    yield from _suggest_key_commands(pools, glance_pools)
 
 
-def _libraries() -> Finding:
+def _check_libraries() -> Finding:
     try:
         require_libraries()
     except CinderbankError as error:
-        return _problem(error)
+        return _error_finding(error)
     return Finding("ok", _TOPIC, "librados and librbd are installed.")
 
 
-def _cluster(cluster: CephCluster, glance_pools: Sequence[str]) -> Iterator[Finding]:
+def _check_cluster(cluster: CephCluster, glance_pools: Sequence[str]) -> Iterator[Finding]:
     secret = f"The Secret of Ceph cluster {cluster.name}"
     if missing := [path.name for path in (cluster.conf, cluster.keyring(writes=False)) if not path.exists()]:
         text = (
@@ -61,29 +61,31 @@ def _cluster(cluster: CephCluster, glance_pools: Sequence[str]) -> Iterator[Find
     for writes in (False, True):
         if (keyring := cluster.keyring(writes=writes)).exists():
             read = partial(read_access, cluster.name, cluster.conf, keyring, cluster.pools)
-            yield from _key(read, () if writes else glance_pools, writes=writes)
+            yield from _check_key(read, () if writes else glance_pools, writes=writes)
         else:
             yield Finding("note", _TOPIC, f"{secret} has no {keyring.name}, so restores use another transport.")
 
 
-def _key(read: Callable[[], CephAccess], glance_pools: Sequence[str], *, writes: bool | None) -> Iterator[Finding]:
+def _check_key(
+    read: Callable[[], CephAccess], glance_pools: Sequence[str], *, writes: bool | None
+) -> Iterator[Finding]:
     """Check a Ceph key's access to each pool. `writes` is True for a restore key, and None for an unknown purpose."""
     try:
         access = read()
-        found = permissions(access, [*access.pools, *glance_pools])
+        found = probe_permissions(access, [*access.pools, *glance_pools])
     except CinderbankError as error:
-        yield _problem(error)
+        yield _error_finding(error)
         return
     yield Finding("ok", _TOPIC, f"{access.client} connects to Ceph cluster {access.name}.")
     for pool, allowed in found.items():
         if pool in access.pools:
-            level, text = _of_cinder_pool(access.client, pool, allowed, writes)
+            level, text = _check_cinder_pool(access.client, pool, allowed, writes)
         else:
-            level, text = _of_glance_pool(access.client, pool, allowed)
+            level, text = _check_glance_pool(access.client, pool, allowed)
         yield Finding(level, _TOPIC, text)
 
 
-def _of_cinder_pool(client: str, pool: str, allowed: Permissions | None, writes: bool | None) -> tuple[Level, str]:
+def _check_cinder_pool(client: str, pool: str, allowed: Permissions | None, writes: bool | None) -> tuple[Level, str]:
     if allowed is None:
         where = "with --ceph-pool" if writes is None else "in `pools` of the chart's value `ceph.clusters`"
         return "problem", f"Pool {pool} does not exist. Name the rbd_pool of cinder.conf {where}."
@@ -98,7 +100,7 @@ def _of_cinder_pool(client: str, pool: str, allowed: Permissions | None, writes:
     return "ok", f"{client} can read and write pool {pool}, which only restores need."
 
 
-def _of_glance_pool(client: str, pool: str, allowed: Permissions | None) -> tuple[Level, str]:
+def _check_glance_pool(client: str, pool: str, allowed: Permissions | None) -> tuple[Level, str]:
     if allowed is None:
         return "note", f"Pool {pool} does not exist. If Glance stores images in Ceph, name its pool with --glance-pool."
     if not allowed.reads:
@@ -108,11 +110,11 @@ def _of_glance_pool(client: str, pool: str, allowed: Permissions | None) -> tupl
     return "ok", f"{client} can read Glance's pool {pool} and cannot write to it."
 
 
-def _commands(pools: Sequence[str], glance_pools: Sequence[str]) -> Iterator[Finding]:
+def _suggest_key_commands(pools: Sequence[str], glance_pools: Sequence[str]) -> Iterator[Finding]:
     for purpose, writes in (("backups", False), ("restores", True)):
-        command = key_command(pools, glance_pools, writes=writes)
+        command = create_key_command(pools, glance_pools, writes=writes)
         yield Finding("note", _TOPIC, f"To create a least-privilege key for {purpose}, run `{command}`.")
 
 
-def _problem(error: CinderbankError) -> Finding:
+def _error_finding(error: CinderbankError) -> Finding:
     return Finding("problem", _TOPIC, f"{error.reason}: {error.message}.")

@@ -12,13 +12,18 @@ from cinderbank.api.backup_bank import AccessMode, is_read_only
 from cinderbank.api.crds import HASH_ANNOTATION, schema_hash
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.view import BackupBank
-from cinderbank.client.advice import Problem, is_ready, is_reserved, problems
-from cinderbank.client.clouds import connected
-from cinderbank.client.cluster import WORDS, Cluster, at, is_over, title
-from cinderbank.client.diagnostics.findings import Finding, Level, text_of, tried
-from cinderbank.client.diagnostics.operator_status import absence, has_worked_lately, operators, setting
+from cinderbank.client.advice import ObjectProblem, find_problems, is_ready, is_reserved
+from cinderbank.client.clouds import open_connection
+from cinderbank.client.cluster import KIND_WORDS, Cluster, has_ended, title, value_at
+from cinderbank.client.diagnostics.findings import Finding, Level, format_problem, run_check
+from cinderbank.client.diagnostics.operator_status import (
+    find_operators,
+    has_worked_lately,
+    operator_problem,
+    read_setting,
+)
 from cinderbank.errors import Forbidden, Permanent, format_names
-from cinderbank.facts import QuotaLeft, VolumeFacts
+from cinderbank.facts import FreeQuota, VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import crd_path
@@ -29,13 +34,13 @@ from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.session import Connection, parse_cloud
 from cinderbank.runs.intents import BACKUP_TAG, DRILL_TAG, is_temporary
 from cinderbank.runs.pvc.interface import CSI_DRIVER
-from cinderbank.runs.quota import Need, Part, shortage
+from cinderbank.runs.quota import Allocation, QuotaNeed, find_shortage
 
 DEFAULT_IMAGE_CAP_GIB = 1024
-NAMES_SHOWN = 5
+MAX_NAMES_SHOWN = 5
 ANY_TYPE = " "
 """No volume type has this name, so only the quotas of the whole project apply to it."""
-NOTHING = "cinderbank-doctor"
+UNUSED_NAME = "cinderbank-doctor"
 """No image has this name, and no snapshot this tag."""
 SLOW_GIB_PER_HOUR = 180
 """The assumed speed at which a cloud converts a volume: 50 MiB/s."""
@@ -44,47 +49,47 @@ SLOW_GIB_PER_HOUR = 180
 def examine(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
     """Yield the findings of all checks. Raises only if the banks cannot be listed: then nothing can be checked."""
     list(cluster.all(BACKUP_BANK))
-    yield from tried("CRDs", _definitions(cluster))
-    yield from tried("operator", _operator(cluster))
-    yield from tried("objects", _objects(cluster))
-    yield from tried("cloud", _clouds(cluster, bank, credentials))
+    yield from run_check("CRDs", _check_crds(cluster))
+    yield from run_check("operator", _check_operator(cluster))
+    yield from run_check("objects", _check_objects(cluster))
+    yield from run_check("cloud", _check_clouds(cluster, bank, credentials))
 
 
-def _some(names: Sequence[str]) -> str:
-    return format_names(names, most=NAMES_SHOWN)
+def _format_few(names: Sequence[str]) -> str:
+    return format_names(names, most=MAX_NAMES_SHOWN)
 
 
 # The cluster.
 
 
-def _definitions(cluster: Cluster) -> Iterator[Finding]:
+def _check_crds(cluster: Cluster) -> Iterator[Finding]:
     mismatched = []
     for each in RESOURCES:
-        annotations = at(cluster.api.get(crd_path(each.kind)), "metadata.annotations") or {}
+        annotations = value_at(cluster.api.get(crd_path(each.kind)), "metadata.annotations") or {}
         if annotations.get(HASH_ANNOTATION) != schema_hash(each):
             mismatched.append(each.kind)
     if mismatched:
-        text = f"Missing, or from a different release than this CLI: {_some(mismatched)}. Install the same release of both."
+        text = f"Missing, or from a different release than this CLI: {_format_few(mismatched)}. Install the same release of both."
         yield Finding("warning", "CRDs", text)
     else:
         yield Finding("ok", "CRDs", "They are from the same release as this CLI.")
 
 
-def _operator(cluster: Cluster) -> Iterator[Finding]:
-    absent = absence(cluster)
+def _check_operator(cluster: Cluster) -> Iterator[Finding]:
+    absent = operator_problem(cluster)
     if absent is None:
         yield Finding("ok", "operator", f"The operator is running and serves namespace {cluster.namespace}.")
     elif has_worked_lately(cluster):
         yield Finding("warning", "operator", f"The operator has just stopped, or runs outside of the cluster. {absent}")
     else:
         yield Finding("problem", "operator", absent)
-    for metadata in (raw["metadata"] for raw in operators(cluster) if setting(raw, "CEPH_CLUSTERS")):
+    for metadata in (raw["metadata"] for raw in find_operators(cluster) if read_setting(raw, "CEPH_CLUSTERS")):
         command = f"kubectl -n {metadata['namespace']} exec deploy/{metadata['name']} -- cinderbank doctor --ceph"
         yield Finding("note", "ceph", f"The operator's Ceph keys stay in its namespace. `{command}` checks them.")
 
 
-def _objects(cluster: Cluster) -> Iterator[Finding]:
-    for kind, word in WORDS.items():
+def _check_objects(cluster: Cluster) -> Iterator[Finding]:
+    for kind, word in KIND_WORDS.items():
         objects = list(cluster.all_if_served(kind))
         yield from examine_objects(objects)
         if not objects and kind == BACKUP_BANK:
@@ -95,12 +100,12 @@ def _objects(cluster: Cluster) -> Iterator[Finding]:
 
 def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
     """Yield findings about objects, one for each kind and reason. The problem of an ended run is only a warning."""
-    by_reason: dict[tuple[Level, str, str], list[tuple[str, Problem]]] = defaultdict(list)
+    by_reason: dict[tuple[Level, str, str], list[tuple[str, ObjectProblem]]] = defaultdict(list)
     for raw in objects:
-        level: Level = "warning" if is_over(raw) else "problem"
-        for problem in problems(raw):
+        level: Level = "warning" if has_ended(raw) else "problem"
+        for problem in find_problems(raw):
             if not problem.passes and problem.reason != "Canceled":
-                by_reason[level, WORDS[raw["kind"]], problem.reason].append((title(raw), problem))
+                by_reason[level, KIND_WORDS[raw["kind"]], problem.reason].append((title(raw), problem))
         if raw["kind"] == BACKUP_BANK and is_ready(raw):
             bank = BackupBank(raw)
             encryption = "encrypted" if bank.status.encryption and bank.status.encryption.encrypted else "not encrypted"
@@ -114,15 +119,15 @@ def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
                 )
                 yield Finding("note", "bank", text)
     if reserved := [title(raw) for raw in objects if is_reserved(raw)]:
-        yield Finding("note", "restore", f"{_some(reserved)}: the volume is reserved, and waits for its PVC.")
+        yield Finding("note", "restore", f"{_format_few(reserved)}: the volume is reserved, and waits for its PVC.")
     for (level, word, _), found in by_reason.items():
-        yield Finding(level, word, f"{_some([name for name, _ in found])}: {text_of(found[0][1])}")
+        yield Finding(level, word, f"{_format_few([name for name, _ in found])}: {format_problem(found[0][1])}")
 
 
 # The cloud.
 
 
-def _clouds(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
+def _check_clouds(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
     banks = [cluster.bank(bank)] if bank else cluster.all(BACKUP_BANK)
     references = [credentials] if credentials else [cluster.credentials(raw) for raw in banks]
     for each in {str(reference): reference for reference in references}.values():
@@ -130,16 +135,18 @@ def _clouds(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] |
 
 
 def examine_cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[Finding]:
-    return tried("cloud", _cloud(cluster, credentials))
+    return run_check("cloud", _check_cloud(cluster, credentials))
 
 
-def _cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[Finding]:
+def _check_cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[Finding]:
     cloud = cluster.cloud(credentials)
-    with connected(cloud) as connection:
+    with open_connection(cloud) as connection:
         entry = parse_cloud(cloud.clouds_yaml, cloud.name)
         yield from examine_project(connection, entry.auth_url)
     nodes_cloud = replace(cloud, name=credentials.get("nodesCloudName", cloud.name))
-    yield from tried("devices", _devices(cluster, nodes_cloud, entry.auth_url, bool(entry.endpoint_overrides)))
+    yield from run_check(
+        "devices", _check_devices(cluster, nodes_cloud, entry.auth_url, bool(entry.endpoint_overrides))
+    )
 
 
 def examine_project(connection: Connection, auth_url: str) -> Iterator[Finding]:
@@ -150,15 +157,15 @@ def examine_project(connection: Connection, auth_url: str) -> Iterator[Finding]:
     yield Finding("ok", "cloud", f"The login at {auth_url} works. {size}")
     checks: dict[str, Callable[[], Finding]] = {
         "versions": lambda: versions_finding(limits.newest_microversions(connection)),
-        "rights": lambda: _rights_finding(connection, cinder),
+        "rights": lambda: _permissions_finding(connection, cinder),
         "quota": lambda: quota_finding(cinder.quota_left(), volumes),
         "encryption": lambda: encryption_finding(limits.encrypted_types(connection, cinder.volume_types()), volumes),
         "formats": lambda: formats_finding(limits.disk_formats(connection)),
-        "image size": lambda: size_finding(limits.image_mib_left(connection), volumes),
+        "image size": lambda: size_finding(limits.free_image_quota_mib(connection), volumes),
         "tokens": lambda: token_finding(limits.token_lifetime(connection), volumes),
     }
     for topic, check in checks.items():
-        yield from tried(topic, map(call, [check]))
+        yield from run_check(topic, map(call, [check]))
 
 
 def versions_finding(newest: Mapping[str, tuple[int, ...]]) -> Finding:
@@ -181,18 +188,21 @@ def versions_finding(newest: Mapping[str, tuple[int, ...]]) -> Finding:
     return Finding("ok", "versions", text)
 
 
-def _rights_finding(connection: Connection, cinder: OpenStackCinder) -> Finding:
+def _permissions_finding(connection: Connection, cinder: OpenStackCinder) -> Finding:
     """Check the permissions by listing snapshots and images, then by the roles: no service shows its policies."""
-    cinder.snapshots_tagged(BACKUP_TAG, NOTHING)
+    cinder.snapshots_tagged(BACKUP_TAG, UNUSED_NAME)
     try:
-        OpenStackGlance(connection).images_named(NOTHING)
+        OpenStackGlance(connection).images_named(UNUSED_NAME)
     except Forbidden as error:
         return Finding("warning", "rights", f"Only the Device transport can work: {error.message} (docs/clouds.md).")
     return roles_finding(limits.roles(connection))
 
 
 def roles_finding(roles: Sequence[str]) -> Finding:
-    names, summary = {each.lower().strip("_") for each in roles}, f"The credentials have the roles {_some(roles)}."
+    names, summary = (
+        {each.lower().strip("_") for each in roles},
+        f"The credentials have the roles {_format_few(roles)}.",
+    )
     if names & {"member", "admin"}:
         return Finding("ok", "rights", summary)
     if names == {"reader"}:
@@ -206,7 +216,7 @@ def token_finding(lifetime: timedelta | None, volumes: Sequence[VolumeFacts]) ->
     if lifetime is None:
         return Finding("note", "tokens", "Keystone does not say how long a token is valid.")
     text = f"A token is valid for {lifetime.total_seconds() / 60:.0f} minutes."
-    if names := _larger(volumes, lifetime / timedelta(hours=1) * SLOW_GIB_PER_HOUR):
+    if names := _format_larger(volumes, lifetime / timedelta(hours=1) * SLOW_GIB_PER_HOUR):
         text += (
             f" Cinder may need longer to copy {names} into Glance. Ask its administrator whether it sends service"
             " tokens (docs/clouds.md#tokens), or use the Device transport."
@@ -215,11 +225,11 @@ def token_finding(lifetime: timedelta | None, volumes: Sequence[VolumeFacts]) ->
     return Finding("ok", "tokens", text)
 
 
-def _larger(volumes: Sequence[VolumeFacts], gib: float) -> str:
-    return _some([f"{each.name or each.id} ({each.size_gib} GiB)" for each in volumes if each.size_gib > gib])
+def _format_larger(volumes: Sequence[VolumeFacts], gib: float) -> str:
+    return _format_few([f"{each.name or each.id} ({each.size_gib} GiB)" for each in volumes if each.size_gib > gib])
 
 
-def quota_finding(left: QuotaLeft | None, volumes: Sequence[VolumeFacts]) -> Finding:
+def quota_finding(left: FreeQuota | None, volumes: Sequence[VolumeFacts]) -> Finding:
     """Check that the free quota (`left`) allows a backup of each volume, once running backups and drills end."""
     needs = "A running backup needs one snapshot, one volume, and twice the size of its volume."
     if left is None:
@@ -230,19 +240,24 @@ def quota_finding(left: QuotaLeft | None, volumes: Sequence[VolumeFacts]) -> Fin
     if left.snapshots_take_gib is False:
         needs = needs.replace("twice ", "")
     running = [
-        Need(each.size_gib, each.volume_type, Part.HELD if BACKUP_TAG in each.metadata else Part.NONE, Part.HELD)
+        QuotaNeed(
+            each.size_gib,
+            each.volume_type,
+            Allocation.HELD if BACKUP_TAG in each.metadata else Allocation.NONE,
+            Allocation.HELD,
+        )
         for each in volumes
         if is_temporary(each) and {BACKUP_TAG, DRILL_TAG} & each.metadata.keys()
     ]
 
     def quota_error(size_gib: int, volume_type: str) -> str:
-        found = shortage(left, [Need(size_gib, volume_type)], running)
+        found = find_shortage(left, [QuotaNeed(size_gib, volume_type)], running)
         return "" if found is None or found.passes else found.message
 
     if quota_error(1, ANY_TYPE):
         return Finding("problem", "quota", f"{text} {needs} Free or raise the quota.")
     if large := [each for each in volumes if not is_temporary(each) and quota_error(each.size_gib, each.volume_type)]:
-        text += f" That is too little for {_larger(large, 0)}: {quota_error(large[0].size_gib, large[0].volume_type)}."
+        text += f" That is too little for {_format_larger(large, 0)}: {quota_error(large[0].size_gib, large[0].volume_type)}."
         return Finding("warning", "quota", f"{text} {needs} Free or raise the quota.")
     return Finding("ok", "quota", text)
 
@@ -256,10 +271,12 @@ def encryption_finding(types: Sequence[str], volumes: Sequence[VolumeFacts]) -> 
     )
     if encrypted:
         return Finding(
-            "warning", "encryption", f"Cinder encrypts {_larger(encrypted, 0)}; types: {_some(types)}. {needs}"
+            "warning",
+            "encryption",
+            f"Cinder encrypts {_format_larger(encrypted, 0)}; types: {_format_few(types)}. {needs}",
         )
     if types:
-        return Finding("note", "encryption", f"These volume types are encrypted: {_some(types)}. {needs}")
+        return Finding("note", "encryption", f"These volume types are encrypted: {_format_few(types)}. {needs}")
     return Finding("ok", "encryption", "The project has no encrypted volumes.")
 
 
@@ -277,32 +294,34 @@ def formats_finding(formats: Sequence[object] | None) -> Finding:
 
 
 def size_finding(left_mib: int | None, volumes: Sequence[VolumeFacts]) -> Finding:
-    if left_mib is not None and (names := _larger(volumes, left_mib / 1024)):
+    if left_mib is not None and (names := _format_larger(volumes, left_mib / 1024)):
         text = f"The image quota has {left_mib} MiB left, which may be too little for {names}. Free or raise it."
         return Finding("warning", "image size", text)
     cap = "Glance does not show its image_size_cap. The default is 1 TiB"
-    if names := _larger(volumes, DEFAULT_IMAGE_CAP_GIB):
+    if names := _format_larger(volumes, DEFAULT_IMAGE_CAP_GIB):
         text = f"{cap}, which may be too little for {names}. Ask its administrator, or use the Device transport."
         return Finding("warning", "image size", text)
     return Finding("note", "image size", f"{cap}, and no volume is larger.")
 
 
-def _devices(cluster: Cluster, nodes_cloud: JobCloud, auth_url: str, has_overrides: bool) -> Iterator[Finding]:
-    deployments, causes = operators(cluster), []
-    if not any(setting(raw, "DEVICES") in (["true"], ["True"], ["1"]) for raw in deployments):
+def _check_devices(cluster: Cluster, nodes_cloud: JobCloud, auth_url: str, has_overrides: bool) -> Iterator[Finding]:
+    deployments, causes = find_operators(cluster), []
+    if not any(read_setting(raw, "DEVICES") in (["true"], ["True"], ["1"]) for raw in deployments):
         causes.append("the chart's value `devices.enabled` is not true")
-    if not any(auth_url.rstrip("/") in setting(raw, "CSI_AUTH_URLS") for raw in deployments):
+    if not any(auth_url.rstrip("/") in read_setting(raw, "CSI_AUTH_URLS") for raw in deployments):
         causes.append(f"the chart's value `settings.CINDERBANK_CSI_AUTH_URLS` does not name {auth_url}")
     if has_overrides:
         causes.append("clouds.yaml overrides an endpoint")
     nodes = cluster.api.list_all("/apis/storage.k8s.io/v1/csinodes")
-    ids = [each["nodeID"] for raw in nodes for each in at(raw, "spec.drivers") or () if each["name"] == CSI_DRIVER]
+    ids = [
+        each["nodeID"] for raw in nodes for each in value_at(raw, "spec.drivers") or () if each["name"] == CSI_DRIVER
+    ]
     if not ids:
         causes.append(f"no node runs the CSI driver {CSI_DRIVER}")
     elif not _has_server(nodes_cloud, ids):
         causes.append("the nodes are not servers of this project (see `init --nodes-cloud`)")
     if causes:
-        has_ceph = any(setting(raw, "CEPH_CLUSTERS") for raw in deployments)
+        has_ceph = any(read_setting(raw, "CEPH_CLUSTERS") for raw in deployments)
         volumes = "Volumes that cannot use the Ceph transport" if has_ceph else "Volumes"
         text = (
             f"{volumes} go through Glance, which is slower than attaching them if they hold a lot of data"
@@ -318,7 +337,7 @@ def _devices(cluster: Cluster, nodes_cloud: JobCloud, auth_url: str, has_overrid
 
 
 def _has_server(cloud: JobCloud, ids: Sequence[str]) -> bool:
-    with connected(cloud) as connection:
+    with open_connection(cloud) as connection:
         try:
             return any(each.id in ids for each in OpenStackNova(connection).servers())
         except Permanent:  # a cloud without Nova

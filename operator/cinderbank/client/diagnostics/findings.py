@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Literal
 
-from cinderbank.client.advice import Problem, explained
+from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.errors import CinderbankError, Forbidden, Unavailable, needs_human
 
 Level = Literal["ok", "note", "warning", "problem"]
@@ -21,21 +21,21 @@ class Finding:
     text: str
 
 
-def tried(topic: str, check: Iterator[Finding]) -> Iterator[Finding]:
+def run_check(topic: str, check: Iterator[Finding]) -> Iterator[Finding]:
     """Yield a check's findings, and convert its error to one. A missing Kubernetes permission or network route is only
     a note, because the operator may have it."""
     try:
         yield from check
     except CinderbankError as error:
-        if is_out_of_reach(error) or (isinstance(error, Forbidden) and error.message.startswith("Kubernetes")):
+        if is_unreachable(error) or (isinstance(error, Forbidden) and error.message.startswith("Kubernetes")):
             yield Finding("note", topic, f"Could not be checked from here: {error.message}")
         else:
-            yield Finding("problem", topic, text_of(explained(error.reason, error.message)))
+            yield Finding("problem", topic, format_problem(explain_reason(error.reason, error.message)))
 
 
-def is_out_of_reach(error: CinderbankError) -> bool:
+def is_unreachable(error: CinderbankError) -> bool:
     return isinstance(error, Unavailable) and not needs_human(error.reason, retryable=True)
 
 
-def text_of(problem: Problem) -> str:
+def format_problem(problem: ObjectProblem) -> str:
     return f"{problem.reason}: {problem.message.rstrip('.')}. {problem.action}".strip()

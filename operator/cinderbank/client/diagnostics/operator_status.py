@@ -5,33 +5,33 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from cinderbank.api.view import BackupBank
-from cinderbank.client.advice import UNSEEN_LIMIT
-from cinderbank.client.cluster import Cluster, at
+from cinderbank.client.advice import FIRST_STATUS_TIMEOUT
+from cinderbank.client.cluster import Cluster, value_at
 from cinderbank.kube.objects import BACKUP_BANK, Raw
 from cinderbank.model import parse_duration
 
-OURS = "app.kubernetes.io/name=cinderbank"
+APP_SELECTOR = "app.kubernetes.io/name=cinderbank"
 
 
-def operators(cluster: Cluster) -> list[Raw]:
+def find_operators(cluster: Cluster) -> list[Raw]:
     """Return the Deployments of the operators that serve this namespace."""
-    found = cluster.api.list_all("/apis/apps/v1/deployments", OURS)
-    return [raw for raw in found if cluster.namespace in (setting(raw, "NAMESPACES") or [cluster.namespace])]
+    found = cluster.api.list_all("/apis/apps/v1/deployments", APP_SELECTOR)
+    return [raw for raw in found if cluster.namespace in (read_setting(raw, "NAMESPACES") or [cluster.namespace])]
 
 
-def setting(deployment: Raw, name: str) -> list[str]:
+def read_setting(deployment: Raw, name: str) -> list[str]:
     """Return the comma-separated values of CINDERBANK_<name>."""
-    containers = at(deployment, "spec.template.spec.containers")
+    containers = value_at(deployment, "spec.template.spec.containers")
     values = {each["name"]: each.get("value", "") for container in containers for each in container.get("env", ())}
     return [each.rstrip("/") for each in values.get(f"CINDERBANK_{name}", "").replace(",", " ").split()]
 
 
-def absence(cluster: Cluster) -> str | None:
+def operator_problem(cluster: Cluster) -> str | None:
     """Return why no Pod of the cluster serves this namespace, and what to do; None if one does."""
-    found = operators(cluster)
+    found = find_operators(cluster)
     if not found:
         return f"No Deployment serves namespace {cluster.namespace}. Add it to the chart's value `namespaces`."
-    if any(at(raw, "status.readyReplicas") for raw in found):
+    if any(value_at(raw, "status.readyReplicas") for raw in found):
         return None
     namespace = found[0]["metadata"]["namespace"]
     return f"No Pod of the operator is ready. `kubectl -n {namespace} describe deployments,pods` shows why."
@@ -40,7 +40,7 @@ def absence(cluster: Cluster) -> str | None:
 def has_worked_lately(cluster: Cluster) -> bool:
     """Return True if a bank was validated in time. An operator outside of the cluster leaves no other trace."""
     return any(
-        datetime.now(UTC) - last < parse_duration(bank.spec.validation.interval, "interval") + UNSEEN_LIMIT
+        datetime.now(UTC) - last < parse_duration(bank.spec.validation.interval, "interval") + FIRST_STATUS_TIMEOUT
         for bank in map(BackupBank, cluster.all(BACKUP_BANK))
         if (last := bank.status.last_validation_time)
     )

@@ -10,20 +10,20 @@ from datetime import timedelta
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.object_lock.locks import Lock
-from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, deleted_at_the_end
-from cinderbank.bank.store.versions import BucketLock, LockMode, Retention
+from cinderbank.bank.object_lock.locks import LockSetting
+from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, delete_on_exit
+from cinderbank.bank.store.versions import BucketLock, LockMode, LockRetention
 from cinderbank.client.diagnostics.findings import Finding
 from cinderbank.errors import Forbidden
 from cinderbank.stores.s3.store import S3Store
 
 TOPIC = "S3 keys"
-LEAST = "Give them only the permissions that `cinderbank bank policy` prints."
+RESTRICT_ADVICE = "Give them only the permissions that `cinderbank bank policy` prints."
 
 
 @dataclass(frozen=True, slots=True)
-class Exposure:
-    lock: Lock | None
+class S3Exposure:
+    lock: LockSetting | None
     is_read_only: bool
     bucket: BucketLock | None
     """The bucket's Object Lock configuration, or None if the keys may not read it."""
@@ -33,7 +33,7 @@ class Exposure:
     """Whether the keys can shorten a lock in Governance mode. None if it was not tried."""
 
 
-def exposure_of(bank: StoredBank, store: S3Store, *, writes: bool = False) -> Exposure:
+def probe_exposure(bank: StoredBank, store: S3Store, *, writes: bool = False) -> S3Exposure:
     """Test what the S3 keys of the bank's `store` may destroy. Read-only unless `writes`. Raises the store's errors."""
     store.get(layout.BANK, MAX_CONTROL_BYTES)  # the response shows whether objects have versions
     bucket = None
@@ -43,21 +43,21 @@ def exposure_of(bank: StoredBank, store: S3Store, *, writes: bool = False) -> Ex
     may_delete = has_versions and store.may_delete_versions(layout.probe(bank.site, str(uuid.uuid4())))
     tries = writes and not bank.read_only and bank.lock is not None and bank.lock.mode is LockMode.GOVERNANCE
     may_end = _may_end_locks(bank, store) if tries else None
-    return Exposure(bank.lock, bank.read_only, bucket, has_versions, may_delete, may_end)
+    return S3Exposure(bank.lock, bank.read_only, bucket, has_versions, may_delete, may_end)
 
 
 def _may_end_locks(bank: StoredBank, store: S3Store) -> bool | None:
     """Try to shorten the lock of a probe object, which leaves a version of a few bytes. Only an attempt is reliable:
     MinIO lets all keys that may extend a lock shorten it, whatever their policy denies."""
     key, now = layout.probe(bank.site, str(uuid.uuid4())), bank.now().replace(microsecond=0)
-    shorter, longer = (Retention(LockMode.GOVERNANCE, now + timedelta(hours=each)) for each in (1, 2))
-    with deleted_at_the_end(store, key):
+    shorter, longer = (LockRetention(LockMode.GOVERNANCE, now + timedelta(hours=each)) for each in (1, 2))
+    with delete_on_exit(store, key):
         store.put_locked(key, key.encode(), longer)
         version = next(store.list_versions(key), None)
         return None if version is None else store.retain(version, shorter, bypasses=True)
 
 
-def findings(found: Exposure, name: str) -> Iterator[Finding]:
+def exposure_findings(found: S3Exposure, name: str) -> Iterator[Finding]:
     """Report whether the S3 keys can destroy backups. `name` is the bank's name in the messages."""
     keys, lock = f"The S3 credentials of {name}", found.lock
     if found.is_read_only:
@@ -65,16 +65,16 @@ def findings(found: Exposure, name: str) -> Iterator[Finding]:
             yield Finding(
                 "warning",
                 TOPIC,
-                f"{keys} are only used for restores, but can destroy backups that are not locked. {LEAST}",
+                f"{keys} are only used for restores, but can destroy backups that are not locked. {RESTRICT_ADVICE}",
             )
         else:
             yield Finding(
                 "note",
                 TOPIC,
-                f"{keys} are only used for restores. If they have write permission, they can damage backups. {LEAST}",
+                f"{keys} are only used for restores. If they have write permission, they can damage backups. {RESTRICT_ADVICE}",
             )
     elif lock is None:
-        yield _without_lock(found, keys)
+        yield _no_lock_finding(found, keys)
         if found.bucket is not None and found.bucket.default_days:
             text = (
                 f"The bucket of {name} has a default retention of {found.bucket.default_days} days, but the bank has no"
@@ -89,13 +89,13 @@ def findings(found: Exposure, name: str) -> Iterator[Finding]:
     elif found.may_end_locks:
         text = (
             f"{keys} can remove the lock of every backup, and so destroy it, at the latest through the lifecycle rule."
-            f" {LEAST} If they have only those permissions, as on MinIO, use Compliance mode."
+            f" {RESTRICT_ADVICE} If they have only those permissions, as on MinIO, use Compliance mode."
         )
         yield Finding("warning", TOPIC, text)
     elif lock.mode is LockMode.GOVERNANCE and found.may_delete_versions:
         text = (
             f"{keys} may delete object versions. They can destroy every backup if they may also bypass Governance."
-            f" {LEAST}"
+            f" {RESTRICT_ADVICE}"
         )
         yield Finding("warning", TOPIC, text)
     elif lock.mode is LockMode.GOVERNANCE and found.may_end_locks is None:
@@ -107,11 +107,11 @@ def findings(found: Exposure, name: str) -> Iterator[Finding]:
     else:
         text = f"{keys} cannot destroy a backup while it is locked, for {lock.days} days or more."
         yield Finding(
-            "ok", TOPIC, f"{text} They can destroy all others. {LEAST}" if found.may_delete_versions else text
+            "ok", TOPIC, f"{text} They can destroy all others. {RESTRICT_ADVICE}" if found.may_delete_versions else text
         )
 
 
-def _without_lock(exposure: Exposure, keys: str) -> Finding:
+def _no_lock_finding(exposure: S3Exposure, keys: str) -> Finding:
     if not exposure.has_versions:
         reason = "the bucket is not versioned"
     elif exposure.may_delete_versions:

@@ -12,16 +12,16 @@ from functools import partial
 from typing import Any
 
 from cinderbank.api.kinds import PLURALS
-from cinderbank.client.cluster import Cluster, at
+from cinderbank.client.cluster import Cluster, value_at
 from cinderbank.client.diagnostics.doctor import examine
-from cinderbank.client.diagnostics.operator_status import OURS, operators
+from cinderbank.client.diagnostics.operator_status import APP_SELECTOR, find_operators
 from cinderbank.config import installed_version
 from cinderbank.errors import CinderbankError
 from cinderbank.kube.paths import events_path, namespace_path
 from cinderbank.logs import REDACTED, redact
 
-LOG_LINES = 10_000
-FREE_TEXT = frozenset(
+MAX_LOG_LINES = 10_000
+FREE_TEXT_FIELDS = frozenset(
     {
         "annotations",
         "managedFields",
@@ -45,7 +45,7 @@ def without_secrets(value: Any, depth: int = 0) -> Any:
         return [without_secrets(each, depth) for each in value]
     if not isinstance(value, dict):
         return redact(value) if isinstance(value, str) else value
-    hidden = set(FREE_TEXT)
+    hidden = set(FREE_TEXT_FIELDS)
     if depth > 0:
         hidden.add("metadata")  # of a volume or a server
     if not str(value.get("name")).startswith("CINDERBANK_"):
@@ -53,10 +53,12 @@ def without_secrets(value: Any, depth: int = 0) -> Any:
     return {key: REDACTED if key in hidden else without_secrets(each, depth + 1) for key, each in value.items()}
 
 
-def collect(cluster: Cluster) -> dict[str, str]:
+def collect_bundle(cluster: Cluster) -> dict[str, str]:
     """Return the bundle's files by name; missing.txt lists failed reads. Raises if the API server is unreachable."""
     api, missing = cluster.api, []
-    files = {"versions.txt": f"cinderbank {installed_version()}\nKubernetes {at(api.get('/version'), 'gitVersion')}\n"}
+    files = {
+        "versions.txt": f"cinderbank {installed_version()}\nKubernetes {value_at(api.get('/version'), 'gitVersion')}\n"
+    }
 
     def add(name: str, read: Callable[[], Iterable[Any]]) -> list[Any]:
         try:
@@ -71,13 +73,15 @@ def collect(cluster: Cluster) -> dict[str, str]:
     for kind, plural in PLURALS.items():
         add(plural, partial(cluster.all, kind))
     events = api.list_all(events_path(cluster.namespace))
-    add("events", lambda: (each for each in events if at(each, "regarding.kind") in PLURALS))
-    for namespace in {at(raw, "metadata.namespace") for raw in add("operators", partial(operators, cluster))}:
+    add("events", lambda: (each for each in events if value_at(each, "regarding.kind") in PLURALS))
+    for namespace in {
+        value_at(raw, "metadata.namespace") for raw in add("operators", partial(find_operators, cluster))
+    }:
         pods = f"{namespace_path(namespace)}/pods"
-        for pod in add(f"{namespace}/pods", partial(api.list_all, pods, OURS)):
+        for pod in add(f"{namespace}/pods", partial(api.list_all, pods, APP_SELECTOR)):
             name = pod["metadata"]["name"]
             try:
-                log = api.log(f"{pods}/{name}", pod["spec"]["containers"][0]["name"], LOG_LINES)
+                log = api.log(f"{pods}/{name}", pod["spec"]["containers"][0]["name"], MAX_LOG_LINES)
                 files[f"{namespace}/{name}.log"] = redact(log.decode(errors="replace"))
             except CinderbankError as error:
                 missing.append(f"log of {name}: {error.message}\n")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
-from cinderbank.api.volume_backup_policy import Retention, VolumeBackupPolicySpec, VolumePattern
+from cinderbank.api.volume_backup_policy import RetentionSpec, VolumeBackupPolicySpec, VolumePattern
 from cinderbank.client.times import MONTHS
 from cinderbank.errors import format_names
 
@@ -19,7 +19,7 @@ _MACROS = {
 _DAYS = ("Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday")
 
 
-def described(spec: VolumeBackupPolicySpec) -> dict[str, str]:
+def describe_policy(spec: VolumeBackupPolicySpec) -> dict[str, str]:
     """Return the lines that a plan shows of a policy, by their labels."""
     return {
         "Schedule": f"{schedule_in_words(spec.schedule)} ({spec.time_zone})",
@@ -32,13 +32,16 @@ def schedule_in_words(cron: str) -> str:
     """Describe a cron expression in English. Quote it if it is invalid, or too unusual for a short sentence."""
     try:
         minute, hour, day, month, weekday = _MACROS.get(cron.strip().lower(), cron).split()
-        times, days = _times(_numbers(minute, 0, 59), _numbers(hour, 0, 23)), _days(day, month, weekday)
+        times, days = (
+            _describe_times(_expand_field(minute, 0, 59), _expand_field(hour, 0, 23)),
+            _describe_days(day, month, weekday),
+        )
     except ValueError:
         return f"cron schedule {cron}"
     return f"{days or 'every day'} {times}" if times.startswith("at") else f"{times} {days}".strip()
 
 
-def _numbers(field: str, first: int, last: int, names: Sequence[str] = ()) -> list[int]:
+def _expand_field(field: str, first: int, last: int, names: Sequence[str] = ()) -> list[int]:
     """Expand one field of a cron expression. Raises ValueError."""
     for number, name in enumerate(names, first):
         field = re.sub(rf"(?i)\b{name[:3]}\b", str(number), field)
@@ -53,10 +56,10 @@ def _numbers(field: str, first: int, last: int, names: Sequence[str] = ()) -> li
     return sorted(found)
 
 
-def _times(minutes: list[int], hours: list[int]) -> str:
+def _describe_times(minutes: list[int], hours: list[int]) -> str:
     if len(minutes) * len(hours) <= 4:
-        return "at " + _listed([f"{hour:02}:{minute:02}" for hour in hours for minute in minutes])
-    at_minutes = "at minute " + _listed(minutes)
+        return "at " + _join_words([f"{hour:02}:{minute:02}" for hour in hours for minute in minutes])
+    at_minutes = "at minute " + _join_words(minutes)
     if len(hours) < 24 and hours == list(range(0, 24, 24 // len(hours))) and len(minutes) == 1:
         return f"every {hours[1]} hours {at_minutes}"
     if hours != list(range(hours[0], hours[-1] + 1)):
@@ -67,53 +70,55 @@ def _times(minutes: list[int], hours: list[int]) -> str:
     return f"every hour {at_minutes}{span}"
 
 
-def _days(day: str, month: str, weekday: str) -> str:
+def _describe_days(day: str, month: str, weekday: str) -> str:
     """Describe the date fields of a cron expression, or return "" for every day. Raises ValueError."""
-    months = "" if month == "*" else _listed([MONTHS[each - 1].title() for each in _numbers(month, 1, 12, MONTHS)])
+    months = (
+        "" if month == "*" else _join_words([MONTHS[each - 1].title() for each in _expand_field(month, 1, 12, MONTHS)])
+    )
     if day != "*":
         if weekday != "*":  # whether one or both must match depends on their spelling
             raise ValueError(weekday)
-        which = "the last day" if day.upper() == "L" else f"day {_listed(_numbers(day, 1, 31))}"
+        which = "the last day" if day.upper() == "L" else f"day {_join_words(_expand_field(day, 1, 31))}"
         return f"on {which} of {months or 'every month'}"
-    numbers = sorted({each or 7 for each in _numbers(weekday, 0, 7, _DAYS)})
+    numbers = sorted({each or 7 for each in _expand_field(weekday, 0, 7, _DAYS)})
     if len(numbers) == 7:
         return months and f"every day in {months}"
-    days = "Monday to Friday" if numbers == [1, 2, 3, 4, 5] else _listed([_DAYS[each % 7] for each in numbers])
+    days = "Monday to Friday" if numbers == [1, 2, 3, 4, 5] else _join_words([_DAYS[each % 7] for each in numbers])
     return f"on {days}" + (months and f" in {months}")
 
 
-def _listed(values: Sequence[object]) -> str:
+def _join_words(values: Sequence[object]) -> str:
     return " and ".join(filter(None, (", ".join(map(str, values[:-1])), str(values[-1]))))
 
 
-def labels_text(labels: Mapping[str, str]) -> str:
+def format_labels(labels: Mapping[str, str]) -> str:
     return ",".join(f"{name}={value}" for name, value in labels.items())
 
 
 def selection_in_words(spec: VolumeBackupPolicySpec) -> str:
     if spec.selector is None:
         return f"the volumes of Cinder group {spec.group.group_id}" if spec.group else "nothing"
-    excluded = " and ".join(_matches(spec.selector.exclude)) if spec.selector.exclude else ""
-    return (" and ".join(_matches(spec.selector)) or "nothing") + (excluded and f", except {excluded}")
+    excluded = " and ".join(_describe_pattern(spec.selector.exclude)) if spec.selector.exclude else ""
+    return (" and ".join(_describe_pattern(spec.selector)) or "nothing") + (excluded and f", except {excluded}")
 
 
-def _matches(pattern: VolumePattern) -> Iterator[str]:
+def _describe_pattern(pattern: VolumePattern) -> Iterator[str]:
     if pvcs := pattern.persistent_volume_claims:
-        yield f"PVCs labeled {labels_text(pvcs.match_labels)}"
+        yield f"PVCs labeled {format_labels(pvcs.match_labels)}"
     if names := pattern.volume_names:
         yield "all volumes" if "*" in names else f"volumes named {format_names(names)}"
     if ids := pattern.volume_ids:
         yield f"volume{'s' * (len(ids) > 1)} {format_names(ids, most=3)}"
     if pattern.metadata:
-        yield f"volumes with the metadata {labels_text(pattern.metadata)}"
+        yield f"volumes with the metadata {format_labels(pattern.metadata)}"
     if servers := pattern.servers:
         if named := (*servers.names, *servers.ids):
             yield f"the volumes of server{'s' * (len(named) > 1)} {format_names(named)}"
         if servers.metadata:
-            yield f"the volumes of servers with the metadata {labels_text(servers.metadata)}"
+            yield f"the volumes of servers with the metadata {format_labels(servers.metadata)}"
 
 
-def retention_in_words(retention: Retention) -> str:
+def retention_in_words(retention: RetentionSpec) -> str:
     counts = {
         "the last {}": retention.keep_last,
         "{} hourly": retention.keep_hourly,

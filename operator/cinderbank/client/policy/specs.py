@@ -12,14 +12,14 @@ from itertools import islice, pairwise
 from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumePattern
 from cinderbank.bank.layout import is_uuid
-from cinderbank.durations import duration_text
+from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw
 from cinderbank.model import API_VERSION, parse_duration
 from cinderbank.policy.volume_selection import POLICY_LABEL, REPEAT_LABEL, RUN_LABEL, VOLUME_LABEL, Pattern
 
-NIGHTLY = "0 2 * * *"
+DAILY_SCHEDULE = "0 2 * * *"
 RPO_MARGIN = timedelta(hours=2)
 """Extra time for a backup to complete, and for the day on which the clocks go back."""
 
@@ -31,7 +31,7 @@ def selector_of(volumes: Sequence[str], *, are_patterns: bool = True) -> Raw:
     return {field: found for field, found in (("volumeIDs", ids), ("volumeNames", names)) if found}
 
 
-def labels_in(given: str) -> dict[str, str]:
+def parse_labels(given: str) -> dict[str, str]:
     """Parse comma-separated LABEL=VALUE pairs. Raises InvalidSpec."""
     found = [re.fullmatch(r"\s*([\w./-]+)==?([\w.-]*)\s*", each) for each in given.split(",")]
     if not all(found):
@@ -65,11 +65,11 @@ def next_runs(spec: Raw, now: datetime, count: int = 3) -> list[datetime]:
     return [each.astimezone(timetable.zone) for each in islice(timetable.times_after(now), count)]
 
 
-def usual_rpo(spec: Raw) -> str | None:
+def default_rpo(spec: Raw) -> str | None:
     """Return the longest time between two runs plus `RPO_MARGIN`, or None if that exceeds 30 days."""
     runs = next_runs(spec | {"timeZone": "Etc/UTC"}, datetime.now(UTC), 200)
     longest = max(later - earlier for earlier, later in pairwise(runs)) + RPO_MARGIN
-    return duration_text(longest, "h m") if longest <= timedelta(days=30) else None
+    return format_spec_duration(longest, "h m") if longest <= timedelta(days=30) else None
 
 
 def pattern_of(asked: VolumePattern | None) -> Pattern:
@@ -77,7 +77,9 @@ def pattern_of(asked: VolumePattern | None) -> Pattern:
     return Pattern(frozenset(asked.volume_ids), asked.volume_names, asked.metadata) if asked else Pattern()
 
 
-def selecting(policies: Iterable[Raw], backups: Iterable[Raw], volumes: Sequence[VolumeFacts]) -> dict[str, list[str]]:
+def policies_by_volume(
+    policies: Iterable[Raw], backups: Iterable[Raw], volumes: Sequence[VolumeFacts]
+) -> dict[str, list[str]]:
     """Return the names of the policies that select each volume. PVCs and servers come from the status and last run."""
     runs: dict[str, dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
     for labels in (VolumeBackup(raw).metadata.labels for raw in backups):

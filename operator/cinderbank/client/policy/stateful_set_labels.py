@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Mapping
 from urllib.parse import quote
 
-from cinderbank.client.cluster import Cluster, at
-from cinderbank.client.policy.descriptions import labels_text
-from cinderbank.client.pvc.lookup import claims_of_stateful_set
+from cinderbank.client.cluster import Cluster, value_at
+from cinderbank.client.policy.descriptions import format_labels
+from cinderbank.client.pvc.lookup import pvcs_of_stateful_set
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, format_names
 from cinderbank.kube.objects import Raw
-from cinderbank.kube.paths import claim_path
+from cinderbank.kube.paths import pvc_path
 
 
 def labels_of_stateful_set(cluster: Cluster, name: str) -> dict[str, str]:
     """Return labels that select exactly the PVCs of a StatefulSet. Raises Forbidden, SourceGone, InvalidSpec."""
     path = f"/apis/apps/v1/namespaces/{quote(cluster.namespace, safe='')}/statefulsets/{quote(name, safe='')}"
     try:
-        found, pvcs = cluster.api.get(path), list(cluster.api.list_all(claim_path(cluster.namespace)))
+        found, pvcs = cluster.api.get(path), list(cluster.api.list_all(pvc_path(cluster.namespace)))
     except Forbidden as error:
         raise Forbidden(
             "--statefulset needs permission to get StatefulSets and list PVCs, which the ClusterRole `view` has; or"
@@ -25,32 +25,32 @@ def labels_of_stateful_set(cluster: Cluster, name: str) -> dict[str, str]:
         ) from error
     if found is None:
         raise SourceGone(f"namespace {cluster.namespace} has no StatefulSet {name!r}; `kubectl get sts` lists them")
-    labels = {at(each, "metadata.name"): at(each, "metadata.labels") or {} for each in pvcs}
+    labels = {value_at(each, "metadata.name"): value_at(each, "metadata.labels") or {} for each in pvcs}
     return exact_labels(found, labels, cluster.namespace)
 
 
 def exact_labels(stateful_set: Raw, pvcs: Mapping[str, Mapping[str, str]], namespace: str) -> dict[str, str]:
     """Return labels that select all PVCs of the StatefulSet and no other, or raise InvalidSpec. `pvcs` has the labels
     of each PVC of the namespace."""
-    name, templates = at(stateful_set, "metadata.name"), at(stateful_set, "spec.volumeClaimTemplates")
+    name, templates = value_at(stateful_set, "metadata.name"), value_at(stateful_set, "spec.volumeClaimTemplates")
     if not templates:
         raise InvalidSpec(
             f"StatefulSet {name} has no volumeClaimTemplates; select its PVCs with --selector LABEL=VALUE"
         )
-    own = pvcs.keys() & claims_of_stateful_set(stateful_set, pvcs).names
+    own = pvcs.keys() & pvcs_of_stateful_set(stateful_set, pvcs).names
 
     def matching(labels: Mapping[str, str]) -> set[str]:
         return {pvc for pvc, has in pvcs.items() if labels.items() <= has.items()}
 
     # The controller gives a new PVC the labels of its template and the matchLabels of the selector. Those of a template
     # are the second choice, because they often contain a version.
-    labels: dict[str, str] = dict(at(stateful_set, "spec.selector.matchLabels") or {})
-    shared = set.intersection(*(set((at(each, "metadata.labels") or {}).items()) for each in templates))
+    labels: dict[str, str] = dict(value_at(stateful_set, "spec.selector.matchLabels") or {})
+    shared = set.intersection(*(set((value_at(each, "metadata.labels") or {}).items()) for each in templates))
     for key, value in sorted(shared):
         narrower = {key: value} | labels
         if own <= matching({key: value}) and (not labels or matching(narrower) < matching(labels)):
             labels = narrower
-    text = labels_text(labels)
+    text = format_labels(labels)
     if not labels:
         raise InvalidSpec(
             f"StatefulSet {name} gives its PVCs no common label; label them, and use --selector LABEL=VALUE"

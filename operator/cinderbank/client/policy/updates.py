@@ -6,15 +6,15 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from cinderbank.api.view import VolumeBackupPolicy
-from cinderbank.api.volume_backup_policy import Retention, VolumeBackupPolicySpec
+from cinderbank.api.volume_backup_policy import RetentionSpec, VolumeBackupPolicySpec
 from cinderbank.client.cluster import Cluster, title
-from cinderbank.client.policy.specs import usual_rpo
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.policy.specs import default_rpo
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Conflict, InvalidSpec
 from cinderbank.kube.objects import Raw
 from cinderbank.model import ApiModel
 
-ATTEMPTS = 5
+MAX_ATTEMPTS = 5
 _MANAGERS = {
     "argocd.argoproj.io/tracking-id": "Argo CD application",
     "argocd.argoproj.io/instance": "Argo CD application",
@@ -37,15 +37,15 @@ def with_schedule(spec: Raw, cron: str) -> Raw:
     """Return the spec with a new schedule. The RPO follows the schedule, unless the user has chosen it."""
     changed = spec | {"schedule": cron}
     with suppress(InvalidSpec):  # the old schedule may be wrong; a wrong new one is reported later
-        if spec.get("rpo") == usual_rpo(spec):
-            return merged(changed, {"rpo": usual_rpo(changed)})
+        if spec.get("rpo") == default_rpo(spec):
+            return deep_merge(changed, {"rpo": default_rpo(changed)})
     return changed
 
 
 def change_warnings(policy: Raw, spec: Raw) -> Iterator[str]:
     changed, retention = (
-        _patch(policy["spec"], spec).keys(),
-        Retention.read(spec.get("retention") or {}, "spec.retention"),
+        _build_patch(policy["spec"], spec).keys(),
+        RetentionSpec.read(spec.get("retention") or {}, "spec.retention"),
     )
     if "selector" in changed:
         yield "Volumes that only the old selector matches get no more backups."
@@ -65,7 +65,7 @@ def change_policy(cluster: Cluster, policy: Raw, spec: Raw) -> Raw:
 
 def change_spec(cluster: Cluster, raw: Raw, spec: Raw, model: type[ApiModel]) -> Raw:
     """Replace an object's spec. Idempotent. Raises Conflict if it changed since `raw` was read, and SourceGone."""
-    for _ in range(ATTEMPTS):
+    for _ in range(MAX_ATTEMPTS):
         present = cluster.again(raw)
         if present["spec"] != raw["spec"]:
             with suppress(InvalidSpec):  # compares with the defaults that the API server adds
@@ -74,15 +74,15 @@ def change_spec(cluster: Cluster, raw: Raw, spec: Raw, model: type[ApiModel]) ->
             break
         version = {field: present["metadata"][field] for field in ("uid", "resourceVersion")}
         with suppress(Conflict):  # usually the operator has written the status
-            body = {"metadata": version, "spec": _patch(present["spec"], spec)}
+            body = {"metadata": version, "spec": _build_patch(present["spec"], spec)}
             return cluster.api.merge_patch(cluster.path(raw), body)
     raise Conflict(f"{title(raw)} was changed by somebody else in the meantime, so this change was not made")
 
 
-def _patch(before: Raw, after: Raw) -> Raw:
+def _build_patch(before: Raw, after: Raw) -> Raw:
     """Return the JSON Merge Patch between two objects."""
     return {
-        field: _patch(old, new) if isinstance(old, dict) and isinstance(new, dict) else new
+        field: _build_patch(old, new) if isinstance(old, dict) and isinstance(new, dict) else new
         for field in before | after
         if (old := before.get(field)) != (new := after.get(field))
     }

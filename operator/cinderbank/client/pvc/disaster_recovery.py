@@ -7,21 +7,21 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from cinderbank.bank.catalog.name_resolution import ORIGINAL_ENDED
-from cinderbank.bank.catalog.selector import Point, by_volume
-from cinderbank.client.advice import Problem
-from cinderbank.client.pvc.swaps import ClaimRestore, History, inheriting, named
-from cinderbank.client.restore.dry_run import Planned
-from cinderbank.client.spec_overrides import merged
-from cinderbank.facts import Warned
+from cinderbank.bank.catalog.name_resolution import MAX_ORIGINAL_LAG
+from cinderbank.bank.catalog.selector import Point, group_by_volume
+from cinderbank.client.advice import ObjectProblem
+from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory, build_named_restore, with_reclaim_default
+from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.spec_overrides import deep_merge
+from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import Raw
-from cinderbank.restore.pvc_state import ClaimMode
+from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.runs.intents import persistent_volume_name
 from cinderbank.runs.pvc.interface import is_object_name
 
 
 @dataclass(frozen=True, slots=True)
-class Contents:
+class BankPvcs:
     """The PVCs that have backups in a bank, and the volumes that cannot be assigned to a PVC."""
 
     claims: Mapping[str, Mapping[str, Sequence[str]]]
@@ -32,11 +32,11 @@ class Contents:
     """A backup of each volume of which none can be read. It may have had any PVC."""
 
 
-def contents_of(points: Sequence[Point], namespaces: Mapping[str, str]) -> Contents:
+def find_bank_pvcs(points: Sequence[Point], namespaces: Mapping[str, str]) -> BankPvcs:
     """Find the PVCs of these backups. `namespaces` maps old names to new ones, and a mapped PVC takes the place of one
     that had the new name all along."""
     sources_of: dict[tuple[str, str], set[str]] = defaultdict(set)
-    volumes, without_pvc = by_volume(points), []
+    volumes, without_pvc = group_by_volume(points), []
     for own in volumes.values():
         pvcs = {it for each in own if (it := each.last_claim) and all(map(is_object_name, it))}
         for namespace, name in pvcs:
@@ -47,38 +47,38 @@ def contents_of(points: Sequence[Point], namespaces: Mapping[str, str]) -> Conte
     for (namespace, name), sources in sorted(sources_of.items()):
         found[namespace][name] = sorted(sources & namespaces.keys() or sources)
     unreadable = {each.volume: each for each in points if each.volume not in volumes}
-    return Contents(dict(found), without_pvc, [*unreadable.values()])
+    return BankPvcs(dict(found), without_pvc, [*unreadable.values()])
 
 
-def only_left(points: Iterable[Point]) -> set[tuple[str, str]]:
+def pvcs_never_seen_bound(points: Iterable[Point]) -> set[tuple[str, str]]:
     """Return the PVCs that appear only as the former PVC of a volume: no backup shows them bound."""
     readable = [each for each in points if not each.unreadable]
     return {each.last_claim for each in readable if each.last_claim} - {each.claim for each in readable}
 
 
-def given_up(points: Sequence[Point]) -> set[tuple[str, str]]:
+def abandoned_pvcs(points: Sequence[Point]) -> set[tuple[str, str]]:
     """Return the PVCs that have missed the last two daily runs of each site that had them."""
     readable = [each for each in points if not each.unreadable]
-    last_at = last_backups(readable, None)
-    recent = {each.last_claim for each in readable if last_at[each.key.site] - each.at <= ORIGINAL_ENDED}
+    last_at = last_backup_by_site(readable, None)
+    recent = {each.last_claim for each in readable if last_at[each.key.site] - each.at <= MAX_ORIGINAL_LAG}
     return {each.last_claim for each in readable if each.last_claim} - recent
 
 
-def maker_of(history: History, claim: str, volume: str) -> ClaimRestore | None:
+def find_creating_restore(history: RestoreHistory, claim: str, volume: str) -> PvcRestore | None:
     """Return the restore that created the PersistentVolume `volume` for the PVC, if any."""
     found = (it for it in reversed(history.into(claim)) if history.new_volume(it) == volume and not it.undoes)
     return next(found, None)
 
 
-def is_restored(history: History, claim: str, volume: str) -> bool:
+def is_restored(history: RestoreHistory, claim: str, volume: str) -> bool:
     """Return True if this PersistentVolume of the PVC has data from a backup, or is about to."""
-    restore = maker_of(history, claim, volume)
+    restore = find_creating_restore(history, claim, volume)
     return not restore.view.status.is_empty if restore else volume.startswith(persistent_volume_name(""))
 
 
-def other_volume(volume: str, replace_command: str, waiting: ClaimRestore | None) -> Problem:
+def other_volume_problem(volume: str, replace_command: str, waiting: PvcRestore | None) -> ObjectProblem:
     first = f"Cancel {waiting.title}. Then " if waiting else ""
-    return Problem(
+    return ObjectProblem(
         "ClaimHasOtherVolume",
         f"the PVC is bound to PersistentVolume {volume}, which has no restored data",
         "The PVC was created before a volume was reserved for it. Its volume may be empty.",
@@ -87,38 +87,40 @@ def other_volume(volume: str, replace_command: str, waiting: ClaimRestore | None
     )
 
 
-def reserving(spec: Raw, claim: str) -> Raw:
-    target = {"persistentVolumeClaim": {"name": claim, "mode": ClaimMode.RESERVE.value}}
-    return merged(inheriting(spec), {"target": target})
+def with_reserve_mode(spec: Raw, claim: str) -> Raw:
+    target = {"persistentVolumeClaim": {"name": claim, "mode": PvcMode.RESERVE.value}}
+    return deep_merge(with_reclaim_default(spec), {"target": target})
 
 
-def reservation(history: History, planned: Planned) -> Raw:
+def build_reservation(history: RestoreHistory, planned: PlannedRestore) -> Raw:
     """Return the VolumeRestore that reserves a volume. Commands that see the same restores give it the same name."""
     pvc = planned.row["claim"]
-    return named(pvc, [each.view.metadata.uid for each in history.into(pvc)], planned.body["spec"])
+    return build_named_restore(pvc, [each.view.metadata.uid for each in history.into(pvc)], planned.body["spec"])
 
 
-def with_source_warnings(plans: Sequence[Planned], last_at: Mapping[str, datetime]) -> list[Planned]:
+def with_source_warnings(plans: Sequence[PlannedRestore], last_at: Mapping[str, datetime]) -> list[PlannedRestore]:
     """Add warnings about old backups and mixed sites to the plans. `last_at` has each site's last backup time."""
     possible = [each for each in plans if not each.problem]
     newest = max((each.resolved.snapshot_at for each in possible), default=None)
-    warnings: dict[str, list[Warned]] = defaultdict(list)
+    warnings: dict[str, list[RunWarning]] = defaultdict(list)
     for each in possible:
         assert newest is not None
         behind = max(newest, last_at.get(each.resolved.site, newest)) - each.resolved.snapshot_at
-        if behind > ORIGINAL_ENDED:
+        if behind > MAX_ORIGINAL_LAG:
             message = (
                 f"the last backup of PVC {each.label} is {behind.total_seconds() / 3600:.0f} hours older than that of"
                 " others. If the PVC was deleted on purpose, delete its VolumeRestore"
             )
-            warnings[each.label].append(Warned("ClaimMayBeGone", message))
+            warnings[each.label].append(RunWarning("ClaimMayBeGone", message))
     if len(sites := sorted({each.resolved.site for each in possible})) > 1:
-        several = Warned("SeveralSites", f"the PVCs are from the sites {', '.join(sites)}; --site selects one of them")
+        several = RunWarning(
+            "SeveralSites", f"the PVCs are from the sites {', '.join(sites)}; --site selects one of them"
+        )
         for each in possible:
             warnings[each.label].append(several)
     return [each.noting(warnings[each.label]) for each in plans]
 
 
-def last_backups(points: Iterable[Point], as_of: datetime | None) -> dict[str, datetime]:
+def last_backup_by_site(points: Iterable[Point], as_of: datetime | None) -> dict[str, datetime]:
     found = (each for each in points if not each.unreadable and (as_of is None or each.at <= as_of))
     return {each.key.site: each.at for each in sorted(found, key=lambda each: each.at)}

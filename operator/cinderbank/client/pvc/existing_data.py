@@ -9,26 +9,26 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from cinderbank import lineage
-from cinderbank.api.view import EPOCH, AnyKind, or_empty, time_of
+from cinderbank.api.view import EPOCH, AnyKind, or_empty, parse_time_or_none
 from cinderbank.api.volume_restore import BankSource
 from cinderbank.bank.catalog.listing import begun_at
 from cinderbank.bank.catalog.run_choice import RunChoice, format_time, last_snapshot_at
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.layout import is_backup_id
-from cinderbank.client.advice import Problem, explained
-from cinderbank.client.cluster import Cluster, at
+from cinderbank.client.advice import ObjectProblem, explain_reason
+from cinderbank.client.cluster import Cluster, value_at
 from cinderbank.client.pvc import disaster_recovery
-from cinderbank.client.pvc.swaps import ClaimRestore, History
+from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
 from cinderbank.client.restore.choice import as_of_option
-from cinderbank.client.restore.dry_run import Planned
-from cinderbank.client.run_specs import RestoreRequest
+from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.run_specs import UserRestoreRequest
 from cinderbank.errors import Forbidden
 from cinderbank.facts import RunBackup
-from cinderbank.kube.paths import claim_path, persistent_volume_path
-from cinderbank.restore.pvc_state import MOST_MEMBERS
+from cinderbank.kube.paths import persistent_volume_path, pvc_path
+from cinderbank.restore.pvc_state import MAX_SET_MEMBERS
 
 OTHER_BACKUP = "ClaimHasOtherBackup"
-_NO_BACKUP = ("NoBackupFits", "StandbyUnavailable")
+_NO_BACKUP_REASONS = ("NoBackupFits", "StandbyUnavailable")
 """The backups have expired, or the standby has handed the volume over."""
 
 
@@ -38,7 +38,7 @@ class ExistingData:
 
     volume: str
     """The PersistentVolume, if the PVC is bound."""
-    running: ClaimRestore | None
+    running: PvcRestore | None
     is_restored: bool = True
     site: str = ""
     backup_id: str = ""
@@ -51,13 +51,13 @@ class ExistingData:
 
 
 def read_existing(
-    cluster: Cluster, history: History, pvc: str, volume: str, catalog: Sequence[Point]
+    cluster: Cluster, history: RestoreHistory, pvc: str, volume: str, catalog: Sequence[Point]
 ) -> ExistingData | None:
     """Return the data that a PVC has or will get, or None if it has neither a volume nor a running restore."""
     found = ExistingData(volume, history.at_work(pvc), catalog=catalog)
     if volume and not disaster_recovery.is_restored(history, pvc, volume):
         return replace(found, is_restored=False)
-    if restore := found.running or (disaster_recovery.maker_of(history, pvc, volume) if volume else None):
+    if restore := found.running or (disaster_recovery.find_creating_restore(history, pvc, volume) if volume else None):
         status, named = restore.view.status, or_empty(restore.view.spec.source.bank, BankSource)
         if it := status.resolved:
             found = replace(found, site=it.site, backup_id=it.backup_id, snapshot_at=it.snapshot_at)
@@ -66,39 +66,39 @@ def read_existing(
         return replace(found, volume_id=status.created_volume_id or "", restored_at=restore.age[0])
     if not volume:
         return None
-    created_at = AnyKind(cluster.api.get(claim_path(cluster.namespace, pvc))).metadata.creation_timestamp or EPOCH
+    created_at = AnyKind(cluster.api.get(pvc_path(cluster.namespace, pvc))).metadata.creation_timestamp or EPOCH
     found = replace(found, snapshot_at=created_at, restored_at=created_at)
     with suppress(Forbidden):
         raw = cluster.api.get(persistent_volume_path(volume)) or {}
-        found = replace(found, volume_id=at(raw, "spec.csi.volumeHandle") or "")
+        found = replace(found, volume_id=value_at(raw, "spec.csi.volumeHandle") or "")
         parts = AnyKind(raw).metadata.annotations.get(lineage.RESTORED_BACKUP, "").split()
-        if len(parts) == 3 and (snapshot_at := time_of(parts[2])):
+        if len(parts) == 3 and (snapshot_at := parse_time_or_none(parts[2])):
             return replace(found, site=parts[0], backup_id=parts[1], snapshot_at=snapshot_at)
     return found
 
 
-def needs_dry_run(data: ExistingData, request: RestoreRequest) -> bool:
+def needs_dry_run(data: ExistingData, request: UserRestoreRequest) -> bool:
     """Return False if the catalog is enough to check the data. That needs usable backups that are part of no run."""
     catalog = data.catalog
-    if not catalog or any(each.problem or lineage.run_of(each.tags, each.backup_name) for each in catalog):
+    if not catalog or any(each.problem or lineage.run_id_from_tags(each.tags, each.backup_name) for each in catalog):
         return True
     has_chosen_backup = not request.tag and max(each.at for each in catalog) == data.snapshot_at
-    return data.is_restored and not excluded_by(data, request) and not has_chosen_backup
+    return data.is_restored and not exclusion_reason(data, request) and not has_chosen_backup
 
 
-def conflict_of(
-    data: ExistingData, request: RestoreRequest, plan: Planned | None, chosen: RunBackup | None
-) -> Problem | None:
+def find_conflict(
+    data: ExistingData, request: UserRestoreRequest, plan: PlannedRestore | None, chosen: RunBackup | None
+) -> ObjectProblem | None:
     """Return why the data is not what `plan` and `chosen` would give a new PVC. The caller adds the commands."""
     history = plan.history if plan else []
     if not data.is_restored:
-        return disaster_recovery.other_volume(data.volume, "", data.running)
+        return disaster_recovery.other_volume_problem(data.volume, "", data.running)
     sources = {each.volume_id for each in (*history[:1], chosen) if each}
     if data.volume_id and data.volume_id in sources and not request.as_of:
         return None  # the backup is of the PVC's own volume
     if history and data.running and not data.backup_id:  # its selector will find the newest backup
         data = replace(data, backup_id=history[0].backup_id, snapshot_at=history[0].snapshot_at)
-    summary, reason = _describe(data), excluded_by(data, request)
+    summary, reason = _describe_data(data), exclusion_reason(data, request)
     if plan and not reason and _is_kept_by_as_of(data, request, plan):
         return None
     if plan and plan.refusal:
@@ -106,15 +106,15 @@ def conflict_of(
         return replace(plan.refusal, message=f"{plan.refusal.message}. Note that {summary}{written}")
     if plan and not reason:
         if chosen:
-            reason = _why_not_chosen(data, request, history, chosen)
-        elif plan.problem and plan.problem.reason in _NO_BACKUP and (request.as_of or not request.tag):
-            reason = _why_left_over(data, request)
+            reason = _mismatch_reason(data, request, history, chosen)
+        elif plan.problem and plan.problem.reason in _NO_BACKUP_REASONS and (request.as_of or not request.tag):
+            reason = _leftover_reason(data, request)
         else:
             return plan.problem
-    return explained(OTHER_BACKUP, f"{summary}, {reason}") if reason else None
+    return explain_reason(OTHER_BACKUP, f"{summary}, {reason}") if reason else None
 
 
-def _is_kept_by_as_of(data: ExistingData, request: RestoreRequest, plan: Planned) -> bool:
+def _is_kept_by_as_of(data: ExistingData, request: UserRestoreRequest, plan: PlannedRestore) -> bool:
     """Return True if the data's backup has left the bank, and --as-of rules out all newer ones. The older ones then do
     not matter, even if they are incomplete or ambiguous."""
     if not request.as_of or not (plan.history or (plan.problem and plan.problem.reason == "SelectorAmbiguous")):
@@ -123,14 +123,14 @@ def _is_kept_by_as_of(data: ExistingData, request: RestoreRequest, plan: Planned
     return bool(times) and max(times) < data.snapshot_at <= request.as_of
 
 
-def _describe(data: ExistingData) -> str:
+def _describe_data(data: ExistingData) -> str:
     if not (data.backup_id or data.site):
         return f"the PVC was created at {format_time(data.snapshot_at)} from an unknown backup"
     return f"the PVC {'was restored from' if data.volume else 'gets'} the snapshot of {format_time(data.snapshot_at)}"
 
 
-def _why_not_chosen(
-    data: ExistingData, request: RestoreRequest, history: Sequence[RunBackup], chosen: RunBackup
+def _mismatch_reason(
+    data: ExistingData, request: UserRestoreRequest, history: Sequence[RunBackup], chosen: RunBackup
 ) -> str:
     """Return how the data differs from the chosen backup, or "". --as-of also accepts data whose backup is gone."""
     is_gone = data.snapshot_at > chosen.snapshot_at and all(each.backup_id != data.backup_id for each in history)
@@ -140,14 +140,14 @@ def _why_not_chosen(
     return f"{reason}. This volume may be the only copy of the newer data" if is_gone and data.backup_id else reason
 
 
-def _why_left_over(data: ExistingData, request: RestoreRequest) -> str:
+def _leftover_reason(data: ExistingData, request: UserRestoreRequest) -> str:
     """Describe a source backup later than the restore, or return "". It shows the data is not from this failover."""
     times = (each.at for each in data.catalog if each.key.volume_id != data.volume_id)
     later = [each for each in times if data.restored_at < each <= (request.as_of or each)]
     return f"but the catalog lists a snapshot of {format_time(max(later))}" if later else ""
 
 
-def excluded_by(data: ExistingData, request: RestoreRequest) -> str:
+def exclusion_reason(data: ExistingData, request: UserRestoreRequest) -> str:
     """Return a phrase on the option (--as-of or --site) that rules the data out whatever the bank has, or ""."""
     if data.site and request.as_of and data.snapshot_at > request.as_of:
         return "which is later than --as-of"
@@ -156,7 +156,9 @@ def excluded_by(data: ExistingData, request: RestoreRequest) -> str:
     return ""
 
 
-def has_mixed_runs(existing: Mapping[str, ExistingData], plans: Mapping[str, Planned], choice: RunChoice) -> bool:
+def has_mixed_runs(
+    existing: Mapping[str, ExistingData], plans: Mapping[str, PlannedRestore], choice: RunChoice
+) -> bool:
     """Return True if only --mixed-runs would choose the existing data."""
     own = {name: it for name, plan in plans.items() for it in plan.history if it.backup_id == existing[name].backup_id}
     is_split = any(len({own[name].run_key for name in group if name in own}) > 1 for group in choice.groups)
@@ -165,7 +167,7 @@ def has_mixed_runs(existing: Mapping[str, ExistingData], plans: Mapping[str, Pla
 
 
 def options_to_keep(
-    data: ExistingData, request: RestoreRequest, chosen: RunBackup | None, times: Iterable[datetime]
+    data: ExistingData, request: UserRestoreRequest, chosen: RunBackup | None, times: Iterable[datetime]
 ) -> str:
     """Return the options with which the command accepts this data. `times` are those of all existing data."""
     newer_at = chosen.snapshot_at if chosen and chosen.snapshot_at > data.snapshot_at else None
@@ -173,7 +175,7 @@ def options_to_keep(
     return site + as_of_option(max(each for each in times if newer_at is None or each < newer_at))
 
 
-def remedy(data: ExistingData, keep: str, cancel: str, rollback: str) -> str:
+def conflict_advice(data: ExistingData, keep: str, cancel: str, rollback: str) -> str:
     stale = "If it is left from a rehearsal or an earlier failover"
     if not data.volume:
         return (
@@ -186,7 +188,7 @@ def remedy(data: ExistingData, keep: str, cancel: str, rollback: str) -> str:
 
 
 def rollback_commands(
-    plans: Mapping[str, Planned], chosen: Mapping[str, RunBackup], command: Callable[[Sequence[str], str], str]
+    plans: Mapping[str, PlannedRestore], chosen: Mapping[str, RunBackup], command: Callable[[Sequence[str], str], str]
 ) -> Iterator[tuple[str, str]]:
     """Yield each label with the rollback that gives it its chosen backup. The PVCs of one run share a command."""
     runs: dict[object, list[str]] = defaultdict(list)
@@ -195,6 +197,6 @@ def rollback_commands(
     for labels in map(sorted, runs.values()):
         is_newest = all(plans[each].resolved.backup_id == chosen[each].backup_id for each in labels)
         option = "" if is_newest else as_of_option(last_snapshot_at(chosen[each] for each in labels))
-        for first in range(0, len(labels), MOST_MEMBERS):
-            batch = labels[first : first + MOST_MEMBERS]
+        for first in range(0, len(labels), MAX_SET_MEMBERS):
+            batch = labels[first : first + MAX_SET_MEMBERS]
             yield from dict.fromkeys(batch, command(batch, option)).items()

@@ -8,16 +8,16 @@ from contextlib import contextmanager
 from typing import NamedTuple
 from urllib.parse import quote
 
-from cinderbank.client.cluster import Cluster, at
+from cinderbank.client.cluster import Cluster, value_at
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.facts import size_gib
 from cinderbank.kube.objects import Raw
-from cinderbank.kube.paths import claim_path, namespace_path
+from cinderbank.kube.paths import namespace_path, pvc_path
 from cinderbank.kube.pvc.client import quantity_bytes
-from cinderbank.runs.pvc.creator import creator_tags, owner_in
+from cinderbank.runs.pvc.creator import creator_tags, recorded_owner
 
 
-class Selected(NamedTuple):
+class SelectedPvcs(NamedTuple):
     names: list[str]
     idle: frozenset[str] = frozenset()
     """The PVCs of replicas that are scaled down, while others run."""
@@ -25,7 +25,7 @@ class Selected(NamedTuple):
     """What each PVC requests when its StatefulSet creates it again."""
 
 
-class User(NamedTuple):
+class PvcUser(NamedTuple):
     """A Pod that uses a PVC, and that a rollback therefore deletes."""
 
     name: str
@@ -33,65 +33,65 @@ class User(NamedTuple):
     """False if no controller creates it again."""
 
 
-def volumes_of_claims(cluster: Cluster, selector: str = "") -> dict[str, str]:
+def volumes_of_pvcs(cluster: Cluster, selector: str = "") -> dict[str, str]:
     """Return the PersistentVolume of each PVC of the namespace; empty for one that has none. Raises Forbidden."""
-    with _right(cluster, "list persistentvolumeclaims"):
-        pvcs = cluster.api.list_all(claim_path(cluster.namespace), selector)
-        return {at(each, "metadata.name"): at(each, "spec.volumeName") or "" for each in pvcs}
+    with _explain_forbidden(cluster, "list persistentvolumeclaims"):
+        pvcs = cluster.api.list_all(pvc_path(cluster.namespace), selector)
+        return {value_at(each, "metadata.name"): value_at(each, "spec.volumeName") or "" for each in pvcs}
 
 
-def owners_of_claims(cluster: Cluster) -> dict[str, str]:
+def owners_of_pvcs(cluster: Cluster) -> dict[str, str]:
     """Return the owner of each PVC of the namespace; empty for one that has none. Raises Forbidden."""
-    with _right(cluster, "list persistentvolumeclaims"):
-        pvcs = cluster.api.list_all(claim_path(cluster.namespace))
-        return {at(each, "metadata.name"): owner_in(creator_tags(each["metadata"])) for each in pvcs}
+    with _explain_forbidden(cluster, "list persistentvolumeclaims"):
+        pvcs = cluster.api.list_all(pvc_path(cluster.namespace))
+        return {value_at(each, "metadata.name"): recorded_owner(creator_tags(each["metadata"])) for each in pvcs}
 
 
-def by_labels(cluster: Cluster, selector: str) -> Selected:
+def select_by_labels(cluster: Cluster, selector: str) -> SelectedPvcs:
     """Return the PVCs that match a label selector. Raises Forbidden, and SourceGone if there is none."""
-    if not (names := sorted(volumes_of_claims(cluster, selector))):
+    if not (names := sorted(volumes_of_pvcs(cluster, selector))):
         raise SourceGone(
             f"no PVC of namespace {cluster.namespace} has the labels {selector!r}; `kubectl get pvc --show-labels`"
             " lists them"
         )
-    return Selected(names)
+    return SelectedPvcs(names)
 
 
-def by_stateful_set(cluster: Cluster, name: str, existing: Iterable[str]) -> Selected:
+def select_by_stateful_set(cluster: Cluster, name: str, existing: Iterable[str]) -> SelectedPvcs:
     """Return the PVCs of a StatefulSet. Raises Forbidden, and SourceGone if it does not exist or has no PVCs."""
     namespace = quote(cluster.namespace, safe="")
-    with _right(cluster, "get statefulsets"):
+    with _explain_forbidden(cluster, "get statefulsets"):
         found = cluster.api.get(f"/apis/apps/v1/namespaces/{namespace}/statefulsets/{quote(name, safe='')}")
     if found is None:
         raise SourceGone(
             f"namespace {cluster.namespace} has no StatefulSet {name!r}; name the PVCs with --pvc or --selector"
         )
-    if not (selected := claims_of_stateful_set(found, existing)).names:
+    if not (selected := pvcs_of_stateful_set(found, existing)).names:
         raise SourceGone(
             f"the volumeClaimTemplates of StatefulSet {name} have no PVCs; name the PVCs with --pvc or --selector"
         )
     return selected
 
 
-def claims_of_stateful_set(found: Raw, existing: Iterable[str]) -> Selected:
+def pvcs_of_stateful_set(found: Raw, existing: Iterable[str]) -> SelectedPvcs:
     """Return, by ordinal, the PVCs of a StatefulSet's replicas, even absent ones, and those left by other ordinals."""
-    first, replicas = at(found, "spec.ordinals.start") or 0, at(found, "spec.replicas")
+    first, replicas = value_at(found, "spec.ordinals.start") or 0, value_at(found, "spec.replicas")
     running = range(first, first + (1 if replicas is None else replicas))
-    templates = at(found, "spec.volumeClaimTemplates") or ()
-    prefixes = [f"{at(each, 'metadata.name')}-{at(found, 'metadata.name')}" for each in templates]
+    templates = value_at(found, "spec.volumeClaimTemplates") or ()
+    prefixes = [f"{value_at(each, 'metadata.name')}-{value_at(found, 'metadata.name')}" for each in templates]
     ordinals = {f"{prefix}-{ordinal}": ordinal for prefix in prefixes for ordinal in running}
     for name in existing:
         prefix, _, ordinal = name.rpartition("-")
         if prefix in prefixes and re.fullmatch("0|[1-9][0-9]*", ordinal):
             ordinals[name] = int(ordinal)
     idle = frozenset(name for name, each in ordinals.items() if running and each not in running)
-    requested = (quantity_bytes(str(at(each, "spec.resources.requests.storage") or 0)) for each in templates)
+    requested = (quantity_bytes(str(value_at(each, "spec.resources.requests.storage") or 0)) for each in templates)
     sizes = dict(zip(prefixes, map(size_gib, requested), strict=True))
     names = sorted(ordinals, key=lambda name: (ordinals[name], name))
-    return Selected(names, idle, tuple((name, sizes[name.rpartition("-")[0]]) for name in names))
+    return SelectedPvcs(names, idle, tuple((name, sizes[name.rpartition("-")[0]]) for name in names))
 
 
-def require_room(selected: Selected, planned_gib: Mapping[str, int]) -> None:
+def require_template_size(selected: SelectedPvcs, planned_gib: Mapping[str, int]) -> None:
     """Raise InvalidSpec if a template requests more than the new volume has: its PVC would get an empty volume."""
     for name, min_gib in selected.least_gib:
         if planned_gib.get(name, min_gib) < min_gib:
@@ -102,14 +102,17 @@ def require_room(selected: Selected, planned_gib: Mapping[str, int]) -> None:
             )
 
 
-def users_of(cluster: Cluster, claims: Collection[str]) -> list[User]:
+def find_pods_using(cluster: Cluster, claims: Collection[str]) -> list[PvcUser]:
     """Return the scheduled Pods that use one of these PVCs. Raises Forbidden."""
-    with _right(cluster, "list pods"):
+    with _explain_forbidden(cluster, "list pods"):
         found = [
-            User(at(pod, "metadata.name"), bool(at(pod, "metadata.ownerReferences")))
+            PvcUser(value_at(pod, "metadata.name"), bool(value_at(pod, "metadata.ownerReferences")))
             for pod in cluster.api.list_all(f"{namespace_path(cluster.namespace)}/pods")
-            if at(pod, "spec.nodeName")
-            if any(at(each, "persistentVolumeClaim.claimName") in claims for each in at(pod, "spec.volumes") or ())
+            if value_at(pod, "spec.nodeName")
+            if any(
+                value_at(each, "persistentVolumeClaim.claimName") in claims
+                for each in value_at(pod, "spec.volumes") or ()
+            )
         ]
     return sorted(found)
 
@@ -118,31 +121,34 @@ def pod_problems(cluster: Cluster, pvcs: Collection[str], needing_pods: Iterable
     """Return why each Pod of these PVCs is not ready; empty for one that is. A PVC of `needing_pods` that no Pod
     uses has an entry of its own. Raises Forbidden."""
     found, unused = {}, set(needing_pods)
-    with _right(cluster, "list pods"):
+    with _explain_forbidden(cluster, "list pods"):
         for pod in cluster.api.list_all(f"{namespace_path(cluster.namespace)}/pods"):
-            used = {at(each, "persistentVolumeClaim.claimName") for each in at(pod, "spec.volumes") or ()}
-            is_leaving = at(pod, "metadata.deletionTimestamp") or at(pod, "status.phase") == "Failed"
+            used = {value_at(each, "persistentVolumeClaim.claimName") for each in value_at(pod, "spec.volumes") or ()}
+            is_leaving = value_at(pod, "metadata.deletionTimestamp") or value_at(pod, "status.phase") == "Failed"
             if not used.isdisjoint(pvcs) and not is_leaving:
-                found[f"pod/{at(pod, 'metadata.name')}"] = _why_not_ready(pod)
+                found[f"pod/{value_at(pod, 'metadata.name')}"] = _not_ready_reason(pod)
                 unused -= used
     return found | {f"pvc/{name}": "no Pod uses it" for name in sorted(unused)}
 
 
-def _why_not_ready(pod: Raw) -> str:
-    phase = at(pod, "status.phase") or "Pending"
-    failing = {each["type"]: each for each in at(pod, "status.conditions") or () if each["status"] != "True"}
+def _not_ready_reason(pod: Raw) -> str:
+    phase = value_at(pod, "status.phase") or "Pending"
+    failing = {each["type"]: each for each in value_at(pod, "status.conditions") or () if each["status"] != "True"}
     if phase == "Succeeded" or (phase == "Running" and "Ready" not in failing):
         return ""
-    containers = [*(at(pod, "status.initContainerStatuses") or ()), *(at(pod, "status.containerStatuses") or ())]
+    containers = [
+        *(value_at(pod, "status.initContainerStatuses") or ()),
+        *(value_at(pod, "status.containerStatuses") or ()),
+    ]
     reasons = [
-        *(at(each, "state.waiting.reason") for each in containers),
+        *(value_at(each, "state.waiting.reason") for each in containers),
         *(it.get("reason") for it in failing.values()),
     ]
     return ", ".join([phase, *filter(None, reasons)][:2])
 
 
 @contextmanager
-def _right(cluster: Cluster, action: str) -> Iterator[None]:
+def _explain_forbidden(cluster: Cluster, action: str) -> Iterator[None]:
     try:
         yield
     except Forbidden as error:

@@ -7,53 +7,57 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from cinderbank import lineage
-from cinderbank.api.run_status import ClaimStatus
+from cinderbank.api.run_status import PvcStatus
 from cinderbank.api.view import or_empty
-from cinderbank.bank.catalog.name_resolution import ORIGINAL_ENDED
+from cinderbank.bank.catalog.name_resolution import MAX_ORIGINAL_LAG
 from cinderbank.bank.catalog.selector import Point
-from cinderbank.client.advice import Problem, explained
-from cinderbank.client.pvc.swaps import ClaimRestore
-from cinderbank.client.restore.dry_run import Planned
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.advice import ObjectProblem, explain_reason
+from cinderbank.client.pvc.rollbacks import PvcRestore
+from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import format_names
-from cinderbank.restore.pvc_state import ClaimMode
-from cinderbank.runs.pvc.creator import Creator, CreatorKind, creator_of, owner_in
-from cinderbank.runs.pvc.metadata import ClaimMetadata
+from cinderbank.restore.pvc_state import PvcMode
+from cinderbank.runs.pvc.creator import Creator, CreatorKind, infer_creator, recorded_owner
+from cinderbank.runs.pvc.metadata import PvcMetadata
 
 
-def creator_in(restore: ClaimRestore) -> Creator | None:
+def pvc_creator_of(restore: PvcRestore) -> Creator | None:
     """Return what created the backed-up PVC; None until the backup is found. Old operators report only its metadata."""
-    pvc = or_empty(restore.view.status.claim, ClaimStatus)
+    pvc = or_empty(restore.view.status.claim, PvcStatus)
     if pvc.creator:
         return Creator(pvc.creator.kind, pvc.creator.evidence, pvc.creator.guessed)
-    metadata = ClaimMetadata(pvc.metadata.labels, pvc.metadata.annotations) if pvc.metadata else None
-    return creator_of({}, metadata) if pvc.name else None
+    metadata = PvcMetadata(pvc.metadata.labels, pvc.metadata.annotations) if pvc.metadata else None
+    return infer_creator({}, metadata) if pvc.name else None
 
 
-def needs_claim(planned: Planned) -> bool:
-    creator = None if planned.problem else creator_in(ClaimRestore(planned.dry_run))
+def must_create_pvc(planned: PlannedRestore) -> bool:
+    creator = None if planned.problem else pvc_creator_of(PvcRestore(planned.dry_run))
     return creator is not None and creator.kind is CreatorKind.CONTROLLER
 
 
-def creating(planned: Planned) -> Planned:
+def with_create_mode(planned: PlannedRestore) -> PlannedRestore:
     """Return the plan in the mode Create. The modes plan alike as long as the PVC does not exist."""
-    target = {"persistentVolumeClaim": {"mode": ClaimMode.CREATE.value}}
-    return replace(planned, dry_run=merged(planned.dry_run, {"spec": {"target": target}}))
+    target = {"persistentVolumeClaim": {"mode": PvcMode.CREATE.value}}
+    return replace(planned, dry_run=deep_merge(planned.dry_run, {"spec": {"target": target}}))
 
 
-def obstacle(planned: Planned, points: Iterable[Point], owners: Mapping[str, str]) -> Problem | None:
+def creation_problem(
+    planned: PlannedRestore, points: Iterable[Point], owners: Mapping[str, str]
+) -> ObjectProblem | None:
     """Return why this PVC must not be created for its controller automatically, or None. `points` are the backups that
     the user's options allow, and `owners` has the owner of each PVC that exists in the namespace."""
     pvc, resolved = planned.row["claim"], planned.resolved
     of_site = [each for each in points if each.key.site == resolved.site]
     own = next((each for each in of_site if each.key.backup_id == resolved.backup_id), None)
-    owner = owner_in(own.tags) if own else ""
+    owner = recorded_owner(own.tags) if own else ""
     if early := sorted(name for name, other in owners.items() if name == pvc or (owner and other == owner)):
-        return explained("ControllerStarted", f"its controller already has these PVCs here: {format_names(early)}")
-    in_runs = (each for each in of_site if own and each.claim == own.claim and each.at <= own.at and any(_run_of(each)))
+        return explain_reason("ControllerStarted", f"its controller already has these PVCs here: {format_names(early)}")
+    in_runs = (
+        each for each in of_site if own and each.claim == own.claim and each.at <= own.at and any(_policy_and_run(each))
+    )
     last = max(in_runs, key=lambda each: each.at, default=own)
     if later := sorted({it.claim[1] for it in of_site if own and last and it.claim and _outlives(it, own, last)}):
-        return explained(
+        return explain_reason(
             "ClaimOutdated", f"these PVCs were backed up again after its last backup: {format_names(later)}"
         )
     return None
@@ -64,41 +68,43 @@ def _outlives(other: Point, own: Point, last: Point) -> bool:
     a policy made of the PVC of `own`, or else `own`."""
     if other.at <= own.at or not other.claim or not own.claim or other.claim == own.claim:
         return False
-    (policy, run), (own_policy, own_run) = _run_of(other), _run_of(last)
-    owner = owner_in(own.tags)
-    if (other.claim[0], policy) != (own.claim[0], own_policy) or (owner and owner != owner_in(other.tags)):
+    (policy, run), (own_policy, own_run) = _policy_and_run(other), _policy_and_run(last)
+    owner = recorded_owner(own.tags)
+    if (other.claim[0], policy) != (own.claim[0], own_policy) or (owner and owner != recorded_owner(other.tags)):
         return False
-    return run > own_run if policy else other.at - own.at > ORIGINAL_ENDED
+    return run > own_run if policy else other.at - own.at > MAX_ORIGINAL_LAG
 
 
-def _run_of(point: Point) -> tuple[str, str]:
+def _policy_and_run(point: Point) -> tuple[str, str]:
     """Return a backup's policy and run, or two empty strings. A repeated backup counts for its original run."""
-    policy = (lineage.run_of(point.tags, point.backup_name) or "").partition("/")[0]
+    policy = (lineage.run_id_from_tags(point.tags, point.backup_name) or "").partition("/")[0]
     run = point.tags.get(lineage.RUN_TAG, "").partition("-")[0]
     return (policy, run) if run else ("", "")
 
 
 @dataclass(slots=True)
-class Outlook:
+class SyncReadiness:
     """Whether the applications will find their data after the GitOps sync. A label is NAMESPACE/PVC."""
 
-    problems: dict[str, Problem] = field(default_factory=dict)
+    problems: dict[str, ObjectProblem] = field(default_factory=dict)
     doubtful: list[str] = field(default_factory=list)
     has_controllers: bool = False
     _notes: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
 
-    def add(self, label: str, restore: ClaimRestore) -> None:
+    def add(self, label: str, restore: PvcRestore) -> None:
         """Record any problem or note for a dry run or restore whose PVC the application has not taken yet."""
-        if (creator := creator_in(restore)) is None:
+        if (creator := pvc_creator_of(restore)) is None:
             return
-        is_reserved, basis = restore.target.mode is ClaimMode.RESERVE, creator.evidence
+        is_reserved, basis = restore.target.mode is PvcMode.RESERVE, creator.evidence
         if creator.kind is CreatorKind.UNKNOWN:
-            self.problems[label] = explained("ClaimCreatorUnknown", f"it is not known what created this PVC: {basis}")
+            self.problems[label] = explain_reason(
+                "ClaimCreatorUnknown", f"it is not known what created this PVC: {basis}"
+            )
         elif creator.kind is CreatorKind.CONTROLLER and is_reserved:
             message = (
                 f"{restore.title} only reserves the volume, but the PVC appears to belong to a controller ({basis})"
             )
-            self.problems[label] = explained("ClaimOnlyReserved", message)
+            self.problems[label] = explain_reason("ClaimOnlyReserved", message)
         elif creator.kind is CreatorKind.POD:
             self._notes["these PVCs were ephemeral, so only a Pod of the same name gets their data"].append(label)
         elif creator.guessed:

@@ -13,30 +13,30 @@ from functools import partial
 
 from cinderbank.api.view import BackupBank
 from cinderbank.bank.catalog.run_choice import RunChoice, choose_backups
-from cinderbank.bank.catalog.selector import Point, diverged, has_tags, is_in_time
-from cinderbank.client.advice import Problem, explained
+from cinderbank.bank.catalog.selector import Point, divergence_warnings, has_tags, is_in_time
+from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.pvc import disaster_recovery, existing_data, operator_managed
-from cinderbank.client.pvc.lookup import owners_of_claims, volumes_of_claims
-from cinderbank.client.pvc.swaps import ClaimRestore, History
+from cinderbank.client.pvc.lookup import owners_of_pvcs, volumes_of_pvcs
+from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
 from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.choice import (
     NO_COMMON_RUN,
     apply_choice,
+    choice_mode_of,
     histories_of,
-    mode_of,
     with_refusals,
     with_warnings,
 )
-from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.dry_run import PlannedRestore
 from cinderbank.client.restore.plan import RestorePlan, reminders_of
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest, require_one_volume
-from cinderbank.client.run_specs import claim_spec, claims_named
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.run_specs import pvc_spec, requested_pvcs
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import CinderbankError, InvalidSpec, format_names
 from cinderbank.facts import BackupSelector
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
 from cinderbank.kube.standby_backups import recovery_points
-from cinderbank.restore.pvc_state import ClaimMode
+from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.restore.standby_state import AHEAD_OF_BANK
 
 COLUMNS = "namespace claim site snapshotAt backupID type zone sizeBytes transferBytes mode"
@@ -44,17 +44,17 @@ _ONLY_RESERVE = ("target.persistentVolumeClaim.mode", "Reserve")
 
 
 @dataclass(slots=True)
-class _Part:
+class _NamespacePlan:
     backend: ClusterBackend
-    history: History
+    history: RestoreHistory
     sources: Mapping[str, tuple[str, str]]
     other_banks: Mapping[str, str]
     existing: dict[str, existing_data.ExistingData] = field(default_factory=dict)
     """The PVCs that are bound, or have a running restore."""
-    lookups: Mapping[str, Planned] = field(default_factory=dict)
+    lookups: Mapping[str, PlannedRestore] = field(default_factory=dict)
     """The dry runs that find the backups for the `existing` PVCs. They never become restores."""
     choice: RunChoice = field(default_factory=lambda: RunChoice({}))
-    plans: list[Planned] = field(default_factory=list)
+    plans: list[PlannedRestore] = field(default_factory=list)
     restores: dict[str, Raw] = field(default_factory=dict)
     """The restores that are already running, and that the command waits for."""
     created: list[Raw] = field(default_factory=list)
@@ -66,17 +66,19 @@ class _Part:
             self.restores[label] = data.running.raw
             taken = f", from the snapshot of {data.snapshot_at:%Y-%m-%d %H:%M:%S}Z" if data.site else ""
             return f"{label} already has {data.running.title}{taken}; to choose another backup, cancel that restore"
-        restore = disaster_recovery.maker_of(self.history, label.partition("/")[2], data.volume)
-        self.created += [restore.raw] if restore and restore.target.mode is ClaimMode.CREATE else []
+        restore = disaster_recovery.find_creating_restore(self.history, label.partition("/")[2], data.volume)
+        self.created += [restore.raw] if restore and restore.target.mode is PvcMode.CREATE else []
         return f"{label} is skipped: it is bound to the restored volume {data.volume}, and may have been written since"
 
-    def wait_for(self, conflicts: Collection[str]) -> None:
+    def hold_groups(self, conflicts: Collection[str]) -> None:
         """Refuse the plans in the consistency groups of the conflicting PVCs, because the user may keep their run."""
-        refusals: dict[str, Problem] = {}
+        refusals: dict[str, ObjectProblem] = {}
         for group in self.choice.groups:
             if others := [each for each in group if each in conflicts]:
                 message = f"it needs the same run as {format_names(others)}, which has another backup"
-                problem = replace(explained(existing_data.OTHER_BACKUP, message), action="Decide about that PVC first.")
+                problem = replace(
+                    explain_reason(existing_data.OTHER_BACKUP, message), action="Decide about that PVC first."
+                )
                 refusals |= dict.fromkeys(group, problem)
         self.plans = [replace(each, refusal=each.refusal or refusals.get(each.label)) for each in self.plans]
 
@@ -91,23 +93,23 @@ class _Part:
     def to_plan(self) -> RestorePlan:
         possible = [each for each in self.plans if not each.problem]
         rows = [
-            {"namespace": self.backend.namespace, **each.row, "mode": str(ClaimRestore(each.dry_run).target.mode)}
+            {"namespace": self.backend.namespace, **each.row, "mode": str(PvcRestore(each.dry_run).target.mode)}
             for each in possible
         ]
-        objects = {each.label: disaster_recovery.reservation(self.history, each) for each in possible}
+        objects = {each.label: disaster_recovery.build_reservation(self.history, each) for each in possible}
         return RestorePlan(
             COLUMNS, rows, [], objects=objects, dry_runs=self.plans, existing=self.restores, completed=self.created
         )
 
 
 @dataclass(slots=True)
-class _Survey:
+class _ReservationPlanner:
     """Collects the plans of all namespaces. The label of a plan or a problem is NAMESPACE/PVC."""
 
     request: ReserveRequest
-    parts: list[_Part] = field(default_factory=list)
+    parts: list[_NamespacePlan] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
-    problems: dict[str, Problem] = field(default_factory=dict)
+    problems: dict[str, ObjectProblem] = field(default_factory=dict)
     in_banks: dict[str, set[str]] = field(default_factory=dict)
     """The PVCs that any bank has, by their namespace here."""
     seen: set[str] = field(default_factory=set)
@@ -126,8 +128,8 @@ class _Survey:
         if points or backend.gaps() or not may_be_empty:
             # Called only to refuse a catalog that may lack volumes, and a site that the bank does not have.
             backend.volumes(request.site or min((each.key.site for each in every), default=None))
-        self._note_catalog(backend, points)
-        found = disaster_recovery.contents_of(points, dict(request.map_namespace))
+        self._index_catalog(backend, points)
+        found = disaster_recovery.find_bank_pvcs(points, dict(request.map_namespace))
         for each, pvcs in found.claims.items():
             self.in_banks.setdefault(each, set()).update(pvcs)
         if names := [f"{each.key.volume_id} ({each.name})" for each in found.without_claim]:
@@ -138,9 +140,9 @@ class _Survey:
         for point in found.unreadable:
             assert point.unreadable is not None
             message = f"it is not known whether it had a PVC: {point.problem}"
-            self.problems[f"volume {point.key.volume_id}"] = explained(point.unreadable.reason, message)
+            self.problems[f"volume {point.key.volume_id}"] = explain_reason(point.unreadable.reason, message)
         own, sources, other_banks = dict(found.claims.get(namespace, {})), {}, {}
-        for bank, pvcs in self._in_other_banks(backend, own):
+        for bank, pvcs in self._pvcs_in_other_banks(backend, own):
             for name in sorted(pvcs.keys() - own.keys()):
                 own[name], other_banks[name] = pvcs[name], bank
         for name, old in own.items():
@@ -150,34 +152,36 @@ class _Survey:
                 sources[name] = old[0], name
             else:
                 message = f"--map-namespace gives this name to PVCs of the namespaces {', '.join(old)}"
-                self.problems[f"{namespace}/{name}"] = explained("NamespacesCollide", message)
+                self.problems[f"{namespace}/{name}"] = explain_reason("NamespacesCollide", message)
         self.notes += [each.message for each in backend.gaps()]
-        forks = diverged(each for each in every if request.site and each.at <= (request.as_of or each.at))
+        forks = divergence_warnings(each for each in every if request.site and each.at <= (request.as_of or each.at))
         self.notes += [each.message for (site, _), each in forks.items() if site == request.site]
         if sources:
-            self.add_claims(backend, sources, disaster_recovery.last_backups(points, request.as_of), other_banks)
-            unbound = disaster_recovery.only_left(points)
-            self._excuse(self.parts[-1], {f"{namespace}/{name}" for name, it in sources.items() if it in unbound})
-            if _minds_creators(request):
+            self.add_pvcs(backend, sources, disaster_recovery.last_backup_by_site(points, request.as_of), other_banks)
+            unbound = disaster_recovery.pvcs_never_seen_bound(points)
+            self._drop_gone_pvcs(
+                self.parts[-1], {f"{namespace}/{name}" for name, it in sources.items() if it in unbound}
+            )
+            if _checks_creators(request):
                 self._create_for_controllers(self.parts[-1], points)
 
-    def _create_for_controllers(self, part: _Part, points: Sequence[Point]) -> None:
+    def _create_for_controllers(self, part: _NamespacePlan, points: Sequence[Point]) -> None:
         """Change the plans of the PVCs that must exist before their controller starts."""
-        if not any(map(operator_managed.needs_claim, part.plans)):
+        if not any(map(operator_managed.must_create_pvc, part.plans)):
             return
         wanted = BackupSelector(tags=dict(self.request.tag), as_of=self.request.as_of)
         allowed = [each for each in points if is_in_time(each, wanted) and has_tags(each, wanted)]
-        owners, plans = owners_of_claims(part.backend.cluster), []
+        owners, plans = owners_of_pvcs(part.backend.cluster), []
         for each in part.plans:
-            if not operator_managed.needs_claim(each):
+            if not operator_managed.must_create_pvc(each):
                 plans.append(each)
-            elif problem := operator_managed.obstacle(each, allowed, owners):
+            elif problem := operator_managed.creation_problem(each, allowed, owners):
                 self.problems[each.label] = problem
             else:
-                plans.append(operator_managed.creating(each))
+                plans.append(operator_managed.with_create_mode(each))
         part.plans = plans
 
-    def _in_other_banks(
+    def _pvcs_in_other_banks(
         self, backend: ClusterBackend, own: Collection[str]
     ) -> Iterator[tuple[str, Mapping[str, Sequence[str]]]]:
         """Yield each other BackupBank of the namespace with its PVCs, unless the user has chosen the bank. Copies
@@ -193,9 +197,11 @@ class _Survey:
             other = backend.for_bank(backend.namespace, name)
             self.notes += [each.message for each in other.gaps()]
             points = [each for each in other.history() if request.site in (None, each.key.site)]
-            self._note_catalog(other, [each for each in points if each.last_claim and each.last_claim[1] not in own])
-            pvcs = disaster_recovery.contents_of(points, dict(request.map_namespace)).claims.get(backend.namespace, {})
-            ended = disaster_recovery.given_up(points) if own and copy_to and copy_to.name == name else set()
+            self._index_catalog(other, [each for each in points if each.last_claim and each.last_claim[1] not in own])
+            pvcs = disaster_recovery.find_bank_pvcs(points, dict(request.map_namespace)).claims.get(
+                backend.namespace, {}
+            )
+            ended = disaster_recovery.abandoned_pvcs(points) if own and copy_to and copy_to.name == name else set()
             expired = [it for it, old in pvcs.items() if it not in own and all((ns, it) in ended for ns in old)]
             if expired:
                 self.notes.append(
@@ -205,7 +211,7 @@ class _Survey:
                 )
             yield name, {pvc: old for pvc, old in pvcs.items() if pvc not in expired}
 
-    def _excuse(self, part: _Part, labels: set[str]) -> None:
+    def _drop_gone_pvcs(self, part: _NamespacePlan, labels: set[str]) -> None:
         """Drop the plans of `labels` that found no backup. A sync does not miss a PVC deleted before any backup."""
         gone = [
             it.label for it in part.plans if it.label in labels and it.problem and it.problem.reason == "NoBackupFits"
@@ -217,7 +223,7 @@ class _Survey:
                 f" {format_names(gone)}"
             )
 
-    def add_claims(
+    def add_pvcs(
         self,
         backend: ClusterBackend,
         sources: Mapping[str, tuple[str, str]],
@@ -227,25 +233,25 @@ class _Survey:
         """Plan those of the PVCs that need it. `sources` has the old namespace and name of each, and `other_banks`
         the BackupBank of those that the bank of `backend` lacks."""
         # Read in this order, so that a restore that ends in between is seen as running, or its PVC as bound.
-        history, volumes = History(backend.cluster.all(VOLUME_RESTORE)), volumes_of_claims(backend.cluster)
-        part, specs, request = _Part(backend, history, sources, other_banks), {}, self.request
+        history, volumes = RestoreHistory(backend.cluster.all(VOLUME_RESTORE)), volumes_of_pvcs(backend.cluster)
+        part, specs, request = _NamespacePlan(backend, history, sources, other_banks), {}, self.request
         for pvc, source in sources.items():
             label, bank = f"{backend.namespace}/{pvc}", other_banks.get(pvc)
-            spec = claim_spec(request, bank or backend.bank_name, backend.credentials, source)
+            spec = pvc_spec(request, bank or backend.bank_name, backend.credentials, source)
             listed = self.catalog.get((backend.namespace, source), ())
             if data := existing_data.read_existing(backend.cluster, history, pvc, volumes.get(pvc, ""), listed):
                 part.existing[label] = data
                 if existing_data.needs_dry_run(data, request) or backend.gaps():
                     # This dry run only finds the backup, so it must not fail because the PVC exists.
                     standby = "AsIs" if spec.get("standby") == "AsIs" else "Never"
-                    specs[label] = merged(spec, {"target": {"persistentVolumeClaim": None}, "standby": standby})
+                    specs[label] = deep_merge(spec, {"target": {"persistentVolumeClaim": None}, "standby": standby})
             elif bank:
                 reason = f"BackupBank {bank} has this PVC, and {backend.bank_name} does not"
-                self.problems[label] = explained("ClaimInOtherBank", reason)
+                self.problems[label] = explain_reason("ClaimInOtherBank", reason)
             else:
-                specs[label] = disaster_recovery.reserving(spec, pvc)
+                specs[label] = disaster_recovery.with_reserve_mode(spec, pvc)
         plans = backend.plan(specs) if specs else []
-        managed = {each.label for each in plans if _minds_creators(request) and operator_managed.needs_claim(each)}
+        managed = {each.label for each in plans if _checks_creators(request) and operator_managed.must_create_pvc(each)}
 
         def command(labels: Sequence[str], option: str) -> str:
             if any(each in part.existing and part.existing[each].volume for each in labels):
@@ -254,7 +260,7 @@ class _Survey:
                 request, ["restore", *["--reserve"] * managed.isdisjoint(labels), "--wait"], labels, option
             )
 
-        choice = choose_backups(histories_of(plans), mode_of(request))
+        choice = choose_backups(histories_of(plans), choice_mode_of(request))
         plans, part.choice = with_refusals(plans, choice, command), choice
         part.lookups = {
             each.label: each for each in with_warnings(plans, choice, request) if each.label in part.existing
@@ -264,12 +270,12 @@ class _Survey:
         part.plans = disaster_recovery.with_source_warnings(new, last_at)
         self.parts.append(part)
 
-    def check_existing(self, part: _Part) -> None:
+    def check_existing(self, part: _NamespacePlan) -> None:
         """Report each PVC that has other data than a first run of the command would give it. Call it after all
         namespaces are planned, because one --as-of has to keep the data of all."""
         conflicts, notes = {}, []
         for label, data in part.existing.items():
-            if problem := existing_data.conflict_of(
+            if problem := existing_data.find_conflict(
                 data, self.request, part.lookups.get(label), part.choice.backups.get(label)
             ):
                 conflicts[label] = problem
@@ -286,14 +292,14 @@ class _Survey:
             options = existing_data.options_to_keep(data, self.request, part.choice.backups.get(label), times)
             keep, action = f"repeat this command with {options}{mixed} to keep it", problem.action
             if not data.is_restored:
-                action = disaster_recovery.other_volume(data.volume, command, data.running).action
+                action = disaster_recovery.other_volume_problem(data.volume, command, data.running).action
             elif problem.reason == existing_data.OTHER_BACKUP:
                 cancel = part.backend.suggest("cancel", data.running.title) if data.running else ""
-                action = existing_data.remedy(data, keep, cancel, command)
+                action = existing_data.conflict_advice(data, keep, cancel, command)
             elif problem.reason == NO_COMMON_RUN:
                 action = f"If the PVC has the right data, {keep}. {action}"
             self.problems[label] = replace(problem, action=action)
-        part.wait_for([label for label, each in conflicts.items() if each.reason == existing_data.OTHER_BACKUP])
+        part.hold_groups([label for label, each in conflicts.items() if each.reason == existing_data.OTHER_BACKUP])
 
     def _report_standby_only(self, backend: ClusterBackend, points: Iterable[Point]) -> bool:
         """Report the PVCs of which a standby has data, and the bank has none. Returns True if there are any."""
@@ -306,34 +312,34 @@ class _Survey:
         for _, name in own:
             self.seen.add(backend.namespace)
             self.problems[f"{backend.namespace}/{name}"] = replace(
-                explained(AHEAD_OF_BANK, "the catalog has no backup of this PVC, but a standby has its data"),
+                explain_reason(AHEAD_OF_BANK, "the catalog has no backup of this PVC, but a standby has its data"),
                 action=f"To take that data, run {backend.suggest('restore', '--reserve', '--wait', *args)}. If the PVC"
                 " was retired, exclude it from the standby.",
             )
         return bool(own)
 
-    def _note_catalog(self, backend: ClusterBackend, points: Sequence[Point]) -> None:
+    def _index_catalog(self, backend: ClusterBackend, points: Sequence[Point]) -> None:
         for each in points:
             self.catalog.setdefault((backend.namespace, each.last_claim), []).append(each)
 
 
 def plan_reservations(backend: ClusterBackend, request: ReserveRequest) -> RestorePlan:
     """Plan the restores that reserve volumes. Omit the problems of `assess_readiness`: they prevent no restore."""
-    planner = _Survey(request)
+    planner = _ReservationPlanner(request)
     if not isinstance(request, AllPvcsRequest):
-        sources = claims_named(request, backend.namespace)
+        sources = requested_pvcs(request, backend.namespace)
         require_one_volume(sources, request)
-        planner.add_claims(backend, sources, {}, {})
+        planner.add_pvcs(backend, sources, {}, {})
     elif request.all_namespaces:
-        _survey_cluster(backend, planner)
+        _plan_cluster(backend, planner)
     else:
-        _survey_namespace(backend, planner)
+        _plan_namespace(backend, planner)
     for each in planner.parts:
         planner.check_existing(each)
     parts = {each.backend.namespace: each.to_plan() for each in planner.parts}
     rows = [row for part in parts.values() for row in part.rows]
     dry_runs = [each for part in parts.values() for each in part.dry_runs]
-    notes = [*dict.fromkeys(planner.notes), *outlook_of(parts, request).notes()]
+    notes = [*dict.fromkeys(planner.notes), *assess_readiness(parts, request).notes()]
     plan = RestorePlan.of(COLUMNS, rows, dry_runs, notes, planner.problems)
     lookups = [each for part in planner.parts for each in part.lookups.values()]
     warnings = [*dict.fromkeys([*plan.warnings, *reminders_of(lookups)])]
@@ -345,22 +351,22 @@ def plan_reservations(backend: ClusterBackend, request: ReserveRequest) -> Resto
     return replace(plan, objects=objects, dry_runs=dry_runs, keeps_new_volumes=bool(rows), namespaces=parts)
 
 
-def _minds_creators(request: ReserveRequest) -> bool:
+def _checks_creators(request: ReserveRequest) -> bool:
     """Return False if the user has requested only reserved volumes, so that no PVC is created for a controller."""
     return not request.claim and _ONLY_RESERVE not in [(name.removeprefix("spec."), it) for name, it in request.set]
 
 
-def outlook_of(parts: Mapping[str, RestorePlan], request: ReserveRequest) -> operator_managed.Outlook:
-    readiness = operator_managed.Outlook()
-    for namespace, part in parts.items() if _minds_creators(request) else ():
+def assess_readiness(parts: Mapping[str, RestorePlan], request: ReserveRequest) -> operator_managed.SyncReadiness:
+    readiness = operator_managed.SyncReadiness()
+    for namespace, part in parts.items() if _checks_creators(request) else ():
         planned = (each.dry_run for each in part.dry_runs if not each.problem)
-        restores = map(ClaimRestore, (*part.completed, *part.existing.values(), *planned))
+        restores = map(PvcRestore, (*part.completed, *part.existing.values(), *planned))
         for pvc, restore in {each.claim: each for each in restores}.items():
             readiness.add(f"{namespace}/{pvc}", restore)
     return readiness
 
 
-def _survey_namespace(backend: ClusterBackend, planner: _Survey) -> None:
+def _plan_namespace(backend: ClusterBackend, planner: _ReservationPlanner) -> None:
     planner.add_bank(backend)
     others = sorted(planner.in_banks.keys() - {backend.namespace})
     if backend.namespace not in planner.seen and not planner.problems:
@@ -374,7 +380,7 @@ def _survey_namespace(backend: ClusterBackend, planner: _Survey) -> None:
         )
 
 
-def _survey_cluster(backend: ClusterBackend, planner: _Survey) -> None:
+def _plan_cluster(backend: ClusterBackend, planner: _ReservationPlanner) -> None:
     banks = backend.cluster.all(BACKUP_BANK, everywhere=True)
     namespaces = sorted({BackupBank(raw).metadata.namespace for raw in banks})
     for namespace in namespaces:
@@ -382,10 +388,10 @@ def _survey_cluster(backend: ClusterBackend, planner: _Survey) -> None:
             planner.add_bank(backend.for_bank(namespace, planner.request.bank), may_be_empty=True)
         except CinderbankError as error:
             planner.seen.add(namespace)
-            planner.problems[f"namespace {namespace}"] = explained(error.reason, error.message)
+            planner.problems[f"namespace {namespace}"] = explain_reason(error.reason, error.message)
     for namespace in sorted(planner.in_banks.keys() - planner.seen):
         cause = "its own BackupBank does not list them" if namespace in namespaces else "it has no BackupBank here"
-        planner.problems[f"namespace {namespace}"] = Problem(
+        planner.problems[f"namespace {namespace}"] = ObjectProblem(
             "BankNotFound",
             f"a bank has its PVCs {format_names(sorted(planner.in_banks[namespace]))}, but {cause}",
             "Each namespace restores with its own BackupBank and credentials. Secrets are never copied.",

@@ -10,30 +10,37 @@ from functools import partial
 from itertools import count
 from typing import Any
 
-from cinderbank.api.view import stored
-from cinderbank.bank.catalog.run_choice import Mode, choose_backups, last_snapshot_at
-from cinderbank.client.cluster import Cluster, kind_and_name
+from cinderbank.api.view import raw_json
+from cinderbank.bank.catalog.run_choice import RunChoiceMode, choose_backups, last_snapshot_at
+from cinderbank.client.cluster import Cluster, split_kind_name
 from cinderbank.client.pvc import lookup
 from cinderbank.client.pvc import revertible_restores as undoing
-from cinderbank.client.pvc.lookup import Selected, require_room
-from cinderbank.client.pvc.swaps import ClaimRestore, History, Swap, digest, members, replacing
+from cinderbank.client.pvc.lookup import SelectedPvcs, require_template_size
+from cinderbank.client.pvc.rollbacks import (
+    PvcRestore,
+    RestoreHistory,
+    RollbackRestores,
+    build_set_members,
+    digest,
+    with_replace_mode,
+)
 from cinderbank.client.restore import dry_run
 from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.choice import NO_COMMON_RUN, apply_choice, consistency_warnings, histories_of
-from cinderbank.client.restore.dry_run import Planned
-from cinderbank.client.restore.plan import Earlier, RestorePlan
-from cinderbank.client.restore.requests import RollbackRequest, SwapRequest, UndoRequest, require_one_volume
-from cinderbank.client.run_specs import claim_spec, claims_named, old_namespace
-from cinderbank.client.spec_overrides import merged, with_fields
+from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.restore.plan import EarlierRollback, RestorePlan
+from cinderbank.client.restore.requests import InPlaceRequest, RollbackRequest, UndoRequest, require_one_volume
+from cinderbank.client.run_specs import old_namespace, pvc_spec, requested_pvcs
+from cinderbank.client.spec_overrides import deep_merge, with_fields
 from cinderbank.errors import InvalidSpec, format_names
-from cinderbank.facts import GIB, Warned
+from cinderbank.facts import GIB, RunWarning
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
-from cinderbank.restore.pvc_state import MOST_MEMBERS
+from cinderbank.restore.pvc_state import MAX_SET_MEMBERS
 
 COLUMNS = "claim oldVolume site snapshotAt backupID type zone sizeBytes transferBytes"
 _MAX_SEARCHES = 16
 _MAX_SNAPSHOT_SPREAD = timedelta(hours=1)
-_OF_ORDER = (
+_IDENTITY_FIELDS = (
     *("undo", "volumes", "statefulset", "selector", "to_claim", "as_of_text", "site", "tag", "mixed_runs"),
     *("bank", "credentials", "name", "type", "zone", "size_gib", "set"),
     *("map_namespace", "map_class", "map_type", "map_zone"),
@@ -43,10 +50,10 @@ request a minute later."""
 
 
 @dataclass(frozen=True, slots=True)
-class Now:
+class NamespaceState:
     """The restores and PVCs of a namespace, from which a rollback or an undo is proposed."""
 
-    history: History
+    history: RestoreHistory
     volumes: Mapping[str, str]
     """The PersistentVolume of each PVC."""
     taken: Collection[str] = ()
@@ -54,41 +61,43 @@ class Now:
 
 
 @dataclass(frozen=True, slots=True)
-class Proposal:
+class RollbackProposal:
     specs: Mapping[str, Raw]
     """The restore spec for each PVC, without the set. Empty if the rollback is not possible."""
     columns: str
     rows: Sequence[Mapping[str, Any]]
-    plans: Sequence[Planned]
+    plans: Sequence[PlannedRestore]
     notes: Sequence[str] = ()
 
 
-Proposer = Callable[[Now], Proposal | RestorePlan]
+Proposer = Callable[[NamespaceState], RollbackProposal | RestorePlan]
 """Returns a finished plan if nothing is left to do."""
 
 
 def plan_rollback(backend: ClusterBackend, request: RollbackRequest) -> RestorePlan:
     """Plan the rollback of PVCs to the newest run that has a backup of each."""
-    return plan_swap(backend.cluster, request, partial(_propose_rollback, backend, request))
+    return plan_replacement(backend.cluster, request, partial(_propose_rollback, backend, request))
 
 
 def plan_undo(backend: ClusterBackend, request: UndoRequest) -> RestorePlan:
-    return plan_swap(backend.cluster, request, partial(_propose_undo, backend, request))
+    return plan_replacement(backend.cluster, request, partial(_propose_undo, backend, request))
 
 
 def plan_rollback_to_backup(
-    cluster: Cluster, backup_id: str, specs: Mapping[str, Raw], warnings: Sequence[Warned]
+    cluster: Cluster, backup_id: str, specs: Mapping[str, Raw], warnings: Sequence[RunWarning]
 ) -> RestorePlan:
     """Plan the rollback of the first PVC of `specs` to this backup, and of the others to the same run. Search no other
     run, and continue no earlier rollback. `warnings` are about the backup."""
     state = _read_state(cluster)
     state.history.require_free(specs, None)
-    plans = dry_run.plan(cluster, {it: replacing(spec, it, state.volumes.get(it, "")) for it, spec in specs.items()})
+    plans = dry_run.plan_restores(
+        cluster, {it: with_replace_mode(spec, it, state.volumes.get(it, "")) for it, spec in specs.items()}
+    )
     if not any(each.problem for each in plans):
         # The first backup is named, so its dry run reports neither the namespace of a policy nor the leader of a set.
         newest = {name: own[0] for name, own in histories_of(plans).items()}
         histories = {name: [replace(it, policy="", run=it.run.partition("#")[0])] for name, it in newest.items()}
-        chosen = choose_backups(histories, Mode.ONE_RUN).backups
+        chosen = choose_backups(histories, RunChoiceMode.ONE_RUN).backups
         if not chosen:
             apart = [name for name, own in histories.items() if own[0].run != plans[0].history[0].run]
             raise InvalidSpec(
@@ -97,56 +106,58 @@ def plan_rollback_to_backup(
                 reason=NO_COMMON_RUN,
             )
         warnings = [*warnings, *consistency_warnings(chosen, "Choose another backup")]
-    proposal = _rollback_to([plans[0].noting(warnings), *plans[1:]], state)
+    proposal = _build_proposal([plans[0].noting(warnings), *plans[1:]], state)
     return _plan_set(cluster, state.history, digest(sorted(specs), backup_id), proposal)
 
 
-def plan_swap(cluster: Cluster, request: SwapRequest, propose: Proposer) -> RestorePlan:
+def plan_replacement(cluster: Cluster, request: InPlaceRequest, propose: Proposer) -> RestorePlan:
     """Find the rollback or undo that the same request has begun, or plan a new one with `propose`."""
-    request_id = digest(sorted(set(request.claim)), {name: it for name in _OF_ORDER if (it := vars(request).get(name))})
+    request_id = digest(
+        sorted(set(request.claim)), {name: it for name in _IDENTITY_FIELDS if (it := vars(request).get(name))}
+    )
     state = _read_state(cluster)
     begun = state.history.unfinished(request_id)
     if begun and begun.is_at_work:
-        return _earlier(Earlier.RUNNING, begun.members)
+        return _plan_for_earlier(EarlierRollback.RUNNING, begun.members)
     if not begun and (done := state.history.unreported(request_id, state.volumes, datetime.now(UTC))):
-        return _earlier(Earlier.COMPLETED, done.members)
+        return _plan_for_earlier(EarlierRollback.COMPLETED, done.members)
     if begun is None or not begun.is_failing or request.dry_run:
         proposal = propose(replace(state, taken=begun.claims if begun else ()))
         if isinstance(proposal, RestorePlan):
             return proposal
         if begun is None or request.dry_run or begun.agrees_with(proposal.specs):
             return _plan_set(cluster, state.history, request_id, proposal, begun, is_undo=request.undo)
-    return _earlier(Earlier.STUCK, begun.members)
+    return _plan_for_earlier(EarlierRollback.STUCK, begun.members)
 
 
 def require_still_free(cluster: Cluster, pvcs: Collection[str], member: Raw) -> None:
     """Raise InvalidSpec if a restore outside the set of `member` has taken one of the PVCs since the plan was made."""
-    history = History(cluster.all(VOLUME_RESTORE))
+    history = RestoreHistory(cluster.all(VOLUME_RESTORE))
     history.require_free(pvcs, history.swap_of(member["metadata"]["name"]))
 
 
-def _read_state(cluster: Cluster) -> Now:
-    return Now(History(cluster.all(VOLUME_RESTORE)), lookup.volumes_of_claims(cluster))
+def _read_state(cluster: Cluster) -> NamespaceState:
+    return NamespaceState(RestoreHistory(cluster.all(VOLUME_RESTORE)), lookup.volumes_of_pvcs(cluster))
 
 
-def _earlier(progress: Earlier, restores: Sequence[ClaimRestore]) -> RestorePlan:
+def _plan_for_earlier(progress: EarlierRollback, restores: Sequence[PvcRestore]) -> RestorePlan:
     return RestorePlan("", [], [], earlier=progress, existing={each.name: each.raw for each in restores})
 
 
 def _plan_set(
     cluster: Cluster,
-    history: History,
+    history: RestoreHistory,
     request_id: str,
-    proposal: Proposal,
-    begun: Swap | None = None,
+    proposal: RollbackProposal,
+    begun: RollbackRestores | None = None,
     *,
     is_undo: bool = False,
 ) -> RestorePlan:
     history.require_free(proposal.specs, begun)
-    objects = members(
+    objects = build_set_members(
         begun.name if begun else history.new_set_name(request_id, proposal.specs), request_id, proposal.specs
     )
-    pods, notes = lookup.users_of(cluster, objects) if objects else [], [*proposal.notes]
+    pods, notes = lookup.find_pods_using(cluster, objects) if objects else [], [*proposal.notes]
     if is_undo and (unmanaged := [each.name for each in pods if not each.returns]):  # other dry runs report this
         notes.append(f"no controller recreates these Pods after they are deleted: {', '.join(unmanaged)}")
     return replace(
@@ -158,20 +169,20 @@ def _plan_set(
     )
 
 
-def _propose_rollback(backend: ClusterBackend, request: RollbackRequest, state: Now) -> Proposal:
-    found = selected(backend.cluster, request, state.volumes)
-    sources = claims_named(request, backend.namespace) or {
+def _propose_rollback(backend: ClusterBackend, request: RollbackRequest, state: NamespaceState) -> RollbackProposal:
+    found = select_pvcs(backend.cluster, request, state.volumes)
+    sources = requested_pvcs(request, backend.namespace) or {
         name: (old_namespace(request, backend.namespace), name) for name in found.names
     }
     require_one_volume(sources, request)
     require_one_set(sources)
 
-    def planner(times: Mapping[str, datetime | None]) -> list[Planned]:
+    def planner(times: Mapping[str, datetime | None]) -> list[PlannedRestore]:
         specs = {}
         for pvc, until in times.items():
-            spec = claim_spec(request, backend.bank_name, backend.credentials, sources[pvc], until)
-            without_pvc = merged(spec, {"target": {"persistentVolumeClaim": None}})
-            specs[pvc] = without_pvc if pvc in state.taken else replacing(spec, pvc, state.volumes.get(pvc, ""))
+            spec = pvc_spec(request, backend.bank_name, backend.credentials, sources[pvc], until)
+            without_pvc = deep_merge(spec, {"target": {"persistentVolumeClaim": None}})
+            specs[pvc] = without_pvc if pvc in state.taken else with_replace_mode(spec, pvc, state.volumes.get(pvc, ""))
         return backend.plan(specs)
 
     newest = backend.with_lost(planner(dict.fromkeys(sources)))
@@ -181,21 +192,21 @@ def _propose_rollback(backend: ClusterBackend, request: RollbackRequest, state: 
     if not any(each.problem for each in plans):
         plans = _choose_run(backend, request, plans, [each for each in idle if not each.problem], planner)
     if not any(each.problem for each in plans):
-        require_room(found, {each.label: each.row["sizeBytes"] // GIB for each in plans})
+        require_template_size(found, {each.label: each.row["sizeBytes"] // GIB for each in plans})
         if skipped := [each.label for each in idle if each.label not in {it.label for it in plans}]:
             notes.append(
                 f"these PVCs of scaled-down replicas have no matching backup, and are not changed: {format_names(skipped)}"
             )
-    return _rollback_to(plans, state, notes)
+    return _build_proposal(plans, state, notes)
 
 
 def _choose_run(
     backend: ClusterBackend,
     request: RollbackRequest,
-    plans: Sequence[Planned],
-    idle: Sequence[Planned],
-    planner: Callable[[Mapping[str, datetime | None]], list[Planned]],
-) -> list[Planned]:
+    plans: Sequence[PlannedRestore],
+    idle: Sequence[PlannedRestore],
+    planner: Callable[[Mapping[str, datetime | None]], list[PlannedRestore]],
+) -> list[PlannedRestore]:
     """Return the plans for one run, and for those `idle` PVCs that it includes. Raises InvalidSpec (NoCommonRun)."""
     histories, labels = histories_of([*plans, *idle]), [each.label for each in plans]
     failures: dict[str, str] = {}
@@ -210,7 +221,7 @@ def _choose_run(
                 failures[each.label] = f". The search for older backups of {each.label} failed: {each.problem.message}"
         return any(each.history for each in older)
 
-    mode = Mode.MIXED if request.mixed_runs else Mode.ONE_RUN
+    mode = RunChoiceMode.MIXED if request.mixed_runs else RunChoiceMode.ONE_RUN
     for searches in count():
         if (choice := choose_backups({name: histories[name] for name in labels}, mode)).backups:
             break
@@ -230,25 +241,33 @@ def _choose_run(
     return apply_choice(backend, replace(request, same_run=True), chosen, choice)
 
 
-def _rollback_to(plans: Sequence[Planned], state: Now, notes: Sequence[str] = ()) -> Proposal:
+def _build_proposal(
+    plans: Sequence[PlannedRestore], state: NamespaceState, notes: Sequence[str] = ()
+) -> RollbackProposal:
     specs = {}
     if not any(each.problem for each in plans):
-        specs = {it.label: replacing(it.body["spec"], it.label, state.volumes.get(it.label, "")) for it in plans}
+        specs = {
+            it.label: with_replace_mode(it.body["spec"], it.label, state.volumes.get(it.label, "")) for it in plans
+        }
     rows = [
         each.row | {"claim": each.label, "oldVolume": state.volumes.get(each.label) or "(none)"}
         for each in plans
         if not each.problem
     ]
-    return Proposal(specs, COLUMNS, rows, plans, notes)
+    return RollbackProposal(specs, COLUMNS, rows, plans, notes)
 
 
-def _propose_undo(backend: ClusterBackend, request: UndoRequest, state: Now) -> Proposal | RestorePlan:
+def _propose_undo(
+    backend: ClusterBackend, request: UndoRequest, state: NamespaceState
+) -> RollbackProposal | RestorePlan:
     if request.volumes:
-        found = undoing.of_restore(state.history, kind_and_name(request.volumes[0])[1], state.volumes)
+        found = undoing.select_for_restore(state.history, split_kind_name(request.volumes[0])[1], state.volumes)
     else:
-        found = undoing.of_claims(state.history, selected(backend.cluster, request, state.volumes).names, state.volumes)
+        found = undoing.select_for_pvcs(
+            state.history, select_pvcs(backend.cluster, request, state.volumes).names, state.volumes
+        )
     if not found.restores:
-        return _earlier(Earlier.UNDONE, found.already)
+        return _plan_for_earlier(EarlierRollback.UNDONE, found.already)
     specs = {each.claim: _undo_spec(request, each, state.volumes.get(each.claim, "")) for each in found.restores}
     require_one_set(specs)
     plans = backend.plan({pvc: spec for pvc, spec in specs.items() if pvc not in state.taken})
@@ -263,26 +282,28 @@ def _propose_undo(backend: ClusterBackend, request: UndoRequest, state: Now) -> 
         for each in found.restores
     ]
     is_possible = not any(each.problem for each in plans)
-    return Proposal(specs if is_possible else {}, "claim oldVolume newVolume keptAt undoes", rows, plans, found.notes)
+    return RollbackProposal(
+        specs if is_possible else {}, "claim oldVolume newVolume keptAt undoes", rows, plans, found.notes
+    )
 
 
-def _undo_spec(request: UndoRequest, undone: ClaimRestore, volume: str) -> Raw:
-    credentials = request.credentials or stored(undone.view.spec.cloud_credentials_ref)
+def _undo_spec(request: UndoRequest, undone: PvcRestore, volume: str) -> Raw:
+    credentials = request.credentials or raw_json(undone.view.spec.cloud_credentials_ref)
     spec = {"source": {"undoRef": {"name": undone.name}}, "cloudCredentialsRef": dict(credentials)}
-    return replacing(with_fields(VOLUME_RESTORE, spec, request.set), undone.claim, volume)
+    return with_replace_mode(with_fields(VOLUME_RESTORE, spec, request.set), undone.claim, volume)
 
 
-def selected(cluster: Cluster, arguments: SwapRequest, existing: Collection[str]) -> Selected:
+def select_pvcs(cluster: Cluster, arguments: InPlaceRequest, existing: Collection[str]) -> SelectedPvcs:
     """Return the PVCs of --statefulset or --selector, or else those named with --pvc."""
     if arguments.statefulset:
-        return lookup.by_stateful_set(cluster, arguments.statefulset, existing)
+        return lookup.select_by_stateful_set(cluster, arguments.statefulset, existing)
     if arguments.selector:
-        return lookup.by_labels(cluster, arguments.selector)
-    return Selected(sorted({each.rpartition("/")[2] for each in arguments.claim}))
+        return lookup.select_by_labels(cluster, arguments.selector)
+    return SelectedPvcs(sorted({each.rpartition("/")[2] for each in arguments.claim}))
 
 
 def require_one_set(claims: Collection[str]) -> None:
-    if len(claims) > MOST_MEMBERS:
+    if len(claims) > MAX_SET_MEMBERS:
         raise InvalidSpec(
-            f"{len(claims)} PVCs are selected, but one rollback replaces at most {MOST_MEMBERS}; select fewer"
+            f"{len(claims)} PVCs are selected, but one rollback replaces at most {MAX_SET_MEMBERS}; select fewer"
         )

@@ -5,29 +5,29 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from cinderbank.client.pvc.swaps import ClaimRestore, History, Swap
+from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory, RollbackRestores
 from cinderbank.errors import InvalidSpec, SourceGone, format_names
 
 NOTHING_TO_UNDO = "NothingToUndo"
 
 
 @dataclass(slots=True)
-class Undo:
-    restores: list[ClaimRestore] = field(default_factory=list)
+class UndoSelection:
+    restores: list[PvcRestore] = field(default_factory=list)
     """The restores to undo. The PVC of each gets back the volume that the restore has retained."""
-    already: list[ClaimRestore] = field(default_factory=list)
+    already: list[PvcRestore] = field(default_factory=list)
     """The undos that gave PVCs their present volumes."""
     notes: list[str] = field(default_factory=list)
 
 
-def of_claims(history: History, claims: Sequence[str], volumes: Mapping[str, str]) -> Undo:
+def select_for_pvcs(history: RestoreHistory, claims: Sequence[str], volumes: Mapping[str, str]) -> UndoSelection:
     """Select for an undo the rollback that is in force for each PVC, but never an undo. Raises InvalidSpec."""
-    found, rollbacks, others = Undo(), dict[str, Swap](), list[str]()
+    found, rollbacks, others = UndoSelection(), dict[str, RollbackRestores](), list[str]()
     for pvc in claims:
         restore = history.giver(pvc, volumes.get(pvc, ""))
         if restore is None or (rollback := history.swap_of(restore.name)) is None:
             others.append(pvc)
-        elif _is_way_back(history, restore):
+        elif _is_net_undo(history, restore):
             found.already.append(restore)
         else:
             rollbacks[rollback.name] = rollback
@@ -38,45 +38,45 @@ def of_claims(history: History, claims: Sequence[str], volumes: Mapping[str, str
             reason=NOTHING_TO_UNDO,
         )
     for rollback in rollbacks.values():
-        members = _whole(rollback)
+        members = _completed_members(rollback)
         if omitted := [it.claim for it in members if it.claim not in claims or not _is_in_force(history, it, volumes)]:
             raise InvalidSpec(
                 f"{members[0].title} rolled back {format_names(rollback.claims)} together, but this would leave out"
                 f" {format_names(omitted)}. To undo the whole set, use `--undo {members[0].title}` alone",
                 reason="SetNotWhole",
             )
-        _add(found, members)
+        _add_restores(found, members)
     if unchanged := [*others, *(each.claim for each in found.already)]:
         found.notes.append(f"not changed, because they have no rollback to undo: {format_names(unchanged)}")
-    return _checked(found)
+    return _require_any(found)
 
 
-def of_restore(history: History, name: str, volumes: Mapping[str, str]) -> Undo:
+def select_for_restore(history: RestoreHistory, name: str, volumes: Mapping[str, str]) -> UndoSelection:
     """Select for an undo the set of this restore, which may itself be an undo. Raises SourceGone, InvalidSpec."""
     if (rollback := history.swap_of(name)) is None:
         raise SourceGone(
             f"there is no VolumeRestore {name!r} with the mode Replace; `cinderbank get restores` lists all"
         )
-    found, members = Undo(), _whole(rollback)
+    found, members = UndoSelection(), _completed_members(rollback)
     reverted = [each for each in members if each.swap.old_volume and volumes.get(each.claim) == each.swap.old_volume]
     found.already = [history.giver(each.claim, each.swap.old_volume) or each for each in reverted]
-    _add(found, [_keeper(history, each) for each in members if each not in reverted])
+    _add_restores(found, [_last_to_retain(history, each) for each in members if each not in reverted])
     if changed := [each.claim for each in found.restores if not _is_in_force(history, each, volumes)]:
         found.notes.append(f"these PVCs were bound to other volumes since restore/{name}: {format_names(changed)}")
-    return _checked(found)
+    return _require_any(found)
 
 
-def _keeper(history: History, restore: ClaimRestore) -> ClaimRestore:
+def _last_to_retain(history: RestoreHistory, restore: PvcRestore) -> PvcRestore:
     """Return the last restore that retained the same volume. If the PVC had it again, only that one can be undone."""
     same = (it for it in reversed(history.into(restore.claim)) if it.swap.old_volume == restore.swap.old_volume)
     return next(each for each in same if each.is_completed)
 
 
-def _is_in_force(history: History, restore: ClaimRestore, volumes: Mapping[str, str]) -> bool:
+def _is_in_force(history: RestoreHistory, restore: PvcRestore, volumes: Mapping[str, str]) -> bool:
     return volumes.get(restore.claim) == history.new_volume(restore)
 
 
-def _is_way_back(history: History, restore: ClaimRestore) -> bool:
+def _is_net_undo(history: RestoreHistory, restore: PvcRestore) -> bool:
     """Return True for an undo, but not for the undo of an undo. In doubt True, so that a command never toggles."""
     is_back, current = False, restore
     for _ in history.by_name:
@@ -88,7 +88,7 @@ def _is_way_back(history: History, restore: ClaimRestore) -> bool:
     return True
 
 
-def _whole(rollback: Swap) -> list[ClaimRestore]:
+def _completed_members(rollback: RollbackRestores) -> list[PvcRestore]:
     """Return the completed restores of a set. Raises InvalidSpec if it is running, has none, or has lost members."""
     first = rollback.members[0].title
     if not rollback.has_ended:
@@ -104,7 +104,7 @@ def _whole(rollback: Swap) -> list[ClaimRestore]:
     return completed
 
 
-def _add(found: Undo, members: Iterable[ClaimRestore]) -> None:
+def _add_restores(found: UndoSelection, members: Iterable[PvcRestore]) -> None:
     for each in members:
         if each.swap.old_volume:
             found.restores.append(each)
@@ -112,7 +112,7 @@ def _add(found: Undo, members: Iterable[ClaimRestore]) -> None:
             found.notes.append(f"{each.claim} is not changed: it had no volume before {each.title}")
 
 
-def _checked(found: Undo) -> Undo:
+def _require_any(found: UndoSelection) -> UndoSelection:
     if not found.restores and not found.already:
         raise InvalidSpec(f"no volume was retained: {'; '.join(found.notes)}", reason=NOTHING_TO_UNDO)
     return found

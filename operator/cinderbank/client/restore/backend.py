@@ -7,8 +7,8 @@ from typing import Protocol
 
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.restore.dry_run import Planned
-from cinderbank.facts import Warned
+from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import Raw
 
 
@@ -33,13 +33,13 @@ class PlanningBackend(Protocol):
     def history(self) -> list[Point]:
         """Return enough backups to determine which volumes have replaced which."""
 
-    def gaps(self) -> list[Warned]:
+    def gaps(self) -> list[RunWarning]:
         """Return warnings if the listings may lack backups."""
 
-    def plan(self, specs: Mapping[str, Raw]) -> list[Planned]:
+    def plan(self, specs: Mapping[str, Raw]) -> list[PlannedRestore]:
         """Return a plan for each label and spec of a VolumeRestore. Creates nothing in the cloud."""
 
-    def with_known_backups(self, plans: list[Planned]) -> list[Planned]:
+    def with_known_backups(self, plans: list[PlannedRestore]) -> list[PlannedRestore]:
         """Add the warnings that follow from what is known of backups outside of the bank."""
 
     def unfinished(self, spec: Raw) -> Raw | None:
@@ -54,7 +54,7 @@ class ClusterBackend(PlanningBackend, Protocol):
 
     cluster: Cluster
 
-    def with_lost(self, plans: list[Planned]) -> list[Planned]: ...
+    def with_lost(self, plans: list[PlannedRestore]) -> list[PlannedRestore]: ...
 
     def for_bank(self, namespace: str, bank: str | None) -> ClusterBackend:
         """Return the backend for another BackupBank of this cluster; without a name, for the default one."""

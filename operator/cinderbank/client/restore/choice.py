@@ -7,34 +7,34 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from cinderbank.bank.catalog.name_resolution import SAME_RUN
+from cinderbank.bank.catalog.name_resolution import SAME_RUN_WINDOW
 from cinderbank.bank.catalog.run_choice import (
     RUNS_DIFFER,
-    Mode,
     RunChoice,
+    RunChoiceMode,
     describe_mixed_runs,
     format_time,
     last_snapshot_at,
 )
-from cinderbank.bank.catalog.selector import PASSED_OVER, bounded
-from cinderbank.client.advice import Problem, explained
+from cinderbank.bank.catalog.selector import NEWER_SKIPPED, limit_warnings
+from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.restore.backend import PlanningBackend
-from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.dry_run import PlannedRestore
 from cinderbank.client.restore.requests import AllPvcsRequest, AllVolumesRequest
-from cinderbank.client.run_specs import RestoreRequest
+from cinderbank.client.run_specs import UserRestoreRequest
 from cinderbank.errors import format_names
-from cinderbank.facts import RunBackup, Warned
+from cinderbank.facts import RunBackup, RunWarning
 
 NO_COMMON_RUN = "NoCommonRun"
 
 
-def mode_of(request: RestoreRequest) -> Mode:
+def choice_mode_of(request: UserRestoreRequest) -> RunChoiceMode:
     if request.mixed_runs or (len(request.volumes) + len(request.claim) == 1 and not request.same_run):
-        return Mode.MIXED
-    return Mode.SAME_RUN if request.same_run else Mode.GROUPS
+        return RunChoiceMode.MIXED
+    return RunChoiceMode.SAME_RUN if request.same_run else RunChoiceMode.GROUPS
 
 
-def histories_of(plans: Iterable[Planned]) -> dict[str, list[RunBackup]]:
+def histories_of(plans: Iterable[PlannedRestore]) -> dict[str, list[RunBackup]]:
     return {each.label: history for each in plans if (history := each.history)}
 
 
@@ -44,8 +44,8 @@ def as_of_option(snapshot_at: datetime) -> str:
 
 
 def apply_choice(
-    backend: PlanningBackend, request: RestoreRequest, plans: Sequence[Planned], choice: RunChoice
-) -> list[Planned]:
+    backend: PlanningBackend, request: UserRestoreRequest, plans: Sequence[PlannedRestore], choice: RunChoice
+) -> list[PlannedRestore]:
     """Plan again where the choice is not the newest backup, and add the warnings."""
     specs = {
         each.label: each.spec_for(backup.site, backup.backup_id)
@@ -58,33 +58,35 @@ def apply_choice(
     return with_warnings(chosen, choice, request)
 
 
-def with_warnings(plans: Sequence[Planned], choice: RunChoice, request: RestoreRequest) -> list[Planned]:
+def with_warnings(
+    plans: Sequence[PlannedRestore], choice: RunChoice, request: UserRestoreRequest
+) -> list[PlannedRestore]:
     """Add the warnings about runs to the plans. They come first, because a plan keeps only the first few."""
-    warnings: dict[str, list[Warned]] = defaultdict(list)
-    for names, warning in _warnings(choice, request):
+    warnings: dict[str, list[RunWarning]] = defaultdict(list)
+    for names, warning in _run_warnings(choice, request):
         named = replace(warning, message=_with_volume_names(warning.message, plans))
         for name in names:
             warnings[name].append(named)
-    return [replace(each, noted=bounded((*warnings[each.label], *each.noted))) for each in plans]
+    return [replace(each, noted=limit_warnings((*warnings[each.label], *each.noted))) for each in plans]
 
 
 def with_refusals(
-    plans: Sequence[Planned], choice: RunChoice, command: Callable[[Sequence[str], str], str]
-) -> list[Planned]:
+    plans: Sequence[PlannedRestore], choice: RunChoice, command: Callable[[Sequence[str], str], str]
+) -> list[PlannedRestore]:
     """Refuse the plans of groups for which the user has to choose. `command(labels, option)` formats a suggestion."""
-    refusals: dict[str, Problem] = {}
+    refusals: dict[str, ObjectProblem] = {}
     for held in (each for each in choice.held_back if each.needs_consent):
         action = f"For the newest backups, which may not be consistent, run {command(held.names, '--mixed-runs')}."
         if run := [choice.backups[name] for name in held.names if name in choice.backups]:
             action = f"For the complete run, run {command(held.names, as_of_option(last_snapshot_at(run)))}. {action}"
         elif any(each.history[0].is_restored for each in plans if each.label in held.names):
             action = f"If the volumes were restored from another site, use --site with its name to get its last run. {action}"
-        problem = explained(NO_COMMON_RUN, _with_volume_names(held.message, plans))
+        problem = explain_reason(NO_COMMON_RUN, _with_volume_names(held.message, plans))
         refusals |= dict.fromkeys(held.names, replace(problem, action=action))
     return [replace(each, refusal=refusals.get(each.label)) for each in plans]
 
 
-def _with_volume_names(message: str, plans: Iterable[Planned]) -> str:
+def _with_volume_names(message: str, plans: Iterable[PlannedRestore]) -> str:
     """Add names to the volume IDs in a message, because the plan table shows names even for a selection by ID."""
     for each in plans:
         if each.label in message and (source := each.restore.status.source) and source.id == each.label and source.name:
@@ -92,10 +94,10 @@ def _with_volume_names(message: str, plans: Iterable[Planned]) -> str:
     return message
 
 
-def _warnings(choice: RunChoice, request: RestoreRequest) -> Iterator[tuple[Iterable[str], Warned]]:
+def _run_warnings(choice: RunChoice, request: UserRestoreRequest) -> Iterator[tuple[Iterable[str], RunWarning]]:
     refused = {name for held in choice.held_back if held.needs_consent for name in held.names}
     for held in (each for each in choice.held_back if not each.needs_consent):
-        yield held.names, Warned(PASSED_OVER, f"{held.message}. --mixed-runs selects the newest backup of each")
+        yield held.names, RunWarning(NEWER_SKIPPED, f"{held.message}. --mixed-runs selects the newest backup of each")
     other = "omit --mixed-runs, or " if request.mixed_runs else "" if request.same_run else "add --same-run, or "
     remedy = f"For one complete run, {other}give an earlier --as-of"
     if request.standby == "as-is":
@@ -110,15 +112,17 @@ def _warnings(choice: RunChoice, request: RestoreRequest) -> Iterator[tuple[Iter
             and all(it.reason != RUNS_DIFFER for it in found)
         ):
             message = f"the run of {format_names(backups)} lacks {missing}. Check that the plan has all your volumes"
-            found.append(Warned(RUNS_DIFFER, message))
+            found.append(RunWarning(RUNS_DIFFER, message))
         yield from ((backups, each) for each in found)
 
 
-def consistency_warnings(backups: Mapping[str, RunBackup], remedy: str) -> Iterator[Warned]:
+def consistency_warnings(backups: Mapping[str, RunBackup], remedy: str) -> Iterator[RunWarning]:
     times = [each.snapshot_at for each in backups.values()]
     if mixed := describe_mixed_runs(backups):
-        yield Warned(RUNS_DIFFER, f"{mixed}. {remedy}")
+        yield RunWarning(RUNS_DIFFER, f"{mixed}. {remedy}")
     elif missing := next((each.missing for each in backups.values() if each.group and each.missing), ""):
-        yield Warned(RUNS_DIFFER, f"this run has no usable backup of {missing} of the same consistency group. {remedy}")
-    elif times and (spread := max(times) - min(times)) > SAME_RUN:
-        yield Warned("SnapshotsApart", f"the snapshots of this run are {spread.total_seconds():.0f} seconds apart")
+        yield RunWarning(
+            RUNS_DIFFER, f"this run has no usable backup of {missing} of the same consistency group. {remedy}"
+        )
+    elif times and (spread := max(times) - min(times)) > SAME_RUN_WINDOW:
+        yield RunWarning("SnapshotsApart", f"the snapshots of this run are {spread.total_seconds():.0f} seconds apart")

@@ -16,43 +16,50 @@ from typing import Any
 from cinderbank import lineage
 from cinderbank.api.bank_status import CatalogStatus
 from cinderbank.api.run_status import SourceVolume
-from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup, VolumeRestore, or_empty, stored
-from cinderbank.api.volume_restore import BankSource, Placement, Plan, Quota, Resolved, Selector
-from cinderbank.bank.catalog.selector import Point, bounded, by_volume, has_tags, is_in_time, passed_over
-from cinderbank.client.advice import Problem, explained, is_ready, problems
+from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup, VolumeRestore, or_empty, raw_json
+from cinderbank.api.volume_restore import (
+    BankSource,
+    PlacementStatus,
+    PlanStatus,
+    QuotaStatus,
+    ResolvedStatus,
+    RestoreSelector,
+)
+from cinderbank.bank.catalog.selector import Point, group_by_volume, has_tags, is_in_time, limit_warnings, skip_warnings
+from cinderbank.client.advice import ObjectProblem, explain_reason, find_problems, is_ready
 from cinderbank.client.catalog.from_cluster import lacks_volumes, point_of
-from cinderbank.client.cluster import Cluster, new, title
+from cinderbank.client.cluster import Cluster, new_object, title
 from cinderbank.errors import CinderbankError, InvalidSpec
-from cinderbank.facts import BackupSelector, RunBackup, Warned
+from cinderbank.facts import BackupSelector, RunBackup, RunWarning
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.restore.standby_state import StandbyMode
 
-PATIENCE_SECONDS = 150.0
+IDLE_TIMEOUT_SECONDS = 150.0
 """Dry runs are abandoned if none changes for this long. The search and the chunk check take up to a minute each."""
 
 
 @dataclass(frozen=True, slots=True)
-class Planned:
+class PlannedRestore:
     """One planned restore, as its finished dry run describes it."""
 
     label: str
     dry_run: Raw
-    noted: tuple[Warned, ...] = ()
+    noted: tuple[RunWarning, ...] = ()
     """The command's own warnings about the choice of the backup, which the dry run cannot know."""
-    refusal: Problem | None = None
+    refusal: ObjectProblem | None = None
     """Why the command does not start the restore, although the operator would."""
 
-    def noting(self, warnings: Iterable[Warned]) -> Planned:
-        return replace(self, noted=bounded((*self.noted, *warnings)))
+    def noting(self, warnings: Iterable[RunWarning]) -> PlannedRestore:
+        return replace(self, noted=limit_warnings((*self.noted, *warnings)))
 
     @property
     def restore(self) -> VolumeRestore:
         return VolumeRestore(self.dry_run)
 
     @property
-    def resolved(self) -> Resolved:
+    def resolved(self) -> ResolvedStatus:
         """The backup that was chosen. Its texts are empty if there is none."""
-        return or_empty(self.restore.status.resolved, Resolved)
+        return or_empty(self.restore.status.resolved, ResolvedStatus)
 
     @property
     def volume(self) -> tuple[str, str]:
@@ -66,20 +73,22 @@ class Planned:
         return status.cloud or status.project or f"{named.cloud_name} in Secret {named.secret_name}"
 
     @property
-    def problem(self) -> Problem | None:
+    def problem(self) -> ObjectProblem | None:
         """Why the restore is not possible now; None if it is."""
         if self.refusal or is_ready(self.dry_run):
             return self.refusal
-        return next(iter(problems(self.dry_run)), explained("NotSeen", "the operator has not finished the plan"))
+        return next(
+            iter(find_problems(self.dry_run)), explain_reason("NotSeen", "the operator has not finished the plan")
+        )
 
     @property
     def warnings(self) -> list[str]:
-        planned = or_empty(self.restore.status.plan, Plan).warnings
+        planned = or_empty(self.restore.status.plan, PlanStatus).warnings
         return [*(each.message for each in self.noted), *(each.message for each in planned)]
 
     @property
-    def choice_warnings(self) -> tuple[Warned, ...]:
-        return *self.noted, *(Warned(each.reason, each.message) for each in self.resolved.warnings)
+    def choice_warnings(self) -> tuple[RunWarning, ...]:
+        return *self.noted, *(RunWarning(each.reason, each.message) for each in self.resolved.warnings)
 
     @property
     def history(self) -> list[RunBackup]:
@@ -87,7 +96,7 @@ class Planned:
         it = self.resolved
         if it.history or not it.backup_id:
             return self.restore.run_history()
-        run = or_empty(self.restore.status.plan, Plan).run or it.backup_id
+        run = or_empty(self.restore.status.plan, PlanStatus).run or it.backup_id
         name = run.rpartition("/")[0]
         policy = "" if name in ("set", "batch") else name
         return [RunBackup(it.site, it.backup_id, self.volume[1], it.snapshot_at, run, run, policy)]
@@ -103,8 +112,8 @@ class Planned:
     def row(self) -> dict[str, Any]:
         """The row of the plan table: what the restore would do. Valid only if `problem` is None."""
         status, target, resolved = self.restore.status, self.restore.spec.target, self.resolved
-        source, placement = or_empty(status.source, SourceVolume), or_empty(status.placement, Placement)
-        pvc, planned = target.persistent_volume_claim, or_empty(status.plan, Plan)
+        source, placement = or_empty(status.source, SourceVolume), or_empty(status.placement, PlacementStatus)
+        pvc, planned = target.persistent_volume_claim, or_empty(status.plan, PlanStatus)
         return {
             "volume": source.name or source.id,
             "site": resolved.site,
@@ -125,52 +134,52 @@ class Planned:
         """The VolumeRestore to create. It names the backup of the plan, even if a newer one exists by then, and
         keeps the warnings about that choice."""
         spec = self.spec_for(self.resolved.site, self.resolved.backup_id)
-        if warnings := bounded(self.choice_warnings):
+        if warnings := limit_warnings(self.choice_warnings):
             spec["source"]["bank"]["warnings"] = list(map(asdict, warnings))
-        return new(VOLUME_RESTORE, self.row["claim"] or self.row["target"] or "", spec)
+        return new_object(VOLUME_RESTORE, self.row["claim"] or self.row["target"] or "", spec)
 
 
-def plan(cluster: Cluster, specs: Mapping[str, Raw]) -> list[Planned]:
+def plan_restores(cluster: Cluster, specs: Mapping[str, Raw]) -> list[PlannedRestore]:
     """Return a plan for each label and spec of a VolumeRestore. Deletes its dry runs, also when it is interrupted."""
     runs: list[Raw] = []
     try:
         for label, spec in specs.items():
-            runs.append(cluster.create(new(VOLUME_RESTORE, f"plan-{label}", {**spec, "dryRun": True})))
+            runs.append(cluster.create(new_object(VOLUME_RESTORE, f"plan-{label}", {**spec, "dryRun": True})))
         changed_at = time.monotonic()
         for current in cluster.follow(runs):
             if current != runs:
                 runs, changed_at = current, time.monotonic()
-            if _are_answered(runs) or time.monotonic() - changed_at > PATIENCE_SECONDS:
+            if _are_settled(runs) or time.monotonic() - changed_at > IDLE_TIMEOUT_SECONDS:
                 break
-        return list(map(Planned, specs, runs))
+        return list(map(PlannedRestore, specs, runs))
     finally:
         for raw in runs:
             with suppress(CinderbankError):  # a dry run that stays holds nothing in the cloud
                 cluster.api.delete(cluster.path(raw), raw["metadata"]["uid"])
 
 
-def _are_answered(runs: Sequence[Raw]) -> bool:
+def _are_settled(runs: Sequence[Raw]) -> bool:
     observed = [bool(VolumeRestore(raw).status.observed_generation) for raw in runs]
     if any(observed) and not all(observed):  # the operator is running, but has a backlog
         return False
-    return all(is_ready(raw) or any(map(_is_answer, problems(raw))) for raw in runs)
+    return all(is_ready(raw) or any(map(_ends_wait, find_problems(raw))) for raw in runs)
 
 
-def _is_answer(problem: Problem) -> bool:
+def _ends_wait(problem: ObjectProblem) -> bool:
     return not problem.passes or problem.reason == "BackupNotCompleted"  # a backup may take hours
 
 
-def with_lost(planned: Planned, lost: Iterable[Point]) -> Planned:
+def with_lost_warnings(planned: PlannedRestore, lost: Iterable[Point]) -> PlannedRestore:
     """Add a warning for each `lost` backup that the selector would have preferred. Only VolumeBackups record them."""
     selector, resolved = (
         or_empty(planned.restore.spec.source.bank, BankSource).selector,
         planned.restore.status.resolved,
     )
-    if not stored(selector) or resolved is None:
+    if not raw_json(selector) or resolved is None:
         return planned
-    wanted, snapshot_at = Selector.read(stored(selector), "selector").to(BackupSelector), resolved.snapshot_at
+    wanted, snapshot_at = RestoreSelector.read(raw_json(selector), "selector").to(BackupSelector), resolved.snapshot_at
     return planned.noting(
-        passed_over(
+        skip_warnings(
             (each, each.fault)
             for each in lost
             if each.at > snapshot_at and is_in_time(each, wanted) and has_tags(each, wanted)
@@ -180,33 +189,37 @@ def with_lost(planned: Planned, lost: Iterable[Point]) -> Planned:
     )
 
 
-def with_excluded(plans: Iterable[Planned], catalog: Iterable[Point], wanted: BackupSelector) -> Iterator[Planned]:
+def with_excluded_warnings(
+    plans: Iterable[PlannedRestore], catalog: Iterable[Point], wanted: BackupSelector
+) -> Iterator[PlannedRestore]:
     """Warn of newer backups of the same data that a dry run cannot see, because of --site or --standby as-is."""
     lineages: dict[str, list[Point]] = defaultdict(list)
-    for own in by_volume(
+    for own in group_by_volume(
         it for it in catalog if not it.fault and is_in_time(it, wanted) and has_tags(it, wanted)
     ).values():
         lineages[own[0].origin].append(own[0])
     for each in plans:
         source, reasons = or_empty(each.restore.status.source, SourceVolume), []
-        for point in lineages.get(lineage.origin_of(source.id, source.metadata), ()):
+        for point in lineages.get(lineage.origin_volume_id(source.id, source.metadata), ()):
             if point.key.site != each.resolved.site and lineage.RESTORED_FROM in point.metadata:
                 reasons.append(
                     (point, f"the data has since been restored at another site; --site {point.key.site} selects it")
                 )
             elif point.key.site == each.resolved.site and each.restore.spec.standby is StandbyMode.AS_IS:
                 reasons.append((point, "the standby does not have it. If the bank can be read, omit --standby as-is"))
-        yield each.noting(passed_over(it for it in reasons if it[0].at > each.resolved.snapshot_at))
+        yield each.noting(skip_warnings(it for it in reasons if it[0].at > each.resolved.snapshot_at))
 
 
-def quota_warning(plans: Sequence[Planned]) -> str | None:
+def quota_warning(plans: Sequence[PlannedRestore]) -> str | None:
     """Return a warning if the restores together exceed the quota. Each dry run checks only its own volume."""
     found = [
-        or_empty(each.restore.status.plan, Plan) for each in plans if not (each.problem or each.restore.status.standby)
+        or_empty(each.restore.status.plan, PlanStatus)
+        for each in plans
+        if not (each.problem or each.restore.status.standby)
     ]
     if len(found) < 2:
         return None
-    quota = or_empty(found[0].quota_left, Quota)
+    quota = or_empty(found[0].quota_left, QuotaStatus)
     for free, needed, unit in (
         (quota.gib, sum(each.size_gib for each in found), "GiB"),
         (quota.volumes, len(found), "volumes"),
@@ -216,7 +229,7 @@ def quota_warning(plans: Sequence[Planned]) -> str | None:
     return None
 
 
-def volumes_in(cluster: Cluster, bank: Raw, site: str | None) -> list[tuple[str, str]]:
+def volumes_in_catalog(cluster: Cluster, bank: Raw, site: str | None) -> list[tuple[str, str]]:
     """Return the site and ID of each volume in the bank's catalog or with a completed VolumeBackup, which may be newer,
     or lost (the plan reports that). Raises InvalidSpec if the catalog is incomplete, as volumes would be missed."""
     name, catalog = bank["metadata"]["name"], or_empty(BackupBank(bank).status.catalog, CatalogStatus)

@@ -9,14 +9,14 @@ from enum import Enum, auto
 from typing import Any, Self
 
 from cinderbank.api.view import or_empty
-from cinderbank.api.volume_restore import Placement
+from cinderbank.api.volume_restore import PlacementStatus
 from cinderbank.bank.catalog.run_choice import RUNS_DIFFER
-from cinderbank.bank.catalog.selector import MOST_WARNINGS, PASSED_OVER
-from cinderbank.client.advice import Problem
+from cinderbank.bank.catalog.selector import MAX_WARNINGS, NEWER_SKIPPED
+from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.creation import create_once
-from cinderbank.client.restore.dry_run import Planned, quota_warning
-from cinderbank.facts import Warned
+from cinderbank.client.restore.dry_run import PlannedRestore, quota_warning
+from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import Raw
 from cinderbank.restore.standby.plan import NOT_USED
 
@@ -28,7 +28,7 @@ class PlanTable:
     columns: str
     rows: Sequence[Mapping[str, Any]]
     warnings: Sequence[str]
-    problems: Mapping[str, Problem] = field(default_factory=dict)
+    problems: Mapping[str, ObjectProblem] = field(default_factory=dict)
     clouds: Sequence[str] = ()
     """Cloud, project and region."""
     reminders: Sequence[str] = field(default=(), kw_only=True)
@@ -39,9 +39,9 @@ class PlanTable:
         cls,
         columns: str,
         rows: Sequence[Mapping[str, Any]],
-        plans: Sequence[Planned],
+        plans: Sequence[PlannedRestore],
         notes: Sequence[str] = (),
-        problems: Mapping[str, Problem] | None = None,
+        problems: Mapping[str, ObjectProblem] | None = None,
     ) -> Self:
         """Build the table with the warnings and problems of `plans`, plus the given `notes` and `problems`."""
         # What a planner has noted of a set or a catalog is the same for many volumes.
@@ -60,17 +60,20 @@ class PlanTable:
         )
 
 
-def reminders_of(plans: Sequence[Planned]) -> list[str]:
+def reminders_of(plans: Sequence[PlannedRestore]) -> list[str]:
     """Return the warnings to repeat at the end: mixed runs, skipped backups, and unused (maybe newer) standbys."""
-    placed = (it for each in plans for it in or_empty(each.restore.status.placement, Placement).warnings)
-    every = (*(it for each in plans for it in each.choice_warnings), *(Warned(it.reason, it.message) for it in placed))
-    found = Counter(each for each in every if each.reason in (RUNS_DIFFER, PASSED_OVER, NOT_USED))
+    placed = (it for each in plans for it in or_empty(each.restore.status.placement, PlacementStatus).warnings)
+    every = (
+        *(it for each in plans for it in each.choice_warnings),
+        *(RunWarning(it.reason, it.message) for it in placed),
+    )
+    found = Counter(each for each in every if each.reason in (RUNS_DIFFER, NEWER_SKIPPED, NOT_USED))
     texts = [each.message for each in sorted(found, key=lambda each: (each.reason != RUNS_DIFFER, -found[each]))]
-    more = [f"the plan has {len(texts) - MOST_WARNINGS} more warnings of this kind"] * (len(texts) > MOST_WARNINGS)
-    return [*texts[:MOST_WARNINGS], *more]
+    more = [f"the plan has {len(texts) - MAX_WARNINGS} more warnings of this kind"] * (len(texts) > MAX_WARNINGS)
+    return [*texts[:MAX_WARNINGS], *more]
 
 
-class Earlier(Enum):
+class EarlierRollback(Enum):
     """The state of an earlier rollback that takes the place of a new one."""
 
     RUNNING = auto()
@@ -86,14 +89,14 @@ class RestorePlan(PlanTable):
 
     objects: Mapping[str, Raw] = field(default_factory=dict)
     """The VolumeRestores to create, by label. Empty if the problems prevent the start."""
-    dry_runs: Sequence[Planned] = ()
+    dry_runs: Sequence[PlannedRestore] = ()
     keeps_new_volumes: bool = False
     """False for a drill or an undo."""
     pods: Sequence[str] | None = None
     """The Pods that a rollback restarts. None in other modes."""
     existing: Mapping[str, Raw] = field(default_factory=dict)
     """The VolumeRestores of an earlier command that this one continues, by label; in a rollback, by name."""
-    earlier: Earlier | None = None
+    earlier: EarlierRollback | None = None
     """The state of `existing` in a rollback."""
     completed: Sequence[Raw] = ()
     """Earlier restores that have created their PVCs."""

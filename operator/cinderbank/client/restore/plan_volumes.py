@@ -7,41 +7,41 @@ from dataclasses import replace
 
 from cinderbank.api.view import VolumeRestore
 from cinderbank.bank.catalog.run_choice import choose_backups
-from cinderbank.bank.catalog.selector import LOCKED, PASSED_OVER, Point, diverged, superseded
+from cinderbank.bank.catalog.selector import KEY_REASONS, NEWER_SKIPPED, Point, divergence_warnings, superseded_warnings
 from cinderbank.client.restore.backend import PlanningBackend
-from cinderbank.client.restore.choice import apply_choice, histories_of, mode_of, with_refusals
-from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.choice import apply_choice, choice_mode_of, histories_of, with_refusals
+from cinderbank.client.restore.dry_run import PlannedRestore
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.requests import AllVolumesRequest, ServerRequest, require_one_volume
-from cinderbank.client.restore.servers import Member, ServerSet, choose
-from cinderbank.client.run_specs import RestoreRequest, restore_spec, restore_specs, selected
+from cinderbank.client.restore.servers import ServerMember, ServerSet, choose_server_set
+from cinderbank.client.run_specs import UserRestoreRequest, restore_spec, restore_specs, selector_source
 from cinderbank.errors import InvalidSpec
-from cinderbank.facts import BackupSelector, Warned
+from cinderbank.facts import BackupSelector, RunWarning
 from cinderbank.kube.objects import Raw
 
 
-def plan_named(backend: PlanningBackend, request: RestoreRequest) -> RestorePlan:
+def plan_named(backend: PlanningBackend, request: UserRestoreRequest) -> RestorePlan:
     specs = restore_specs(request, backend.bank_name, backend.credentials, backend.namespace)
-    return _plan(backend, request, specs, backend.with_known_backups)
+    return _build_plan(backend, request, specs, backend.with_known_backups)
 
 
 def plan_all(
-    backend: PlanningBackend, request: AllVolumesRequest, warn: Callable[[Iterable[Warned]], None]
+    backend: PlanningBackend, request: AllVolumesRequest, warn: Callable[[Iterable[RunWarning]], None]
 ) -> RestorePlan:
     """Plan a restore of a whole site. If the user must choose the site, `warn` of divergence and raise InvalidSpec."""
     try:
         volumes = backend.volumes(request.site)
     except InvalidSpec:
         if not request.site:
-            warn(dict.fromkeys(diverged(_in_time(backend.history(), request)).values()))
+            warn(dict.fromkeys(divergence_warnings(_points_as_of(backend.history(), request)).values()))
         raise
 
-    def add_warnings(plans: list[Planned]) -> list[Planned]:
+    def add_warnings(plans: list[PlannedRestore]) -> list[PlannedRestore]:
         plans = with_superseded(backend.with_known_backups(plans), backend.history(), request)
         return [each.noting(backend.gaps()) for each in plans]
 
-    specs = {volume_id: _newest(backend, request, site, volume_id) for site, volume_id in volumes}
-    return _plan(backend, request, specs, add_warnings)
+    specs = {volume_id: _newest_spec(backend, request, site, volume_id) for site, volume_id in volumes}
+    return _build_plan(backend, request, specs, add_warnings)
 
 
 class ServerPlanner:
@@ -50,32 +50,36 @@ class ServerPlanner:
     def __init__(
         self,
         request: ServerRequest,
-        members: Sequence[Member],
+        members: Sequence[ServerMember],
         among: Sequence[Point],
         show: Callable[[ServerSet], None],
     ) -> None:
         """Choose the sets, and pass each to `show`. Raises SourceGone, InvalidSpec."""
         self._request = request
-        self._known = {each.key.backup_id for each in among if not each.unreadable}
+        self._readable_ids = {each.key.backup_id for each in among if not each.unreadable}
         wanted = BackupSelector(site=request.site, tags=dict(request.tag), as_of=request.as_of)
         self._sets: list[ServerSet] = []
         for name in request.server:
-            found, _ = choose(members, name, wanted, incomplete=request.allow_incomplete, among=among)
+            found, _ = choose_server_set(members, name, wanted, incomplete=request.allow_incomplete, among=among)
             if all((each.server, each.members) != (found.server, found.members) for each in self._sets):
                 self._sets.append(found)
                 show(found)
 
-    def plan(self, backend: PlanningBackend, gaps: Sequence[Warned], *, may_lag: bool) -> RestorePlan:
+    def plan(self, backend: PlanningBackend, gaps: Sequence[RunWarning], *, may_lag: bool) -> RestorePlan:
         """Plan the restores of the sets. `gaps` and `may_lag` describe the catalog from which they were chosen."""
 
-        def plan_newest(member: Member) -> Planned:
-            return backend.plan({member.volume_id: _newest(backend, self._request, member.site, member.volume_id)})[0]
+        def plan_newest(member: ServerMember) -> PlannedRestore:
+            return backend.plan(
+                {member.volume_id: _newest_spec(backend, self._request, member.site, member.volume_id)}
+            )[0]
 
         if may_lag:
             self.compare_with_bank(plan_newest)
         sources = self.sources(backend.bank_name)
         specs = {label: restore_spec(self._request, source, backend.credentials) for label, source in sources.items()}
-        return _plan(backend, self._request, specs, lambda plans: [self.noted(each.noting(gaps)) for each in plans])
+        return _build_plan(
+            backend, self._request, specs, lambda plans: [self.noted(each.noting(gaps)) for each in plans]
+        )
 
     def sources(self, bank: str) -> dict[str, Raw]:
         """Return the spec.source of each VolumeRestore."""
@@ -85,36 +89,39 @@ class ServerPlanner:
             for each in found.members
         }
 
-    def compare_with_bank(self, plan_newest: Callable[[Member], Planned]) -> None:
+    def compare_with_bank(self, plan_newest: Callable[[ServerMember], PlannedRestore]) -> None:
         """Add a warning to each set whose first volume has a newer backup in the bank than the catalog lists, as a
         catalog lags by minutes. Raises InvalidSpec if that backup needs an encryption key."""
         for number, found in enumerate(self._sets):
             newest = plan_newest(found.members[0])
-            if newest.problem and newest.problem.reason in LOCKED:
+            if newest.problem and newest.problem.reason in KEY_REASONS:
                 raise InvalidSpec(newest.problem.message, reason=newest.problem.reason)
             if (resolved := VolumeRestore(newest.dry_run).status.resolved) is None:
                 continue
-            snapshot_at, more = resolved.snapshot_at, [Warned(each.reason, each.message) for each in resolved.warnings]
-            if snapshot_at > found.snapshot_at and resolved.backup_id not in self._known:
+            snapshot_at, more = (
+                resolved.snapshot_at,
+                [RunWarning(each.reason, each.message) for each in resolved.warnings],
+            )
+            if snapshot_at > found.snapshot_at and resolved.backup_id not in self._readable_ids:
                 message = (
                     f"the newer backup {resolved.backup_id} of volume {found.members[0].volume_id}, of"
                     f" {snapshot_at.isoformat()}, is skipped: the catalog does not have it. Wait for its next sync, or use a"
                     " bank configuration file"
                 )
-                more.append(Warned(PASSED_OVER, message))
+                more.append(RunWarning(NEWER_SKIPPED, message))
             self._sets[number] = replace(found, of_choice=(*more, *found.of_choice))
 
-    def noted(self, planned: Planned) -> Planned:
+    def noted(self, planned: PlannedRestore) -> PlannedRestore:
         """Return the plan with the warnings about what was skipped when its set was chosen."""
         own = (found for found in self._sets if any(each.backup_id == planned.label for each in found.members))
         return planned.noting(each for found in own for each in found.of_choice)
 
 
-def _plan(
+def _build_plan(
     backend: PlanningBackend,
-    request: RestoreRequest,
+    request: UserRestoreRequest,
     specs: dict[str, Raw],
-    add_warnings: Callable[[list[Planned]], list[Planned]],
+    add_warnings: Callable[[list[PlannedRestore]], list[PlannedRestore]],
 ) -> RestorePlan:
     # A restore that has begun keeps its backup, even if the bank has a newer one by now.
     begun = {label: raw for label, spec in specs.items() if not request.dry_run and (raw := backend.unfinished(spec))}
@@ -127,14 +134,14 @@ def _plan(
         return backend.suggest("restore", *(pvcs.get(it, it) for it in labels), *request.options(option), "--wait")
 
     if not isinstance(request, ServerRequest):  # its sets are chosen before the dry runs
-        choice = choose_backups(histories_of(dry_runs), mode_of(request))
+        choice = choose_backups(histories_of(dry_runs), choice_mode_of(request))
         dry_runs = apply_choice(backend, request, with_refusals(dry_runs, choice, command), choice)
     # After the loss of a site, one volume without a good backup must not hold back the others.
-    plan = from_dry_runs(dry_runs, allow_partial=isinstance(request, AllVolumesRequest))
+    plan = plan_from_dry_runs(dry_runs, allow_partial=isinstance(request, AllVolumesRequest))
     return replace(plan, existing=begun, requested=specs)
 
 
-def from_dry_runs(dry_runs: Sequence[Planned], *, allow_partial: bool = False) -> RestorePlan:
+def plan_from_dry_runs(dry_runs: Sequence[PlannedRestore], *, allow_partial: bool = False) -> RestorePlan:
     """Build a plan. Without `allow_partial`, any problem but a refused consistency group prevents all restores."""
     possible = [each for each in dry_runs if each.problem is None]
     rows = [each.row for each in possible]
@@ -147,17 +154,19 @@ def from_dry_runs(dry_runs: Sequence[Planned], *, allow_partial: bool = False) -
     return replace(plan, objects=objects, dry_runs=dry_runs, keeps_new_volumes=is_kept)
 
 
-def _newest(backend: PlanningBackend, request: RestoreRequest, site: str, volume_id: str) -> Raw:
-    source = selected(request, backend.bank_name, {"site": site, "volumeID": volume_id})
+def _newest_spec(backend: PlanningBackend, request: UserRestoreRequest, site: str, volume_id: str) -> Raw:
+    source = selector_source(request, backend.bank_name, {"site": site, "volumeID": volume_id})
     return restore_spec(request, source, backend.credentials)
 
 
-def with_superseded(plans: Iterable[Planned], among: Iterable[Point], arguments: RestoreRequest) -> list[Planned]:
+def with_superseded(
+    plans: Iterable[PlannedRestore], among: Iterable[Point], arguments: UserRestoreRequest
+) -> list[PlannedRestore]:
     """Add a warning to the plan of each volume that a restored one had replaced by --as-of, or had diverged from."""
-    points = _in_time(among, arguments)
-    found = superseded(points) | diverged(points)
+    points = _points_as_of(among, arguments)
+    found = superseded_warnings(points) | divergence_warnings(points)
     return [each.noting([found[each.volume]]) if each.volume in found else each for each in plans]
 
 
-def _in_time(points: Iterable[Point], request: RestoreRequest) -> list[Point]:
+def _points_as_of(points: Iterable[Point], request: UserRestoreRequest) -> list[Point]:
     return [each for each in points if not request.as_of or each.at <= request.as_of]

@@ -1,20 +1,20 @@
-"""The typed request of each restore mode. A restore by name uses `RestoreRequest` itself."""
+"""The typed request of each restore mode. A restore by name uses `UserRestoreRequest` itself."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from cinderbank.client.run_specs import RestoreRequest, RunRequest
+from cinderbank.client.run_specs import RunRequest, UserRestoreRequest
 from cinderbank.errors import InvalidSpec
 
 
-class AllVolumesRequest(RestoreRequest):
+class AllVolumesRequest(UserRestoreRequest):
     """--all: restores every volume of one site."""
 
 
 @dataclass(kw_only=True)
-class ServerRequest(RestoreRequest):
+class ServerRequest(UserRestoreRequest):
     """--server: restores all volumes of these servers."""
 
     server: Sequence[str]
@@ -28,7 +28,7 @@ class ServerRequest(RestoreRequest):
 
 
 @dataclass(kw_only=True)
-class SwapRequest(RunRequest):
+class InPlaceRequest(RunRequest):
     """Selects the PVCs of a rollback or an undo."""
 
     statefulset: str | None = None
@@ -37,18 +37,18 @@ class SwapRequest(RunRequest):
 
 
 @dataclass(kw_only=True)
-class RollbackRequest(SwapRequest, RestoreRequest):
+class RollbackRequest(InPlaceRequest, UserRestoreRequest):
     """--replace: restores PVCs in place."""
 
 
 @dataclass(kw_only=True)
-class UndoRequest(SwapRequest):
+class UndoRequest(InPlaceRequest):
     """--undo: gives PVCs their retained volumes back. `volumes` may name the restore to undo."""
 
     undo: bool = True
 
 
-class ReserveRequest(RestoreRequest):
+class ReserveRequest(UserRestoreRequest):
     """--reserve: restores the volumes of the named PVCs, and reserves them."""
 
 
@@ -59,7 +59,7 @@ class AllPvcsRequest(ReserveRequest):
     all_namespaces: bool = False
 
 
-def require_one_volume(labels: Collection[str], arguments: RestoreRequest) -> None:
+def require_one_volume(labels: Collection[str], arguments: UserRestoreRequest) -> None:
     """Raise InvalidSpec if an option names the one new volume, and there are several."""
     if len(labels) > 1 and (arguments.name or arguments.to_claim):
         raise InvalidSpec(f"--name and --to-pvc are for one volume, but this command restores {len(labels)}")

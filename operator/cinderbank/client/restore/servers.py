@@ -7,30 +7,30 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
-from cinderbank.api.recovery_point import shown_text
-from cinderbank.backup.server_metadata import AttachedVolume, Server
+from cinderbank.api.recovery_point import sanitize_text
+from cinderbank.backup.server_metadata import AttachedVolume, ServerDescription
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.catalog import divergence, name_resolution, selector
-from cinderbank.bank.catalog.run_choice import Mode, choose_backups
+from cinderbank.bank.catalog.run_choice import RunChoiceMode, choose_backups
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.catalog import from_bank
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.facts import BackupSelector, RunBackup, Warned
+from cinderbank.facts import BackupSelector, RunBackup, RunWarning
 from cinderbank.lineage import (
     RESTORED_FROM,
     SERVER_BOOT_TAG,
     SERVER_DEVICE_TAG,
     SERVER_ID_TAG,
     SERVER_NAME_TAG,
-    origin_of,
-    owner_of,
+    origin_volume_id,
+    owner_tag,
 )
 
-MOST_MANIFESTS = 10_000
+MAX_SERVER_MANIFESTS = 10_000
 
 
 @dataclass(frozen=True, slots=True)
-class Member:
+class ServerMember:
     """The backup of one volume of a server. `metadata` is that of the volume."""
 
     site: str
@@ -38,7 +38,7 @@ class Member:
     volume_id: str
     snapshot_at: datetime
     tags: Mapping[str, str]
-    server: Server
+    server: ServerDescription
     damaged: bool = False
     metadata: Mapping[str, str] = field(default_factory=dict)
     bootable: bool = True
@@ -50,13 +50,13 @@ class ServerSet:
     """The backups of one server that were made together."""
 
     site: str
-    server: Server
+    server: ServerDescription
     snapshot_at: datetime
     """Time of the last snapshot."""
-    members: tuple[Member, ...]
+    members: tuple[ServerMember, ...]
     """In the order of the server's volumes, without damaged ones."""
     missing: tuple[AttachedVolume, ...]
-    of_choice: tuple[Warned, ...] = ()
+    of_choice: tuple[RunWarning, ...] = ()
     """The warnings about what was skipped when this set was chosen."""
     lineage: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """The metadata of each volume that has a backup in this set, even a damaged one."""
@@ -83,8 +83,8 @@ class ServerSet:
             yield "a hook failed, so the data may only be crash-consistent"
 
 
-def choose(
-    members: Iterable[Member],
+def choose_server_set(
+    members: Iterable[ServerMember],
     name: str,
     wanted: BackupSelector,
     *,
@@ -98,7 +98,7 @@ def choose(
     matching = (
         each for each in members if wanted.site in (None, each.site) and wanted.tags.items() <= each.tags.items()
     )
-    sets = [each for each in _sets(matching) if wanted.as_of is None or each.snapshot_at <= wanted.as_of]
+    sets = [each for each in _group_into_sets(matching) if wanted.as_of is None or each.snapshot_at <= wanted.as_of]
     servers = {
         (each.site, each.server.id) for each in sets if name == each.server.name or name.lower() == each.server.id
     }
@@ -109,14 +109,14 @@ def choose(
             )
         others = ", ".join(sorted({each.server.name for each in sets})[:20]) or "none"
         raise SourceGone(
-            _single_backups(name, among, wanted)
+            _describe_single_backups(name, among, wanted)
             or f"no backup of a server {name!r} matches; servers with a matching backup: {others}"
         )
     sets.sort(key=lambda each: each.snapshot_at, reverse=True)
     sets_of: dict[tuple[str, str], list[ServerSet]] = defaultdict(list)
     for each in sets:
         sets_of[each.site, each.server.id].append(each)
-    related = name_resolution.joined(_holder(sets_of[each]) for each in sorted(servers))
+    related = name_resolution.link_lineages(_to_namesake(sets_of[each]) for each in sorted(servers))
     # A server that was renamed leaves the name to a related one that has it now.
     bearers = [each for each in related if sets_of[each.site, each.id][0].server.name == name]
     related = [
@@ -124,16 +124,16 @@ def choose(
     ]
     servers = {(each.site, each.id) for each in related}
     remaining, tried = list(related), list[ServerSet]()
-    while namesake := name_resolution.current(remaining):
+    while namesake := name_resolution.current_namesake(remaining):
         own = sets_of[namesake.site, namesake.id]
-        if found := _choose_set(own, Mode.MIXED if incomplete else Mode.GROUPS):
+        if found := _choose_set(own, RunChoiceMode.MIXED if incomplete else RunChoiceMode.GROUPS):
             newer = [it for it in sets if (it.site, it.server.id) in servers and it.snapshot_at > found.snapshot_at]
-            warnings = selector.bounded(
+            warnings = selector.limit_warnings(
                 (
-                    *selector.followed(namesake, remaining, "server"),
-                    *_successors(namesake, [own for key, own in sets_of.items() if key not in servers]),
-                    *(_passed_set(each, found) for each in newer),
-                    *_passed_backups(found, newer, among, wanted),
+                    *selector.warn_if_followed(namesake, remaining, "server"),
+                    *_successor_warnings(namesake, [own for key, own in sets_of.items() if key not in servers]),
+                    *(_skipped_set_warning(each, found) for each in newer),
+                    *_skip_warnings(found, newer, among, wanted),
                 )
             )
             return replace(found, of_choice=warnings), [*(each.message for each in warnings), *found.warnings()]
@@ -142,18 +142,16 @@ def choose(
     if not tried:
         listed = ", ".join(f"{server_id} at {site}" for site, server_id in sorted(servers)[:20])
         message = f"several servers are called {name!r}; give its id or --site: {listed}"
-        rivals = name_resolution.not_replaced(related)
+        rivals = name_resolution.without_replaced(related)
         if rivals[1:] and all(name_resolution.are_related(rivals[0], each) for each in rivals[1:]):
-            message += (
-                f". {divergence.described(rivals, 'server')}. Choose with {divergence.options(rivals) or 'an id'}"
-            )
+            message += f". {divergence.describe_divergence(rivals, 'server')}. Choose with {divergence.format_choice_options(rivals) or 'an id'}"
         raise InvalidSpec(message)
     raise InvalidSpec(
         f"server {name!r} has no complete set: {tried[0].gap}; --allow-incomplete restores the other volumes"
     )
 
 
-def _choose_set(sets: Sequence[ServerSet], mode: Mode) -> ServerSet | None:
+def _choose_set(sets: Sequence[ServerSet], mode: RunChoiceMode) -> ServerSet | None:
     """Choose a set by treating the server as one volume whose backups are its sets. Any run may be chosen."""
     history = {}
     for each in (it for it in sets if it.members):
@@ -164,14 +162,14 @@ def _choose_set(sets: Sequence[ServerSet], mode: Mode) -> ServerSet | None:
     return history[chosen["server"]] if chosen else None
 
 
-def _single_backups(name: str, among: Iterable[Point], wanted: BackupSelector) -> str:
+def _describe_single_backups(name: str, among: Iterable[Point], wanted: BackupSelector) -> str:
     """Return a message with the newest good backup of each volume of a server that has no set, or "" if none."""
     ours = (each for each in among if name in (each.tags.get(SERVER_NAME_TAG), each.tags.get(SERVER_ID_TAG)))
-    volumes = selector.by_volume(each for each in ours if not each.problem and selector.has_tags(each, wanted))
+    volumes = selector.group_by_volume(each for each in ours if not each.problem and selector.has_tags(each, wanted))
     newest = [own[0] for own in volumes.values()][:20]
     shown = []
     for each in sorted(newest, key=lambda it: it.tags.get(SERVER_DEVICE_TAG, "")):
-        device = shown_text(each.tags.get(SERVER_DEVICE_TAG, "unknown device"), 45)
+        device = sanitize_text(each.tags.get(SERVER_DEVICE_TAG, "unknown device"), 45)
         shown.append(f"{each.key.backup_id} ({device}{', boot' * (each.tags.get(SERVER_BOOT_TAG) == 'true')})")
     if not shown:
         return ""
@@ -181,47 +179,52 @@ def _single_backups(name: str, among: Iterable[Point], wanted: BackupSelector) -
     )
 
 
-def _holder(own: Sequence[ServerSet]) -> name_resolution.Holder:
+def _to_namesake(own: Sequence[ServerSet]) -> name_resolution.Namesake:
     """Describe a server for name resolution from its sets, newest first. The oldest shows what it was created from."""
     first = own[-1]
-    found = name_resolution.holder_of(first.site, first.server.id, [each.snapshot_at for each in own], first.lineage)
-    origins = {origin_of(*volume) for each in own for volume in each.lineage.items()}
+    found = name_resolution.build_namesake(
+        first.site, first.server.id, [each.snapshot_at for each in own], first.lineage
+    )
+    origins = {origin_volume_id(*volume) for each in own for volume in each.lineage.items()}
     origins |= {volume.volume_id for each in own for volume in each.missing}
-    owners = dict.fromkeys(filter(None, (owner_of(it.tags) for each in own for it in each.members)))
+    owners = dict.fromkeys(filter(None, (owner_tag(it.tags) for each in own for it in each.members)))
     states = (
-        name_resolution.State(
-            it.snapshot_at, "" if it.missing else name_resolution.combined(m.fingerprint for m in it.members)
+        name_resolution.DataState(
+            it.snapshot_at,
+            "" if it.missing else name_resolution.combine_fingerprints(m.fingerprint for m in it.members),
         )
         for it in own
     )
     return replace(found, origins=frozenset(origins), owners=tuple(owners), states=tuple(states))
 
 
-def _successors(namesake: name_resolution.Holder, others: Iterable[Sequence[ServerSet]]) -> Iterator[Warned]:
+def _successor_warnings(
+    namesake: name_resolution.Namesake, others: Iterable[Sequence[ServerSet]]
+) -> Iterator[RunWarning]:
     for own in others:
-        other = _holder(own)
+        other = _to_namesake(own)
         if name_resolution.have_diverged(other, namesake):
-            text = divergence.described(name_resolution.joined((namesake, other)), "server")
-            yield Warned(selector.DIVERGED, f"server {own[0].server.name!r} descends from the same data. {text}")
-        elif name_resolution.succeeds(other, namesake):
-            yield Warned(
+            text = divergence.describe_divergence(name_resolution.link_lineages((namesake, other)), "server")
+            yield RunWarning(selector.DIVERGED, f"server {own[0].server.name!r} descends from the same data. {text}")
+        elif name_resolution.is_successor(other, namesake):
+            yield RunWarning(
                 selector.VOLUME_SUPERSEDED,
                 f"server {own[0].server.name!r} ({own[0].server.id} at {own[0].site}) has volumes that were restored"
                 f" from this one, and a set of {own[0].snapshot_at:%Y-%m-%d %H:%M:%S}Z",
             )
 
 
-def _passed_set(newer: ServerSet, found: ServerSet) -> Warned:
+def _skipped_set_warning(newer: ServerSet, found: ServerSet) -> RunWarning:
     replaced = (
         f"server {found.server.id} has replaced {newer.server.id}, with a set of {newer.snapshot_at:%Y-%m-%d %H:%M:%S}Z"
     )
     reason = f"{newer.gap}; --allow-incomplete selects it" if newer.missing else replaced
-    return Warned(selector.PASSED_OVER, f"this is not its newest set: {reason}")
+    return RunWarning(selector.NEWER_SKIPPED, f"this is not its newest set: {reason}")
 
 
-def _passed_backups(
+def _skip_warnings(
     found: ServerSet, newer: Sequence[ServerSet], among: Sequence[Point], wanted: BackupSelector
-) -> list[Warned]:
+) -> list[RunWarning]:
     """Warn of newer backups that are in none of these sets: those of the server's volumes, and unreadable ones of
     unknown volumes. Raises InvalidSpec if a key would open one."""
     sets = (found, *newer)
@@ -235,7 +238,7 @@ def _passed_backups(
         if (each.key.site, each.metadata.get(RESTORED_FROM)) in ours
         and each.tags.get(SERVER_NAME_TAG) == found.server.name
     }
-    in_sets, readable = {it.backup_id for each in sets for it in each.members}, selector.by_volume(among)
+    in_sets, readable = {it.backup_id for each in sets for it in each.members}, selector.group_by_volume(among)
     skipped = [
         each
         for each in among
@@ -243,13 +246,13 @@ def _passed_backups(
         if (each.volume in ours or each.volume not in readable) and (each.unreadable or selector.has_tags(each, wanted))
     ]
     if locked := max((each for each in skipped if each.is_locked), key=lambda each: each.rank, default=None):
-        raise selector.needs_key(locked, f"give --as-of {found.snapshot_at.isoformat()}")
-    return selector.passed_over((each, each.problem or "it is not part of a set of this server") for each in skipped)
+        raise selector.key_needed_error(locked, f"give --as-of {found.snapshot_at.isoformat()}")
+    return selector.skip_warnings((each, each.problem or "it is not part of a set of this server") for each in skipped)
 
 
-def _sets(members: Iterable[Member]) -> Iterator[ServerSet]:
+def _group_into_sets(members: Iterable[ServerMember]) -> Iterator[ServerSet]:
     # Not grouped by server: a multi-attach volume has one backup in a run, which describes only one of its servers.
-    runs: dict[tuple[str, str], list[Member]] = defaultdict(list)
+    runs: dict[tuple[str, str], list[ServerMember]] = defaultdict(list)
     for member in members:
         runs[member.site, member.server.set_id].append(member)
     for (site, _), run in runs.items():
@@ -267,9 +270,11 @@ def _sets(members: Iterable[Member]) -> Iterator[ServerSet]:
                 yield ServerSet(site, server, taken_at, tuple(good.values()), missing, lineage=lineage)
 
 
-def members_of(listed: Iterable[from_bank.BackupRow]) -> list[Member]:
+def members_of(listed: Iterable[from_bank.BackupRow]) -> list[ServerMember]:
     return [
-        Member(*point.key, point.at, point.tags, server, bool(point.fault), point.metadata, bootable, point.fingerprint)
+        ServerMember(
+            *point.key, point.at, point.tags, server, bool(point.fault), point.metadata, bootable, point.fingerprint
+        )
         for point, server, bootable in listed
         if server and not point.unreadable
     ]

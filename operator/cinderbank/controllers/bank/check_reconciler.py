@@ -14,23 +14,23 @@ from cinderbank import facts
 from cinderbank.api.bank_check import (
     BankCheckSpec,
     BankCheckStatus,
-    damaged_of,
-    ended_conditions,
-    error_of,
-    progress_of,
+    check_progress_status,
+    completed_check_conditions,
+    damaged_backup_statuses,
+    last_error_from_job,
 )
-from cinderbank.controllers.bank.reconciler import NOT_STARTED, POLL_SECONDS, not_started
-from cinderbank.controllers.context.clients import Context, merged
+from cinderbank.controllers.bank.reconciler import NOT_STARTED, POLL_SECONDS, format_start_obstacle
+from cinderbank.controllers.context.clients import Context, status_conditions
 from cinderbank.errors import CinderbankError, Retryable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning
 from cinderbank.kube.objects import Key, Raw
-from cinderbank.model import seconds_left
+from cinderbank.model import seconds_until
 from cinderbank.ports.jobs import CheckEnded, CheckProgress, Checks
-from cinderbank.runs.conditions import blocked, reconciling, stalled
+from cinderbank.runs.conditions import error_conditions, reconciling_conditions, stalled_conditions
 
-WORKING = reconciling("Checking", "The check is running")
+CHECKING_CONDITIONS = reconciling_conditions("Checking", "The check is running")
 FIRST_RETRY_SECONDS = 15.0
-LONGEST_RETRY = timedelta(minutes=15)
+MAX_RETRY_DELAY = timedelta(minutes=15)
 
 
 class CheckReconciler:
@@ -48,7 +48,7 @@ class CheckReconciler:
             bank = self._context.open_bank(key.namespace, spec.bank_ref.name)
             checks: Checks = self._context.checks.of(key, self._context.job_access(bank))
         except CinderbankError as error:
-            return self._blocked(raw, before, error)
+            return self._report_blocked(raw, before, error)
         match checks.observe():
             case JobAbsent():
                 return self._start(raw, before, spec, checks)
@@ -57,68 +57,72 @@ class CheckReconciler:
                     raw,
                     before,
                     "Running",
-                    _working(before, bool(running.waiting), not_started(running)),
+                    _running_conditions(before, bool(running.waiting), format_start_obstacle(running)),
                     running.progress,
                 )
                 return POLL_SECONDS
             case CheckEnded() as ended:
-                self._ended(raw, before, ended)
+                self._complete(raw, before, ended)
                 checks.forget()
                 return None
             case JobFailed() as failed:
-                return self._failed(raw, before, spec, checks, failed)
+                return self._fail_or_retry(raw, before, spec, checks, failed)
 
     def _start(self, raw: Raw, before: BankCheckStatus, spec: BankCheckSpec, checks: Checks) -> float:
         now = self._now()
-        if before.next_try_time and (seconds := seconds_left(before.next_try_time, now, LONGEST_RETRY)):
+        if before.next_try_time and (seconds := seconds_until(before.next_try_time, now, MAX_RETRY_DELAY)):
             return seconds
-        seeds = (before.seed, spec.seed, seed_of(raw["metadata"]["uid"]))
+        seeds = (before.seed, spec.seed, seed_from_uid(raw["metadata"]["uid"]))
         seed = next(each for each in seeds if each is not None)
         try:
             checks.start(spec.to_request(seed))
         except CinderbankError as error:
-            self._write(raw, before, "Pending", blocked(error))
+            self._write(raw, before, "Pending", error_conditions(error))
             return self._context.retry_seconds
         self._write(
-            raw, before, "Running", _working(before, is_waiting=True),
+            raw, before, "Running", _running_conditions(before, is_waiting=True),
             seed=seed, attempts=(before.attempts or 0) + 1, started_time=before.started_time or now, next_try_time=None,
         )  # fmt: skip
         return POLL_SECONDS
 
-    def _ended(self, raw: Raw, before: BankCheckStatus, ended: CheckEnded) -> None:
-        conditions = ended_conditions(ended)
+    def _complete(self, raw: Raw, before: BankCheckStatus, ended: CheckEnded) -> None:
+        conditions = completed_check_conditions(ended)
         self._write(raw, before, "Completed", conditions, ended.progress, completed_time=self._now())
         intact = conditions[1]
         self._context.events.say(raw, intact.reason, intact.message, warning=intact.status != "True")
 
-    def _failed(
+    def _fail_or_retry(
         self, raw: Raw, before: BankCheckStatus, spec: BankCheckSpec, checks: Checks, failed: JobFailed
     ) -> float | None:
         now = self._now()
         self._context.metrics.error(failed.reason)
         if not failed.retryable:
-            conditions = stalled(failed.reason, failed.message)
-            self._write(raw, before, "Failed", conditions, completed_time=now, last_error=error_of(failed, now))
+            conditions = stalled_conditions(failed.reason, failed.message)
+            self._write(
+                raw, before, "Failed", conditions, completed_time=now, last_error=last_error_from_job(failed, now)
+            )
             checks.forget()
             self._context.events.say(raw, failed.reason, failed.message, warning=True)
             return None
         retry_at = before.next_try_time
-        if retry_at is not None and not seconds_left(retry_at, now, LONGEST_RETRY):
+        if retry_at is not None and not seconds_until(retry_at, now, MAX_RETRY_DELAY):
             return self._start(raw, before, spec, checks)
         if retry_at is None:
             pause = timedelta(seconds=FIRST_RETRY_SECONDS * 2 ** min(before.attempts or 1, 8))
-            retry_at = now + min(LONGEST_RETRY, pause)
-        conditions = blocked(Retryable(failed.message, reason=failed.reason))
+            retry_at = now + min(MAX_RETRY_DELAY, pause)
+        conditions = error_conditions(Retryable(failed.message, reason=failed.reason))
         if failed.reason == NOT_STARTED:
-            conditions = stalled(failed.reason, failed.message)
-        self._write(raw, before, "Pending", conditions, next_try_time=retry_at, last_error=error_of(failed, now))
+            conditions = stalled_conditions(failed.reason, failed.message)
+        self._write(
+            raw, before, "Pending", conditions, next_try_time=retry_at, last_error=last_error_from_job(failed, now)
+        )
         return (retry_at - now).total_seconds()
 
-    def _blocked(self, raw: Raw, before: BankCheckStatus, error: CinderbankError) -> float:
+    def _report_blocked(self, raw: Raw, before: BankCheckStatus, error: CinderbankError) -> float:
         """Report that the bank cannot be opened, and return the retry delay: its Secret or spec may yet be fixed."""
         self._context.metrics.error(error.reason)
         phase = "Running" if before.phase == "Running" else "Pending"
-        self._write(raw, before, phase, blocked(error))
+        self._write(raw, before, phase, error_conditions(error))
         return self._context.retry_seconds
 
     def _now(self) -> datetime:
@@ -137,21 +141,21 @@ class CheckReconciler:
         update = {
             "observed_generation": raw["metadata"].get("generation", 0),
             "phase": phase,
-            "conditions": merged(raw, conditions, self._context.clock.now()),
-            "progress": progress_of(progress) or before.progress,
-            "damaged": damaged_of(progress) or before.damaged,
+            "conditions": status_conditions(raw, conditions, self._context.clock.now()),
+            "progress": check_progress_status(progress) or before.progress,
+            "damaged": damaged_backup_statuses(progress) or before.damaged,
         }
         self._context.writer.write_if_worth_it(raw, before.model_copy(update={**update, **changes}).dump())
 
 
-def _working(before: BankCheckStatus, is_waiting: bool, obstacle: str = "") -> Sequence[facts.Condition]:
+def _running_conditions(before: BankCheckStatus, is_waiting: bool, obstacle: str = "") -> Sequence[facts.Condition]:
     """Return the conditions of a check that has a job. If a Pod did not start in time, it is Stalled until one does."""
     last_error = before.last_error
     if (is_waiting or obstacle) and last_error is not None and last_error.reason == NOT_STARTED:
-        return stalled(NOT_STARTED, obstacle or last_error.message)
-    return reconciling(NOT_STARTED, obstacle) if obstacle else WORKING
+        return stalled_conditions(NOT_STARTED, obstacle or last_error.message)
+    return reconciling_conditions(NOT_STARTED, obstacle) if obstacle else CHECKING_CONDITIONS
 
 
-def seed_of(uid: str) -> int:
+def seed_from_uid(uid: str) -> int:
     """Derive a seed that stays the same after a restart and differs between objects."""
     return int.from_bytes(blake2b(uid.encode(), digest_size=4).digest(), "little")

@@ -11,25 +11,31 @@ from typing import Any
 from cinderbank.api.backup_bank import BackupBankSpec, CopyTo, PlainCopy
 from cinderbank.api.bank_status import COPIED, BackupBankStatus, CopiesStatus
 from cinderbank.bank import layout
-from cinderbank.bank.bank import LOOK_SECONDS, StoredBank
-from cinderbank.bank.catalog.listing import Filter, begun_at, sealed_keys
-from cinderbank.bank.format.records import SEAL_OK, SEAL_VOID, Cause
-from cinderbank.bank.layout import SealKey
+from cinderbank.bank.bank import MAX_SCAN_SECONDS, StoredBank
+from cinderbank.bank.catalog.listing import BackupFilter, begun_at, list_backup_keys
+from cinderbank.bank.format.records import COMMIT_OK, COMMIT_VOID, TombstoneCause
+from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import damage_reports, state
-from cinderbank.bank.metadata.copy_ids import MOST_IDS, copy_ids
+from cinderbank.bank.metadata.copy_ids import MAX_COPY_IDS, copy_ids
 from cinderbank.bank.store.interface import ObjectStore, is_older
-from cinderbank.controllers.bank.reconciler import NEXT_SECONDS, NOT_STARTED, POLL_SECONDS, is_served, not_started
-from cinderbank.controllers.context.clients import Context, merged
+from cinderbank.controllers.bank.reconciler import (
+    NEXT_STEP_SECONDS,
+    NOT_STARTED,
+    POLL_SECONDS,
+    format_start_obstacle,
+    is_served,
+)
+from cinderbank.controllers.context.clients import Context, status_conditions
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Retryable, SourceGone
 from cinderbank.facts import BackupId, Condition, JobAbsent, JobFailed, JobRunning, TransferSucceeded
 from cinderbank.kube.client import find_object
 from cinderbank.kube.objects import BACKUP_BANK, Key, Raw
 from cinderbank.kube.paths import object_path
-from cinderbank.model import clipped, seconds_left
+from cinderbank.model import seconds_until, truncate_text
 from cinderbank.ports.jobs import CopyTransfer, Transfers
-from cinderbank.runs.retry import NO_TRANSFER_SLOT, BackoffCurve, jittered
-from cinderbank.runs.state import Timeouts
-from cinderbank.transfer.copy import refuse_wrong_pair
+from cinderbank.runs.retry import NO_TRANSFER_SLOT, BackoffCurve, with_jitter
+from cinderbank.runs.state import RunTimeouts
+from cinderbank.transfer.copy import require_copyable
 
 log = logging.getLogger(__name__)
 
@@ -49,16 +55,16 @@ KEPT_AFTER_DELETION = timedelta(days=7)
 
 
 @dataclass(frozen=True, slots=True)
-class Unwanted:
+class ExpiredCopy:
     """A copy whose backup was deleted in the source bank more than `KEPT_AFTER_DELETION` ago."""
 
     backup_id: BackupId
     copy_id: BackupId
 
 
-def compare(
+def compare_banks(
     source: StoredBank, target: StoredBank, encrypted: set[BackupId], *, allow_plain: bool
-) -> tuple[list[SealKey], list[Unwanted]]:
+) -> tuple[list[CommitKey], list[ExpiredCopy]]:
     """Return the backups of the source's site that lack an intact copy, newest first, and the expired copies.
 
     In an encrypted target, an unencrypted backup counts as a copy only if the bank accepts plain backups and
@@ -66,25 +72,25 @@ def compare(
     of encrypted copies, so that their commit records are read only once.
     """
     site = source.site
-    source_store, target_store = source.within(LOOK_SECONDS), target.within(LOOK_SECONDS)
+    source_store, target_store = source.within(MAX_SCAN_SECONDS), target.within(MAX_SCAN_SECONDS)
     keys = target.keys
     counts_plain = keys is None or (allow_plain and keys.accepts_plain)
     copies = {
         key.backup_id: key.volume_id
-        for key in _backups(target_store, site, (SEAL_OK,))
+        for key in _list_backups(target_store, site, (COMMIT_OK,))
         if counts_plain or _is_encrypted(target_store, key, encrypted)
     }
-    intact = copies.keys() - _damaged(target_store, site)
+    intact = copies.keys() - _damaged_backup_ids(target_store, site)
     missing = [
         key
-        for key in _backups(source_store, site, (SEAL_OK, state.SEAL_DAMAGED))
+        for key in _list_backups(source_store, site, (COMMIT_OK, state.COMMIT_DAMAGED))
         if not any(each in intact for each in copy_ids(key.backup_id))
     ]
     incomplete = {key.volume_id for key in missing}
     now = source.now()
     expired = [
-        Unwanted(backup_id, copy_id)
-        for backup_id, deleted_at in state.tombs(source_store, site)
+        ExpiredCopy(backup_id, copy_id)
+        for backup_id, deleted_at in state.list_tombstones(source_store, site)
         if is_older(deleted_at, KEPT_AFTER_DELETION, now)
         for copy_id in copy_ids(backup_id)
         if copy_id in copies and copies[copy_id] not in incomplete
@@ -92,26 +98,26 @@ def compare(
     return missing[::-1], expired
 
 
-def _damaged(store: ObjectStore, site: str) -> set[BackupId]:
+def _damaged_backup_ids(store: ObjectStore, site: str) -> set[BackupId]:
     """Return the backups of a site that are known to be damaged. A damaged copy is made again under its next id."""
     damage = damage_reports.known_damage(store, here=site, skips_unreadable=True)
     return {each.backup_id for each in damage.backups if each.site == site}
 
 
-def _backups(store: ObjectStore, site: str, states: Container[str]) -> Iterator[SealKey]:
+def _list_backups(store: ObjectStore, site: str, states: Container[str]) -> Iterator[CommitKey]:
     """Yield the backups whose commit record is in `states` or has a duplicate (VOID ones have none), oldest first."""
-    duplicates_folder = layout.second(layout.folder(site, "seals"))
-    duplicated = {layout.first(row.key) for row in store.list_keys(duplicates_folder)}
-    for key in sealed_keys(store, Filter(site)):
-        name = layout.seal(*key)
-        if name in duplicated or state.seal_state(store, key) in states:
+    duplicates_folder = layout.second_copy(layout.folder(site, "seals"))
+    duplicated = {layout.first_copy(row.key) for row in store.list_keys(duplicates_folder)}
+    for key in list_backup_keys(store, BackupFilter(site)):
+        name = layout.commit_record(*key)
+        if name in duplicated or state.commit_state(store, key) in states:
             yield key
 
 
-def _is_encrypted(store: ObjectStore, key: SealKey, encrypted_ids: set[BackupId]) -> bool:
+def _is_encrypted(store: ObjectStore, key: CommitKey, encrypted_ids: set[BackupId]) -> bool:
     if key.backup_id not in encrypted_ids:
         try:
-            commit = state.read_seal(store, *key)
+            commit = state.read_commit(store, *key)
         except DataCorrupt:
             return False
         if commit is None or not commit.seal.encrypted:
@@ -120,44 +126,52 @@ def _is_encrypted(store: ObjectStore, key: SealKey, encrypted_ids: set[BackupId]
     return True
 
 
-def transfer_of(source: StoredBank, target: StoredBank, key: SealKey, *, allow_plain: bool) -> CopyTransfer | None:
+def plan_copy(source: StoredBank, target: StoredBank, key: CommitKey, *, allow_plain: bool) -> CopyTransfer | None:
     """Return the transfer that copies a backup under its first usable id; None if the backup has been deleted."""
-    commit = state.committed(source.store, *key)
+    commit = state.read_live_commit(source.store, *key)
     if commit is None:
         return None
-    damaged = _damaged(target.within(LOOK_SECONDS), key.site)
+    damaged = _damaged_backup_ids(target.within(MAX_SCAN_SECONDS), key.site)
     for copy_id in copy_ids(key.backup_id):
-        commit_state = state.seal_state(target.store, SealKey(key.site, copy_id, key.volume_id))
-        if commit_state != SEAL_VOID and copy_id not in damaged and not state.has_tomb(target.store, key.site, copy_id):
+        commit_state = state.commit_state(target.store, CommitKey(key.site, copy_id, key.volume_id))
+        if (
+            commit_state != COMMIT_VOID
+            and copy_id not in damaged
+            and not state.has_tombstone(target.store, key.site, copy_id)
+        ):
             size_bytes = commit.seal.size_bytes
             return CopyTransfer(*key.session, copy_id, size_bytes, allow_plain)
     raise SourceGone(
-        f"the bank at {target.store.where()} has lost {MOST_IDS} copies of backup {key.backup_id}: find out what"
+        f"the bank at {target.store.where()} has lost {MAX_COPY_IDS} copies of backup {key.backup_id}: find out what"
         " deletes objects in that bucket, such as a lifecycle rule; `cinderbank bank copy --new-id` creates another copy",
         reason="SessionBroken",
     )
 
 
-def delete_copy(source: StoredBank, target: StoredBank, copy: Unwanted) -> bool:
+def delete_copy(source: StoredBank, target: StoredBank, copy: ExpiredCopy) -> bool:
     """Delete a copy if the tombstone shows that a user deleted its backup. Return False if another call is needed."""
     try:
-        tombstone = state.read_tomb(source.store, source.site, copy.backup_id)
-        if tombstone is None or tombstone.volume_id is None or tombstone.cause not in (Cause.DELETING, Cause.DELETED):
+        tombstone = state.read_tombstone(source.store, source.site, copy.backup_id)
+        if (
+            tombstone is None
+            or tombstone.volume_id is None
+            or tombstone.cause not in (TombstoneCause.DELETING, TombstoneCause.DELETED)
+        ):
             return True
         # Version 0.1.0 also wrote a tombstone for a lost commit record. Maintenance may have added a cause since.
-        if state.was_voided(source.store, SealKey(source.site, copy.backup_id, tombstone.volume_id)):
+        if state.was_voided(source.store, CommitKey(source.site, copy.backup_id, tombstone.volume_id)):
             return True
     except DataCorrupt:
         return True
     return target.delete(source.site, copy.copy_id)
 
 
-COMPARE_EVERY = timedelta(minutes=5)
-RETRIES = BackoffCurve(10, 600)
+COMPARISON_INTERVAL = timedelta(minutes=5)
+COPY_BACKOFF = BackoffCurve(10, 600)
 """Delay of all copies after a transient error, such as a bank that does not respond."""
-STALLS = BackoffCurve(300, 6 * 3600)
+STALL_BACKOFF = BackoffCurve(300, 6 * 3600)
 """Delay of a single copy after an error that a human must fix, such as a damaged backup. Other copies continue."""
-LONGEST_STALL = timedelta(hours=8)
+MAX_STALL_DELAY = timedelta(hours=8)
 """The longest delay of `STALL_BACKOFF`, with jitter. A later time was written while the clock was wrong."""
 
 OPENING, STARTING, COPYING = "opening", "starting", "copying"
@@ -165,14 +179,14 @@ OPENING, STARTING, COPYING = "opening", "starting", "copying"
 
 
 @dataclass(frozen=True, slots=True)
-class _Pair:
+class _BankPair:
     source: StoredBank
     target: StoredBank
     transfers: Transfers
 
 
 @dataclass(frozen=True, slots=True)
-class _Failure:
+class _CopyFailure:
     """The last of `tries` consecutive failures, and the time until which to wait."""
 
     tries: int
@@ -182,46 +196,52 @@ class _Failure:
 
 
 @dataclass(slots=True)
-class _Progress:
+class _CopyProgress:
     copy_to: CopyTo
     compared_at: datetime | None = None
-    missing: list[SealKey] = field(default_factory=list)
-    unwanted: list[Unwanted] = field(default_factory=list)
-    current: SealKey | None = None
+    missing: list[CommitKey] = field(default_factory=list)
+    expired: list[ExpiredCopy] = field(default_factory=list)
+    current: CommitKey | None = None
     copied_at: datetime | None = None
-    encrypted: set[BackupId] = field(default_factory=set)
-    failures: dict[str, _Failure] = field(default_factory=dict)
+    encrypted_ids: set[BackupId] = field(default_factory=set)
+    failures: dict[str, _CopyFailure] = field(default_factory=dict)
     """Failures by backup id, OPENING, STARTING or COPYING."""
 
     @property
     def allow_plain(self) -> bool:
         return self.copy_to.plain_copy is PlainCopy.ALLOWED
 
-    def compare(self, pair: _Pair, now: datetime) -> None:
+    def compare(self, pair: _BankPair, now: datetime) -> None:
         """Compare both banks, and drop obsolete failures."""
-        self.missing, self.unwanted = compare(pair.source, pair.target, self.encrypted, allow_plain=self.allow_plain)
+        self.missing, self.expired = compare_banks(
+            pair.source, pair.target, self.encrypted_ids, allow_plain=self.allow_plain
+        )
         self.compared_at = now
         still_open: set[str] = {key.backup_id for key in self.missing}
-        still_open |= {copy.backup_id for copy in self.unwanted}
+        still_open |= {copy.backup_id for copy in self.expired}
         if still_open:
             still_open.add(COPYING)
         self.failures = {key: each for key, each in self.failures.items() if key in still_open}
 
-    def fail(self, key: str, error: CinderbankError | JobFailed, now: datetime) -> float:
+    def record_failure(self, key: str, error: CinderbankError | JobFailed, now: datetime) -> float:
         """Record a failure, and return the seconds until the next try."""
         retryable = error.retryable if isinstance(error, JobFailed) else isinstance(error, Retryable)
         before = self.failures.pop(key, None)
         tries = 1 if before is None else before.tries + 1
-        seconds = jittered((RETRIES if retryable else STALLS).seconds(tries), f"{key}:{tries}")
-        self.failures[key] = _Failure(tries, now + timedelta(seconds=seconds), error.reason, error.message)
+        seconds = with_jitter((COPY_BACKOFF if retryable else STALL_BACKOFF).seconds(tries), f"{key}:{tries}")
+        self.failures[key] = _CopyFailure(tries, now + timedelta(seconds=seconds), error.reason, error.message)
         return seconds
 
     def seconds_to_comparison(self, now: datetime) -> float:
-        return 0.0 if self.compared_at is None else seconds_left(self.compared_at + COMPARE_EVERY, now, COMPARE_EVERY)
+        return (
+            0.0
+            if self.compared_at is None
+            else seconds_until(self.compared_at + COMPARISON_INTERVAL, now, COMPARISON_INTERVAL)
+        )
 
     def pause_seconds(self, key: str, now: datetime) -> float:
         failure = self.failures.get(key)
-        return 0.0 if failure is None else seconds_left(failure.until, now, LONGEST_STALL)
+        return 0.0 if failure is None else seconds_until(failure.until, now, MAX_STALL_DELAY)
 
 
 class CopyReconciler:
@@ -231,7 +251,7 @@ class CopyReconciler:
     def __init__(self, context: Context, reconcile_bank: Callable[[Key, Raw], float | None]) -> None:
         self._context = context
         self._reconcile_bank = reconcile_bank
-        self._progress: dict[str, _Progress] = {}
+        self._progress: dict[str, _CopyProgress] = {}
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
         """Reconcile once, and return the seconds until the next call. Raises what `reconcile_bank` raises."""
@@ -263,19 +283,19 @@ class CopyReconciler:
             return None
         if not is_served(status):
             return None  # the Ready condition of the bank reports why
-        progress = progress or self._progress.setdefault(key.uid, _Progress(copy_to))
+        progress = progress or self._progress.setdefault(key.uid, _CopyProgress(copy_to))
         try:
-            pair = self._open(key, copy_to.name)
+            pair = self._open_banks(key, copy_to.name)
         except CinderbankError as error:
-            progress.fail(OPENING, error, self._context.clock.now())
+            progress.record_failure(OPENING, error, self._context.clock.now())
             seconds = POLL_SECONDS
         else:
             progress.failures.pop(OPENING, None)
-            seconds = self._step(progress, pair)
+            seconds = self._advance(progress, pair)
         self._write_progress(raw, status, progress)
         return seconds
 
-    def _open(self, key: Key, target: str) -> _Pair:
+    def _open_banks(self, key: Key, target: str) -> _BankPair:
         """Open both banks. Raises CinderbankError if one is unusable, or if spec.copyTo forms a cycle: a deleted backup
         would then be created again from its copy."""
         name, visited = target, {key.name}
@@ -290,31 +310,31 @@ class CopyReconciler:
             )
         first, other = (self._context.open_bank(key.namespace, each) for each in (key.name, target))
         transfers = self._context.transfers.of(key, self._context.job_access(first, target=other))
-        return _Pair(first.bank, other.bank, transfers)
+        return _BankPair(first.bank, other.bank, transfers)
 
-    def _step(self, progress: _Progress, pair: _Pair) -> float:
+    def _advance(self, progress: _CopyProgress, pair: _BankPair) -> float:
         """Handle the end of a copy, start the next one, and return the seconds until the next call."""
         now = self._context.clock.now()
-        if self._is_running(progress, pair, now):
+        if self._poll_job(progress, pair, now):
             return POLL_SECONDS
         if pause := progress.pause_seconds(COPYING, now):
             return pause
         try:
             if not progress.seconds_to_comparison(now):
-                refuse_wrong_pair(pair.source.site, pair.source, pair.target)
+                require_copyable(pair.source.site, pair.source, pair.target)
                 progress.compare(pair, now)
-            return self._next(progress, pair, now)
+            return self._copy_or_delete_next(progress, pair, now)
         except CinderbankError as error:
-            return progress.fail(COPYING, error, now)
+            return progress.record_failure(COPYING, error, now)
 
-    def _is_running(self, progress: _Progress, pair: _Pair, now: datetime) -> bool:
+    def _poll_job(self, progress: _CopyProgress, pair: _BankPair, now: datetime) -> bool:
         """Return True while the copy job runs and progresses. Otherwise release the job and record its result."""
         job, current = pair.transfers.observe(), progress.current
         progress.failures.pop(STARTING, None)
         if isinstance(job, JobRunning):
-            if obstacle := not_started(job):
-                progress.failures[STARTING] = _Failure(1, now, NOT_STARTED, obstacle)
-            timeout = Timeouts().no_progress
+            if obstacle := format_start_obstacle(job):
+                progress.failures[STARTING] = _CopyFailure(1, now, NOT_STARTED, obstacle)
+            timeout = RunTimeouts().no_progress
             if job.moved_at is None or now - job.moved_at < timeout:
                 return True
             job = JobFailed("NoProgress", f"no data was transferred for {timeout}", retryable=True)
@@ -332,15 +352,15 @@ class CopyReconciler:
             progress.failures.pop(COPYING, None)
         else:
             log.warning("backup %s was not copied: %s", current.backup_id, job.message)
-            progress.fail(COPYING if job.retryable else current.backup_id, job, now)
+            progress.record_failure(COPYING if job.retryable else current.backup_id, job, now)
             progress.compared_at = None  # the backup may have been deleted in the meantime
         return False
 
-    def _next(self, progress: _Progress, pair: _Pair, now: datetime) -> float:
+    def _copy_or_delete_next(self, progress: _CopyProgress, pair: _BankPair, now: datetime) -> float:
         """Start the next copy, or else delete an expired one. Return the seconds until the next call."""
         for key in [k for k in progress.missing if not progress.pause_seconds(k.backup_id, now)]:
             try:
-                transfer = transfer_of(pair.source, pair.target, key, allow_plain=progress.allow_plain)
+                transfer = plan_copy(pair.source, pair.target, key, allow_plain=progress.allow_plain)
                 if transfer is None:
                     progress.missing.remove(key)
                     continue
@@ -350,27 +370,27 @@ class CopyReconciler:
                     return POLL_SECONDS  # a free slot wakes the BackupBank
                 if isinstance(error, Retryable):
                     raise
-                progress.fail(key.backup_id, error, now)
-                return NEXT_SECONDS
+                progress.record_failure(key.backup_id, error, now)
+                return NEXT_STEP_SECONDS
             progress.current = key
             return POLL_SECONDS
-        for copy in progress.unwanted:
+        for copy in progress.expired:
             if not progress.pause_seconds(copy.backup_id, now):
                 self._delete(progress, pair, copy, now)
-                return NEXT_SECONDS
-        return max(NEXT_SECONDS, progress.seconds_to_comparison(now))
+                return NEXT_STEP_SECONDS
+        return max(NEXT_STEP_SECONDS, progress.seconds_to_comparison(now))
 
-    def _delete(self, progress: _Progress, pair: _Pair, copy: Unwanted, now: datetime) -> None:
+    def _delete(self, progress: _CopyProgress, pair: _BankPair, copy: ExpiredCopy, now: datetime) -> None:
         """Delete a copy. Errors are only recorded, so that a bank that cannot delete still gets new copies."""
         try:
             if delete_copy(pair.source, pair.target, copy):
                 log.info("copy %s of a deleted backup was deleted", copy.copy_id)
-                progress.unwanted.remove(copy)
+                progress.expired.remove(copy)
                 progress.failures.pop(copy.backup_id, None)
         except CinderbankError as error:
-            progress.fail(copy.backup_id, error, now)
+            progress.record_failure(copy.backup_id, error, now)
 
-    def _write_progress(self, raw: Raw, status: BackupBankStatus, progress: _Progress) -> None:
+    def _write_progress(self, raw: Raw, status: BackupBankStatus, progress: _CopyProgress) -> None:
         bank = progress.copy_to.name
         before = status.copies
         if before is None or before.bank != bank:
@@ -378,8 +398,8 @@ class CopyReconciler:
         failure = next(reversed(progress.failures.values()), None)
         changes: dict[str, Any] = {
             "last_success_time": progress.copied_at or before.last_success_time,
-            "reason": None if failure is None else clipped(failure.reason, 64),
-            "message": None if failure is None else clipped(failure.message, 1024),
+            "reason": None if failure is None else truncate_text(failure.reason, 64),
+            "message": None if failure is None else truncate_text(failure.message, 1024),
         }
         if progress.compared_at is not None:
             oldest = progress.missing[-1].backup_id if progress.missing else None
@@ -396,16 +416,16 @@ class CopyReconciler:
             self._context.events.say(raw, failure.reason, message, warning=True)
 
     def _write(self, raw: Raw, status: BackupBankStatus, copies: CopiesStatus | None) -> None:
-        found = () if copies is None else (condition(copies),)
+        found = () if copies is None else (copied_condition(copies),)
         conditions = (
             *(each for each in status.conditions or () if each.type != COPIED),
-            *merged(raw, found, self._context.clock.now()),
+            *status_conditions(raw, found, self._context.clock.now()),
         )
         update = {"copies": copies, "conditions": conditions}
         self._context.writer.write_if_worth_it(raw, status.model_copy(update=update).dump())
 
 
-def condition(copies: CopiesStatus) -> Condition:
+def copied_condition(copies: CopiesStatus) -> Condition:
     if copies.missing == 0 and copies.reason is None:
         return Condition(COPIED, "True", "Copied", f"bank {copies.bank} has a copy of every backup")
     missing = "an unknown number of" if copies.missing is None else str(copies.missing)

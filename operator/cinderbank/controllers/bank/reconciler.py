@@ -11,41 +11,41 @@ from functools import cache, partial
 from typing import Any
 
 from cinderbank.api.backup_bank import BackupBankSpec, ScheduledCheck, is_read_only
-from cinderbank.api.bank_conditions import ROLLED_BACK, SITE_SHARED, BankFound, BankVerdict, judge_bank
+from cinderbank.api.bank_conditions import ROLLED_BACK, SITE_SHARED, BankValidation, BankVerdict, evaluate_bank
 from cinderbank.api.bank_status import (
     COPIED,
     BackupBankStatus,
     Capabilities,
-    Counts,
+    CountsStatus,
     EncryptionStatus,
     MaintenanceStatus,
 )
 from cinderbank.api.recovery_point import BANK_LABEL
-from cinderbank.api.run_status import shown_bytes
+from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.format.records import FORMAT_MAJOR
-from cinderbank.bank.verify.store_check import LONGEST_INTERVAL, OtherWriters
-from cinderbank.controllers.bank.lost_backups import LostBackups
+from cinderbank.bank.verify.store_check import MAX_MARKER_INTERVAL, OtherWriters
+from cinderbank.controllers.bank.lost_backups import LossDetector
 from cinderbank.controllers.bank.recovery_points import CatalogSync, owner_reference
-from cinderbank.controllers.context.bandwidth import require_enough
-from cinderbank.controllers.context.clients import Context, merged, read_cluster_uid
+from cinderbank.controllers.context.bandwidth import require_enough_bandwidth
+from cinderbank.controllers.context.clients import Context, read_cluster_uid, status_conditions
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, StoreFull, Unavailable
 from cinderbank.facts import BackupCount, JobAbsent, JobFailed, JobRunning, StoreCapabilities
 from cinderbank.kube.client import KubeApi, create_object
 from cinderbank.kube.objects import BANK_CHECK, Key, Raw
-from cinderbank.kube.paths import collection_path, object_path
+from cinderbank.kube.paths import kind_path, object_path
 from cinderbank.kube.summaries import sync_request_of
-from cinderbank.model import Condition, condition_of, parse_duration, seconds_left
-from cinderbank.ports.jobs import CollectionEnded, CollectionRequest, Collections
+from cinderbank.model import ApiCondition, find_condition, parse_duration, seconds_until
+from cinderbank.ports.jobs import GcEnded, GcJobs, GcRequest
 
 log = logging.getLogger(__name__)
 
 ROLLED_BACK_DAYS = 7
 """How long the condition RolledBack stays. A validation after the next backup finds no trace of the rollback."""
-COLLECTION_RETRY = timedelta(hours=1)
+GC_RETRY_DELAY = timedelta(hours=1)
 """Delay after a garbage collection that failed or was incomplete, unless the interval is shorter."""
 POLL_SECONDS = 60.0
 """The end of a job triggers a reconciliation at once; polling is the fallback."""
-NEXT_SECONDS = 1.0
+NEXT_STEP_SECONDS = 1.0
 MAX_MESSAGE_CHARACTERS = 1024
 NOT_STARTED = "PodNotStarted"
 KEPT_CHECKS = 3
@@ -56,14 +56,14 @@ class BankReconciler:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._cluster_uid = cache(partial(read_cluster_uid, context.api))
-        self._catalogue = CatalogSync(context)
-        self._losses = LostBackups(context)
+        self._catalog = CatalogSync(context)
+        self._losses = LossDetector(context)
         self._synced: set[str] = set()
         """The uids of the banks for which `_maintain_or_sync` last chose the sync."""
 
     def forget(self, key: Key) -> None:
         self._synced.discard(key.uid)
-        self._catalogue.forget(key)
+        self._catalog.forget(key)
         self._losses.forget(key)
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
@@ -73,33 +73,33 @@ class BankReconciler:
         spec = BackupBankSpec.read(raw.get("spec"), "spec")
         interval = parse_duration(spec.validation.interval, "spec.validation.interval")
         if not is_read_only(spec):
-            interval = min(interval, LONGEST_INTERVAL)
+            interval = min(interval, MAX_MARKER_INTERVAL)
         before = BackupBankStatus.read(raw.get("status"), "status")
         is_settled = before.observed_generation == raw["metadata"].get("generation") and is_served(before)
         last_at = before.last_validation_time if is_settled else None
-        due_seconds = 0.0 if last_at is None else seconds_left(last_at + interval, self._context.clock.now(), interval)
+        due_seconds = 0.0 if last_at is None else seconds_until(last_at + interval, self._context.clock.now(), interval)
         if due_seconds > 0:
             # Maintenance requires a recent successful validation, so that it never runs on the wrong bank.
-            return min(due_seconds, self._maintain_or_sync(key, raw, spec, before), self._follow(key, raw, spec))
-        found = self._validate(key, spec, before, _proven(before) if is_settled else None)
-        verdict = judge_bank(found, before.bank_id, _is_true(before, SITE_SHARED))
-        self._context.writer.write_if_worth_it(raw, self._status(key, raw, before, verdict))
+            return min(due_seconds, self._maintain_or_sync(key, raw, spec, before), self._find_losses(key, raw, spec))
+        found = self._validate(key, spec, before, _tested_capabilities(before) if is_settled else None)
+        verdict = evaluate_bank(found, before.bank_id, _is_true(before, SITE_SHARED))
+        self._context.writer.write_if_worth_it(raw, self._build_status(key, raw, before, verdict))
         self._report_ready(raw, before, verdict)
         self._report_warnings(raw, before, verdict)
         seconds = interval.total_seconds()
         if not verdict.is_served:
             if verdict.conditions[0].reason == "BankIdMismatch":
-                seconds = min(seconds, self._follow(key, raw, spec, verdict.conditions[0].message))
+                seconds = min(seconds, self._find_losses(key, raw, spec, verdict.conditions[0].message))
             # An invalid bank needs no early retry: a change of its Secrets wakes it.
             return seconds if isinstance(found, InvalidSpec) else min(seconds, self._context.retry_seconds)
         generation = raw["metadata"].get("generation", 0)
         delays = (
             maintenance_due_seconds(spec, before, self._context.clock.now()),
-            self._catalogue.due_seconds(spec, before, generation, sync_request_of(raw)),
+            self._catalog.due_seconds(spec, before, generation, sync_request_of(raw)),
         )
-        return min([seconds, self._follow(key, raw, spec), *map(_soon, delays)])
+        return min([seconds, self._find_losses(key, raw, spec), *map(_requeue_delay, delays)])
 
-    def _follow(self, key: Key, raw: Raw, spec: BackupBankSpec, why_gone: str = "") -> float:
+    def _find_losses(self, key: Key, raw: Raw, spec: BackupBankSpec, why_gone: str = "") -> float:
         """Compare the bank with its VolumeBackups, even if spec.catalog excludes them. Return the seconds to wait."""
         if spec.at is not None:
             return float("inf")  # a point-in-time view does not show what the bank has now
@@ -112,18 +112,18 @@ class BankReconciler:
     def _maintain_or_sync(self, key: Key, raw: Raw, spec: BackupBankSpec, before: BackupBankStatus) -> float:
         """Run either maintenance or the catalog sync, as each writes the status that was read before. They alternate,
         because the sync may never run out of work. Return the seconds until the next call."""
-        due = self._catalogue.due_seconds(spec, before, raw["metadata"].get("generation", 0), sync_request_of(raw))
+        due = self._catalog.due_seconds(spec, before, raw["metadata"].get("generation", 0), sync_request_of(raw))
         maintenance_due = maintenance_due_seconds(spec, before, self._context.clock.now())
         if due == 0.0 and not (maintenance_due == 0.0 and key.uid in self._synced):
             self._synced.add(key.uid)
-            seconds = self._catalogue.sync(key, raw, spec, before)
-            return min(float("inf") if seconds is None else seconds, _soon(maintenance_due))
+            seconds = self._catalog.sync(key, raw, spec, before)
+            return min(float("inf") if seconds is None else seconds, _requeue_delay(maintenance_due))
         self._synced.discard(key.uid)
-        return min(_soon(due), self._maintain(key, raw, spec, before))
+        return min(_requeue_delay(due), self._maintain(key, raw, spec, before))
 
     def _maintain(self, key: Key, raw: Raw, spec: BackupBankSpec, before: BackupBankStatus) -> float:
         try:
-            seconds = maintain(self._context, key, raw, spec, before)
+            seconds = maintain_bank(self._context, key, raw, spec, before)
         except CinderbankError as error:
             log.warning("maintenance is waiting: %s", error.message)
             return self._context.retry_seconds
@@ -131,9 +131,9 @@ class BankReconciler:
 
     def _validate(
         self, key: Key, spec: BackupBankSpec, before: BackupBankStatus, tested: StoreCapabilities | None
-    ) -> BankFound | CinderbankError:
+    ) -> BankValidation | CinderbankError:
         try:
-            require_enough(spec, self._context.transfer_slots)
+            require_enough_bandwidth(spec, self._context.transfer_slots)
             # The writer id distinguishes operators that use the same site name (`bank.verify.store_check`). BackupBanks
             # of one cluster may share a name, as namespaces can share a cloud; two clusters may not.
             writer = self._cluster_uid() or key.uid
@@ -148,23 +148,23 @@ class BankReconciler:
                 reason="BankUnavailable",
             )
 
-    def _status(self, key: Key, raw: Raw, before: BackupBankStatus, verdict: BankVerdict) -> dict[str, Any]:
+    def _build_status(self, key: Key, raw: Raw, before: BackupBankStatus, verdict: BankVerdict) -> dict[str, Any]:
         now, found = self._context.clock.now().replace(microsecond=0), verdict.found
-        kept = (each for each in before.conditions or () if _is_kept(each, verdict, now))
+        kept = (each for each in before.conditions or () if _keeps_condition(each, verdict, now))
         changes: dict[str, Any] = {
             "observed_generation": raw["metadata"].get("generation", 0),
-            "conditions": (*merged(raw, verdict.conditions, now), *kept),
+            "conditions": (*status_conditions(raw, verdict.conditions, now), *kept),
             "last_validation_time": now,
         }
         if found is not None:
             changes |= {
                 "bank_id": found.bank_id,
                 "writer_id": self._cluster_uid() or key.uid,
-                "concurrent_writers": _concurrent(before.concurrent_writers or (), found.others) or None,
+                "concurrent_writers": _merge_writers(before.concurrent_writers or (), found.others) or None,
                 "format_version": FORMAT_MAJOR,
                 "patches": found.has_patches,
-                "counts": _counts(found.counts, before.counts),
-                "site_counts": _counts(found.site_counts, before.site_counts),
+                "counts": _status_counts(found.counts, before.counts),
+                "site_counts": _status_counts(found.site_counts, before.site_counts),
                 "encryption": EncryptionStatus(
                     encrypted=found.keys.encrypted,
                     key_ids=list(found.keys.kek_ids[:64]),
@@ -181,7 +181,7 @@ class BankReconciler:
         ready = verdict.conditions[0]
         if not verdict.ready:
             self._context.metrics.error(ready.reason)
-        last = condition_of(before.conditions, "Ready")
+        last = find_condition(before.conditions, "Ready")
         if last is not None and (last.status, last.reason) == (ready.status, ready.reason):
             return
         level = logging.INFO if verdict.ready else logging.WARNING
@@ -199,42 +199,42 @@ class BankReconciler:
 
 def is_served(before: BackupBankStatus) -> bool:
     """Return True if the last validation found the bank usable: Ready, or only full (see `BankVerdict.is_served`)."""
-    ready = condition_of(before.conditions, "Ready")
+    ready = find_condition(before.conditions, "Ready")
     return ready is not None and (ready.status == "True" or ready.reason == StoreFull.default_reason)
 
 
-def _proven(before: BackupBankStatus) -> StoreCapabilities | None:
+def _tested_capabilities(before: BackupBankStatus) -> StoreCapabilities | None:
     if before.capabilities is None:
         return None
     return StoreCapabilities(**before.capabilities.model_dump(exclude={"range_reads"}))
 
 
-def _soon(due: float | None) -> float:
+def _requeue_delay(due: float | None) -> float:
     """Return a delay of at least one second, so that other objects are reconciled too; infinity if nothing is due."""
     return float("inf") if due is None else max(due, 1.0)
 
 
-def _counts(found: BackupCount, before: Counts | None) -> Counts:
+def _status_counts(found: BackupCount, before: CountsStatus | None) -> CountsStatus:
     """Build the counts for the status. Keep the previous stored size until this operator process has measured it."""
     stored = found.stored_bytes
     if stored is None and before is not None:
         stored = before.stored_bytes
-    return Counts(
+    return CountsStatus(
         backups=found.backups,
         stored_bytes=stored,
-        stored=None if stored is None else shown_bytes(stored),
+        stored=None if stored is None else format_binary_size(stored),
         newest_backup_id=found.newest,
         newest_snapshot_time=found.newest_snapshot_at,
     )
 
 
-def _concurrent(before: Sequence[str], others: OtherWriters) -> tuple[str, ...]:
+def _merge_writers(before: Sequence[str], others: OtherWriters) -> tuple[str, ...]:
     """Return the clusters that were seen to run at the same time as this one, and whose writer markers still exist."""
     writers = dict.fromkeys((*before, *others.beside_us))
     return tuple(each for each in writers if others.known is None or each in others.known)[:16]
 
 
-def _is_kept(each: Condition, verdict: BankVerdict, now: datetime) -> bool:
+def _keeps_condition(each: ApiCondition, verdict: BankVerdict, now: datetime) -> bool:
     """Return True for a condition that this validation does not decide. A failed one cannot see other writers."""
     if each.type == ROLLED_BACK:
         is_new = any(found.type == ROLLED_BACK for found in verdict.conditions)
@@ -243,7 +243,7 @@ def _is_kept(each: Condition, verdict: BankVerdict, now: datetime) -> bool:
 
 
 def _is_true(status: BackupBankStatus, type_: str) -> bool:
-    found = condition_of(status.conditions, type_)
+    found = find_condition(status.conditions, type_)
     return found is not None and found.status == "True"
 
 
@@ -254,84 +254,84 @@ def maintenance_due_seconds(spec: BackupBankSpec, status: BackupBankStatus, now:
     """Return the seconds until the next garbage collection or check; None if maintenance is off."""
     if spec.maintenance.suspend or is_read_only(spec):
         return None
-    return min(_collection_due(spec, status, now), _check_due(spec, status, now))
+    return min(_seconds_to_gc(spec, status, now), _seconds_to_check(spec, status, now))
 
 
-def _check_due(spec: BackupBankSpec, status: BackupBankStatus, now: datetime) -> float:
+def _seconds_to_check(spec: BackupBankSpec, status: BackupBankStatus, now: datetime) -> float:
     """Return the seconds until the next check; 0.0 also if status.nextCheckTime is missing or beyond the interval."""
     next_at = status.next_check_time
-    return 0.0 if next_at is None else seconds_left(next_at, now, _check_interval(spec))
+    return 0.0 if next_at is None else seconds_until(next_at, now, _check_interval(spec))
 
 
 def _check_interval(spec: BackupBankSpec) -> timedelta:
     return parse_duration(spec.maintenance.check.interval, "spec.maintenance.check.interval")
 
 
-def _collection_due(spec: BackupBankSpec, status: BackupBankStatus, now: datetime) -> float:
+def _seconds_to_gc(spec: BackupBankSpec, status: BackupBankStatus, now: datetime) -> float:
     before = status.maintenance
     if before is None or before.last_run_time is None:
         return 0.0
     interval = parse_duration(spec.maintenance.interval, "spec.maintenance.interval")
     if before.refused_reason is not None or not before.complete:
-        interval = min(interval, COLLECTION_RETRY)
-    return seconds_left(before.last_run_time + interval, now, interval)
+        interval = min(interval, GC_RETRY_DELAY)
+    return seconds_until(before.last_run_time + interval, now, interval)
 
 
-def maintain(context: Context, key: Key, raw: Raw, spec: BackupBankSpec, status: BackupBankStatus) -> float | None:
+def maintain_bank(context: Context, key: Key, raw: Raw, spec: BackupBankSpec, status: BackupBankStatus) -> float | None:
     """Create a due check, start a due garbage collection, or record a finished one; return the seconds until the next
     call. The bank must have passed its validation. Raises CinderbankError if its Secrets cannot be used."""
     now = context.clock.now()
     if maintenance_due_seconds(spec, status, now) is None:
         return None
-    check_due = _check_due(spec, status, now)
+    check_due = _seconds_to_check(spec, status, now)
     if check_due == 0.0:
         if status.next_check_time is not None and status.next_check_time <= now:
-            make_check(context.api, key, spec.maintenance.check, status.next_check_time)
+            create_scheduled_check(context.api, key, spec.maintenance.check, status.next_check_time)
         next_at = now.replace(microsecond=0) + _check_interval(spec)
         after = status.model_copy(update={"next_check_time": next_at})
         context.writer.write_if_worth_it(raw, after.dump())
-        return NEXT_SECONDS
+        return NEXT_STEP_SECONDS
     bank = context.open_bank(key.namespace, key.name)
-    gc_jobs: Collections = context.collections.of(key, context.job_access(bank))
+    gc_jobs: GcJobs = context.collections.of(key, context.job_access(bank))
     job = gc_jobs.observe()
     if isinstance(job, JobRunning):
-        _show_obstacle(context, raw, status, job)
+        _write_gc_obstacle(context, raw, status, job)
         return POLL_SECONDS
     if not isinstance(job, JobAbsent):
-        _store_result(context, raw, status, job)
+        _write_gc_result(context, raw, status, job)
         gc_jobs.forget()
         return POLL_SECONDS
-    due = _collection_due(spec, status, now)
+    due = _seconds_to_gc(spec, status, now)
     if due > 0:
         return min(due, check_due)
     try:
-        gc_jobs.start(CollectionRequest(spec.maintenance.max_delete_percent))
+        gc_jobs.start(GcRequest(spec.maintenance.max_delete_percent))
     except CinderbankError as error:
         if error.reason not in ("NoCollectionSlot", "CollectionRunning"):
-            _show_refusal(context, raw, status, error.reason, error.message)
+            _write_gc_refusal(context, raw, status, error.reason, error.message)
             raise
     return POLL_SECONDS
 
 
-def not_started(job: JobRunning[Any]) -> str:
+def format_start_obstacle(job: JobRunning[Any]) -> str:
     """Return why the Pod of a job does not start; empty if nothing is known to prevent it."""
     return job.obstacle and f"the Job has not started yet: {job.obstacle}"[:MAX_MESSAGE_CHARACTERS]
 
 
-def _show_obstacle(context: Context, raw: Raw, status: BackupBankStatus, job: JobRunning[Any]) -> None:
-    before, obstacle = status.maintenance or MaintenanceStatus(), not_started(job)
+def _write_gc_obstacle(context: Context, raw: Raw, status: BackupBankStatus, job: JobRunning[Any]) -> None:
+    before, obstacle = status.maintenance or MaintenanceStatus(), format_start_obstacle(job)
     if obstacle or (before.refused_reason == NOT_STARTED and not job.waiting):
-        _show_refusal(context, raw, status, NOT_STARTED if obstacle else "", obstacle)
+        _write_gc_refusal(context, raw, status, NOT_STARTED if obstacle else "", obstacle)
 
 
-def _show_refusal(context: Context, raw: Raw, status: BackupBankStatus, reason: str, message: str) -> None:
+def _write_gc_refusal(context: Context, raw: Raw, status: BackupBankStatus, reason: str, message: str) -> None:
     """Write why no garbage collection runs, and keep the result of the last one."""
     refusal = {"refused_reason": reason[:64] or None, "refused_message": message[:MAX_MESSAGE_CHARACTERS] or None}
     after = (status.maintenance or MaintenanceStatus()).model_copy(update=refusal)
     context.writer.write_if_worth_it(raw, status.model_copy(update={"maintenance": after}).dump())
 
 
-def _store_result(context: Context, raw: Raw, status: BackupBankStatus, job: CollectionEnded | JobFailed) -> None:
+def _write_gc_result(context: Context, raw: Raw, status: BackupBankStatus, job: GcEnded | JobFailed) -> None:
     before, now = status.maintenance, context.clock.now().replace(microsecond=0)
     if isinstance(job, JobFailed):
         result = MaintenanceStatus(
@@ -357,11 +357,11 @@ def _store_result(context: Context, raw: Raw, status: BackupBankStatus, job: Col
             context.events.say(raw, reason, message, warning=True)
 
 
-def make_check(api: KubeApi, key: Key, schedule: ScheduledCheck, at: datetime) -> None:
+def create_scheduled_check(api: KubeApi, key: Key, schedule: ScheduledCheck, at: datetime) -> None:
     """Create the BankCheck for this time and delete old ones, unless one is still running. Idempotent."""
     checks = [
         raw
-        for raw in api.list_all(collection_path(BANK_CHECK, key.namespace), f"{BANK_LABEL}={key.name}")
+        for raw in api.list_all(kind_path(BANK_CHECK, key.namespace), f"{BANK_LABEL}={key.name}")
         if any(owner["uid"] == key.uid for owner in raw["metadata"].get("ownerReferences", ()))
     ]
     checks.sort(key=lambda raw: str(raw["metadata"]["name"]))

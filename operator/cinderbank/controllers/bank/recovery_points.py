@@ -11,33 +11,33 @@ from functools import partial
 from itertools import chain, islice
 from typing import Any
 
-from cinderbank.api.backup_bank import MAX_ENTRIES, BackupBankSpec
+from cinderbank.api.backup_bank import MAX_CATALOG_ENTRIES, BackupBankSpec
 from cinderbank.api.bank_status import BackupBankStatus, CatalogStatus
 from cinderbank.api.recovery_point import (
     BANK_LABEL,
     DAMAGE_FOUND,
     REVISION,
-    Plan,
+    CatalogSyncPlan,
+    ExistingPoint,
     PointState,
-    Present,
-    labels_of,
-    plan,
+    plan_catalog_sync,
+    point_labels,
     point_name,
-    shown_tags,
-    status_of,
+    point_status,
+    sanitize_tags,
 )
-from cinderbank.api.view import time_of
+from cinderbank.api.view import parse_time_or_none
 from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import BackupId, PointKey, VolumeId
 from cinderbank.kube.client import KubeApi, create_object, find_object
 from cinderbank.kube.objects import RECOVERY_POINT, Key, Raw
-from cinderbank.kube.paths import collection_path, object_path
+from cinderbank.kube.paths import kind_path, object_path
 from cinderbank.kube.status_writer import apply_status
 from cinderbank.kube.summaries import sync_request_of
-from cinderbank.model import API_VERSION, clipped, parse_duration, seconds_left
-from cinderbank.ports.bank import Choice, Described, Newest, Unreadable
+from cinderbank.model import API_VERSION, parse_duration, seconds_until, truncate_text
+from cinderbank.ports.bank import CatalogFilter, NewestBackups, ReadableBackup, UnreadableBackup
 from cinderbank.ports.clock import Clock
 
 log = logging.getLogger(__name__)
@@ -47,13 +47,13 @@ log = logging.getLogger(__name__)
 # backups that have none. It works in slices, so that a bank with thousands of backups never blocks a worker thread for
 # long. A restart between two slices costs nothing, as the sync stores no state of its own.
 
-RETRY = timedelta(minutes=1)
+SYNC_RETRY_DELAY = timedelta(minutes=1)
 """Delay after a failed sync, unless the interval is shorter."""
-SLICE = 200
+MAX_SLICE_BACKUPS = 200
 """A slice of this size takes about ten seconds."""
-SLICE_SECONDS = 20.0
+MAX_SLICE_SECONDS = 20.0
 """Excludes the listing of the bank, which has its own time limit (`bank.bank`)."""
-UNREADABLE_AT_ONCE = 50
+MAX_UNREADABLE_RETRIES = 50
 """Unreadable backups that are retried per sync. If one of them can be read, the sync continues with more."""
 NEXT_SLICE_SECONDS = 1.0
 BUSY_SECONDS = 0.7
@@ -69,7 +69,7 @@ class CatalogSync:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._syncing: dict[str, object] = {}
-        self._skipped: dict[str, _Skipped] = {}
+        self._skipped: dict[str, _SkippedBackups] = {}
 
     def due_seconds(
         self, spec: BackupBankSpec, status: BackupBankStatus, generation: int, request: str = ""
@@ -84,10 +84,10 @@ class CatalogSync:
             return 0.0
         interval = parse_duration(spec.catalog.interval, "spec.catalog.interval")
         if before.reason is not None:
-            interval = min(interval, RETRY)
+            interval = min(interval, SYNC_RETRY_DELAY)
         elif before.pending:
             return 0.0
-        return seconds_left(before.last_try_time + interval, self._context.clock.now(), interval)
+        return seconds_until(before.last_try_time + interval, self._context.clock.now(), interval)
 
     def sync(self, key: Key, raw: Raw, spec: BackupBankSpec, status: BackupBankStatus) -> float | None:
         """Run one slice, write the status (which may raise), and return the seconds until the next slice."""
@@ -95,7 +95,7 @@ class CatalogSync:
         if self._syncing.setdefault(key.namespace, token) is not token:  # atomic
             return BUSY_SECONDS
         try:
-            catalog = self._try(key, raw, spec, status.catalog or CatalogStatus())
+            catalog = self._run_slice(key, raw, spec, status.catalog or CatalogStatus())
         finally:
             del self._syncing[key.namespace]
         after = status.model_copy(update={"catalog": catalog})
@@ -107,19 +107,19 @@ class CatalogSync:
     def forget(self, key: Key) -> None:
         self._skipped.pop(key.uid, None)
 
-    def _try(self, key: Key, raw: Raw, spec: BackupBankSpec, before: CatalogStatus) -> CatalogStatus:
+    def _run_slice(self, key: Key, raw: Raw, spec: BackupBankSpec, before: CatalogStatus) -> CatalogStatus:
         now, generation = self._context.clock.now(), raw["metadata"].get("generation", 0)
         changes: dict[str, Any] = {"observed_generation": generation, "last_try_time": now.replace(microsecond=0)}
         changes["observed_request"] = sync_request_of(raw)
         try:
-            skipped = self._skipped_of(key, generation)
+            skipped = self._skipped_backups(key, generation)
             choice = spec.catalog.to_choice(now)
-            tags = shown_tags(spec.catalog.tags)
+            tags = sanitize_tags(spec.catalog.tags)
             bank = StoredCatalog(self._context.open_bank(key.namespace, key.name).bank)
             points = KubeRecoveryPoints(self._context.api, key.namespace, key.name, key.uid, self._context.clock.now)
             # With tags, all backups of each volume that lacks them would be read.
-            volumes = MAX_ENTRIES if spec.catalog.shows_every_volume and choice.limit and not tags else 0
-            one_slice = _Slice(bank, points, key.name, choice, tags, skipped, self._context.clock, volumes)
+            volumes = MAX_CATALOG_ENTRIES if spec.catalog.shows_every_volume and choice.limit and not tags else 0
+            one_slice = _SyncSlice(bank, points, key.name, choice, tags, skipped, self._context.clock, volumes)
             found = one_slice.run()
         except CinderbankError as error:
             failure: CinderbankError = error
@@ -134,14 +134,14 @@ class CatalogSync:
                 self._context.metrics.error(reason)
             changes["last_sync_time"] = before.last_sync_time if found.pending else changes["last_try_time"]
             return found.model_copy(update=changes)
-        changes |= {"reason": failure.reason[:64], "message": clipped(failure.message, 1024)}
+        changes |= {"reason": failure.reason[:64], "message": truncate_text(failure.message, 1024)}
         return before.model_copy(update=changes)
 
-    def _skipped_of(self, key: Key, generation: int) -> _Skipped:
+    def _skipped_backups(self, key: Key, generation: int) -> _SkippedBackups:
         """Return the skipped backups. They are reset when the generation changes, as the selector may have changed."""
         skipped = self._skipped.get(key.uid)
         if skipped is None or skipped.generation != generation:
-            skipped = self._skipped[key.uid] = _Skipped(generation)
+            skipped = self._skipped[key.uid] = _SkippedBackups(generation)
         return skipped
 
     def _report_failure(self, raw: Raw, before: CatalogStatus | None, after: CatalogStatus) -> None:
@@ -154,7 +154,7 @@ class CatalogSync:
 
 
 @dataclass(slots=True)
-class _Skipped:
+class _SkippedBackups:
     """Backups that get no RecoveryPoint: their tags do not match, their commit record is VOID, or their name is taken.
     Tags and commit records never change, and without this cache each sync would read them again."""
 
@@ -167,25 +167,25 @@ class _Skipped:
 
 
 @dataclass(eq=False, repr=False)
-class _Slice:
+class _SyncSlice:
     """One slice of a sync: compares the bank with the RecoveryPoints and makes a limited number of changes."""
 
     _bank: StoredCatalog
     _points: KubeRecoveryPoints
     _bank_name: str
-    _choice: Choice
+    _choice: CatalogFilter
     _tags: Mapping[str, str]
-    _skipped: _Skipped
+    _skipped: _SkippedBackups
     _clock: Clock
-    _most_volumes: int
+    _max_volumes: int
     """Up to this many volumes get a RecoveryPoint regardless of the limit in `_choice`."""
 
     def __post_init__(self) -> None:
         self._damaged: frozenset[PointKey] = frozenset()
-        self._shown: dict[PointKey, bool] = {}
+        self._may_be_readable: dict[PointKey, bool] = {}
         """Has an entry for each backup with a RecoveryPoint."""
         self._ends_at = self._clock.now()
-        self._created = self._taken = self._readable_again = 0
+        self._created = self._names_taken = self._readable_again = 0
         self.newly_unreadable: list[str] = []
         """The error reason of each RecoveryPoint that this slice has created for an unreadable backup."""
 
@@ -193,18 +193,20 @@ class _Slice:
         newest = self._bank.newest(self._choice, self._skipped.keys, self._clock.now())
         self._skipped.keys &= newest.passed
         present = list(self._points.present(self._tags))
-        self._shown = {it.key: it.state is not PointState.UNREADABLE for it in present if it.key and not it.deleting}
-        wanted = self._wanted(newest)
+        self._may_be_readable = {
+            it.key: it.state is not PointState.UNREADABLE for it in present if it.key and not it.deleting
+        }
+        wanted = self._wanted_backups(newest)
         self._damaged = self._bank.damaged(frozenset(wanted))
-        diff = plan(self._bank_name, wanted, present, self._damaged)
+        diff = plan_catalog_sync(self._bank_name, wanted, present, self._damaged)
         skipped_before = len(self._skipped.keys)
-        pending = self._carry_out(diff)
+        pending = self._apply_plan(diff)
         if not pending:
-            self._try_unreadable(diff)
+            self._retry_unreadable(diff)
         skipped = len(self._skipped.keys) - skipped_before
         older = newest.backups - len(wanted)
         # An older backup replaces each skipped one, and each unreadable one that was to represent its volume.
-        vacancies = min(skipped + len(set(self._wanted(newest)).difference(wanted)), older)
+        vacancies = min(skipped + len(set(self._wanted_backups(newest)).difference(wanted)), older)
         left_out = older - vacancies
         if len(self._skipped.keys) >= MAX_SKIPPED and not self._created:
             # Otherwise the same backups would be read forever.
@@ -213,7 +215,7 @@ class _Slice:
         to_retry = still_unreadable if self._readable_again else 0
         point_count = diff.kept + len(diff.outdated) + len(diff.unreadable) + self._created
         volumes = [keys for keys in newest.of_volumes if not self._skipped.keys.issuperset(keys)]
-        shown = {(key.site, key.volume_id) for key in wanted if key in self._shown}
+        shown = {(key.site, key.volume_id) for key in wanted if key in self._may_be_readable}
         return CatalogStatus(
             backups=newest.backups - skipped,
             volumes=len(volumes),
@@ -222,28 +224,28 @@ class _Slice:
             left_out=left_out,
             pending=pending + vacancies + to_retry,
             unreadable=still_unreadable + len(self.newly_unreadable),
-            names_taken=diff.taken + self._taken,
+            names_taken=diff.taken + self._names_taken,
         )
 
-    def _wanted(self, newest: Newest) -> list[PointKey]:
+    def _wanted_backups(self, newest: NewestBackups) -> list[PointKey]:
         """Return the backups to show: each volume's back to its newest readable one, and the newest of the bank."""
         found = []
-        for keys in newest.of_volumes[: self._most_volumes]:
+        for keys in newest.of_volumes[: self._max_volumes]:
             for key in keys:
                 found.append(key)
-                if self._shown.get(key, True):
+                if self._may_be_readable.get(key, True):
                     break
         return list(dict.fromkeys([*found, *newest.keys]))
 
-    def _carry_out(self, diff: Plan) -> int:
+    def _apply_plan(self, diff: CatalogSyncPlan) -> int:
         """Make changes until the slice is over, at least one. Return the number of remaining changes."""
         changes: Iterator[Callable[[], object]] = chain(
             (partial(self._points.delete, each) for each in diff.delete),
             (partial(self._create, name, key) for name, key in diff.create),
             (partial(self._read_again, point, key) for point, key in diff.outdated),
         )
-        self._ends_at, done = self._clock.now() + timedelta(seconds=SLICE_SECONDS), 0
-        for change in islice(changes, SLICE):
+        self._ends_at, done = self._clock.now() + timedelta(seconds=MAX_SLICE_SECONDS), 0
+        for change in islice(changes, MAX_SLICE_BACKUPS):
             change()
             done += 1
             if self._is_over():
@@ -252,29 +254,29 @@ class _Slice:
 
     def _create(self, name: str, key: PointKey) -> None:
         found = self._bank.look(key)
-        if found is None or not self._matches(found):
+        if found is None or not self._matches_tags(found):
             self._skipped.add(key)
         elif not self._points.create(name, key, found, key in self._damaged):
-            self._taken += 1
+            self._names_taken += 1
             self._skipped.add(key)  # otherwise the same names would be tried first forever
         else:
             self._created += 1
-            self._shown[key] = isinstance(found, Described)
-            if isinstance(found, Unreadable):
+            self._may_be_readable[key] = isinstance(found, ReadableBackup)
+            if isinstance(found, UnreadableBackup):
                 self.newly_unreadable.append(found.reason)
 
-    def _read_again(self, point: Present, key: PointKey) -> bool:
+    def _read_again(self, point: ExistingPoint, key: PointKey) -> bool:
         """Read a backup again, and update or delete its RecoveryPoint. Return False if the backup is unreadable."""
         found = self._bank.look(key)
-        if found is None or not self._matches(found):
+        if found is None or not self._matches_tags(found):
             self._points.delete(point)
         else:
             self._points.update(point, found, key in self._damaged)
-            self._shown[key] = isinstance(found, Described)
-        return not isinstance(found, Unreadable)
+            self._may_be_readable[key] = isinstance(found, ReadableBackup)
+        return not isinstance(found, UnreadableBackup)
 
-    def _try_unreadable(self, diff: Plan) -> None:
-        for point, key in diff.unreadable[:UNREADABLE_AT_ONCE]:
+    def _retry_unreadable(self, diff: CatalogSyncPlan) -> None:
+        for point, key in diff.unreadable[:MAX_UNREADABLE_RETRIES]:
             if self._is_over():
                 break
             self._readable_again += self._read_again(point, key)
@@ -282,11 +284,11 @@ class _Slice:
     def _is_over(self) -> bool:
         return self._clock.now() >= self._ends_at
 
-    def _matches(self, found: Described | Unreadable) -> bool:
+    def _matches_tags(self, found: ReadableBackup | UnreadableBackup) -> bool:
         """Return True if the backup is unreadable, or if the tags that its RecoveryPoint shows match the selector."""
-        if isinstance(found, Unreadable) or not self._tags:
+        if isinstance(found, UnreadableBackup) or not self._tags:
             return True
-        shown = shown_tags(found.about.tags)
+        shown = sanitize_tags(found.about.tags)
         return all(shown.get(name) == value for name, value in self._tags.items())
 
 
@@ -302,62 +304,62 @@ class KubeRecoveryPoints:
     _bank_uid: str
     _now: Callable[[], datetime]
 
-    def present(self, tags: Mapping[str, str]) -> Iterator[Present]:
+    def present(self, tags: Mapping[str, str]) -> Iterator[ExistingPoint]:
         """Yield all RecoveryPoints with the label of this bank. `chosen` is true for those that may match `tags`."""
-        path = collection_path(RECOVERY_POINT, self._namespace)
+        path = kind_path(RECOVERY_POINT, self._namespace)
         try:
             for raw in self._api.list_all(path, f"{BANK_LABEL}={self._bank}"):
-                yield present_of(raw, self._bank_uid, tags)
+                yield parse_recovery_point(raw, self._bank_uid, tags)
         except SourceGone as error:  # the list took too long, or the CRD is not installed yet
             raise Unavailable(error.message, reason="KubernetesUnavailable") from error
 
-    def create(self, name: str, key: PointKey, found: Described | Unreadable, degraded: bool) -> bool:
+    def create(self, name: str, key: PointKey, found: ReadableBackup | UnreadableBackup, degraded: bool) -> bool:
         """Create a RecoveryPoint and write its status. Return False if an object with that name exists already."""
         spec = {"bankRef": {"name": self._bank}, "backupID": key.backup_id, "site": key.site, "volumeID": key.volume_id}
-        labels, owners = labels_of(self._bank, key, found), [owner_reference(self._bank, self._bank_uid)]
+        labels, owners = point_labels(self._bank, key, found), [owner_reference(self._bank, self._bank_uid)]
         try:
             created = create_object(
                 self._api, RECOVERY_POINT, self._namespace, name, spec, labels=labels, ownerReferences=owners
             )
         except Conflict:
             return False
-        self._write(created, found, degraded)
+        self._write_status(created, found, degraded)
         return True
 
-    def update(self, point: Present, found: Described | Unreadable, degraded: bool) -> None:
+    def update(self, point: ExistingPoint, found: ReadableBackup | UnreadableBackup, degraded: bool) -> None:
         raw = find_object(self._api, Key(RECOVERY_POINT, self._namespace, point.name, point.uid))
         if raw is not None:
-            self._write(raw, found, degraded)
+            self._write_status(raw, found, degraded)
 
-    def delete(self, point: Present) -> None:
+    def delete(self, point: ExistingPoint) -> None:
         """Delete the RecoveryPoint only if its uid matches. Idempotent."""
         with suppress(Conflict):
             self._api.delete(object_path(RECOVERY_POINT, self._namespace, point.name), point.uid)
 
-    def _write(self, raw: Mapping[str, Any], found: Described | Unreadable, degraded: bool) -> None:
+    def _write_status(self, raw: Mapping[str, Any], found: ReadableBackup | UnreadableBackup, degraded: bool) -> None:
         """Write the status. An object that was deleted or changed in the meantime is left to the next sync."""
         metadata = raw["metadata"]
         previous = (raw.get("status") or {}).get("conditions")
         now = self._now().replace(microsecond=0)
         generation = metadata.get("generation", 1)
-        status = status_of(found, degraded, previous, generation, now)
+        status = point_status(found, degraded, previous, generation, now)
         try:
             apply_status(self._api, raw, status)
         except (SourceGone, Conflict):
             return
         except InvalidSpec as error:
-            if isinstance(found, Unreadable):
+            if isinstance(found, UnreadableBackup):
                 raise
             # One backup with unexpected content must never stop the RecoveryPoints of the others.
             message = f"the API server rejects the content of its manifest: {error.message}"
-            self._write(raw, Unreadable("DataCorrupt", message), degraded)
+            self._write_status(raw, UnreadableBackup("DataCorrupt", message), degraded)
 
 
-def forget_point(api: KubeApi, namespace: str, bank: str, key: PointKey) -> None:
+def delete_recovery_point(api: KubeApi, namespace: str, bank: str, key: PointKey) -> None:
     """Delete the RecoveryPoint of a backup that was just deleted. Errors are ignored, as the next sync does it too."""
     path = object_path(RECOVERY_POINT, namespace, point_name(bank, key))
     with suppress(CinderbankError):
-        if (raw := api.get(path)) and _key(raw.get("spec") or {}) == key:
+        if (raw := api.get(path)) and _point_key(raw.get("spec") or {}) == key:
             api.delete(path, raw["metadata"]["uid"])
 
 
@@ -366,35 +368,35 @@ def owner_reference(bank: str, uid: str) -> dict[str, Any]:
     return {"apiVersion": API_VERSION, "kind": "BackupBank", "name": bank, "uid": uid, "controller": True}
 
 
-def present_of(raw: Mapping[str, Any], bank_uid: str, tags: Mapping[str, str]) -> Present:
+def parse_recovery_point(raw: Mapping[str, Any], bank_uid: str, tags: Mapping[str, str]) -> ExistingPoint:
     """Parse a RecoveryPoint. Anybody with write permission may have set its fields, so odd values are no error."""
     metadata, status = raw["metadata"], raw.get("status") or {}
-    state = _state(status)
+    state = _point_state(status)
     shown = status.get("tags") or {}
-    return Present(
+    return ExistingPoint(
         name=metadata["name"],
         uid=metadata["uid"],
         ours=any(
             owner.get("kind") == "BackupBank" and owner.get("uid") == bank_uid
             for owner in metadata.get("ownerReferences") or ()
         ),
-        key=_key(raw.get("spec") or {}),
+        key=_point_key(raw.get("spec") or {}),
         state=state,
-        read_at=time_of(status.get("lastReadTime")),
+        read_at=parse_time_or_none(status.get("lastReadTime")),
         deleting="deletionTimestamp" in metadata,
         chosen=state in (PointState.UNREADABLE, PointState.UNSEEN)
         or all(shown.get(name) == value for name, value in tags.items()),
     )
 
 
-def _key(spec: Mapping[str, Any]) -> PointKey | None:
+def _point_key(spec: Mapping[str, Any]) -> PointKey | None:
     site, backup_id, volume_id = (spec.get(name) for name in ("site", "backupID", "volumeID"))
     if not (isinstance(site, str) and isinstance(backup_id, str) and isinstance(volume_id, str)):
         return None
     return PointKey(site, BackupId(backup_id), VolumeId(volume_id))
 
 
-def _state(status: Mapping[str, Any]) -> PointState:
+def _point_state(status: Mapping[str, Any]) -> PointState:
     ready = [each for each in status.get("conditions") or () if each.get("type") == "Ready"]
     if not ready or "lastReadTime" not in status:
         return PointState.UNSEEN

@@ -14,20 +14,27 @@ from cinderbank.api.backup_bank import (
     PlainBackups,
     is_read_only,
 )
-from cinderbank.api.bank_conditions import BankFound
+from cinderbank.api.bank_conditions import BankValidation
 from cinderbank.api.bank_status import EncryptionStatus
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.catalog.listing import SealSizes, count
+from cinderbank.bank.catalog.listing import BackupSizeCache, count_backups
 from cinderbank.bank.format.crypto import KeyEncryptionKey, parse_kek
-from cinderbank.bank.metadata.keyring import opening
-from cinderbank.bank.object_lock.locks import Lock
+from cinderbank.bank.metadata.keyring import check_keys
+from cinderbank.bank.object_lock.locks import LockSetting
 from cinderbank.bank.store.versions import keeps_versions
-from cinderbank.bank.verify.store_check import BankHealth, OtherWriters, naming_missing_rights, read, sign, validate
+from cinderbank.bank.verify.store_check import (
+    BankHealth,
+    OtherWriters,
+    explain_denied_writes,
+    register_writer,
+    validate,
+    validate_reads,
+)
 from cinderbank.cache import Cache
 from cinderbank.controllers.context.bandwidth import bandwidth_share
 from cinderbank.controllers.context.iam_roles import AllowedRoles
-from cinderbank.controllers.context.secrets import authority_file, need_secret
-from cinderbank.errors import InvalidSpec, StoreFull, naming
+from cinderbank.controllers.context.secrets import ensure_ca_file, require_secret
+from cinderbank.errors import InvalidSpec, StoreFull, prefix_errors
 from cinderbank.facts import StoreCapabilities
 from cinderbank.kube.client import KubeSecrets
 from cinderbank.stores.config import BankConfig
@@ -41,9 +48,9 @@ MAX_KEYS = 16
 """Maximum number of entries in the Secret that spec.encryption.keySecretRef names."""
 
 LISTING_SECONDS = 300.0
-SEALS_SECONDS = 20.0
+COMMIT_READ_SECONDS = 20.0
 """The time limit for reading commit records in one validation of a bank; the next validation continues there."""
-MOST_SEALS = 300_000
+MAX_CACHED_SIZES = 300_000
 """The maximum number of backup sizes that are kept in memory, for all banks together: about 100 MiB."""
 
 
@@ -73,14 +80,14 @@ class OpenBank:
         """Return the configuration with which a job opens this bank. The operator runs `slots` transfers at once."""
         ca_file = self.access.location.ca_file
         return replace(
-            _config_of(self.spec, self.access, self.bank_id),
+            _bank_config(self.spec, self.access, self.bank_id),
             read_only=self.bank.read_only,
             authorities=Path(ca_file).read_bytes() if ca_file else None,
             bandwidth_bytes_per_second=bandwidth_share(self.spec.limits, slots),
         )
 
 
-class Banks:
+class BankClients:
     """Caches one client per BackupBank. A changed spec or Secret gets a new client."""
 
     def __init__(
@@ -94,10 +101,10 @@ class Banks:
         self._roles = roles or AllowedRoles()
         self._open_store = open_store or S3Store
         self._secrets = secrets
-        self._authorities = authorities
+        self._ca_directory = authorities
         # Sizes from the commit records that were read, so that a validation reads only new ones. BackupBanks with the
         # same cache key have the same bank; if they are validated at the same time, some records are read twice.
-        self._sizes: Cache[tuple[str, str, str], SealSizes] = Cache(size)
+        self._sizes: Cache[tuple[str, str, str], BackupSizeCache] = Cache(size)
         self._cache: Cache[tuple[str, str, str, str | None], OpenBank] = Cache(size, lambda bank: bank.store.close())
 
     def open(
@@ -106,7 +113,7 @@ class Banks:
         """Return the cached client of a bank. `bank_id` and `known` come from the BackupBank's status: a bucket with
         another id is refused at first use, and `known` overrides what the bucket records about encryption keys. Raises
         InvalidSpec (SecretNotFound, SecretKeyMissing, BankKeyRetired, ...), Unavailable, Forbidden."""
-        access = self._access(namespace, spec, known)
+        access = self._read_access(namespace, spec, known)
         key = (namespace, spec.model_dump_json(), access.version, bank_id)
         return self._cache.get(key, lambda: self._open(spec, access, bank_id))
 
@@ -118,26 +125,26 @@ class Banks:
         writer: str,
         known: EncryptionStatus | None = None,
         proven: StoreCapabilities | None = None,
-    ) -> BankFound:
+    ) -> BankValidation:
         """Read the state of the bank with a new client, so that no cache hides a change.
 
         `writer` is the id of our writer marker. `proven` holds the store's tested capabilities: with it only the marker
         is written, and without it the store is tested by writing. For `known`, see `open`. Raises what `open` and
         `store_check.validate` raise. A full store is no error if the bank already exists.
         """
-        access = self._access(namespace, spec, known)
+        access = self._read_access(namespace, spec, known)
         opened = self._open(spec, access, bank_id)
         try:
             health, others, full_message = self._check_health(opened, writer, proven)
             bank_id = opened.bank.open().bank_id
-            keys = opening(opened.bank.store, opened.bank.keys, access.newest_data_key)
-            sizes = self._sizes.get((namespace, spec.s3.model_dump_json(), bank_id), SealSizes)
-            timed_store = opened.bank.within(SEALS_SECONDS)
-            counts = count(opened.bank.store, spec.site, sizes, opened.bank.keys, timed_store)
-            self._sizes.shrink(lambda each: len(each.known), MOST_SEALS)
+            keys = check_keys(opened.bank.store, opened.bank.keys, access.newest_data_key)
+            sizes = self._sizes.get((namespace, spec.s3.model_dump_json(), bank_id), BackupSizeCache)
+            timed_store = opened.bank.within(COMMIT_READ_SECONDS)
+            counts = count_backups(opened.bank.store, spec.site, sizes, opened.bank.keys, timed_store)
+            self._sizes.shrink(lambda each: len(each.known), MAX_CACHED_SIZES)
         finally:
             opened.store.close()
-        return BankFound(
+        return BankValidation(
             bank_id=bank_id,
             counts=counts.all_sites,
             site_counts=counts.our_site,
@@ -158,28 +165,32 @@ class Banks:
             if tested is None:
                 health = validate(bank, spec.chunk_size_mib << 20)
             else:
-                health = read(bank, tested)
+                health = validate_reads(bank, tested)
             if bank.read_only:
                 return health, OtherWriters(), None
-            with naming_missing_rights(bank):
+            with explain_denied_writes(bank):
                 is_versioned = tested is not None and (bank.lock is not None or keeps_versions(opened.store))
-                return health, sign(opened.store, spec.site, writer, bank.now() if is_versioned else None), None
+                return (
+                    health,
+                    register_writer(opened.store, spec.site, writer, bank.now() if is_versioned else None),
+                    None,
+                )
         except StoreFull as error:
-            return read(bank, tested), OtherWriters(), error.message
+            return validate_reads(bank, tested), OtherWriters(), error.message
 
     def close(self) -> None:
         self._cache.clear()
 
     def _open(self, spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> OpenBank:
         store = self._open_store(access.location, access.credentials, listing_seconds=LISTING_SECONDS)
-        return OpenBank(open_bank(_config_of(spec, access, bank_id), store), store, spec, access, bank_id)
+        return OpenBank(open_bank(_bank_config(spec, access, bank_id), store), store, spec, access, bank_id)
 
-    def _credentials(self, namespace: str, spec: BackupBankSpec) -> tuple[S3Credentials | WebIdentity, str]:
+    def _read_credentials(self, namespace: str, spec: BackupBankSpec) -> tuple[S3Credentials | WebIdentity, str]:
         if spec.s3.web_identity is not None:
             return self._roles.identity(namespace, spec.s3.web_identity), ""
         assert spec.s3.credentials_secret_ref is not None
         name = spec.s3.credentials_secret_ref.name
-        secret = need_secret(self._secrets, namespace, name)
+        secret = require_secret(self._secrets, namespace, name)
         for key in (ACCESS_KEY_ID, SECRET_ACCESS_KEY):
             if not secret.data.get(key, b"").strip():
                 found = "an empty key" if key in secret.data else "no key"
@@ -197,11 +208,11 @@ class Banks:
             source += f" with {SESSION_TOKEN}, which expire unless something renews the Secret"
         return S3Credentials(access_key, secret_key, token or None, source), f"{secret.uid} {secret.resource_version}"
 
-    def _access(self, namespace: str, spec: BackupBankSpec, encryption: EncryptionStatus | None) -> BankAccess:
-        credentials, credentials_version = self._credentials(namespace, spec)
-        ca_file, ca_version = self._authority(namespace, spec)
-        location = location_of(spec, ca_file)
-        keks, keys_version = self._keys(namespace, spec)
+    def _read_access(self, namespace: str, spec: BackupBankSpec, encryption: EncryptionStatus | None) -> BankAccess:
+        credentials, credentials_version = self._read_credentials(namespace, spec)
+        ca_file, ca_version = self._write_ca_file(namespace, spec)
+        location = s3_location_of(spec, ca_file)
+        keks, keys_version = self._read_keys(namespace, spec)
         encryption = encryption if spec.at is None else None  # the status may be newer than `spec.at`
         newest = None if encryption is None else encryption.newest_data_key_id
         removed = () if encryption is None else tuple(encryption.removed_key_ids)
@@ -217,11 +228,11 @@ class Banks:
         version = f"{credentials_version} {ca_version} {keys_version} {newest} {removed}"
         return BankAccess(location, credentials, active_keks, version, newest, removed)
 
-    def _keys(self, namespace: str, spec: BackupBankSpec) -> tuple[tuple[KeyEncryptionKey, ...], str]:
+    def _read_keys(self, namespace: str, spec: BackupBankSpec) -> tuple[tuple[KeyEncryptionKey, ...], str]:
         if spec.encryption is None:
             return (), ""
         name = spec.encryption.key_secret_ref.name
-        secret = need_secret(self._secrets, namespace, name)
+        secret = require_secret(self._secrets, namespace, name)
         if not 1 <= len(secret.data) <= MAX_KEYS:
             raise InvalidSpec(
                 f"Secret {namespace}/{name} (spec.encryption.keySecretRef) has {len(secret.data)}"
@@ -234,23 +245,23 @@ class Banks:
         )
         return keks, f"{secret.uid} {secret.resource_version}"
 
-    def _authority(self, namespace: str, spec: BackupBankSpec) -> tuple[str | None, str]:
+    def _write_ca_file(self, namespace: str, spec: BackupBankSpec) -> tuple[str | None, str]:
         reference = spec.s3.ca_secret_ref
         if reference is None:
             return None, ""
-        secret = need_secret(self._secrets, namespace, reference.name)
+        secret = require_secret(self._secrets, namespace, reference.name)
         content = secret.data.get(reference.key)
         if not content:
             raise InvalidSpec(
                 f"Secret {namespace}/{reference.name} has no key {reference.key} (spec.s3.caSecretRef)",
                 reason="SecretKeyMissing",
             )
-        with naming(f"{secret}, {reference.key}"):
-            path = authority_file(self._authorities, content)
+        with prefix_errors(f"{secret}, {reference.key}"):
+            path = ensure_ca_file(self._ca_directory, content)
         return str(path), f"{secret.uid} {secret.resource_version}"
 
 
-def location_of(spec: BackupBankSpec, ca_file: str | None) -> S3Location:
+def s3_location_of(spec: BackupBankSpec, ca_file: str | None) -> S3Location:
     sse = spec.s3.server_side_encryption
     return S3Location(
         endpoint_url=spec.s3.endpoint,
@@ -264,7 +275,7 @@ def location_of(spec: BackupBankSpec, ca_file: str | None) -> S3Location:
     )
 
 
-def _config_of(spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> BankConfig:
+def _bank_config(spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> BankConfig:
     return BankConfig(
         access.location,
         access.credentials,
@@ -278,6 +289,6 @@ def _config_of(spec: BackupBankSpec, access: BankAccess, bank_id: str | None) ->
         concurrent_transfers=spec.limits.concurrent_transfers,
         patches=spec.patches,
         concurrent_requests=spec.limits.concurrent_requests,
-        lock=Lock(spec.lock.mode, spec.lock.days) if spec.lock else None,
+        lock=LockSetting(spec.lock.mode, spec.lock.days) if spec.lock else None,
         at=spec.at,
     )

@@ -7,23 +7,23 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from cinderbank import facts
-from cinderbank.address_filter import denied
+from cinderbank.address_filter import list_denied_networks
 from cinderbank.api.backup_bank import BackupBankSpec
-from cinderbank.api.bank_conditions import refusal
+from cinderbank.api.bank_conditions import bank_not_ready_error
 from cinderbank.api.bank_status import BackupBankStatus
 from cinderbank.cache import Cache
 from cinderbank.config import CephCluster
-from cinderbank.controllers.context.banks import Banks, OpenBank
-from cinderbank.controllers.context.clouds import Cloud, Clouds
+from cinderbank.controllers.context.banks import BankClients, OpenBank
+from cinderbank.controllers.context.clouds import CloudCache, CloudClients
 from cinderbank.controllers.context.orphans import OrphanCleaner
 from cinderbank.controllers.context.owner_cache import OwnerCache
 from cinderbank.controllers.context.restore_index import RestoreIndex
 from cinderbank.controllers.context.set_index import SetIndex
 from cinderbank.errors import Forbidden, InvalidSpec
-from cinderbank.jobs.credential_renewal import PATIENCE_SECONDS
+from cinderbank.jobs.credential_renewal import RENEWAL_WAIT_SECONDS
 from cinderbank.jobs.job import JobAccess
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.inventory import Inventory
+from cinderbank.kube.inventory import ResourceInventory
 from cinderbank.kube.jobs import Runner
 from cinderbank.kube.objects import BACKUP_BANK, Raw
 from cinderbank.kube.paths import namespace_path, object_path
@@ -31,20 +31,20 @@ from cinderbank.kube.status_writer import KubeEvents, StatusWriter
 from cinderbank.kube.work_queue import RunQueue
 from cinderbank.lineage import BackupOrigin
 from cinderbank.metrics import Metrics
-from cinderbank.model import Condition, condition_of, merge_conditions
-from cinderbank.ports.clock import Clock, Identities
+from cinderbank.model import ApiCondition, find_condition, merge_conditions
+from cinderbank.ports.clock import BackupIdSource, Clock
 
-MOST_MAKERS = 100_000
+MAX_CACHED_ORIGINS = 100_000
 """This many cached backup origins take about 30 MiB."""
 
-CLUSTER = "kube-system"
+CLUSTER_ID_NAMESPACE = "kube-system"
 """The uid of this namespace is the usual id of a cluster: it exists as long as the cluster does."""
 
 
 def read_cluster_uid(api: KubeApi) -> str | None:
     """Return the cluster's uid; None if a namespaced operator may not read it. Raises Unavailable, AuthRefused."""
     try:
-        raw = api.get(namespace_path(CLUSTER))
+        raw = api.get(namespace_path(CLUSTER_ID_NAMESPACE))
     except Forbidden:
         return None
     return None if raw is None else str(raw["metadata"]["uid"])
@@ -67,14 +67,14 @@ class Context:
     writer: StatusWriter
     events: KubeEvents
     metrics: Metrics
-    inventory: Inventory
-    clouds: Clouds
-    banks: Banks
+    inventory: ResourceInventory
+    clouds: CloudCache
+    banks: BankClients
     transfers: Runner
     checks: Runner
     collections: Runner
     clock: Clock
-    identities: Identities
+    identities: BackupIdSource
     transfer_slots: int
     """Number of transfers that this operator runs at once."""
     retry_seconds: float
@@ -87,7 +87,7 @@ class Context:
     ceph_clusters: tuple[CephCluster, ...] = field(default=(), kw_only=True)
     claim_restores: RestoreIndex = field(default_factory=RestoreIndex)
     surveys: OwnerCache = field(default_factory=OwnerCache)
-    makers: Cache[tuple[str, ...], BackupOrigin] = field(default_factory=lambda: Cache(MOST_MAKERS))
+    origins: Cache[tuple[str, ...], BackupOrigin] = field(default_factory=lambda: Cache(MAX_CACHED_ORIGINS))
     """Which namespace created each backup, according to its manifest; see `controllers.ownership`."""
     started_at: datetime | None = None
     """When this operator began to work."""
@@ -103,9 +103,9 @@ class Context:
         spec = BackupBankSpec.read(raw.get("spec"), "spec")
         # An unreadable bankID must not count as a missing one.
         status = BackupBankStatus.read(raw.get("status"), "status")
-        ready, stalled = condition_of(status.conditions, "Ready"), condition_of(status.conditions, "Stalled")
+        ready, stalled = find_condition(status.conditions, "Ready"), find_condition(status.conditions, "Stalled")
         not_ready = ready is not None and ready.status == "False"
-        error = refusal(
+        error = bank_not_ready_error(
             f"{namespace}/{name}",
             bank_id=status.bank_id,
             not_ready=(ready.reason, ready.message) if ready is not None and not_ready else None,
@@ -121,17 +121,19 @@ class Context:
             raise error
         return self.banks.open(namespace, spec, status.bank_id, status.encryption)
 
-    def job_access(self, bank: OpenBank, cloud: Cloud | None = None, *, target: OpenBank | None = None) -> JobAccess:
+    def job_access(
+        self, bank: OpenBank, cloud: CloudClients | None = None, *, target: OpenBank | None = None
+    ) -> JobAccess:
         return JobAccess(
             bank.for_job(self.transfer_slots),
             None if cloud is None else cloud.for_job(),
             None if target is None else target.for_job(self.transfer_slots),
-            denied(),
-            PATIENCE_SECONDS,
+            list_denied_networks(),
+            RENEWAL_WAIT_SECONDS,
         )
 
 
-def merged(raw: Raw, found: Iterable[facts.Condition], now: datetime) -> tuple[Condition, ...]:
+def status_conditions(raw: Raw, found: Iterable[facts.Condition], now: datetime) -> tuple[ApiCondition, ...]:
     """Convert `found` to conditions for the status of `raw`; unchanged conditions keep their transition times."""
     previous = (raw.get("status") or {}).get("conditions")
     return merge_conditions(found, previous, raw["metadata"].get("generation", 0), now)

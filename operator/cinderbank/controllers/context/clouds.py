@@ -9,17 +9,24 @@ from functools import partial
 from pathlib import Path
 
 from cinderbank.cache import Cache
-from cinderbank.controllers.context.secrets import authority_file, need_secret
-from cinderbank.errors import InvalidSpec, naming
+from cinderbank.controllers.context.secrets import ensure_ca_file, require_secret
+from cinderbank.errors import InvalidSpec, prefix_errors
 from cinderbank.jobs.job import JobCloud
-from cinderbank.kube.client import KubeSecrets, Secret
+from cinderbank.kube.client import KubeSecret, KubeSecrets
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.compat import OpenStackGroups
 from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.rate_limit import ProjectLists, RateLimiter
-from cinderbank.openstack.session import TOKEN_TYPES, Connection, LogIns, connect, parse_cloud, whereabouts
+from cinderbank.openstack.session import (
+    TOKEN_TYPES,
+    Connection,
+    LoginLimiter,
+    connect,
+    describe_connection,
+    parse_cloud,
+)
 
 log = logging.getLogger(__name__)
 
@@ -28,7 +35,7 @@ CACERT = "cacert"
 
 
 @dataclass(frozen=True, slots=True)
-class Cloud:
+class CloudClients:
     """Clients for one project of one OpenStack cloud, and the Secret with its credentials."""
 
     connection: Connection
@@ -36,7 +43,7 @@ class Cloud:
     glance: OpenStackGlance
     key_manager: OpenStackKeyManager
     name: str
-    secret: Secret
+    secret: KubeSecret
     auth_url: str
     project: str
     """Id of the project, region, and URL of Keystone."""
@@ -61,20 +68,22 @@ class Cloud:
         return JobCloud(self.name, data[CLOUDS_YAML], data.get(CACERT), str(self.secret))
 
 
-class Clouds:
+class CloudCache:
     """Caches one set of clients per cloud. A changed Secret gets new clients."""
 
     def __init__(self, secrets: KubeSecrets, size: int, authorities: Path, budget: RateLimiter) -> None:
         self._secrets = secrets
-        self._authorities = authorities
-        self._budget = budget
+        self._ca_directory = authorities
+        self._limiter = budget
         self._lists: Cache[str, ProjectLists] = Cache(size)
-        self._cache: Cache[tuple[str, str, str, str], Cloud] = Cache(size, lambda cloud: cloud.connection.close())
-        self._log_ins = LogIns(size)
+        self._cache: Cache[tuple[str, str, str, str], CloudClients] = Cache(
+            size, lambda cloud: cloud.connection.close()
+        )
+        self._log_ins = LoginLimiter(size)
 
-    def open(self, namespace: str, secret_name: str, cloud_name: str) -> Cloud:
+    def open(self, namespace: str, secret_name: str, cloud_name: str) -> CloudClients:
         """Return cached clients. Raises InvalidSpec (SecretNotFound, ...), AuthRefused, Unavailable, Forbidden."""
-        secret = need_secret(self._secrets, namespace, secret_name)
+        secret = require_secret(self._secrets, namespace, secret_name)
         if CLOUDS_YAML not in secret.data:
             raise InvalidSpec(
                 f"Secret {namespace}/{secret_name} has no key {CLOUDS_YAML}; put the file there under that key."
@@ -84,9 +93,9 @@ class Clouds:
         key = (namespace, secret.uid, secret.resource_version, cloud_name)
         cacert: Path | None = None
         if CACERT in secret.data:
-            with naming(f"{secret}, {CACERT}"):
-                cacert = authority_file(self._authorities, secret.data[CACERT])
-        with naming(str(secret)):
+            with prefix_errors(f"{secret}, {CACERT}"):
+                cacert = ensure_ca_file(self._ca_directory, secret.data[CACERT])
+        with prefix_errors(str(secret)):
             return self._cache.get(key, lambda: self._connect(secret, cloud_name, cacert))
 
     def projects(self) -> dict[str, tuple[OpenStackCinder, OpenStackGlance]]:
@@ -96,7 +105,7 @@ class Clouds:
     def close(self) -> None:
         self._cache.clear()
 
-    def _connect(self, secret: Secret, cloud_name: str, cacert: Path | None) -> Cloud:
+    def _connect(self, secret: KubeSecret, cloud_name: str, cacert: Path | None) -> CloudClients:
         entry = parse_cloud(secret.data[CLOUDS_YAML], cloud_name)
         if entry.auth_type in TOKEN_TYPES:
             log.warning("%s: auth_type token is deprecated, as a token expires; use an application credential", secret)
@@ -104,22 +113,22 @@ class Clouds:
             entry,
             cacert=cacert,
             watch=lambda plugin: self._log_ins.watch(plugin, entry, str(secret), secret.uid, secret.resource_version),
-            paced=partial(self._budget.send, secret.namespace),
+            paced=partial(self._limiter.send, secret.namespace),
         )
         project_id = connection.session.get_project_id()
         settings = entry.model_dump(exclude={"name", "auth", "auth_type"})
         origin = repr((project_id, connection.session.verify, settings))
-        lists = self._lists.get(origin, lambda: ProjectLists(self._budget.count))
+        lists = self._lists.get(origin, lambda: ProjectLists(self._limiter.count))
         cinder, glance = OpenStackCinder(connection, lists), OpenStackGlance(connection, lists=lists)
-        return Cloud(
+        return CloudClients(
             connection, cinder, glance, OpenStackKeyManager(connection),
             cloud_name, secret, entry.auth_url,
             f"{project_id} {entry.region_name or ''} {entry.auth_url}"[:1024],
-            has_endpoint_overrides=bool(entry.endpoint_overrides), origin=origin, whereabouts=whereabouts(connection),
+            has_endpoint_overrides=bool(entry.endpoint_overrides), origin=origin, whereabouts=describe_connection(connection),
         )  # fmt: skip
 
 
-def claims_refusal(cloud: Cloud, trusted_auth_urls: Collection[str]) -> str | None:
+def csi_trust_problem(cloud: CloudClients, trusted_auth_urls: Collection[str]) -> str | None:
     """Return why volumes of this cloud must not become PersistentVolumes; None if they may.
 
     The cluster's Cinder CSI driver uses its own credentials to work on a PersistentVolume's volume. Anyone who can

@@ -17,25 +17,25 @@ from functools import partial
 from cinderbank.api.view import VolumeRestore
 from cinderbank.errors import CinderbankError, Conflict, Permanent
 from cinderbank.facts import BackupId
-from cinderbank.kube.client import KubeApi, is_leaving
+from cinderbank.kube.client import KubeApi, is_deleting_or_gone
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.kube.paths import namespace_path
-from cinderbank.kube.pvc.client import KubeClaims
+from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.kube.status_writer import KubeEvents
 from cinderbank.lineage import CREATED_EMPTY
 from cinderbank.model import GROUP
 from cinderbank.ports.clock import Clock
 from cinderbank.ports.cloud import Cinder, Glance
-from cinderbank.restore.pvc_state import ClaimMode, SwapStage
+from cinderbank.restore.pvc_state import PvcMode, RollbackStage
 from cinderbank.runs import intents
-from cinderbank.runs.rules import still_there
+from cinderbank.runs.rules import existing_images
 from cinderbank.runs.transport.device import OFFERED
 
 log = logging.getLogger(__name__)
 
-PATIENCE = timedelta(minutes=15)
+CLEANUP_TIMEOUT = timedelta(minutes=15)
 INTERVAL_SECONDS = 600.0
-LABEL = f"{GROUP}/left-in-cloud"
+ORPHAN_LABEL = f"{GROUP}/left-in-cloud"
 
 
 class OrphanCleaner:
@@ -57,13 +57,13 @@ class OrphanCleaner:
         self._events = events
         self._clock = clock
         self._projects = projects
-        self._count = count
+        self._report_count = count
 
     def keep(self, raw: Raw) -> None:
         """Record and report the possible orphans of a VolumeBackup or VolumeRestore. Idempotent. Raises Unavailable."""
         metadata, status = raw["metadata"], raw.get("status") or {}
         outcome = status.get("outcome") or {}
-        is_in_use = raw["kind"] != VOLUME_BACKUP and not outcome.get("final") and self._leave_claim(VolumeRestore(raw))
+        is_in_use = raw["kind"] != VOLUME_BACKUP and not outcome.get("final") and self._release_pvc(VolumeRestore(raw))
         steps = {str(each.get("step")) for each in status.get("intents") or ()}
         if outcome.get("final"):  # cleaned up, but a request without a response may still create something
             steps = {each for each in steps if each.startswith(intents.LOST)}
@@ -90,23 +90,23 @@ class OrphanCleaner:
             "images": images,
             "since": self._clock.now().isoformat(),
         }
-        self._keep(f"left-{uid}", data)
+        self._create_record(f"left-{uid}", data)
         if nodes_project := status.get("nodesProject"):  # its volume may have been moved there
-            self._keep(f"left-{uid}-nodes", {**data, "project": nodes_project})
+            self._create_record(f"left-{uid}-nodes", {**data, "project": nodes_project})
 
-    def _leave_claim(self, restore: VolumeRestore) -> bool:
+    def _release_pvc(self, restore: VolumeRestore) -> bool:
         """Release the PVC of a rollback, and delete a reserved PersistentVolume, which a later namespace of this name
         would otherwise get. Return True if the Cinder volume must stay, because a PVC has it or may need it."""
         target, rollback, metadata = restore.spec.target.persistent_volume_claim, restore.status.swap, restore.metadata
-        if target is None or target.mode in (None, ClaimMode.CREATE):
+        if target is None or target.mode in (None, PvcMode.CREATE):
             return False
-        pvcs = KubeClaims(self._api, metadata.namespace, None)
+        pvcs = KubePvcs(self._api, metadata.namespace, None)
         try:
             pvc = pvcs.find_claim(target.name)
             if pvc and rollback and pvc.is_held and pvc.uid == rollback.claim_uid:
                 pvcs.hold_claim(pvc, is_held=False)
-            is_replacing = rollback is not None and rollback.stage != SwapStage.RESERVED
-            is_needed = is_replacing and not is_leaving(self._api.get(namespace_path(metadata.namespace)))
+            is_replacing = rollback is not None and rollback.stage != RollbackStage.RESERVED
+            is_needed = is_replacing and not is_deleting_or_gone(self._api.get(namespace_path(metadata.namespace)))
             if rollback and restore.status.claim and is_replacing and not is_needed:
                 names = filter(None, (restore.status.claim.persistent_volume, rollback.old_volume))
                 for pv in map(pvcs.find_persistent_volume, names):
@@ -123,9 +123,9 @@ class OrphanCleaner:
             return True
         return False
 
-    def _keep(self, name: str, data: Mapping[str, str]) -> None:
+    def _create_record(self, name: str, data: Mapping[str, str]) -> None:
         tag, images = data["tag"], data["images"]
-        metadata = {"name": name, "namespace": self._namespace, "labels": {LABEL: "true"}}
+        metadata = {"name": name, "namespace": self._namespace, "labels": {ORPHAN_LABEL: "true"}}
         message = (
             f"{data['object']} was deleted with its namespace before its clean-up in the cloud was done. Project:"
             f" {data['project']}. Possibly remaining: {data['resources']}; volumes and snapshots with metadata"
@@ -147,12 +147,12 @@ class OrphanCleaner:
 
     def clean(self) -> float:
         """Delete the orphans in all open projects; return the seconds until the next call. Raises API server errors."""
-        records, projects = list(self._api.list_all(self._path, f"{LABEL}=true")), self._projects()
-        self._count(len(records))
+        records, projects = list(self._api.list_all(self._path, f"{ORPHAN_LABEL}=true")), self._projects()
+        self._report_count(len(records))
         for each in records:
             if each["data"]["project"] in projects:
                 try:
-                    self._clean(each, *projects[each["data"]["project"]])
+                    self._delete_orphans(each, *projects[each["data"]["project"]])
                 except CinderbankError as error:
                     log.info(
                         "the cloud resources that %s left behind cannot be deleted yet: %s",
@@ -161,7 +161,7 @@ class OrphanCleaner:
                     )
         return INTERVAL_SECONDS
 
-    def _clean(self, record: Raw, cinder: Cinder, glance: Glance) -> None:
+    def _delete_orphans(self, record: Raw, cinder: Cinder, glance: Glance) -> None:
         data = record["data"]
         key, _, value = data["tag"].partition("=")
         deadline = datetime.fromisoformat(data["since"]) + timedelta(seconds=intents.LATE_SECONDS)
@@ -172,7 +172,7 @@ class OrphanCleaner:
             if each.created_at and each.created_at < deadline and data["volume"] in ("", each.name)
         ]
         snapshots = cinder.snapshots_tagged(key, value) if key else ()
-        images = still_there(image for name in data["images"].split() for image in glance.images_named(name))
+        images = existing_images(image for name in data["images"].split() for image in glance.images_named(name))
         deletes = [partial(glance.delete_image, each.id) for each in images]
         deletes += [partial(cinder.withdraw_offer, each.id) for each in volumes if each.status == OFFERED]
         deletes += [partial(cinder.delete_volume, each.id) for each in volumes]

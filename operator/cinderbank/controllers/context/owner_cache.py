@@ -9,20 +9,20 @@ from datetime import datetime, timedelta
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.owners import OwnerScan
-from cinderbank.kube.inventory import Inventory
-from cinderbank.policy.adoption import group_of
+from cinderbank.kube.inventory import ResourceInventory
+from cinderbank.policy.adoption import name_prefix_of
 
-INTERVAL = timedelta(hours=1)
+SCAN_INTERVAL = timedelta(hours=1)
 """After the first scan, each costs three LISTs per 1000 backups."""
-GAP = timedelta(seconds=2)
-UNUSED = timedelta(hours=24)
+SCAN_SLICE_DELAY = timedelta(seconds=2)
+EVICT_AFTER = timedelta(hours=24)
 
 
 @dataclass(slots=True)
-class _Shared:
-    wanted_at: datetime
+class _SharedScan:
+    used_at: datetime
     read_at: datetime | None = None
-    survey: OwnerScan = field(default_factory=lambda: OwnerScan(group_of))
+    scan: OwnerScan = field(default_factory=lambda: OwnerScan(name_prefix_of))
     lock: threading.Lock = field(default_factory=threading.Lock)
 
 
@@ -39,21 +39,25 @@ class OwnerCache:
     """Holds one `OwnerScan` for each bank. Thread-safe."""
 
     def __init__(self) -> None:
-        self._shared: dict[Hashable, _Shared] = {}
+        self._scans: dict[Hashable, _SharedScan] = {}
         self._lock = threading.Lock()
 
-    def of(self, bank: StoredBank, inventory: Inventory, now: datetime, since: datetime) -> ScanResult:
+    def of(self, bank: StoredBank, inventory: ResourceInventory, now: datetime, since: datetime) -> ScanResult:
         """Return the owner scan of a bank, after reading one slice if one is due. The scan is recent if it began at
         `since` or later. Raises what the store raises."""
         # BackupBanks share a scan only if they can read the same backups.
         place = bank.store.where(), bank.open().bank_id, bank.site, bank.accepts_plain, *(each.id for each in bank.keks)
         with self._lock:
-            self._shared = {key: each for key, each in self._shared.items() if now - each.wanted_at < UNUSED}
-            shared = self._shared.setdefault(place, _Shared(now))
-            shared.wanted_at = now
-        scan, since, has_read = shared.survey, min(since, now), False
-        is_due = scan.is_reading or scan.as_of is None or not max(since, now - INTERVAL) <= scan.as_of <= now
-        if is_due and (shared.read_at is None or abs(now - shared.read_at) >= GAP) and shared.lock.acquire(False):
+            self._scans = {key: each for key, each in self._scans.items() if now - each.used_at < EVICT_AFTER}
+            shared = self._scans.setdefault(place, _SharedScan(now))
+            shared.used_at = now
+        scan, since, has_read = shared.scan, min(since, now), False
+        is_due = scan.is_reading or scan.as_of is None or not max(since, now - SCAN_INTERVAL) <= scan.as_of <= now
+        if (
+            is_due
+            and (shared.read_at is None or abs(now - shared.read_at) >= SCAN_SLICE_DELAY)
+            and shared.lock.acquire(False)
+        ):
             try:
                 shared.read_at = now
                 committed = inventory.committed(bank.site)

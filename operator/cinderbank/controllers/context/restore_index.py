@@ -11,9 +11,9 @@ from dataclasses import dataclass, field
 
 from cinderbank.api.view import VolumeRestore
 from cinderbank.kube.objects import VOLUME_RESTORE, Key, Raw
-from cinderbank.restore.pvc_state import ClaimMode, Peer, SwapSet, SwapStage
+from cinderbank.restore.pvc_state import PeerRestore, PvcMode, RollbackSet, RollbackStage
 
-_Group = tuple[str, str, str]
+_GroupKey = tuple[str, str, str]
 """The namespace, the literal `claim` or `set`, and the name of the PVC or set."""
 
 
@@ -22,14 +22,14 @@ class RestoreIndex:
     """The restores into PVCs, by PVC and by set. Thread-safe."""
 
     _wake: Callable[[Key], None] = lambda key: None
-    _peers: dict[Key, tuple[Peer, int]] = field(default_factory=dict, init=False)
+    _peers: dict[Key, tuple[PeerRestore, int]] = field(default_factory=dict, init=False)
     """Each restore with its resourceVersion, as a list may return an older version than the watch."""
-    _groups: dict[_Group, set[Key]] = field(default_factory=dict, init=False)
+    _groups: dict[_GroupKey, set[Key]] = field(default_factory=dict, init=False)
     _lock: threading.Lock = field(default_factory=threading.Lock, init=False)
 
     def see(self, key: Key, raw: Raw) -> None:
         """Index a restore into a PVC, and wake its peers if it has changed. Ignore any other object."""
-        peer = _peer(key, raw) if key.kind == VOLUME_RESTORE else None
+        peer = _parse_peer(key, raw) if key.kind == VOLUME_RESTORE else None
         if peer is None:
             return
         version = int(raw["metadata"]["resourceVersion"])
@@ -54,12 +54,12 @@ class RestoreIndex:
                 if not self._groups[group]:
                     del self._groups[group]
 
-    def of_claim(self, namespace: str, claim: str) -> dict[Key, Peer]:
+    def of_claim(self, namespace: str, claim: str) -> dict[Key, PeerRestore]:
         """Return the restores into the PVC of this name, including finished ones."""
         with self._lock:
             return {each: self._peers[each][0] for each in self._groups.get((namespace, "claim", claim), ())}
 
-    def peers(self, namespace: str, claim: str, set_name: str) -> list[Peer]:
+    def peers(self, namespace: str, claim: str, set_name: str) -> list[PeerRestore]:
         """Return the restores into the PVC named `claim` and the members of the set, sorted by name."""
         with self._lock:
             groups = (
@@ -71,30 +71,30 @@ class RestoreIndex:
         """Return the number of unfinished rollbacks that may have deleted their PVC."""
         with self._lock:
             stages = [peer.stage for peer, _ in self._peers.values() if not peer.outcome]
-        return sum(stage not in (None, SwapStage.RESERVED) for stage in stages)
+        return sum(stage not in (None, RollbackStage.RESERVED) for stage in stages)
 
-    def _wake_others(self, key: Key, peer: Peer) -> None:
+    def _wake_others(self, key: Key, peer: PeerRestore) -> None:
         for each in {it for group in _groups_of(key, peer) for it in self._groups[group] if it != key}:
             if not self._peers[each][0].outcome:
                 self._wake(each)
 
 
-def _groups_of(key: Key, peer: Peer) -> list[_Group]:
+def _groups_of(key: Key, peer: PeerRestore) -> list[_GroupKey]:
     return [(key.namespace, "claim", peer.claim), *([(key.namespace, "set", peer.set.name)] if peer.set else ())]
 
 
-def _peer(key: Key, raw: Raw) -> Peer | None:
+def _parse_peer(key: Key, raw: Raw) -> PeerRestore | None:
     restore = VolumeRestore(raw)
     pvc, status = restore.spec.target.persistent_volume_claim, restore.status
     if pvc is None or restore.spec.dry_run:
         return None
-    return Peer(
+    return PeerRestore(
         name=key.name,
         uid=key.uid,
         created=raw["metadata"].get("creationTimestamp", ""),
         claim=pvc.name,
-        mode=pvc.mode or ClaimMode.CREATE,
-        set=SwapSet(pvc.set.name, pvc.set.size) if pvc.set else None,
+        mode=pvc.mode or PvcMode.CREATE,
+        set=RollbackSet(pvc.set.name, pvc.set.size) if pvc.set else None,
         stage=status.swap.stage if status.swap else None,
         outcome=status.outcome.phase if status.outcome else "",
         is_final=bool(status.outcome and status.outcome.final),

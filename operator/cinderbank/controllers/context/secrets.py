@@ -9,25 +9,25 @@ from contextlib import suppress
 from pathlib import Path
 
 from cinderbank.errors import InvalidSpec
-from cinderbank.kube.client import KubeSecrets, Secret
+from cinderbank.kube.client import KubeSecret, KubeSecrets
 from cinderbank.process import write_secret_files
 
-AUTHORITY_BYTES = 512 << 10
+MAX_CA_FILE_BYTES = 512 << 10
 """Twice the complete CA bundle of a system."""
 
-AUTHORITIES_BYTES = 16 << 20
+MAX_CA_TOTAL_BYTES = 16 << 20
 
 
-def authority_file(folder: Path, content: bytes) -> Path:
+def ensure_ca_file(folder: Path, content: bytes) -> Path:
     """Write CA certificates to a file named by their hash, and return its path. Raises InvalidSpec if too long.
 
     Call this in every reconciliation: each new socket reads the file, and the least recently requested files are
     deleted beyond `MAX_CA_TOTAL_BYTES`. The limit exists because temporary files share one small file system, and a
     project can change its Secret as often as it likes.
     """
-    if len(content) > AUTHORITY_BYTES:
+    if len(content) > MAX_CA_FILE_BYTES:
         raise InvalidSpec(
-            f"the CA certificates have {len(content)} bytes, the maximum is {AUTHORITY_BYTES}; keep only"
+            f"the CA certificates have {len(content)} bytes, the maximum is {MAX_CA_FILE_BYTES}; keep only"
             " those that this server needs"
         )
     path = folder / f"{hashlib.sha256(content).hexdigest()}.pem"
@@ -54,14 +54,14 @@ def _delete_oldest(folder: Path) -> None:
     for path in folder.glob("*.pem"):
         with suppress(FileNotFoundError):  # another thread does the same
             files.append((path.stat(), path))
-    remaining_bytes = AUTHORITIES_BYTES
+    remaining_bytes = MAX_CA_TOTAL_BYTES
     for stat, path in sorted(files, key=lambda file: file[0].st_mtime_ns, reverse=True):
         remaining_bytes -= stat.st_size
         if remaining_bytes < 0:
             path.unlink(missing_ok=True)
 
 
-def need_secret(secrets: KubeSecrets, namespace: str, name: str) -> Secret:
+def require_secret(secrets: KubeSecrets, namespace: str, name: str) -> KubeSecret:
     found = secrets.find(namespace, name)
     if found is None:
         raise InvalidSpec(

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from cinderbank.api.volume_backup import SetStatus
-from cinderbank.backup.sets import Member, SetMemory, Stage
+from cinderbank.backup.sets import SetMember, SetMemory, SetStage
 from cinderbank.errors import InvalidSpec, OverQuota
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.policy.volume_selection import POLICY_LABEL, RUN_LABEL
@@ -28,18 +28,18 @@ STUCK_BACK_OFF = timedelta(seconds=15)
 
 
 @dataclass(slots=True, eq=False)
-class _Set:
+class _IndexedSet:
     project: str
     """Namespace and credentials."""
     run: tuple[str, str] | None
     order: tuple[str, str]
-    members: dict[Key, Member] = field(default_factory=dict)
+    members: dict[Key, SetMember] = field(default_factory=dict)
 
-    def is_in(self, *stages: Stage | None) -> bool:
+    def any_in(self, *stages: SetStage | None) -> bool:
         return any(each.stage in stages and each.is_active for each in self.members.values())
 
     def has_begun(self) -> bool:
-        return any(each.leader for each in self.members.values()) and not self.is_in(Stage.WAITING_FOR_QUOTA)
+        return any(each.leader for each in self.members.values()) and not self.any_in(SetStage.WAITING_FOR_QUOTA)
 
 
 class SetIndex:
@@ -47,40 +47,40 @@ class SetIndex:
 
     def __init__(self, wake: Callable[[Key], None]) -> None:
         self._wake = wake
-        self._sets: dict[tuple[str, str], _Set] = {}
-        self._unfinished: set[_Set] = set()
-        self._seen: dict[Key, tuple[tuple[str, str], int]] = {}
+        self._sets: dict[tuple[str, str], _IndexedSet] = {}
+        self._unfinished: set[_IndexedSet] = set()
+        self._entries: dict[Key, tuple[tuple[str, str], int]] = {}
         """The set and the resourceVersion of each member. A list may bring an older version than the watch."""
         self._lock = threading.Lock()
 
     def see(self, key: Key, raw: Raw) -> None:
         """Index a VolumeBackup that has spec.set or spec.hooks."""
-        metadata, spec, member = raw["metadata"], raw["spec"], _member(raw)
+        metadata, spec, member = raw["metadata"], raw["spec"], _parse_member(raw)
         version, labels = int(metadata["resourceVersion"]), metadata.get("labels") or {}
-        project = _text(key.namespace, spec.get("cloudCredentialsRef"))
-        name = _text((spec.get("set") or {}).get("name", key.uid), spec.get("hooks") or [])
+        project = _json_key(key.namespace, spec.get("cloudCredentialsRef"))
+        name = _json_key((spec.get("set") or {}).get("name", key.uid), spec.get("hooks") or [])
         run = (labels.get(POLICY_LABEL, ""), labels[RUN_LABEL]) if RUN_LABEL in labels else None
         with self._lock:
-            if key in self._seen and version < self._seen[key][1]:
+            if key in self._entries and version < self._entries[key][1]:
                 return
-            self._seen[key] = (project, name), version
-            new = _Set(project, run, (metadata.get("creationTimestamp", ""), name))
+            self._entries[key] = (project, name), version
+            new = _IndexedSet(project, run, (metadata.get("creationTimestamp", ""), name))
             ours = self._sets.setdefault((project, name), new)
             before, ours.members[key] = ours.members.get(key), member
             if member != before:
-                self._changed(ours, key, member)
+                self._notify_members(ours, key, member)
 
     def forget(self, key: Key) -> None:
         with self._lock:
-            if key not in self._seen:
+            if key not in self._entries:
                 return
-            name, _ = self._seen.pop(key)
+            name, _ = self._entries.pop(key)
             ours = self._sets[name]
-            self._changed(ours, key, ours.members.pop(key))
+            self._notify_members(ours, key, ours.members.pop(key))
             if not ours.members:
                 del self._sets[name]
 
-    def _changed(self, ours: _Set, key: Key, member: Member) -> None:
+    def _notify_members(self, ours: _IndexedSet, key: Key, member: SetMember) -> None:
         self._unfinished.discard(ours)
         if not all(each.is_finished for each in ours.members.values()):
             self._unfinished.add(ours)
@@ -88,38 +88,39 @@ class SetIndex:
         candidates = [each for each, other in ours.members.items() if not other.leader and other.is_active]
         next_leader = min(candidates, key=lambda each: each.name, default=None)
         for each, other in ours.members.items():
-            is_waiting = not other.is_finished and (other.stage is not Stage.DONE or other.is_ending)
+            is_waiting = not other.is_finished and (other.stage is not SetStage.DONE or other.is_ending)
             if each != key and is_waiting and (member.leads or other.leads or each == next_leader):
                 self._wake(each)
 
-    def members(self, key: Key) -> Sequence[Member]:
+    def members(self, key: Key) -> Sequence[SetMember]:
         with self._lock:
             return sorted(self._set_of(key).members.values(), key=lambda each: each.name)
 
-    def ahead(self, key: Key, queued: Mapping[Key, int]) -> Sequence[Member]:
+    def ahead(self, key: Key, queued: Mapping[Key, int]) -> Sequence[SetMember]:
         """Return the unfinished backups that are older or have begun. Kept for compatibility; see `Reservations`."""
         with self._lock:
             ours = self._set_of(key)
             others = (each for each in self._unfinished if each.project == ours.project and each is not ours)
             earlier = (each for each in others if each.order < ours.order or each.has_begun())
-            single = [Member(each.name, size_gib=gib) for each, gib in queued.items() if each not in self._seen]
+            single = [SetMember(each.name, size_gib=gib) for each, gib in queued.items() if each not in self._entries]
             return single + [member for each in earlier for member in each.members.values() if not member.is_finished]
 
     def run_is_snapshotting(self, key: Key) -> bool:
         with self._lock:
             ours = self._set_of(key)
             return ours.run is not None and any(
-                each.is_in(None, Stage.FREEZING, Stage.SNAPSHOTTING) and not each.is_in(Stage.WAITING_FOR_QUOTA)
+                each.any_in(None, SetStage.FREEZING, SetStage.SNAPSHOTTING)
+                and not each.any_in(SetStage.WAITING_FOR_QUOTA)
                 for each in self._unfinished
                 if (each.project, each.run) == (ours.project, ours.run) and each is not ours
             )
 
-    def _set_of(self, key: Key) -> _Set:
-        return self._sets[self._seen[key][0]]
+    def _set_of(self, key: Key) -> _IndexedSet:
+        return self._sets[self._entries[key][0]]
 
 
 @dataclass(frozen=True, slots=True)
-class SetOf:
+class SetView:
     """Implements `Sets` for one backup that the index has seen."""
 
     index: SetIndex
@@ -127,21 +128,21 @@ class SetOf:
     at_once: int = 1
     queued: Callable[[], Mapping[Key, int]] = dict
 
-    def ahead(self) -> Sequence[Member]:
+    def ahead(self) -> Sequence[SetMember]:
         return self.index.ahead(self.key, self.queued())
 
-    def members(self) -> Sequence[Member]:
+    def members(self) -> Sequence[SetMember]:
         return self.index.members(self.key)
 
     def run_is_snapshotting(self) -> bool:
         return self.index.run_is_snapshotting(self.key)
 
 
-def _text(*values: object) -> str:
+def _json_key(*values: object) -> str:
     return sys.intern(json.dumps(values, sort_keys=True))
 
 
-def _member(raw: Raw) -> Member:
+def _parse_member(raw: Raw) -> SetMember:
     metadata, status = raw["metadata"], raw.get("status") or {}
     failures, error, memory = status.get("failures", 0), status.get("lastError") or {}, None
     if "set" in status:
@@ -156,7 +157,7 @@ def _member(raw: Raw) -> Member:
     if failures:  # waiting for a request without a response resets the count of failures
         lost = (each for each in status.get("intents") or () if each.get("step") == intents.LOST + intents.SNAPSHOT)
         is_lasting = is_lasting or any(each.get("tries", 0) > 1 for each in lost)
-    return Member(
+    return SetMember(
         name=metadata["name"],
         backup_id=status.get("backupID", ""),
         size_gib=(status.get("source") or {}).get("sizeGiB", 0),

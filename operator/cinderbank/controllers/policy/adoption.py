@@ -12,82 +12,92 @@ from cinderbank import lineage
 from cinderbank.api.bank_conditions import SITE_SHARED
 from cinderbank.api.view import BackupBank
 from cinderbank.api.volume_backup import BackupSet
-from cinderbank.api.volume_backup_policy import MOST_GONE
-from cinderbank.backup.server_metadata import Server
-from cinderbank.backup.sets import MOST_MEMBERS, SET_TAG
+from cinderbank.api.volume_backup_policy import MAX_GONE_VOLUMES
+from cinderbank.backup.server_metadata import ServerDescription
+from cinderbank.backup.sets import MAX_SET_MEMBERS, SET_TAG
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.owners import OwnerScan
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.ownership import Ownership
-from cinderbank.controllers.policy.backup_presence import present
+from cinderbank.controllers.policy.backup_presence import require_live
 from cinderbank.controllers.policy.objects import PolicyObjects, open_cloud
-from cinderbank.controllers.policy.status import Recalled, Tick
+from cinderbank.controllers.policy.status import OrphanSearch, ValidPolicy
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId, VolumeFacts, VolumeId
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP
 from cinderbank.kube.paths import object_path
 from cinderbank.lineage import NOT_OWNER
-from cinderbank.policy.adoption import Left, Owner, group_of, group_of_policy, left_of, outlived, silent_at
+from cinderbank.policy.adoption import (
+    OrphanedBackups,
+    PolicyIdentity,
+    find_orphaned_backups,
+    find_probably_held,
+    name_prefix_of,
+    name_prefix_of_policy,
+    previous_owner_deadline,
+)
 from cinderbank.policy.coverage import Coverage
-from cinderbank.policy.deleted_volumes import may_expire
-from cinderbank.policy.retention import Retention
+from cinderbank.policy.deleted_volumes import expiry_candidates
+from cinderbank.policy.retention import RetentionRules
 from cinderbank.policy.schedule import RunRules
-from cinderbank.policy.volume_selection import REPEAT_LABEL, labels_of
+from cinderbank.policy.volume_selection import REPEAT_LABEL, child_labels
 from cinderbank.ports.bank import BackupDescription
 
-BATCH = 20
+ADOPTION_BATCH_SIZE = 20
 """Maximum number of backups that one reconciliation adopts, and of volumes that it looks up in Cinder."""
 
 
-def recall(
+def find_and_adopt_orphans(
     context: Context,
     objects: PolicyObjects,
-    tick: Tick,
+    tick: ValidPolicy,
     rules: RunRules,
-    retention: Retention,
+    retention: RetentionRules,
     volumes: Sequence[VolumeFacts],
     selected: Sequence[VolumeFacts],
-) -> Recalled:
+) -> OrphanSearch:
     """Find the policy's backups that have no VolumeBackup; adopt a batch if the spec says so. Errors are returned."""
-    result, spec = Recalled(), tick.spec.retention
+    result, spec = OrphanSearch(), tick.spec.retention
     try:
-        bank = present(context.open_bank(tick.key.namespace, tick.spec.template.spec.bank_ref.name).bank)
-        quiet_at = silent_at(rules, tick.children) if spec.adopt == "Prune" else None
+        bank = require_live(context.open_bank(tick.key.namespace, tick.spec.template.spec.bank_ref.name).bank)
+        quiet_at = previous_owner_deadline(rules, tick.children) if spec.adopt == "Prune" else None
         since = max(tick.since, quiet_at) if quiet_at is not None and quiet_at <= tick.now else tick.since
         cached = context.surveys.of(bank, context.inventory, tick.now, since)
         scan, as_of = cached.survey, cached.survey.as_of
         if as_of is None or as_of < min(tick.since, tick.now):
-            return Recalled(is_reading=cached.has_read)
+            return OrphanSearch(is_reading=cached.has_read)
         scan.forget(each.stored[1] for each in tick.children if each.stored)
-        owner = _owner(context, tick, volumes, selected)
-        groups = {"", group_of_policy(owner.name), group_of(owner.backup_name or "")}
-        orphans = left_of(owner, bank.site, (each for group in groups for each in scan.group(group)))
-        result = Recalled(orphans, is_reading=cached.has_read)
-        quiet_at = silent_at(rules, (*tick.children, *orphans.ours))
+        owner = _policy_owner(context, tick, volumes, selected)
+        groups = {"", name_prefix_of_policy(owner.name), name_prefix_of(owner.backup_name or "")}
+        orphans = find_orphaned_backups(owner, bank.site, (each for group in groups for each in scan.group(group)))
+        result = OrphanSearch(orphans, is_reading=cached.has_read)
+        quiet_at = previous_owner_deadline(rules, (*tick.children, *orphans.ours))
         if spec.adopt is None or quiet_at is None:
             return result
-        _require_alone(context, tick)
+        _require_sole_writer(context, tick)
         result = replace(result, is_alone=as_of >= quiet_at)
-        held = outlived(retention, orphans.ours, tick.children, rules.timetable.zone)
-        return replace(result, adopted=_adopt(context, objects, tick, bank, scan, orphans, held))
+        held = find_probably_held(retention, orphans.ours, tick.children, rules.timetable.zone)
+        return replace(result, adopted=_adopt_orphans(context, objects, tick, bank, scan, orphans, held))
     except CinderbankError as error:
         return replace(result, error=error)
 
 
-def _owner(context: Context, state: Tick, volumes: Sequence[VolumeFacts], selected: Sequence[VolumeFacts]) -> Owner:
+def _policy_owner(
+    context: Context, state: ValidPolicy, volumes: Sequence[VolumeFacts], selected: Sequence[VolumeFacts]
+) -> PolicyIdentity:
     key, others = state.key, context.inventory.of_namesakes(state.key)
     own = {*(each.id for each in selected), *(each.volume_id for each in state.children)}
-    known = own | _sources(selected)
-    contested = known if others is None else others | _sources(each for each in volumes if each.id in others)
-    return Owner(key.namespace, key.name, state.spec.template.spec.backup_name, known, contested, known - own)
+    known = own | _ancestor_ids(selected)
+    contested = known if others is None else others | _ancestor_ids(each for each in volumes if each.id in others)
+    return PolicyIdentity(key.namespace, key.name, state.spec.template.spec.backup_name, known, contested, known - own)
 
 
-def _sources(volumes: Iterable[VolumeFacts]) -> set[VolumeId]:
+def _ancestor_ids(volumes: Iterable[VolumeFacts]) -> set[VolumeId]:
     keys = lineage.ORIGIN, lineage.RESTORED_FROM
     return {VolumeId(each.metadata[key]) for each in volumes for key in keys if key in each.metadata}
 
 
-def _require_alone(context: Context, state: Tick) -> None:
+def _require_sole_writer(context: Context, state: ValidPolicy) -> None:
     name = state.spec.template.spec.bank_ref.name
     if BackupBank(context.api.get(object_path(BACKUP_BANK, state.key.namespace, name))).holds(SITE_SHARED):
         raise InvalidSpec(
@@ -100,20 +110,22 @@ def _require_alone(context: Context, state: Tick) -> None:
         raise InvalidSpec(f"no earlier backup is adopted, and no adopted one is deleted: {reason}", reason=NOT_OWNER)
 
 
-def _adopt(
+def _adopt_orphans(
     context: Context,
     objects: PolicyObjects,
-    state: Tick,
+    state: ValidPolicy,
     bank: StoredBank,
     scan: OwnerScan,
-    orphans: Left,
+    orphans: OrphanedBackups,
     held: Collection[str],
 ) -> int:
     """Create VolumeBackups for a batch of orphans, and return its size. Those in `held` get spec.hold. They come first,
     because among fewer orphans they would no longer be recognized as having outlived the retention rules."""
     taken = {each.name for each in state.children}
     adoptable = {each.name: each for each in orphans.ours if each.name not in taken}
-    batch = sorted(adoptable.values(), key=lambda each: (each.name in held, each.run_at), reverse=True)[:BATCH]
+    batch = sorted(adoptable.values(), key=lambda each: (each.name in held, each.run_at), reverse=True)[
+        :ADOPTION_BATCH_SIZE
+    ]
     committed = context.inventory.committed(bank.site) if batch else ()
     runs = Counter(each.run_at for each in (*orphans.ours, *state.children))
     for child in batch:
@@ -123,8 +135,8 @@ def _adopt(
             scan.forget([backup_id])
             continue
         repeat = {} if child.attempt is None else {REPEAT_LABEL: child.attempt.to_label()}
-        labels = labels_of(state.key.name, child.volume_id, child.run_at)
-        spec = _spec(state, backup, runs[child.run_at]) | {"hold": child.name in held}
+        labels = child_labels(state.key.name, child.volume_id, child.run_at)
+        spec = _adoption_spec(state, backup, runs[child.run_at]) | {"hold": child.name in held}
         extra = state.spec.template.to_labels() | repeat
         objects.create(VOLUME_BACKUP, state.key, child.name, extra, labels, spec, lineage.run_tags(backup.tags))
     if batch:
@@ -136,7 +148,7 @@ def _adopt(
     return len(batch)
 
 
-def _spec(state: Tick, backup: BackupDescription, run_size: int) -> dict[str, object]:
+def _adoption_spec(state: ValidPolicy, backup: BackupDescription, run_size: int) -> dict[str, object]:
     """Return the spec that adopts a backup. It omits the template's deletionPolicy, hooks and copies on purpose."""
     template, tags = state.spec.template.spec, backup.tags
     own = [(k, v) for k, v in tags.items() if 0 < len(k) <= 63 and len(v) <= 255 and not k.startswith("cinderbank.io/")]
@@ -149,30 +161,30 @@ def _spec(state: Tick, backup: BackupDescription, run_size: int) -> dict[str, ob
     }
     if backup.backup_name:
         spec["backupName"] = backup.backup_name[:255]
-    if lineage.SERVER_ID_TAG not in tags and (server := Server.from_text(backup.server)) is not None:
+    if lineage.SERVER_ID_TAG not in tags and (server := ServerDescription.from_text(backup.server)) is not None:
         spec["server"] = server.dump()
     if SET_TAG in tags:
         # An earlier release did not record the size of the set. The size of the run is an upper bound.
         size = tags.get(lineage.SET_SIZE_TAG, "")[:3]
         with suppress(InvalidSpec):
-            raw_set = {"name": tags[SET_TAG], "size": int(size) if size.isdecimal() else min(run_size, MOST_MEMBERS)}
+            raw_set = {"name": tags[SET_TAG], "size": int(size) if size.isdecimal() else min(run_size, MAX_SET_MEMBERS)}
             spec["set"] = BackupSet.read(raw_set, "spec.set").dump()
     return spec
 
 
-def gone_since(
-    context: Context, tick: Tick, volumes: Sequence[VolumeFacts], coverage: Coverage
+def find_gone_volumes(
+    context: Context, tick: ValidPolicy, volumes: Sequence[VolumeFacts], coverage: Coverage
 ) -> dict[VolumeId, datetime]:
     """Return the volumes whose backups will expire, and when Cinder first reported each as gone."""
     cloud = open_cloud(context, tick.project)
-    missing = may_expire(volumes, tick.children, coverage, cloud.project)
+    missing = expiry_candidates(volumes, tick.children, coverage, cloud.project)
     known = {each.volume_id: min(each.since_time, tick.now) for each in tick.before.gone_volumes or ()}
     found = {each: known[each] for each in missing if each in known}
-    new = [each for each in missing if each not in known][: min(BATCH, MOST_GONE - len(found))]
+    new = [each for each in missing if each not in known][: min(ADOPTION_BATCH_SIZE, MAX_GONE_VOLUMES - len(found))]
     return found | {each: tick.now.replace(microsecond=0) for each in new if cloud.cinder.find_volume(each) is None}
 
 
-def confirm_gone(context: Context, tick: Tick, volumes: Collection[VolumeId]) -> None:
+def confirm_gone(context: Context, tick: ValidPolicy, volumes: Collection[VolumeId]) -> None:
     """Raise Unavailable if Cinder has one of the volumes. Call this just before their backups are deleted."""
     for each in volumes:
         if open_cloud(context, tick.project).cinder.find_volume(each) is not None:

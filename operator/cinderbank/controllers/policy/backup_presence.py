@@ -13,18 +13,18 @@ from cinderbank.errors import DataCorrupt, Forbidden, InvalidSpec, Unsupported
 from cinderbank.facts import NOT_ENCRYPTED, BackupId
 from cinderbank.policy.volume_selection import Child
 
-LEAST_AGE_SECONDS = 300.0
-SECONDS_PER_PROOF = 2.0
+MIN_TTL_SECONDS = 300.0
+TTL_SECONDS_PER_ENTRY = 2.0
 """With many volumes a result is cached for longer, so that an idle operator looks up one backup in this time."""
-UNUSED_SECONDS = 3600.0
+EVICT_AFTER_SECONDS = 3600.0
 
 
 @dataclass(slots=True)
-class _Proof:
-    holds: bool
+class _PresenceEntry:
+    is_present: bool
     version: str
     read_at: float
-    wanted_at: float
+    used_at: float
 
 
 class BackupPresence:
@@ -33,42 +33,42 @@ class BackupPresence:
     def __init__(self, context: Context, clock: Callable[[], float]) -> None:
         self._context = context
         self._clock = clock
-        self._proofs: OrderedDict[tuple[object, ...], _Proof] = OrderedDict()
+        self._entries: OrderedDict[tuple[object, ...], _PresenceEntry] = OrderedDict()
         """Least recently used first."""
         self._lock = threading.Lock()
 
     def last(self, namespace: str, child: Child) -> tuple[bool | None, bool]:
         """Return whether the bank had the backup at the last lookup (None without one), and whether that is recent."""
-        key, version = (namespace, child.bank, child.stored), self._version(namespace, child)
+        key, version = (namespace, child.bank, child.stored), self._bank_version(namespace, child)
         with self._lock:
-            entry = self._proofs.get(key)
+            entry = self._entries.get(key)
             if entry is None or entry.version != version:
                 return None, False
-            entry.wanted_at = self._clock()
-            self._proofs.move_to_end(key)
-            ttl_seconds = max(LEAST_AGE_SECONDS, SECONDS_PER_PROOF * len(self._proofs))
-            return entry.holds, entry.wanted_at - entry.read_at <= ttl_seconds
+            entry.used_at = self._clock()
+            self._entries.move_to_end(key)
+            ttl_seconds = max(MIN_TTL_SECONDS, TTL_SECONDS_PER_ENTRY * len(self._entries))
+            return entry.is_present, entry.used_at - entry.read_at <= ttl_seconds
 
     def ask(self, namespace: str, child: Child, bank: StoredBank) -> bool:
         """Return and cache whether the bank has the backup. Raises CinderbankError if the store does not respond."""
-        key, version = (namespace, child.bank, child.stored), self._version(namespace, child)
+        key, version = (namespace, child.bank, child.stored), self._bank_version(namespace, child)
         try:
             is_present = child.stored is not None and holds_backup(bank, *child.stored)
         except (InvalidSpec, Unsupported, DataCorrupt):
             is_present = False
         with self._lock:
             now = self._clock()
-            self._proofs[key] = _Proof(is_present, version, now, now)
-            self._proofs.move_to_end(key)
-            while next(iter(self._proofs.values())).wanted_at < now - UNUSED_SECONDS:
-                self._proofs.popitem(last=False)
+            self._entries[key] = _PresenceEntry(is_present, version, now, now)
+            self._entries.move_to_end(key)
+            while next(iter(self._entries.values())).used_at < now - EVICT_AFTER_SECONDS:
+                self._entries.popitem(last=False)
         return is_present
 
-    def _version(self, namespace: str, child: Child) -> str:
+    def _bank_version(self, namespace: str, child: Child) -> str:
         return self._context.inventory.bank_version(namespace, child.bank)
 
 
-def present(bank: StoredBank) -> StoredBank:
+def require_live(bank: StoredBank) -> StoredBank:
     """Return the bank, or raise Forbidden (BankReadOnly) if it is a point-in-time view. Such a view proves nothing: a
     backup that it lacks may exist, and one that it has may be gone."""
     if bank.at is not None:

@@ -15,12 +15,12 @@ from typing import Any
 from cinderbank.api.bank_check import BankCheckSpec, BankCheckStatus
 from cinderbank.api.compat import PolicyVerify, VerifyStatus
 from cinderbank.controllers.policy.objects import PolicyObjects
-from cinderbank.controllers.policy.status import Checks, Tick
+from cinderbank.controllers.policy.status import ValidPolicy, VerifyResult
 from cinderbank.facts import Condition
 from cinderbank.kube.objects import BANK_CHECK
-from cinderbank.model import condition_of
-from cinderbank.policy.schedule import CLOCK_SLACK, RunRules, due, read_timetable
-from cinderbank.policy.volume_selection import LONGEST_NAME, POLICY_LABEL, RUN_LABEL, read_run_label, run_label
+from cinderbank.model import find_condition
+from cinderbank.policy.schedule import MAX_CLOCK_SKEW, RunRules, evaluate_schedule, parse_schedule
+from cinderbank.policy.volume_selection import MAX_NAME_LENGTH, POLICY_LABEL, RUN_LABEL, read_run_label, run_label
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,19 +40,19 @@ class _Made:
 def check_name(policy: str, bank: str, run_at: datetime) -> str:
     """Returns a DNS label that is different for each policy, bank and run."""
     tail = f"-{blake2b(f'{policy}/{bank}'.encode(), digest_size=5).hexdigest()}-{run_label(run_at)}"
-    return (re.sub("[^a-z0-9-]", "-", policy)[: LONGEST_NAME - len(tail)].strip("-") or "p") + tail
+    return (re.sub("[^a-z0-9-]", "-", policy)[: MAX_NAME_LENGTH - len(tail)].strip("-") or "p") + tail
 
 
-def verify(objects: PolicyObjects, tick: Tick, asked: PolicyVerify, rules: RunRules) -> Checks:
+def verify(objects: PolicyObjects, tick: ValidPolicy, asked: PolicyVerify, rules: RunRules) -> VerifyResult:
     """Creates the BankChecks that are due, and deletes those beyond the limits. Raises CinderbankError."""
     key, template, before = tick.key, tick.spec.template, tick.before.verify or VerifyStatus()
     banks = [template.spec.bank_ref.name, *(each.bank_ref.name for each in template.spec.copies or ())]
     made = sorted(_made(objects, tick), key=lambda each: each.run_at)
-    schedule = RunRules(read_timetable(asked.schedule, tick.spec.time_zone, "spec.verify.schedule"))
+    schedule = RunRules(parse_schedule(asked.schedule, tick.spec.time_zone, "spec.verify.schedule"))
     until = before.scheduled_until or max((each.run_at for each in made), default=tick.now)
-    if before.observed_schedule not in (None, schedule.fingerprint) or until > tick.now + CLOCK_SLACK:
+    if before.observed_schedule not in (None, schedule.fingerprint) or until > tick.now + MAX_CLOCK_SKEW:
         until = tick.now
-    found = due(schedule.timetable, until, tick.now, jitter=rules.jitter, suspended=rules.suspend)
+    found = evaluate_schedule(schedule.timetable, until, tick.now, jitter=rules.jitter, suspended=rules.suspend)
     earlier = [each for each in made if each.run_at != found.at]
     runs = max([before.runs, *(each.seed + 1 for each in earlier)])
     if found.at is not None:
@@ -74,16 +74,16 @@ def verify(objects: PolicyObjects, tick: Tick, asked: PolicyVerify, rules: RunRu
         scheduled_until=found.judged_until,
         observed_schedule=schedule.fingerprint,
     )
-    return Checks(status, _checked(ended, banks), is_running=found.at is not None or len(ended) < len(made))
+    return VerifyResult(status, _checked(ended, banks), is_running=found.at is not None or len(ended) < len(made))
 
 
-def _made(objects: PolicyObjects, tick: Tick) -> Iterator[_Made]:
+def _made(objects: PolicyObjects, tick: ValidPolicy) -> Iterator[_Made]:
     for raw in objects.labelled(BANK_CHECK, tick.key):
         metadata, spec = raw["metadata"], BankCheckSpec.read(raw.get("spec"), "spec")
         run_at, bank = read_run_label(metadata["labels"].get(RUN_LABEL, "")), spec.bank_ref.name
         if run_at is not None and metadata["name"] == check_name(tick.key.name, bank, run_at):
             status = BankCheckStatus.read(raw.get("status"), "status")
-            intact, has_ended = condition_of(status.conditions, "Intact"), status.phase in ("Completed", "Failed")
+            intact, has_ended = find_condition(status.conditions, "Intact"), status.phase in ("Completed", "Failed")
             result = "" if intact is None else intact.status
             yield _Made(metadata["name"], metadata["uid"], bank, run_at, spec.seed or 0, has_ended, result)
 

@@ -6,7 +6,7 @@ import re
 
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumeSelector
 from cinderbank.controllers.context.clients import Context
-from cinderbank.controllers.context.clouds import Cloud
+from cinderbank.controllers.context.clouds import CloudClients
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.status_writer import remove_finalizer
@@ -66,6 +66,6 @@ def _are_deleted(context: Context, key: Key, spec: VolumeBackupPolicySpec) -> bo
     return not ours
 
 
-def _cloud(context: Context, key: Key, spec: VolumeBackupPolicySpec) -> Cloud:
+def _cloud(context: Context, key: Key, spec: VolumeBackupPolicySpec) -> CloudClients:
     credentials = spec.template.spec.cloud_credentials_ref
     return context.clouds.open(key.namespace, credentials.secret_name, credentials.cloud_name)

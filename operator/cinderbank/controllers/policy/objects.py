@@ -14,37 +14,37 @@ from typing import Any, Generic, TypeVar
 from cinderbank.api.compat import GROUP_TAG, owes_copies
 from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, BackupSet
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
-from cinderbank.backup.server_metadata import Server
+from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.bank.bank import StoredBank
 from cinderbank.controllers.context.clients import Context
-from cinderbank.controllers.context.clouds import Cloud
-from cinderbank.controllers.policy.backup_presence import BackupPresence, present
+from cinderbank.controllers.context.clouds import CloudClients
+from cinderbank.controllers.policy.backup_presence import BackupPresence, require_live
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
-from cinderbank.facts import BackupId, QuotaLeft, ServerFacts, VolumeFacts, VolumeId
+from cinderbank.facts import BackupId, FreeQuota, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.client import create_object, spec_patch
-from cinderbank.kube.inventory import Project
+from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
-from cinderbank.kube.paths import claim_path, collection_path, object_path
-from cinderbank.kube.pvc.client import KubeClaims
+from cinderbank.kube.paths import kind_path, object_path, pvc_path
+from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.kube.summaries import child_of
-from cinderbank.policy.consistency_groups import Lines, recovery_points, relied_on
+from cinderbank.policy.consistency_groups import Lineages, newest_group_members, recovery_points
 from cinderbank.policy.schedule import Run
 from cinderbank.policy.volume_selection import (
     CREATED_ANNOTATION,
-    MOST_CLAIMS,
+    MAX_SELECTED_PVCS,
     POLICY_LABEL,
     REPEAT_LABEL,
     SELECTOR_LABEL,
     TRIGGER_LABEL,
     VOLUME_LABEL,
-    Attempt,
     Child,
     ChildState,
-    Claimed,
+    PvcVolumes,
+    RetryAttempt,
+    child_labels,
     child_name,
     drill_name,
-    labels_of,
-    newest_good,
+    newest_good_backups,
     run_label,
     trigger_digest,
 )
@@ -54,29 +54,29 @@ MAX_AGE_SECONDS = 60.0
 """How long a list of volumes or PVCs is reused, so that 500 policies of a project list its volumes once a minute."""
 DAMAGE_MAX_AGE_SECONDS = 300.0
 """How long the status of policies reuses the list of a bank's damaged backups. A deletion always reads it again."""
-FORGOTTEN_SECONDS = 1500.0
+EVICT_SECONDS = 1500.0
 """How long an unused cache entry is kept. An idle policy uses its entries every ten minutes."""
-MOST_PROOFS = 200
+MAX_BANK_LOOKUPS = 200
 """Maximum number of backups that one reconciliation looks up in the bank for the status."""
-LATE = timedelta(minutes=5)
+LATE_CREATION_DELAY = timedelta(minutes=5)
 """A VolumeBackup that is created later than this after the time of its run gets `CREATED_ANNOTATION`."""
-MOST_TAGS = 32
+MAX_SPEC_TAGS = 32
 COPIES_MISSING = "CopiesMissing"
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
-Damaged = frozenset[tuple[str, BackupId]]
+DamagedBackups = frozenset[tuple[str, BackupId]]
 """Site and id of backups."""
-ClaimState = tuple[str, str]
+PvcVersion = tuple[str, str]
 """uid and resourceVersion of a PVC."""
 
 
 @dataclass
-class _Answer(Generic[V]):
+class _TtlEntry(Generic[V]):
     lock: threading.Lock = field(default_factory=threading.Lock)
     value: V | None = None
     read_at: float = float("-inf")
-    wanted_at: float = 0.0
+    used_at: float = 0.0
 
 
 class TtlCache(Generic[K, V]):
@@ -84,19 +84,19 @@ class TtlCache(Generic[K, V]):
 
     def __init__(self, max_age_seconds: float, forgotten_seconds: float, clock: Callable[[], float]) -> None:
         self._max_age_seconds = max_age_seconds
-        self._forgotten_seconds = forgotten_seconds
+        self._evict_seconds = forgotten_seconds
         self._clock = clock
-        self._answers: dict[K, _Answer[V]] = {}
+        self._entries: dict[K, _TtlEntry[V]] = {}
         self._lock = threading.Lock()
 
     def get(self, key: K, read: Callable[[V | None], V], is_outdated: Callable[[V], bool] = lambda _: False) -> V:
         """Return the value of `key`; call `read` with the previous one if it is old or outdated. Caches no errors."""
         with self._lock:
             now = self._clock()
-            entry = self._answers.setdefault(key, _Answer())
-            entry.wanted_at = now
-            for old in [each for each, it in self._answers.items() if it.wanted_at < now - self._forgotten_seconds]:
-                del self._answers[old]
+            entry = self._entries.setdefault(key, _TtlEntry())
+            entry.used_at = now
+            for old in [each for each, it in self._entries.items() if it.used_at < now - self._evict_seconds]:
+                del self._entries[old]
         with entry.lock:
             if entry.value is None or self._clock() - entry.read_at > self._max_age_seconds or is_outdated(entry.value):
                 entry.value = read(entry.value)
@@ -105,27 +105,27 @@ class TtlCache(Generic[K, V]):
 
 
 @dataclass(frozen=True, slots=True)
-class _Claims:
-    behind: Mapping[ClaimState, VolumeId | None]
-    claimed: Claimed
+class _CachedPvcs:
+    volume_ids: Mapping[PvcVersion, VolumeId | None]
+    selection: PvcVolumes
 
 
 @dataclass(frozen=True, slots=True)
-class _Volumes:
+class _CachedVolumes:
     found: tuple[VolumeFacts, ...]
-    looked_for: frozenset[VolumeId]
+    missing: frozenset[VolumeId]
 
 
 @dataclass(frozen=True, slots=True)
 class _BankState:
     version: str
-    damaged: Damaged
+    damaged: DamagedBackups
     error: CinderbankError | None = None
     retry_at: float = float("inf")
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class VerifiedBackups:
     """The backups of a policy, as far as their banks confirm them."""
 
     children: Sequence[Child]
@@ -137,7 +137,7 @@ class Standing:
     """Why a bank cannot be read."""
 
 
-def open_cloud(context: Context, project: Project) -> Cloud:
+def open_cloud(context: Context, project: ProjectKey) -> CloudClients:
     return context.clouds.open(project.namespace, project.secret_name, project.cloud_name)
 
 
@@ -147,50 +147,52 @@ class PolicyObjects:
     def __init__(self, context: Context, clock: Callable[[], float] = time.monotonic) -> None:
         self._context = context
         self._api = context.api
-        self._volumes: TtlCache[str, _Volumes] = TtlCache(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
+        self._volumes: TtlCache[str, _CachedVolumes] = TtlCache(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
         self._servers: TtlCache[str, Sequence[ServerFacts]] = TtlCache(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
-        self._described: TtlCache[tuple[str, ...], Server] = TtlCache(MAX_AGE_SECONDS, MAX_AGE_SECONDS, clock)
-        self._claims: TtlCache[tuple[str, str], _Claims] = TtlCache(MAX_AGE_SECONDS, FORGOTTEN_SECONDS, clock)
+        self._server_specs: TtlCache[tuple[str, ...], ServerDescription] = TtlCache(
+            MAX_AGE_SECONDS, MAX_AGE_SECONDS, clock
+        )
+        self._pvcs: TtlCache[tuple[str, str], _CachedPvcs] = TtlCache(MAX_AGE_SECONDS, EVICT_SECONDS, clock)
         self._clock = clock
-        self._proofs = BackupPresence(context, clock)
-        self._banks: TtlCache[tuple[str, str], _BankState] = TtlCache(DAMAGE_MAX_AGE_SECONDS, FORGOTTEN_SECONDS, clock)
+        self._presence = BackupPresence(context, clock)
+        self._banks: TtlCache[tuple[str, str], _BankState] = TtlCache(DAMAGE_MAX_AGE_SECONDS, EVICT_SECONDS, clock)
 
-    def volumes(self, project: Project, expected: frozenset[VolumeId] = frozenset()) -> Sequence[VolumeFacts]:
+    def volumes(self, project: ProjectKey, expected: frozenset[VolumeId] = frozenset()) -> Sequence[VolumeFacts]:
         """Return the project's volumes. The list is cached for a minute, unless it lacks a newly `expected` volume."""
         # opened each time, so that a changed or deleted Secret takes effect at once
         cloud = open_cloud(self._context, project)
 
-        def read(last: _Volumes | None) -> _Volumes:
+        def read(last: _CachedVolumes | None) -> _CachedVolumes:
             found = tuple(cloud.cinder.volumes())
-            wanted = expected if last is None else expected | last.looked_for
-            return _Volumes(found, wanted.difference(each.id for each in found))
+            wanted = expected if last is None else expected | last.missing
+            return _CachedVolumes(found, wanted.difference(each.id for each in found))
 
-        def lacks_expected(last: _Volumes) -> bool:
+        def lacks_expected(last: _CachedVolumes) -> bool:
             # A volume that is listed as `creating` is not selected, although it may be in use by now.
             created = (each.id for each in last.found if each.status != "creating")
-            return bool(expected and expected.difference(last.looked_for, created))
+            return bool(expected and expected.difference(last.missing, created))
 
         return self._volumes.get(cloud.origin, read, lacks_expected).found
 
-    def quota_left(self, project: Project) -> QuotaLeft | None:
+    def quota_left(self, project: ProjectKey) -> FreeQuota | None:
         """Return the free Cinder quota of the project; None if it cannot be read."""
         with suppress(CinderbankError):
             return open_cloud(self._context, project).cinder.quota_left()
         return None
 
-    def servers(self, project: Project) -> Sequence[ServerFacts]:
+    def servers(self, project: ProjectKey) -> Sequence[ServerFacts]:
         """Return all servers of the project; may be a minute old."""
         cloud = open_cloud(self._context, project)
         return self._servers.get(cloud.origin, lambda _: cloud.nova.servers())
 
-    def described(self, key: Key, project: Project, server: ServerFacts, run: Run) -> Server:
+    def described(self, key: Key, project: ProjectKey, server: ServerFacts, run: Run) -> ServerDescription:
         """Return the description of a server for the backups of this run."""
         cloud = open_cloud(self._context, project)
         # Another policy may back up the same server at the same time.
         set_id = f"{run_label(run.at)}-{trigger_digest(f'{key.namespace}/{key.name}')[:8]}"
-        return self._described.get((cloud.origin, server.id, set_id), lambda _: cloud.nova.describe(server, set_id))
+        return self._server_specs.get((cloud.origin, server.id, set_id), lambda _: cloud.nova.describe(server, set_id))
 
-    def claimed(self, namespace: str, labels: Mapping[str, str], *, now: bool = False) -> Claimed:
+    def claimed(self, namespace: str, labels: Mapping[str, str], *, now: bool = False) -> PvcVolumes:
         """Return the volumes of the PersistentVolumeClaims with these labels; without `now` they may be a minute old.
         A PVC counts only if it is bound and its PersistentVolume refers back to it, as a PVC may name any volume.
 
@@ -200,37 +202,37 @@ class PolicyObjects:
         """
         selector = ",".join(f"{key}={value}" for key, value in sorted(labels.items()))
 
-        def read(last: _Claims | None) -> _Claims:
-            cached = {} if last is None else last.behind
-            volume_ids, is_truncated = dict[ClaimState, VolumeId | None](), False
+        def read(last: _CachedPvcs | None) -> _CachedPvcs:
+            cached = {} if last is None else last.volume_ids
+            volume_ids, is_truncated = dict[PvcVersion, VolumeId | None](), False
             names: dict[VolumeId, str] = {}
-            for number, pvc in enumerate(self._api.list_all(claim_path(namespace), selector)):
-                if number == MOST_CLAIMS:
+            for number, pvc in enumerate(self._api.list_all(pvc_path(namespace), selector)):
+                if number == MAX_SELECTED_PVCS:
                     is_truncated = True
                     break
                 version = pvc["metadata"]["uid"], pvc["metadata"]["resourceVersion"]
                 if version in cached:
                     volume_ids[version] = cached[version]
-                elif (found := self._bound_to(namespace, pvc)) is not None:
+                elif (found := self._find_bound_pv(namespace, pvc)) is not None:
                     if found.driver != CSI_DRIVER:
                         volume_ids[version] = None
                     elif found.claim_uid == pvc["metadata"]["uid"] and found.volume_handle:
                         volume_ids[version] = VolumeId(found.volume_handle)
                 if (volume_id := volume_ids.get(version)) is not None:
                     names[volume_id] = f"{namespace}/{pvc['metadata']['name']}"
-            return _Claims(volume_ids, Claimed(frozenset(names), is_truncated, names))
+            return _CachedPvcs(volume_ids, PvcVolumes(frozenset(names), is_truncated, names))
 
-        return self._claims.get((namespace, selector), read, lambda _: now).claimed
+        return self._pvcs.get((namespace, selector), read, lambda _: now).selection
 
-    def _bound_to(self, namespace: str, pvc: Mapping[str, Any]) -> PersistentVolumeFacts | None:
+    def _find_bound_pv(self, namespace: str, pvc: Mapping[str, Any]) -> PersistentVolumeFacts | None:
         name = (pvc.get("spec") or {}).get("volumeName")
         if not name or (pvc.get("status") or {}).get("phase") != "Bound":
             return None
-        return KubeClaims(self._api, namespace, None).find_persistent_volume(name)
+        return KubePvcs(self._api, namespace, None).find_persistent_volume(name)
 
     def children(self, key: Key) -> tuple[Child, ...]:
         """Return the policy's backups from the inventory. Those in a bank's cached damage list have the state LOST."""
-        damaged_in = cache(lambda bank: self._state_of(key.namespace, bank).damaged)
+        damaged_in = cache(lambda bank: self._bank_state(key.namespace, bank).damaged)
         return tuple(
             replace(child, state=ChildState.LOST)
             if child.state is ChildState.GOOD and child.stored in damaged_in(child.bank)
@@ -238,7 +240,7 @@ class PolicyObjects:
             for child in self._context.inventory.children(key.namespace, key.name)
         )
 
-    def _state_of(self, namespace: str, bank: str) -> _BankState:
+    def _bank_state(self, namespace: str, bank: str) -> _BankState:
         """Return a bank's damaged backups from a cache; if the bank is unreadable, the last list and the error."""
         version = self._context.inventory.bank_version(namespace, bank)
 
@@ -246,7 +248,7 @@ class PolicyObjects:
             damaged = frozenset() if last is None else last.damaged
             try:
                 with suppress(DataCorrupt, Unsupported):  # a BankCheck reports an unreadable damage report
-                    damaged = present(self._context.open_bank(namespace, bank).bank).damaged_backups()
+                    damaged = require_live(self._context.open_bank(namespace, bank).bank).damaged_backups()
             except CinderbankError as error:
                 return _BankState(version, damaged, error, self._clock() + MAX_AGE_SECONDS)
             return _BankState(version, damaged)
@@ -255,35 +257,35 @@ class PolicyObjects:
             (namespace, bank), read, lambda it: it.version != version or self._clock() >= it.retry_at
         )
 
-    def _opener(self, namespace: str) -> Callable[[str], StoredBank]:
-        return cache(lambda name: present(self._context.open_bank(namespace, name).bank))
+    def _bank_opener(self, namespace: str) -> Callable[[str], StoredBank]:
+        return cache(lambda name: require_live(self._context.open_bank(namespace, name).bank))
 
-    def standing(self, key: Key, children: Sequence[Child], lines: Lines) -> Standing:
+    def standing(self, key: Key, children: Sequence[Child], lines: Lineages) -> VerifiedBackups:
         """Look up the newest backups of the volumes in their banks. Mark one as LOST if it is missing or cannot be
         opened now, and look up the one before it. In an outage the cached results apply. `lines` are the lineages."""
-        by_name, bank_of = {each.name: each for each in children}, self._opener(key.namespace)
+        by_name, bank_of = {each.name: each for each in children}, self._bank_opener(key.namespace)
         presence: dict[str, bool | None] = {}
         errors: dict[str, CinderbankError] = {}
-        lookups_left = MOST_PROOFS
+        lookups_left = MAX_BANK_LOOKUPS
         while True:
             points = recovery_points(by_name.values(), lines)
-            counted = {each.name: each for each in (*points.values(), *newest_good(by_name.values()).values())}
+            counted = {each.name: each for each in (*points.values(), *newest_good_backups(by_name.values()).values())}
             new = [c for c in counted.values() if c.name not in presence and lines.get(c.volume_id) == c.volume_id]
             for child in new:
-                holds, is_recent = self._proofs.last(key.namespace, child)
-                if (failure := self._state_of(key.namespace, child.bank).error) is not None:
+                holds, is_recent = self._presence.last(key.namespace, child)
+                if (failure := self._bank_state(key.namespace, child.bank).error) is not None:
                     errors[child.bank] = failure
                 if lookups_left and not is_recent and child.bank not in errors:
                     lookups_left -= 1
                     try:
-                        holds = self._proofs.ask(key.namespace, child, bank_of(child.bank))
+                        holds = self._presence.ask(key.namespace, child, bank_of(child.bank))
                     except CinderbankError as error:
                         errors[child.bank] = error
                 presence[child.name] = False if isinstance(errors.get(child.bank), InvalidSpec) else holds
             lost = [each for each in new if presence[each.name] is False]
             if not lost:
                 is_proven = None not in presence.values()
-                return Standing(tuple(by_name.values()), points, is_proven, next(iter(errors.values()), None))
+                return VerifiedBackups(tuple(by_name.values()), points, is_proven, next(iter(errors.values()), None))
             by_name |= {each.name: replace(each, state=ChildState.LOST) for each in lost}
 
     def verified_children(
@@ -292,7 +294,7 @@ class PolicyObjects:
         volumes: frozenset[VolumeId],
         min_good: int,
         others: Sequence[Child] = (),
-        lines: Lines | None = None,
+        lines: Lineages | None = None,
     ) -> tuple[Child, ...]:
         """Return the backups of `volumes` as the API server has them now, and those of other volumes among `others`.
 
@@ -301,7 +303,7 @@ class PolicyObjects:
         A backup that lacks one of its spec.copies is WORKING, with the reason COPIES_MISSING: the copies of an older
         backup are deleted with it, and may be the only ones.
         """
-        path = collection_path(VOLUME_BACKUP, key.namespace)
+        path = kind_path(VOLUME_BACKUP, key.namespace)
         found = {child.name: child for child in others if child.volume_id not in volumes}
         labels = f"{POLICY_LABEL}={key.name},{VOLUME_LABEL} in ({','.join(sorted(volumes))})"
         # the items of a list have no kind, which is not needed here
@@ -315,7 +317,7 @@ class PolicyObjects:
         found |= {child.name: child for child in listed}
         if not min_good:
             return tuple(found.values())
-        bank_of = self._opener(key.namespace)
+        bank_of = self._bank_opener(key.namespace)
         damaged_in = cache(lambda name: bank_of(name).damaged_backups())
 
         def is_intact(child: Child) -> bool:
@@ -324,8 +326,8 @@ class PolicyObjects:
         @cache
         def is_present(child: Child) -> bool:
             # Each batch of a large run relies on the whole run: for other volumes a recent result is enough.
-            is_known = child.volume_id not in volumes and all(self._proofs.last(key.namespace, child))
-            return is_intact(child) and (is_known or self._proofs.ask(key.namespace, child, bank_of(child.bank)))
+            is_known = child.volume_id not in volumes and all(self._presence.last(key.namespace, child))
+            return is_intact(child) and (is_known or self._presence.ask(key.namespace, child, bank_of(child.bank)))
 
         verified_runs: dict[VolumeId, set[datetime]] = {each: set() for each in volumes}
         good = (child for child in listed if child.state is ChildState.GOOD)
@@ -335,7 +337,9 @@ class PolicyObjects:
                 runs.add(child.first_run_at)
             else:
                 found[child.name] = replace(child, state=ChildState.LOST)
-        while lost := [each for each in relied_on(found.values(), lines or {}, volumes) if not is_present(each)]:
+        while lost := [
+            each for each in newest_group_members(found.values(), lines or {}, volumes) if not is_present(each)
+        ]:
             found |= {each.name: replace(each, state=ChildState.LOST) for each in lost}
         return tuple(found.values())
 
@@ -352,9 +356,9 @@ class PolicyObjects:
         spec: VolumeBackupPolicySpec,
         volume_id: VolumeId,
         run: Run,
-        server: Server | None = None,
+        server: ServerDescription | None = None,
         in_set: BackupSet | None = None,
-        attempt: Attempt | None = None,
+        attempt: RetryAttempt | None = None,
         volume_name: str = "",
         annotations: Mapping[str, str] | None = None,
     ) -> None:
@@ -369,16 +373,16 @@ class PolicyObjects:
             extra_labels = {**extra_labels, TRIGGER_LABEL: trigger_digest(run.trigger)}
         if attempt is not None:
             extra_labels = {**extra_labels, REPEAT_LABEL: attempt.to_label()}
-        labels = labels_of(key.name, volume_id, run.at)
+        labels = child_labels(key.name, volume_id, run.at)
         body = {"source": {"volumeID": volume_id}, **spec.template.spec.dump()}
         if server is not None:
             body["server"] = server.dump()
         if in_set is not None:
             body["set"] = in_set.dump()
-        if spec.group is not None and len(body["tags"]) < MOST_TAGS:
+        if spec.group is not None and len(body["tags"]) < MAX_SPEC_TAGS:
             body["tags"][GROUP_TAG] = spec.group.group_id
         now = self._context.clock.now()
-        generated = {CREATED_ANNOTATION: run_label(now)} if now - run.at > LATE else {}
+        generated = {CREATED_ANNOTATION: run_label(now)} if now - run.at > LATE_CREATION_DELAY else {}
         if volume_name:
             generated[VOLUME_NAME_ANNOTATION] = volume_name
         self.create(VOLUME_BACKUP, key, name, extra_labels, labels, body, {**generated, **(annotations or {})})
@@ -391,7 +395,7 @@ class PolicyObjects:
 
     def labelled(self, kind: str, key: Key) -> Iterator[Raw]:
         """Yield the objects with the label of this policy. Only their names prove that the policy has created them."""
-        return self._api.list_all(collection_path(kind, key.namespace), f"{POLICY_LABEL}={key.name}")
+        return self._api.list_all(kind_path(kind, key.namespace), f"{POLICY_LABEL}={key.name}")
 
     def create(
         self,
@@ -443,7 +447,7 @@ class PolicyObjects:
         placement = {"volumeType": spec.drill.volume_type, "availabilityZone": spec.drill.availability_zone}
         target = {name: value for name, value in placement.items() if value is not None}
         name = drill_name(child.name)
-        labels = labels_of(key.name, child.volume_id, child.run_at)
+        labels = child_labels(key.name, child.volume_id, child.run_at)
         body = {
             "source": {"backupRef": {"name": child.name}},
             "cloudCredentialsRef": spec.template.spec.cloud_credentials_ref.dump(),

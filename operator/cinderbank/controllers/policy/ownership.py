@@ -8,21 +8,21 @@ from functools import cache, partial
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.ownership import Ownership
 from cinderbank.errors import CinderbankError
-from cinderbank.policy.retention import Verdict, Why
+from cinderbank.policy.retention import RetentionReason, RetentionVerdict
 from cinderbank.policy.volume_selection import Child, ChildState
 
-MOST_MANIFESTS = 200
-MOST_ERRORS = 5
+MAX_PREFETCHED_MANIFESTS = 200
+MAX_MANIFEST_ERRORS = 5
 """After this many errors the store counts as down."""
 
 
-class Refusals:
+class DeletionGuard:
     """Checks ownership in one reconciliation. With `adopts`, the policy takes over from an owner that is gone."""
 
     def __init__(self, context: Context, namespace: str, *, adopts: bool) -> None:
         self._ownership = cache(partial(Ownership, context, namespace))
         self._adopts = adopts
-        self.found: dict[str, str] = {}
+        self.reasons: dict[str, str] = {}
         """Why each backup must not be deleted, by the name of its VolumeBackup."""
         self.errors: dict[str, CinderbankError] = {}
 
@@ -30,7 +30,7 @@ class Refusals:
         """Return True if the backup may be deleted; False in doubt. A failed backup has no data to protect."""
         if child.state is not ChildState.GOOD or child.stored is None:
             return True
-        if child.name in self.errors or len(self.errors) >= MOST_ERRORS:
+        if child.name in self.errors or len(self.errors) >= MAX_MANIFEST_ERRORS:
             return False
         try:
             object_at = None if child.is_adopted else child.created_at
@@ -39,14 +39,14 @@ class Refusals:
             self.errors[child.name] = error
             return False
         if reason:
-            self.found[child.name] = reason
+            self.reasons[child.name] = reason
         return not reason
 
-    def read_ahead(self, verdicts: Iterable[Verdict]) -> None:
+    def read_ahead(self, verdicts: Iterable[RetentionVerdict]) -> None:
         """Check the candidates for deletion in advance, so that backups of other owners do not use up a run's limit."""
-        manifests_left = MOST_MANIFESTS
-        for child in (each.child for each in verdicts if not each.kept or Why.DELETES_LIMITED in each.why):
-            is_cached = child.stored is None or self._ownership(child.bank).knows(*child.stored)
+        manifests_left = MAX_PREFETCHED_MANIFESTS
+        for child in (each.child for each in verdicts if not each.kept or RetentionReason.DELETES_LIMITED in each.why):
+            is_cached = child.stored is None or self._ownership(child.bank).has_cached_origin(*child.stored)
             if is_cached or manifests_left:
                 manifests_left -= not is_cached
                 self.allows(child)

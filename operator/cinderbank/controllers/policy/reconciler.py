@@ -12,7 +12,7 @@ from functools import cache, partial
 from math import inf
 
 from cinderbank.api.compat import DrillCounts
-from cinderbank.api.view import time_of
+from cinderbank.api.view import parse_time_or_none
 from cinderbank.api.volume_backup_policy import (
     MAX_LISTED,
     PolicyRepeat,
@@ -20,27 +20,27 @@ from cinderbank.api.volume_backup_policy import (
     VolumeBackupPolicyStatus,
     VolumePattern,
 )
-from cinderbank.backup.server_metadata import Server
+from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.controllers.context.clients import Context
-from cinderbank.controllers.context.owner_cache import GAP
-from cinderbank.controllers.policy.adoption import confirm_gone, gone_since, recall
+from cinderbank.controllers.context.owner_cache import SCAN_SLICE_DELAY
+from cinderbank.controllers.policy.adoption import confirm_gone, find_and_adopt_orphans, find_gone_volumes
 from cinderbank.controllers.policy.compat_checks import verify
 from cinderbank.controllers.policy.compat_volume_group import holds_snapshot, release, with_members
 from cinderbank.controllers.policy.objects import COPIES_MISSING, PolicyObjects
-from cinderbank.controllers.policy.ownership import Refusals
-from cinderbank.controllers.policy.sets import divide, sets_of, units_of
+from cinderbank.controllers.policy.ownership import DeletionGuard
+from cinderbank.controllers.policy.sets import build_set_specs, divide_into_sets, group_dependent_volumes
 from cinderbank.controllers.policy.status import (
-    Checks,
-    Outcome,
+    PolicyResult,
     PolicyState,
-    Tick,
-    backups_refused,
+    ValidPolicy,
+    VerifyResult,
     blocked_status,
     build_status,
-    clock_was_ahead,
     failed_status,
-    remembered_volumes,
-    runs_missed,
+    format_clock_ahead,
+    format_missed_runs,
+    last_known_volumes,
+    rejection_condition,
 )
 from cinderbank.errors import (
     BrokenInvariant,
@@ -54,38 +54,45 @@ from cinderbank.errors import (
 )
 from cinderbank.facts import Condition, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.client import find_object
-from cinderbank.kube.inventory import Project
+from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import VOLUME_RESTORE, Key, Raw
 from cinderbank.lineage import RESTORE_UID, RUN_NUMBER_TAG, RUN_SIZE_TAG
 from cinderbank.model import parse_duration
-from cinderbank.policy.coverage import Coverage, judge_coverage
-from cinderbank.policy.deleted_volumes import has_gap
-from cinderbank.policy.drills import Runs, drilled, plan_drills
-from cinderbank.policy.retention import Retention, Verdict, Why, judge, limit_of, needed_together
-from cinderbank.policy.retry import due_in, pending_repeats, with_repeat
+from cinderbank.policy.coverage import Coverage, evaluate_coverage
+from cinderbank.policy.deleted_volumes import has_observation_gap
+from cinderbank.policy.drills import RunInterval, drilled_condition, plan_drills
+from cinderbank.policy.retention import (
+    RetentionReason,
+    RetentionRules,
+    RetentionVerdict,
+    backups_in_kept_groups,
+    evaluate_retention,
+    with_delete_limit,
+)
+from cinderbank.policy.retry import attempts_due_in, pending_retries, with_due_retry
 from cinderbank.policy.schedule import (
     Concurrency,
-    Judged,
     Run,
+    RunDecision,
     RunMemory,
     RunPlan,
     RunRules,
-    ended,
-    judge_runs,
+    decide_run,
     plan_run,
+    with_run_ended,
 )
-from cinderbank.policy.stuck_cleanup import leftovers_of, without_room
+from cinderbank.policy.stuck_cleanup import leftovers_by_volume, volumes_lacking_quota
 from cinderbank.policy.volume_selection import (
-    Attempt,
     Child,
     ChildState,
-    Claimed,
     Pattern,
+    PvcVolumes,
+    RetryAttempt,
     Selection,
-    protectable,
+    limit_volumes,
+    protectable_ids,
     run_number,
-    select,
-    within,
+    select_volumes,
 )
 
 log = logging.getLogger(__name__)
@@ -98,13 +105,13 @@ log = logging.getLogger(__name__)
 # deletes. So the work grows with the number of deletions, not of volumes. Failed VolumeBackups are deleted first,
 # without reading the bank: they have no data there, and they pile up just when the bank is unreachable.
 
-LONGEST_DELAY_SECONDS = 600.0
+MAX_DELAY_SECONDS = 600.0
 """Longest time between two reconciliations, to find new and deleted volumes."""
-SHORTEST_DELAY_SECONDS = 0.5
+MIN_DELAY_SECONDS = 0.5
 """Shortest time between two reconciliations: by then the watches have reported what the last one has created."""
-JUST_APPLIED = timedelta(minutes=2)
+NEW_POLICY_AGE = timedelta(minutes=2)
 """A younger policy that selects nothing retries soon. This must be longer than a list of volumes is cached."""
-BATCH = 20
+BATCH_SIZE = 20
 """Maximum number of VolumeBackups that one reconciliation creates or deletes."""
 
 
@@ -119,17 +126,17 @@ class PolicyReconciler:
         if holds_snapshot(raw):
             raw = release(self._context, key, raw)
         try:
-            seconds = self._tick(key, raw)
+            seconds = self._reconcile_spec(key, raw)
         except Conflict:
             raise
         except Exception as error:
             self._context.inventory.set_failing(key, is_failing=True)
-            self._show_failure(key, error)
+            self._write_failure(key, error)
             raise
         self._context.inventory.set_failing(key, is_failing=False)
         return min(seconds or inf, self._context.retry_seconds) if holds_snapshot(raw) else seconds
 
-    def _show_failure(self, key: Key, error: Exception) -> None:
+    def _write_failure(self, key: Key, error: Exception) -> None:
         if not isinstance(error, CinderbankError):  # its text may have a secret
             error = BrokenInvariant(
                 f"the reconciliation of this policy fails with {type(error).__name__}; report it with the operator's"
@@ -141,13 +148,13 @@ class PolicyReconciler:
                 self._context.inventory.keep_selection(key)
                 self._context.writer.write_if_worth_it(raw, failed_status(raw, error, self._context.clock.now()))
 
-    def _tick(self, key: Key, raw: Raw) -> float | None:
+    def _reconcile_spec(self, key: Key, raw: Raw) -> float | None:
         before = VolumeBackupPolicyStatus.readable(raw.get("status"))
         if "deletionTimestamp" in raw["metadata"]:
             self._context.inventory.deselect(key)
             return None
         now, children = self._context.clock.now(), self.objects.children(key)
-        fields = key, raw, before, children, time_of(raw["metadata"].get("creationTimestamp")) or now, now
+        fields = key, raw, before, children, parse_time_or_none(raw["metadata"].get("creationTimestamp")) or now, now
         rpo = None
         try:
             spec = VolumeBackupPolicySpec.read(raw.get("spec"), "spec")
@@ -155,9 +162,11 @@ class PolicyReconciler:
             rules = spec.to_rules(key.uid)
             delay = parse_duration((spec.repeat or PolicyRepeat()).delay, "spec.repeat.delay")
         except CinderbankError as error:
-            return self._blocked(PolicyState(*fields, rpo), error, human=True)
+            return self._report_blocked(PolicyState(*fields, rpo), error, human=True)
         credentials = spec.template.spec.cloud_credentials_ref
-        state = Tick(*fields, rpo, spec, Project(key.namespace, credentials.secret_name, credentials.cloud_name))
+        state = ValidPolicy(
+            *fields, rpo, spec, ProjectKey(key.namespace, credentials.secret_name, credentials.cloud_name)
+        )
         if self._context.inventory.is_bank_read_only(key.namespace, bank := spec.template.spec.bank_ref.name):
             message = (
                 f"BackupBank {bank} is read-only, so this policy makes and deletes no backups; it still populates PVCs."
@@ -168,16 +177,16 @@ class PolicyReconciler:
             state = replace(state, spec=with_members(self._context, key, spec))
             volumes, selection = self._select(state)
             # without volumes no run would begin, so nothing else would refresh the PVCs
-            if not selection.volumes and self._has_other_claims(state, selection):
+            if not selection.volumes and self._pvcs_changed(state, selection):
                 volumes, selection = self._select(state)
-            coverage = self._coverage(state, volumes, selection)
+            coverage = self._check_coverage(state, volumes, selection)
         except CinderbankError as error:
-            return self._blocked(state, error, human=False)
-        return self._work(state, rules, delay, volumes, selection, coverage)
+            return self._report_blocked(state, error, human=False)
+        return self._run_policy(state, rules, delay, volumes, selection, coverage)
 
-    def _work(
+    def _run_policy(
         self,
-        state: Tick,
+        state: ValidPolicy,
         rules: RunRules,
         repeat_delay: timedelta,
         volumes: Sequence[VolumeFacts],
@@ -185,68 +194,72 @@ class PolicyReconciler:
         coverage: Coverage,
     ) -> float:
         children, now = state.children, state.now
-        if state.before.gone_volumes and has_gap(rules.timetable, state.before.to(RunMemory).judged_until, now):
+        if state.before.gone_volumes and has_observation_gap(
+            rules.timetable, state.before.to(RunMemory).judged_until, now
+        ):
             state = replace(state, before=state.before.model_copy(update={"gone_volumes": None}))
         selected = frozenset(each.id for each in selection.volumes)
-        chosen = within(selection.volumes, state.spec.max_volumes, {child.volume_id for child in children})
+        chosen = limit_volumes(selection.volumes, state.spec.max_volumes, {child.volume_id for child in children})
         can_run = bool(selected) and state.bank_refusal is None
-        decision = judge_runs(rules, state.before.to(RunMemory), children, state.since, now, selected=can_run)
-        units = units_of(chosen, selection.servers, has_hooks=state.spec.is_one_unit)
+        decision = decide_run(rules, state.before.to(RunMemory), children, state.since, now, selected=can_run)
+        units = group_dependent_volumes(chosen, selection.servers, has_hooks=state.spec.is_one_unit)
         # Exclude the backups of the current run, so that an interrupted repeat finds the same volumes again.
         earlier = [
             c for c in children if c.run_at <= now and not (decision.memory.run and c.run_at == decision.memory.run.at)
         ]
-        repeats = pending_repeats((state.spec.repeat or PolicyRepeat()).limit, repeat_delay, units, earlier)
-        decision, repeat_at = with_repeat(decision, rules, repeats if can_run else (), children, now)
-        state, memory = self._begin(state, decision)
+        repeats = pending_retries((state.spec.repeat or PolicyRepeat()).limit, repeat_delay, units, earlier)
+        decision, repeat_at = with_due_retry(decision, rules, repeats if can_run else (), children, now)
+        state, memory = self._begin_run(state, decision)
         run = memory.run
-        wanted = due_in(run, repeats, rules) if run is not None and run.repeat else dict.fromkeys(chosen)
+        wanted = attempts_due_in(run, repeats, rules) if run is not None and run.repeat else dict.fromkeys(chosen)
         try:
-            if decision.began and self._has_other_claims(state, selection):
-                return SHORTEST_DELAY_SECONDS  # the next reconciliation continues the run
+            if decision.began and self._pvcs_changed(state, selection):
+                return MIN_DELAY_SECONDS  # the next reconciliation continues the run
             outcome = self._continue_run(state, memory, selection, wanted, decision.next_at)
         except Conflict:
             raise
         except CinderbankError as error:
-            return self._blocked(
+            return self._report_blocked(
                 state, error, human=needs_human(error.reason, retryable=not isinstance(error, Permanent))
             )
         outcome = replace(outcome, coverage=coverage, repeat_at=repeat_at)
         if outcome.memory.run is None:
             state, outcome = self._apply_retention(state, rules, outcome, volumes, selection)
-        unprotected = self._unprotected(state, volumes, frozenset(chosen))
-        checks = self._verify(state, rules)
-        outcome = self._drill(state, rules, selected, replace(outcome, unprotected=unprotected, checks=checks))
+        unprotected = self._find_unprotected(state, volumes, frozenset(chosen))
+        checks = self._run_checks(state, rules)
+        outcome = self._run_drills(state, rules, selected, replace(outcome, unprotected=unprotected, checks=checks))
         verified = self.objects.standing(state.key, children, coverage.lines)
         status, rpo_due_at = build_status(state, outcome, selection, verified)
         self._context.writer.write_if_worth_it(state.raw, status.dump())
         if outcome.memory.run is not None or outcome.more or not (verified.is_proven or verified.error):
-            return SHORTEST_DELAY_SECONDS
+            return MIN_DELAY_SECONDS
         search = outcome.recalled
         if search is not None and (search.is_reading or search.adopted):
-            return GAP.total_seconds()
+            return SCAN_SLICE_DELAY.total_seconds()
         is_waiting = verified.error or coverage.lost or selection.unseen or (checks and checks.is_running)
         is_waiting = is_waiting or state.bank_refusal
         is_waiting = is_waiting or (search is not None and search.left is None)
         is_waiting = is_waiting or (not selected and state.spec.volumes.persistent_volume_claims is not None)
         # The list of volumes that policies share may be older than this policy, and than its volumes.
-        is_waiting = is_waiting or (not selected and now - state.since < JUST_APPLIED)
-        max_seconds = self._context.retry_seconds if is_waiting else LONGEST_DELAY_SECONDS
+        is_waiting = is_waiting or (not selected and now - state.since < NEW_POLICY_AGE)
+        max_seconds = self._context.retry_seconds if is_waiting else MAX_DELAY_SECONDS
         check_at = checks.status.next_run_time if checks and checks.status else None
-        return min(max_seconds, *(_until(at, now) for at in (rpo_due_at, decision.next_at, repeat_at, check_at)))
+        return min(
+            max_seconds, *(_seconds_until(at, now) for at in (rpo_due_at, decision.next_at, repeat_at, check_at))
+        )
 
-    def _select(self, state: Tick) -> tuple[Sequence[VolumeFacts], Selection]:
+    def _select(self, state: ValidPolicy) -> tuple[Sequence[VolumeFacts], Selection]:
         """Return all volumes of the project, and the selected ones."""
-        include, included = self._pattern(state, state.spec.volumes)
-        exclude, excluded = self._pattern(state, state.spec.volumes.exclude)
+        include, included = self._resolve_pattern(state, state.spec.volumes)
+        exclude, excluded = self._resolve_pattern(state, state.spec.volumes.exclude)
         volumes = self.objects.volumes(state.project, frozenset(map(VolumeId, include.ids)))
-        selection = select(volumes, include, exclude, claims_cut=included.cut or excluded.cut)
-        servers, spec = self._servers(state, state.spec.volumes), state.spec.volumes.servers
+        selection = select_volumes(volumes, include, exclude, claims_cut=included.cut or excluded.cut)
+        servers, spec = self._select_servers(state, state.spec.volumes), state.spec.volumes.servers
         absent = (set(spec.ids if spec else ()) - {each.id for each in servers}).union(selection.absent)
         unseen = {each: pvc for each, pvc in included.names.items() if each in absent and each not in exclude.ids}
         return volumes, replace(selection, servers=servers, absent=tuple(sorted(absent)), unseen=unseen)
 
-    def _has_other_claims(self, state: Tick, selection: Selection) -> bool:
+    def _pvcs_changed(self, state: ValidPolicy, selection: Selection) -> bool:
         """Read the PVCs again, and return True if that changes the selection. With a cached list, a run would miss a
         new PVC, or back up the volume that a PVC had before a rollback."""
         patterns = filter(None, (state.spec.volumes, state.spec.volumes.exclude))
@@ -255,9 +268,9 @@ class PolicyReconciler:
             self.objects.claimed(state.key.namespace, each.match_labels, now=True)
         return bool(selectors) and self._select(state)[1] != selection
 
-    def _coverage(self, state: Tick, volumes: Sequence[VolumeFacts], selection: Selection) -> Coverage:
+    def _check_coverage(self, state: ValidPolicy, volumes: Sequence[VolumeFacts], selection: Selection) -> Coverage:
         """Find the volumes that are no longer selected: released if an edit of the selector dropped them, else lost."""
-        before, pvcs = state.before, Claimed()
+        before, pvcs = state.before, PvcVolumes()
         if state.spec.volumes.persistent_volume_claims or any(c.identity and c.identity.claim for c in state.children):
             with suppress(Forbidden):  # an installation without permission to read PVCs
                 pvcs = self.objects.claimed(state.key.namespace, {})
@@ -265,7 +278,7 @@ class PolicyReconciler:
         # The bank does not record which volumes of an earlier cluster were dropped on purpose.
         inherited = {c.volume_id for c in state.children} - {c.volume_id for c in state.children if not c.is_adopted}
         released = frozenset(map(VolumeId, before.released_volume_ids or ())) | (inherited - listed)
-        coverage = judge_coverage(
+        coverage = evaluate_coverage(
             volumes,
             selection,
             state.children,
@@ -299,38 +312,40 @@ class PolicyReconciler:
         lost = tuple(each for each in coverage.lost if each.id not in dropped)
         return replace(coverage, lost=lost, released=coverage.released | dropped)
 
-    def _servers(self, state: Tick, spec: VolumePattern) -> tuple[ServerFacts, ...]:
+    def _select_servers(self, state: ValidPolicy, spec: VolumePattern) -> tuple[ServerFacts, ...]:
         if spec.servers is None:
             return ()
         return tuple(filter(spec.servers.to(Pattern).matches, self.objects.servers(state.project)))
 
-    def _server_of(self, state: Tick, selection: Selection, volume_id: VolumeId, run: Run) -> Server | None:
+    def _describe_server(
+        self, state: ValidPolicy, selection: Selection, volume_id: VolumeId, run: Run
+    ) -> ServerDescription | None:
         server = selection.server_of(volume_id)
         if server is None:
             return None
         return self.objects.described(state.key, state.project, server, run).excluding(selection.excluded)
 
-    def _pattern(self, state: Tick, spec: VolumePattern | None) -> tuple[Pattern, Claimed]:
+    def _resolve_pattern(self, state: ValidPolicy, spec: VolumePattern | None) -> tuple[Pattern, PvcVolumes]:
         """Return the pattern with its PVCs and servers resolved to volume ids, and the matching PVCs."""
         if spec is None:
-            return Pattern(), Claimed()
-        selector, pvcs = spec.persistent_volume_claims, Claimed()
+            return Pattern(), PvcVolumes()
+        selector, pvcs = spec.persistent_volume_claims, PvcVolumes()
         if selector is not None:
             pvcs = self.objects.claimed(state.key.namespace, selector.match_labels)
         ids = pvcs.volumes.union(
-            map(VolumeId, spec.volume_ids), *(each.volume_ids for each in self._servers(state, spec))
+            map(VolumeId, spec.volume_ids), *(each.volume_ids for each in self._select_servers(state, spec))
         )
         return Pattern(ids, spec.volume_names, spec.metadata), pvcs
 
-    def _unprotected(
-        self, state: Tick, volumes: Sequence[VolumeFacts], chosen: frozenset[VolumeId]
+    def _find_unprotected(
+        self, state: ValidPolicy, volumes: Sequence[VolumeFacts], chosen: frozenset[VolumeId]
     ) -> list[VolumeFacts] | None:
         project, inventory = state.project, self._context.inventory
         inventory.select(state.key, project, chosen)
-        found = inventory.unprotected(state.key, project, protectable(volumes))
+        found = inventory.unprotected(state.key, project, protectable_ids(volumes))
         return None if found is None else [volume for volume in volumes if volume.id in found]
 
-    def _begin(self, state: Tick, decision: Judged) -> tuple[Tick, RunMemory]:
+    def _begin_run(self, state: ValidPolicy, decision: RunDecision) -> tuple[ValidPolicy, RunMemory]:
         """Write a new run to the status before any of its backups is created. Report repeats and missed runs."""
         memory = decision.memory
         if decision.began and memory.run is not None and memory.run.repeat:
@@ -338,13 +353,13 @@ class PolicyReconciler:
             if state.spec.retention.max_deletes_per_run is None:  # the default limit must keep up with repeats
                 memory = replace(memory, deleted_in_run=0)
         if decision.ahead_until is not None:
-            self._context.events.say(state.raw, "ClockWasAhead", clock_was_ahead(decision.ahead_until), warning=True)
+            self._context.events.say(state.raw, "ClockWasAhead", format_clock_ahead(decision.ahead_until), warning=True)
         if decision.missed:
             log.warning("%d runs were missed", decision.missed)
-            self._context.events.say(state.raw, "RunMissed", runs_missed(memory, decision.missed), warning=True)
-        return (self._remember(state, memory) if decision.began else state), memory
+            self._context.events.say(state.raw, "RunMissed", format_missed_runs(memory, decision.missed), warning=True)
+        return (self._persist(state, memory) if decision.began else state), memory
 
-    def _remember(self, state: Tick, memory: RunMemory) -> Tick:
+    def _persist(self, state: ValidPolicy, memory: RunMemory) -> ValidPolicy:
         """Write `memory` to the status before the next change, and return the updated state."""
         status = state.before.remembering(memory)
         raw = self._context.writer.write_now(state.raw, status.dump())
@@ -352,37 +367,37 @@ class PolicyReconciler:
 
     def _continue_run(
         self,
-        state: Tick,
+        state: ValidPolicy,
         memory: RunMemory,
         selection: Selection,
-        chosen: Mapping[VolumeId, Attempt | None],
+        chosen: Mapping[VolumeId, RetryAttempt | None],
         next_at: datetime,
-    ) -> Outcome:
+    ) -> PolicyResult:
         """Create the next batch of the current run's backups. A permanent rejection stops neither the other backups nor
         retention, whose deletions may free the quota that caused it."""
         if memory.run is None:
-            return Outcome(memory, next_at)
+            return PolicyResult(memory, next_at)
         concurrency = state.spec.concurrency_policy
         if concurrency is None or state.spec.group or memory.run.repeat:
             concurrency = Concurrency.FORBID
-        plan = self._plan(state, memory.run, selection, chosen, concurrency)
+        plan = self._plan_run(state, memory.run, selection, chosen, concurrency)
         created, errors = 0, list[CinderbankError]()
         has_hooks = state.spec.is_one_unit
-        divided = divide(sorted(chosen), selection.servers, has_hooks=has_hooks)
+        divided = divide_into_sets(sorted(chosen), selection.servers, has_hooks=has_hooks)
         all_ids = [*(each.id for each in selection.volumes), *selection.unseen]
-        units = units_of(all_ids, selection.servers, has_hooks=has_hooks)
-        sets = sets_of(state.key.name, memory.run.at, divided, frozenset(plan.left_out), units)
+        units = group_dependent_volumes(all_ids, selection.servers, has_hooks=has_hooks)
+        sets = build_set_specs(state.key.name, memory.run.at, divided, frozenset(plan.left_out), units)
         missing, names = frozenset(plan.create), {each.id: each.name for each in selection.volumes}
-        size = len(within(selection.volumes, state.spec.max_volumes, set())) + len(selection.unseen)
+        size = len(limit_volumes(selection.volumes, state.spec.max_volumes, set())) + len(selection.unseen)
         number_of = cache(partial(run_number, state.children))
         for volume_id in (each for each in sets if each in missing):
-            if created == BATCH:
+            if created == BATCH_SIZE:
                 break
             try:
                 for child in state.children if concurrency is Concurrency.REPLACE else ():
                     if child.volume_id == volume_id and child.state is ChildState.WORKING:
                         self.objects.cancel_child(state.key, child)
-                server = self._server_of(state, selection, volume_id, memory.run)
+                server = self._describe_server(state, selection, volume_id, memory.run)
                 name, attempt = names.get(volume_id, ""), chosen[volume_id]
                 number = number_of(attempt.run_at if attempt else memory.run.at)
                 tags = {RUN_SIZE_TAG: str(size), RUN_NUMBER_TAG: str(number)}
@@ -393,7 +408,7 @@ class PolicyReconciler:
             except (InvalidSpec, Forbidden) as error:
                 errors.append(error)
         if created + len(errors) < len(plan.create):
-            return Outcome(memory, next_at)
+            return PolicyResult(memory, next_at)
         log.info("run of %s: %d backups created, %d rejected", memory.run.at, created, len(errors))
         if plan.left_out:
             message = (
@@ -404,44 +419,55 @@ class PolicyReconciler:
         rejection = None
         if errors:
             self._context.metrics.error(errors[0].reason)
-            rejection = backups_refused(len(errors), errors[0])
+            rejection = rejection_condition(len(errors), errors[0])
             self._context.events.say(state.raw, "BackupsRefused", rejection.message, warning=True)
-        return Outcome(
-            ended(memory), next_at, left_out=len(plan.left_out), not_made=rejection, was_repeat=bool(memory.run.repeat)
+        return PolicyResult(
+            with_run_ended(memory),
+            next_at,
+            left_out=len(plan.left_out),
+            not_made=rejection,
+            was_repeat=bool(memory.run.repeat),
         )
 
-    def _plan(
-        self, state: Tick, run: Run, selection: Selection, chosen: Iterable[VolumeId], concurrency: Concurrency
+    def _plan_run(
+        self, state: ValidPolicy, run: Run, selection: Selection, chosen: Iterable[VolumeId], concurrency: Concurrency
     ) -> RunPlan:
         plan = plan_run(run, chosen, state.children, concurrency)
-        leftovers = leftovers_of(selection.volumes, state.children)
+        leftovers = leftovers_by_volume(selection.volumes, state.children)
         if leftovers.keys().isdisjoint(plan.create):
             return plan
-        skipped = without_room(leftovers, self.objects.quota_left(state.project)).intersection(plan.create)
+        skipped = volumes_lacking_quota(leftovers, self.objects.quota_left(state.project)).intersection(plan.create)
         return RunPlan(tuple(each for each in plan.create if each not in skipped), (*plan.left_out, *sorted(skipped)))
 
-    def _blocked(self, state: PolicyState, error: CinderbankError, *, human: bool) -> float:
+    def _report_blocked(self, state: PolicyState, error: CinderbankError, *, human: bool) -> float:
         """Write the status of a blocked policy; return the retry delay. The schedule is evaluated once it can work."""
         self._context.metrics.error(error.reason)
         self._context.inventory.keep_selection(state.key)
-        verified = self.objects.standing(state.key, state.children, {v.id: v.id for v in remembered_volumes(state)})
+        verified = self.objects.standing(state.key, state.children, {v.id: v.id for v in last_known_volumes(state)})
         status, rpo_deadline = blocked_status(state, error, human=human, standing=verified)
         self._context.writer.write_if_worth_it(state.raw, status.dump())
-        retry = LONGEST_DELAY_SECONDS if human else self._context.retry_seconds
-        return min(retry, _until(rpo_deadline, state.now))
+        retry = MAX_DELAY_SECONDS if human else self._context.retry_seconds
+        return min(retry, _seconds_until(rpo_deadline, state.now))
 
     def _apply_retention(
-        self, state: Tick, rules: RunRules, outcome: Outcome, volumes: Sequence[VolumeFacts], selection: Selection
-    ) -> tuple[Tick, Outcome]:
+        self,
+        state: ValidPolicy,
+        rules: RunRules,
+        outcome: PolicyResult,
+        volumes: Sequence[VolumeFacts],
+        selection: Selection,
+    ) -> tuple[ValidPolicy, PolicyResult]:
         """Apply retention to the backups of covered lineages and of expired volumes. No run may be active."""
         spec, gone = state.spec.retention, {}
         try:
             retention, expiry = replace(spec.to_domain(), now=state.now), spec.to_expiry()
             if expiry is not None and selection.volumes:
-                gone = gone_since(self._context, state, volumes, outcome.coverage)
+                gone = find_gone_volumes(self._context, state, volumes, outcome.coverage)
         except CinderbankError as error:
             return state, replace(outcome, retention_error=error)
-        search = recall(self._context, self.objects, state, rules, retention, volumes, selection.volumes)
+        search = find_and_adopt_orphans(
+            self._context, self.objects, state, rules, retention, volumes, selection.volumes
+        )
         outcome = replace(outcome, gone=gone, recalled=search)
         retention = replace(
             retention,
@@ -452,22 +478,22 @@ class PolicyReconciler:
             c for c in state.children if c.volume_id in outcome.coverage.lines or c.volume_id in retention.expired
         ]
         zone, lineages = rules.timetable.zone, outcome.coverage.watched
-        needed = needed_together(retention, state.children, zone, lineages)
-        verdicts = judge(retention, children, zone, outcome.memory.deleted_in_run, needed, lineages)
-        guard = Refusals(self._context, state.key.namespace, adopts=spec.adopt == "Prune")
+        needed = backups_in_kept_groups(retention, state.children, zone, lineages)
+        verdicts = evaluate_retention(retention, children, zone, outcome.memory.deleted_in_run, needed, lineages)
+        guard = DeletionGuard(self._context, state.key.namespace, adopts=spec.adopt == "Prune")
         guard.read_ahead(verdicts)
-        if guard.found:
-            retention = replace(retention, not_owned=frozenset(guard.found))
-            verdicts = judge(retention, children, zone, outcome.memory.deleted_in_run, needed, lineages)
+        if guard.reasons:
+            retention = replace(retention, not_owned=frozenset(guard.reasons))
+            verdicts = evaluate_retention(retention, children, zone, outcome.memory.deleted_in_run, needed, lineages)
         lost = [each.child.name for each in verdicts if each.child.state is ChildState.LOST]
-        outcome = replace(outcome, verdicts=verdicts, lost=lost, not_owned=dict(guard.found))
+        outcome = replace(outcome, verdicts=verdicts, lost=lost, not_owned=dict(guard.reasons))
         if state.spec.retention.dry_run or all(each.kept for each in verdicts):
             return state, outcome
         if state.bank_refusal is not None:  # the deletions could not finish
             return state, replace(outcome, retention_error=state.bank_refusal)
-        limited = limit_of(retention, len({each.child.volume_id for each in verdicts}))
+        limited = with_delete_limit(retention, len({each.child.volume_id for each in verdicts}))
         try:
-            to_delete, found_lost, uncopied = self._verified(state, rules, limited, outcome)
+            to_delete, found_lost, uncopied = self._verify_deletions(state, rules, limited, outcome)
             if uncopied and not to_delete:
                 message = f"older backups are kept until {min(uncopied)} has the copies of its spec.copies"
                 outcome = replace(outcome, retention_error=Unavailable(message, reason=COPIES_MISSING))
@@ -476,7 +502,7 @@ class PolicyReconciler:
             if guard.errors:
                 outcome = replace(outcome, retention_error=next(iter(guard.errors.values())))
             # after a new refusal, the next reconciliation decides again
-            outcome = replace(outcome, more=len(guard.found) > len(outcome.not_owned))
+            outcome = replace(outcome, more=len(guard.reasons) > len(outcome.not_owned))
             # if the policy has changed, the next reconciliation decides by its new rules
             if to_delete and self.objects.is_unchanged(state.raw):
                 confirm_gone(self._context, state, retention.expired & {each.child.volume_id for each in to_delete})
@@ -486,9 +512,9 @@ class PolicyReconciler:
             return state, replace(outcome, retention_error=error)
         return state, outcome
 
-    def _verified(
-        self, state: Tick, rules: RunRules, limited: Retention, outcome: Outcome
-    ) -> tuple[list[Verdict], list[str], list[str]]:
+    def _verify_deletions(
+        self, state: ValidPolicy, rules: RunRules, limited: RetentionRules, outcome: PolicyResult
+    ) -> tuple[list[RetentionVerdict], list[str], list[str]]:
         """Decide retention again from what the API server and the bank have now. Return at most `BATCH_SIZE` backups to
         delete, the names of lost backups, and the names of those that lack a copy. Volumes are read in batches, and
         only until enough deletions are found."""
@@ -496,31 +522,35 @@ class PolicyReconciler:
         uncopied: list[str] = []
         zone, lineages = rules.timetable.zone, outcome.coverage.watched
         for phase, min_good in ((ChildState.FAILED, 0), (ChildState.GOOD, limited.min_good)):
-            to_delete: list[Verdict] = []
+            to_delete: list[RetentionVerdict] = []
             volumes = list(
-                dict.fromkeys(lineages.get(each, each) for each in _volumes_of(outcome.verdicts or (), phase))
+                dict.fromkeys(lineages.get(each, each) for each in _volumes_to_prune(outcome.verdicts or (), phase))
             )
-            for first in range(0, len(volumes), BATCH):
-                batch = frozenset(volumes[first : first + BATCH])
+            for first in range(0, len(volumes), BATCH_SIZE):
+                batch = frozenset(volumes[first : first + BATCH_SIZE])
                 ids = frozenset(each for each, lineage in lineages.items() if lineage in batch) | batch
-                to_read = ids | _siblings(state.children, ids)
+                to_read = ids | _sibling_volumes(state.children, ids)
                 current = self.objects.verified_children(state.key, to_read, min_good, state.children, lineages)
-                needed = needed_together(limited, current, zone, lineages)
+                needed = backups_in_kept_groups(limited, current, zone, lineages)
                 deleted = outcome.memory.deleted_in_run + len(to_delete)
-                verdicts = judge(limited, (c for c in current if c.volume_id in ids), zone, deleted, needed, lineages)
+                verdicts = evaluate_retention(
+                    limited, (c for c in current if c.volume_id in ids), zone, deleted, needed, lineages
+                )
                 to_delete += [v for v in verdicts if not v.kept and v.child.state is phase]
                 lost += [v.child.name for v in verdicts if v.child.state is ChildState.LOST]
                 uncopied += [v.child.name for v in verdicts if v.child.reason == COPIES_MISSING]
-                if len(to_delete) >= BATCH:
+                if len(to_delete) >= BATCH_SIZE:
                     break
             if to_delete:
-                return to_delete[:BATCH], lost, uncopied
+                return to_delete[:BATCH_SIZE], lost, uncopied
         return [], lost, uncopied
 
-    def _prune(self, state: Tick, outcome: Outcome, to_delete: Sequence[Verdict]) -> tuple[Tick, Outcome]:
+    def _prune(
+        self, state: ValidPolicy, outcome: PolicyResult, to_delete: Sequence[RetentionVerdict]
+    ) -> tuple[ValidPolicy, PolicyResult]:
         """Delete backups. Their number is persisted first, so that an interrupted run never exceeds its limit."""
         before = outcome.memory.deleted_in_run
-        state = self._remember(state, replace(outcome.memory, deleted_in_run=before + len(to_delete)))
+        state = self._persist(state, replace(outcome.memory, deleted_in_run=before + len(to_delete)))
         deleted, error = 0, None
         for verdict in to_delete:
             child, reasons = verdict.child, ", ".join(verdict.why)
@@ -539,7 +569,9 @@ class PolicyReconciler:
         more = deleted > 0 and error is None
         return state, replace(outcome, memory=memory, more=more, retention_error=error)
 
-    def _drill(self, state: Tick, rules: RunRules, selected: frozenset[VolumeId], outcome: Outcome) -> Outcome:
+    def _run_drills(
+        self, state: ValidPolicy, rules: RunRules, selected: frozenset[VolumeId], outcome: PolicyResult
+    ) -> PolicyResult:
         """Create due drills and delete old ones. Return `outcome` with the condition Drilled, which also reports
         errors, so that they stop no backup; only Conflict is raised. A drill is a VolumeRestore that is named after its
         backup, so none is created twice, even after an interruption."""
@@ -550,7 +582,7 @@ class PolicyReconciler:
         max_running = 0 if state.spec.suspend else spec.max_concurrent
         try:
             interval = parse_duration(spec.interval, "spec.drill.interval")
-            spacing = interval if spec.every is None else Runs(spec.every, rules.timetable)
+            spacing = interval if spec.every is None else RunInterval(spec.every, rules.timetable)
             plan = plan_drills(spacing, max_running, state.children, drills, selected, state.now, spec.to_history())
             for child in plan.start:
                 self.objects.create_drill(state.key, state.spec, child)
@@ -567,9 +599,9 @@ class PolicyReconciler:
             waiting=plan.waiting,
             found_different=states.count(ChildState.DIFFERENT),
         )
-        return replace(outcome, drilled=drilled(drills, selected, plan.waiting), drills=counts)
+        return replace(outcome, drilled=drilled_condition(drills, selected, plan.waiting), drills=counts)
 
-    def _verify(self, state: Tick, rules: RunRules) -> Checks | None:
+    def _run_checks(self, state: ValidPolicy, rules: RunRules) -> VerifyResult | None:
         """Reconcile the BankChecks of spec.verify. An error is returned in the condition Checked, and not raised."""
         if state.spec.verify is None:
             return None
@@ -578,23 +610,23 @@ class PolicyReconciler:
         except CinderbankError as error:
             self._context.metrics.error(error.reason)
             status = state.before.verify and state.before.verify.model_copy(update={"next_run_time": None})
-            return Checks(status, Condition("Checked", "False", error.reason, error.message), is_running=True)
+            return VerifyResult(status, Condition("Checked", "False", error.reason, error.message), is_running=True)
 
 
-def _until(at: datetime | None, now: datetime) -> float:
+def _seconds_until(at: datetime | None, now: datetime) -> float:
     """Return the seconds until just after `at`; infinity without a time."""
-    return inf if at is None else max(SHORTEST_DELAY_SECONDS, (at - now).total_seconds() + 0.5)
+    return inf if at is None else max(MIN_DELAY_SECONDS, (at - now).total_seconds() + 0.5)
 
 
-def _siblings(children: Sequence[Child], volumes: frozenset[VolumeId]) -> set[VolumeId]:
+def _sibling_volumes(children: Sequence[Child], volumes: frozenset[VolumeId]) -> set[VolumeId]:
     """Return the volumes that have shared a server, or a set with hooks, with one of `volumes`."""
     ours = [each for each in children if each.volume_id in volumes]
     sets = {each.set_name for each in ours if each.has_hooks and each.set_name}
     return {each.volume_id for each in children if each.set_name in sets}.union(*(c.server_volumes for c in ours))
 
 
-def _volumes_of(verdicts: Sequence[Verdict], state: ChildState) -> list[VolumeId]:
+def _volumes_to_prune(verdicts: Sequence[RetentionVerdict], state: ChildState) -> list[VolumeId]:
     """Return the volumes with a backup in this state that is to be deleted now or later, oldest backup first."""
-    to_delete = (v.child for v in verdicts if not v.kept or Why.DELETES_LIMITED in v.why)
+    to_delete = (v.child for v in verdicts if not v.kept or RetentionReason.DELETES_LIMITED in v.why)
     oldest_first = sorted((child for child in to_delete if child.state is state), key=lambda c: (c.point_at, c.name))
     return list(dict.fromkeys(child.volume_id for child in oldest_first))

@@ -10,13 +10,15 @@ from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 
 from cinderbank.api.volume_backup import BackupSet
-from cinderbank.backup.sets import MOST_MEMBERS
+from cinderbank.backup.sets import MAX_SET_MEMBERS
 from cinderbank.facts import ServerFacts, VolumeId
 from cinderbank.policy.volume_selection import child_name
 
 
-def divide(volumes: Sequence[VolumeId], servers: Iterable[ServerFacts], *, has_hooks: bool) -> list[list[VolumeId]]:
-    """Return the volumes of each set. Only a server with more than `MOST_MEMBERS` volumes is split."""
+def divide_into_sets(
+    volumes: Sequence[VolumeId], servers: Iterable[ServerFacts], *, has_hooks: bool
+) -> list[list[VolumeId]]:
+    """Return the volumes of each set. Only a server with more than `MAX_SET_MEMBERS` volumes is split."""
     server_of = {volume_id: each.id for each in reversed([*servers]) for volume_id in each.volume_ids}
     groups: dict[str, list[VolumeId]] = {}
     for volume_id in volumes:
@@ -24,16 +26,18 @@ def divide(volumes: Sequence[VolumeId], servers: Iterable[ServerFacts], *, has_h
     dedicated: list[list[VolumeId]] = []
     shared: list[list[VolumeId]] = []
     for group in groups.values():
-        if len(group) > (MOST_MEMBERS if has_hooks else 1):
-            dedicated += [group[first : first + MOST_MEMBERS] for first in range(0, len(group), MOST_MEMBERS)]
-        elif shared and len(shared[-1]) + len(group) <= MOST_MEMBERS:
+        if len(group) > (MAX_SET_MEMBERS if has_hooks else 1):
+            dedicated += [group[first : first + MAX_SET_MEMBERS] for first in range(0, len(group), MAX_SET_MEMBERS)]
+        elif shared and len(shared[-1]) + len(group) <= MAX_SET_MEMBERS:
             shared[-1] += group
         else:
             shared.append(group)
     return dedicated + shared
 
 
-def units_of(volumes: Sequence[VolumeId], servers: Iterable[ServerFacts], *, has_hooks: bool) -> list[list[VolumeId]]:
+def group_dependent_volumes(
+    volumes: Sequence[VolumeId], servers: Iterable[ServerFacts], *, has_hooks: bool
+) -> list[list[VolumeId]]:
     """Group the volumes that need each other: all if there are hooks, else those of servers that share a volume."""
     if has_hooks:
         return [list(volumes)]
@@ -44,7 +48,7 @@ def units_of(volumes: Sequence[VolumeId], servers: Iterable[ServerFacts], *, has
     return [unit for each, unit in unit_of.items() if each == unit[0]]
 
 
-def sets_of(
+def build_set_specs(
     policy: str,
     run_at: datetime,
     divided: Sequence[Sequence[VolumeId]],

@@ -10,33 +10,33 @@ from cinderbank import facts
 from cinderbank.api.compat import DrillCounts, VerifyStatus
 from cinderbank.api.volume_backup_policy import (
     MAX_LISTED,
-    MOST_RELEASED,
+    MAX_RELEASED_VOLUMES,
     EarlierBackups,
     GoneVolume,
-    Judgement,
     PolicyVolume,
+    RetentionPreviewEntry,
     RetentionStatus,
-    Unprotected,
+    UnprotectedStatus,
     VolumeBackupPolicySpec,
     VolumeBackupPolicyStatus,
 )
-from cinderbank.controllers.context.clients import merged
-from cinderbank.controllers.policy.objects import Standing
+from cinderbank.controllers.context.clients import status_conditions
+from cinderbank.controllers.policy.objects import VerifiedBackups
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
-from cinderbank.kube.inventory import Project
+from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.summaries import is_late
 from cinderbank.lineage import NOT_OWNER
-from cinderbank.model import clipped, condition_of
-from cinderbank.policy.adoption import Left
+from cinderbank.model import find_condition, truncate_text
+from cinderbank.policy.adoption import OrphanedBackups
 from cinderbank.policy.coverage import Coverage
-from cinderbank.policy.health import backups_succeeded, consistent, not_covered
-from cinderbank.policy.retention import Verdict, Why
-from cinderbank.policy.rpo import RpoVerdict, counted_from, judge_rpo
+from cinderbank.policy.health import backups_succeeded_condition, consistent_condition, coverage_problem
+from cinderbank.policy.retention import RetentionReason, RetentionVerdict
+from cinderbank.policy.rpo import RpoVerdict, evaluate_rpo, rpo_start_time
 from cinderbank.policy.schedule import RunMemory
-from cinderbank.policy.volume_selection import MOST_CLAIMS, Child, ChildState, Selection, newest_good
-from cinderbank.runs.conditions import blocked, ready, retrying, stalled
+from cinderbank.policy.volume_selection import MAX_SELECTED_PVCS, Child, ChildState, Selection, newest_good_backups
+from cinderbank.runs.conditions import error_conditions, ready_conditions, retrying_conditions, stalled_conditions
 
 # Conditions of a policy, for users, kubectl, Argo CD and Flux.
 #
@@ -50,7 +50,7 @@ from cinderbank.runs.conditions import blocked, ready, retrying, stalled
 # | cloud, bank, Secret or PVCs cannot be read | False | True | False | InProgress |
 # | invalid schedule or time zone; a read-only bank; no or too many volumes selected; a volume lost; backups rejected, not started, Stalled or failing again | False | False | True | Failed |
 
-NO_STATUS_LIMIT = timedelta(minutes=10)
+NO_STATUS_TIMEOUT = timedelta(minutes=10)
 NOTHING_SELECTED = (
     "the selector matches no volume of the project; compare spec.selector with the output of `openstack"
     " volume list --long` or `openstack server list --long`, using the credentials of"
@@ -60,21 +60,21 @@ NOT_ONE_MOMENT = (
     "the volumes of the group are backed up from snapshots that are taken close together, not at one moment; add"
     " spec.template.spec.hooks that freeze the application (docs/hooks.md)"
 )
-TOO_MANY_CLAIMS = (
-    f"more than {MOST_CLAIMS} PersistentVolumeClaims have the labels of spec.selector: only the"
+TOO_MANY_PVCS = (
+    f"more than {MAX_SELECTED_PVCS} PersistentVolumeClaims have the labels of spec.selector: only the"
     " first by name are used; select them by more labels, and create several policies"
 )
 
 
-def volumes_selected(spec: VolumeBackupPolicySpec, selection: Selection, left_out: int) -> tuple[Condition, ...]:
+def selection_conditions(spec: VolumeBackupPolicySpec, selection: Selection, left_out: int) -> tuple[Condition, ...]:
     """Return Ready, Reconciling and Stalled of a policy whose volumes could be listed."""
     count, absent = len(selection.volumes), selection.absent
     if selection.claims_cut:
-        return stalled("TooManyClaims", TOO_MANY_CLAIMS)
+        return stalled_conditions("TooManyClaims", TOO_MANY_PVCS)
     if count == 0:
-        return stalled("NothingSelected", NOTHING_SELECTED)
+        return stalled_conditions("NothingSelected", NOTHING_SELECTED)
     if count > spec.max_volumes:
-        return stalled(
+        return stalled_conditions(
             "TooManyVolumes",
             f"{count} volumes are selected and spec.maxVolumes is {spec.max_volumes}: {count - spec.max_volumes} of"
             " them are not backed up (volumes with backups of this policy come first, then the first by id);"
@@ -88,11 +88,11 @@ def volumes_selected(spec: VolumeBackupPolicySpec, selection: Selection, left_ou
     if left_out:
         parts.append(f"skipped in the last run because an earlier backup is cleaning up or still running: {left_out}")
     if spec.suspend:
-        return ready("Suspended", "; ".join((*parts, "the schedule is suspended")))
-    return ready("OnSchedule", "; ".join(parts))
+        return ready_conditions("Suspended", "; ".join((*parts, "the schedule is suspended")))
+    return ready_conditions("OnSchedule", "; ".join(parts))
 
 
-def backups_refused(count: int, first: CinderbankError) -> Condition:
+def rejection_condition(count: int, first: CinderbankError) -> Condition:
     """Return BackupsMade for a run in which the API server rejected backups. It stays until the next run ends."""
     message = (
         f"{count} VolumeBackups of the last run were rejected and not created; the first: {first.reason}:"
@@ -101,11 +101,11 @@ def backups_refused(count: int, first: CinderbankError) -> Condition:
     return Condition("BackupsMade", "False", first.reason, message)
 
 
-def rpo_met(verdict: RpoVerdict | None) -> Condition:
+def rpo_condition(verdict: RpoVerdict | None) -> Condition:
     if verdict is None:
         return Condition("RPOMet", "False", "NothingSelected", NOTHING_SELECTED)
     worst = f"{verdict.worst.id} ({verdict.worst.name[:100]})" if verdict.worst.name else verdict.worst.id
-    point = _time(verdict.worst_point_at)
+    point = _format_time(verdict.worst_point_at)
     if verdict.met:
         return Condition("RPOMet", "True", "YoungEnough", f"the oldest recovery point belongs to {worst}: {point}")
     return Condition(
@@ -118,10 +118,12 @@ def rpo_met(verdict: RpoVerdict | None) -> Condition:
     )
 
 
-def retention_applied(verdicts: Sequence[Verdict], *, dry_run: bool, unjudged: Sequence[Child] = ()) -> Condition:
+def retention_condition(
+    verdicts: Sequence[RetentionVerdict], *, dry_run: bool, unjudged: Sequence[Child] = ()
+) -> Condition:
     to_delete = sum(1 for each in verdicts if not each.kept)
-    deferred = sum(1 for each in verdicts if Why.DELETES_LIMITED in each.why)
-    failing = {each.child.volume_id for each in verdicts if Why.NEWEST_FAILED in each.why}
+    deferred = sum(1 for each in verdicts if RetentionReason.DELETES_LIMITED in each.why)
+    failing = {each.child.volume_id for each in verdicts if RetentionReason.NEWEST_FAILED in each.why}
     if dry_run:
         message = (
             f"{to_delete + deferred} VolumeBackups would be deleted; set spec.retention.dryRun to false to delete them"
@@ -133,7 +135,7 @@ def retention_applied(verdicts: Sequence[Verdict], *, dry_run: bool, unjudged: S
     if failing:
         message = f"the last backup of {len(failing)} volumes failed, so their older ones are kept; correct the cause of the failure"
         return Condition("RetentionApplied", "False", "NewestFailed", message)
-    if unjudged and not any(Why.NO_RULE in each.why for each in verdicts):
+    if unjudged and not any(RetentionReason.NO_RULE in each.why for each in verdicts):
         message = (
             f"the retention rules are not applied to {len(unjudged)} VolumeBackups of volumes that are gone or not"
             f" selected, such as {min(each.name for each in unjudged)}; delete them, or set their spec.hold to keep"
@@ -145,7 +147,7 @@ def retention_applied(verdicts: Sequence[Verdict], *, dry_run: bool, unjudged: S
     )
 
 
-def backups_lost(names: Sequence[str]) -> Condition:
+def lost_backups_condition(names: Sequence[str]) -> Condition:
     message = (
         f"Completed, but missing from the bank, damaged, or not readable with its keys: {', '.join(names[:5])}."
         " `cinderbank bank check BACKUP_ID --level full` shows what is lost, and clears the damage report if the"
@@ -154,20 +156,20 @@ def backups_lost(names: Sequence[str]) -> Condition:
     return Condition("RetentionApplied", "False", "BackupLost", message)
 
 
-def runs_missed(memory: RunMemory, count: int) -> str:
+def format_missed_runs(memory: RunMemory, count: int) -> str:
     last = memory.last_missed_at
-    until = "" if last is None else f", the last before or at {_time(last)}"
+    until = "" if last is None else f", the last before or at {_format_time(last)}"
     return f"{count} scheduled runs were missed{until}"
 
 
-def clock_was_ahead(until: datetime) -> str:
+def format_clock_ahead(until: datetime) -> str:
     return (
-        f"the schedule had been evaluated up to {_time(until)}, which is far in the future: the operator's clock"
+        f"the schedule had been evaluated up to {_format_time(until)}, which is far in the future: the operator's clock"
         " was wrong, or is wrong now; the schedule is evaluated from now on again"
     )
 
 
-def _time(at: datetime | None) -> str:
+def _format_time(at: datetime | None) -> str:
     return "none" if at is None else at.strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
@@ -186,17 +188,17 @@ class PolicyState:
 
 
 @dataclass(frozen=True, slots=True)
-class Tick(PolicyState):
+class ValidPolicy(PolicyState):
     """The state of a policy whose spec is valid."""
 
     spec: VolumeBackupPolicySpec
-    project: Project
+    project: ProjectKey
     bank_refusal: CinderbankError | None = None
     """Set if its bank is read-only. The policy then creates and deletes no backups, and does everything else."""
 
 
 @dataclass(frozen=True, slots=True)
-class Checks:
+class VerifyResult:
     """The state of spec.verify after a reconciliation."""
 
     status: VerifyStatus | None
@@ -205,10 +207,10 @@ class Checks:
 
 
 @dataclass(frozen=True, slots=True)
-class Recalled:
+class OrphanSearch:
     """The search for a policy's orphans: its backups in the bank that have no VolumeBackup."""
 
-    left: Left | None = None
+    left: OrphanedBackups | None = None
     """The orphans; None until the bank has been searched."""
     is_reading: bool = False
     """True if the next reconciliation continues the search."""
@@ -219,7 +221,7 @@ class Recalled:
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class PolicyResult:
     """What a reconciliation has done, for the status."""
 
     memory: RunMemory
@@ -228,7 +230,7 @@ class Outcome:
     """Number of volumes that the run has skipped; None unless a run has just ended."""
     not_made: facts.Condition | None = None
     """The condition BackupsMade, if a run has just ended and could not create all its backups."""
-    verdicts: tuple[Verdict, ...] | None = None
+    verdicts: tuple[RetentionVerdict, ...] | None = None
     """The decisions of retention; None if it did not run, because a run is active or the rules are invalid."""
     lost: Sequence[str] = ()
     """Names of Completed backups that are missing from the bank or damaged."""
@@ -243,8 +245,8 @@ class Outcome:
     was_repeat: bool = False
     """True if the run that has just ended was a repeat."""
     drills: DrillCounts | None = None
-    checks: Checks | None = None
-    recalled: Recalled | None = None
+    checks: VerifyResult | None = None
+    recalled: OrphanSearch | None = None
     gone: Mapping[VolumeId, datetime] | None = None
     """Since when each volume with expiring backups is gone. None, like `recalled`, if retention stopped earlier."""
     not_owned: Mapping[str, str] = field(default_factory=dict)
@@ -252,44 +254,44 @@ class Outcome:
 
 
 def build_status(
-    tick: Tick, outcome: Outcome, selection: Selection, standing: Standing | None = None
+    tick: ValidPolicy, outcome: PolicyResult, selection: Selection, standing: VerifiedBackups | None = None
 ) -> tuple[VolumeBackupPolicyStatus, datetime | None]:
     """Return the status, and when RPOMet becomes False without a new backup."""
-    standing = standing or Standing(tick.children, newest_good(tick.children))
-    before, newest = tick.before, newest_good(standing.children)
+    standing = standing or VerifiedBackups(tick.children, newest_good_backups(tick.children))
+    before, newest = tick.before, newest_good_backups(standing.children)
     volumes, coverage = selection.volumes, outcome.coverage
-    conditions = _health(tick, outcome, selection, standing)
+    conditions = _health_conditions(tick, outcome, selection, standing)
     unseen = (VolumeFacts(volume_id, pvc, "", 0) for volume_id, pvc in selection.unseen.items())
     required = [*volumes, *coverage.lost, *unseen] if volumes else []
-    met, rpo_due_at = _rpo(tick, required, standing)
+    met, rpo_due_at = _evaluate_rpo(tick, required, standing)
     checked = outcome.checks.checked if outcome.checks else None
-    conditions += filter(None, (met, _retention_condition(tick, outcome), outcome.drilled, checked))
+    conditions += filter(None, (met, _evaluate_retention(tick, outcome), outcome.drilled, checked))
     ends = [before.last_success_time, *(child.ended_at for child in newest.values())]
     status = before.model_copy(
         update={
             "observed_generation": tick.raw["metadata"].get("generation", 0),
-            "conditions": merged(tick.raw, conditions, tick.now),
+            "conditions": status_conditions(tick.raw, conditions, tick.now),
             "next_run_time": outcome.next_at,
             "next_repeat_time": outcome.repeat_at,
             "last_success_time": max((each for each in ends if each is not None), default=None),
             "volumes_selected": len(volumes),
             "volumes_covered": sum(volume.id in newest for volume in volumes),
-            "volumes": _worst_first(volumes, newest),
-            "oldest_recovery_point": _oldest(tick, required, standing.points),
-            "lost_volumes": _worst_first(coverage.lost, newest) or None,
-            "released_volume_ids": tuple(sorted(coverage.released)[:MOST_RELEASED]) or None,
+            "volumes": _list_worst_first(volumes, newest),
+            "oldest_recovery_point": _oldest_point(tick, required, standing.points),
+            "lost_volumes": _list_worst_first(coverage.lost, newest) or None,
+            "released_volume_ids": tuple(sorted(coverage.released)[:MAX_RELEASED_VOLUMES]) or None,
             "observed_selector": tick.spec.volumes.digest(),
             "drills": outcome.drills,
             "verify": outcome.checks and outcome.checks.status,
-            "retention": _retention(tick, outcome),
-            **_past(outcome),
-            "unprotected": _unprotected(outcome.unprotected),
+            "retention": _retention_status(tick, outcome),
+            **_history_fields(outcome),
+            "unprotected": _unprotected_status(outcome.unprotected),
         }
     )
     return status.remembering(outcome.memory), rpo_due_at
 
 
-def _past(outcome: Outcome) -> dict[str, object]:
+def _history_fields(outcome: PolicyResult) -> dict[str, object]:
     """Return the fields about earlier backups and gone volumes, as far as this reconciliation knows them."""
     fields: dict[str, object] = {}
     if outcome.gone is not None:
@@ -308,37 +310,44 @@ def _past(outcome: Outcome) -> dict[str, object]:
     return fields
 
 
-def _health(state: Tick, outcome: Outcome, selection: Selection, verified: Standing) -> list[Condition]:
+def _health_conditions(
+    state: ValidPolicy, outcome: PolicyResult, selection: Selection, verified: VerifiedBackups
+) -> list[Condition]:
     """Return Ready, Reconciling and Stalled, by the worst finding, and the conditions about the last backups."""
     selected = {each.id for each in selection.volumes}
-    succeeded, needs_person = backups_succeeded(verified.children, selected, outcome.repeat_at)
-    others = [succeeded, *([consistent(verified.children, selected)] if state.spec.template.spec.hooks else [])]
+    succeeded, needs_person = backups_succeeded_condition(verified.children, selected, outcome.repeat_at)
+    others = [
+        succeeded,
+        *([consistent_condition(verified.children, selected)] if state.spec.template.spec.hooks else []),
+    ]
     rejection, group = outcome.not_made, state.spec.group
     if outcome.left_out is None or outcome.was_repeat:
-        rejection = rejection or _previous(state.before, "BackupsMade")
-    stuck = [c.name for c in state.children if c.no_status_since and state.now - c.no_status_since > NO_STATUS_LIMIT]
+        rejection = rejection or _previous_condition(state.before, "BackupsMade")
+    stuck = [c.name for c in state.children if c.no_status_since and state.now - c.no_status_since > NO_STATUS_TIMEOUT]
     readiness: tuple[Condition, ...]
-    baseline = volumes_selected(state.spec, selection, outcome.left_out or 0)
+    baseline = selection_conditions(state.spec, selection, outcome.left_out or 0)
     if rejection is not None and selected:
-        readiness = (*stalled(rejection.reason, rejection.message), rejection)
+        readiness = (*stalled_conditions(rejection.reason, rejection.message), rejection)
     elif stuck:
         message = f"the status of {len(stuck)} VolumeBackups was never written; see the Events of {min(stuck)}"
-        readiness = stalled("BackupsNotStarted", message)
-    elif not selection.claims_cut and (gap := not_covered(selection, outcome.coverage)):
-        readiness = stalled(*gap)
+        readiness = stalled_conditions("BackupsNotStarted", message)
+    elif not selection.claims_cut and (gap := coverage_problem(selection, outcome.coverage)):
+        readiness = stalled_conditions(*gap)
     elif baseline[0].status != "True":
         readiness = baseline
     elif verified.error is not None:
-        readiness = blocked(verified.error)
+        readiness = error_conditions(verified.error)
     elif needs_person:
-        readiness = stalled(succeeded.reason, succeeded.message)
+        readiness = stalled_conditions(succeeded.reason, succeeded.message)
     elif group is not None and group.consistency != "Preferred" and not state.spec.template.spec.hooks:
-        readiness = stalled("NotOneMoment", f"spec.group.consistency is {group.consistency}, but {NOT_ONE_MOMENT}")
+        readiness = stalled_conditions(
+            "NotOneMoment", f"spec.group.consistency is {group.consistency}, but {NOT_ONE_MOMENT}"
+        )
     elif bad := [each for each in others if each.status == "False"]:
-        readiness = ready(bad[0].reason, f"{bad[0].message}. {baseline[0].message}")
+        readiness = ready_conditions(bad[0].reason, f"{bad[0].message}. {baseline[0].message}")
     else:
         readiness = baseline
-    readiness = readiness if state.bank_refusal is None else blocked(state.bank_refusal)
+    readiness = readiness if state.bank_refusal is None else error_conditions(state.bank_refusal)
     if group is None:
         return [*readiness, *others]
     moment = replace(others[-1], type="OneMoment")
@@ -347,18 +356,18 @@ def _health(state: Tick, outcome: Outcome, selection: Selection, verified: Stand
     return [*readiness, *others, moment]
 
 
-def _rpo(
-    state: PolicyState, volumes: Sequence[VolumeFacts], verified: Standing
+def _evaluate_rpo(
+    state: PolicyState, volumes: Sequence[VolumeFacts], verified: VerifiedBackups
 ) -> tuple[Condition | None, datetime | None]:
     """Return RPOMet, which is True only if each volume can be restored, and when it becomes False."""
     if state.rpo is None:
         return None, None
-    verdict = judge_rpo(state.rpo, volumes, verified.points, state.now, state.since)
+    verdict = evaluate_rpo(state.rpo, volumes, verified.points, state.now, state.since)
     if verdict is None or not verdict.met:
-        return rpo_met(verdict), None if verdict is None else verdict.turns_at
-    condition, no_backup = rpo_met(verdict), {each.id for each in volumes} - verified.points.keys()
+        return rpo_condition(verdict), None if verdict is None else verdict.turns_at
+    condition, no_backup = rpo_condition(verdict), {each.id for each in volumes} - verified.points.keys()
     if lost := sorted(c.name for c in verified.children if c.state is ChildState.LOST and c.volume_id in no_backup):
-        condition = Condition("RPOMet", "False", "BackupLost", backups_lost(lost).message)
+        condition = Condition("RPOMet", "False", "BackupLost", lost_backups_condition(lost).message)
         if verified.error is not None:  # the backups may be intact, so do not advise deleting them
             condition = Condition("RPOMet", "False", verified.error.reason, verified.error.message)
     elif no_backup:
@@ -371,11 +380,13 @@ def _rpo(
     return condition, verdict.turns_at
 
 
-def _oldest(state: PolicyState, volumes: Sequence[VolumeFacts], points: Mapping[VolumeId, Child]) -> datetime | None:
-    return min((counted_from(each, points.get(each.id), state.since) for each in volumes), default=None)
+def _oldest_point(
+    state: PolicyState, volumes: Sequence[VolumeFacts], points: Mapping[VolumeId, Child]
+) -> datetime | None:
+    return min((rpo_start_time(each, points.get(each.id), state.since) for each in volumes), default=None)
 
 
-def remembered_volumes(about: PolicyState) -> list[VolumeFacts]:
+def last_known_volumes(about: PolicyState) -> list[VolumeFacts]:
     """Return the volumes in the status and, if that list is truncated, those of the last run. Used in an outage."""
     before = about.before
     found = {
@@ -390,22 +401,22 @@ def remembered_volumes(about: PolicyState) -> list[VolumeFacts]:
 
 
 def blocked_status(
-    about: PolicyState, error: CinderbankError, *, human: bool, standing: Standing | None = None
+    about: PolicyState, error: CinderbankError, *, human: bool, standing: VerifiedBackups | None = None
 ) -> tuple[VolumeBackupPolicyStatus, datetime | None]:
     """Return the status of a policy that cannot work now, and when RPOMet becomes False without a new backup.
     RetentionApplied is left out, as it may no longer be true. RPOMet uses the last known volumes, as it matters most
     during an outage."""
-    before, volumes = about.before, remembered_volumes(about)
-    standing = standing or Standing(about.children, newest_good(about.children))
-    conditions = [*(stalled(error.reason, error.message) if human else retrying(error))]
+    before, volumes = about.before, last_known_volumes(about)
+    standing = standing or VerifiedBackups(about.children, newest_good_backups(about.children))
+    conditions = [*(stalled_conditions(error.reason, error.message) if human else retrying_conditions(error))]
     # An outage of the cloud does not change these.
-    kept = (_previous(before, type_) for type_ in ("BackupsMade", "Drilled", "Checked"))
-    met, rpo_due_at = _rpo(about, volumes, standing) if volumes else _rpo_without_volumes(about)
+    kept = (_previous_condition(before, type_) for type_ in ("BackupsMade", "Drilled", "Checked"))
+    met, rpo_due_at = _evaluate_rpo(about, volumes, standing) if volumes else _rpo_without_volumes(about)
     conditions += filter(None, (*kept, met))
     changes = {
         "observed_generation": about.raw["metadata"].get("generation", 0),
-        "conditions": merged(about.raw, conditions, about.now),
-        "oldest_recovery_point": _oldest(about, volumes, standing.points),
+        "conditions": status_conditions(about.raw, conditions, about.now),
+        "oldest_recovery_point": _oldest_point(about, volumes, standing.points),
     }
     return before.model_copy(update=changes), rpo_due_at
 
@@ -414,7 +425,7 @@ def failed_status(raw: Raw, error: CinderbankError, now: datetime) -> Raw:
     """Return the status of a policy whose reconciliation has raised `error`. Only the conditions change, as the other
     fields may have caused the error. No earlier condition stays True."""
     before = VolumeBackupPolicyStatus.readable(raw.get("status"))
-    conditions = {each.type: each for each in blocked(error)}
+    conditions = {each.type: each for each in error_conditions(error)}
     message = "the reconciliation of the policy fails; the Ready condition explains why"
     for each in before.conditions or ():
         unknown = Condition(each.type, "Unknown", "NotConfirmed", message)
@@ -424,14 +435,14 @@ def failed_status(raw: Raw, error: CinderbankError, now: datetime) -> Raw:
     return {
         **(raw.get("status") or {}),
         "observedGeneration": raw["metadata"].get("generation", 0),
-        "conditions": [each.dump() for each in merged(raw, conditions.values(), now)],
+        "conditions": [each.dump() for each in status_conditions(raw, conditions.values(), now)],
     }
 
 
 def _rpo_without_volumes(state: PolicyState) -> tuple[facts.Condition | None, datetime | None]:
     if state.rpo is None:
         return None, None
-    if (previous := _previous(state.before, "RPOMet")) is not None and previous.status == "False":
+    if (previous := _previous_condition(state.before, "RPOMet")) is not None and previous.status == "False":
         return previous, None
     if state.now - state.since > state.rpo:
         message = "the volumes could not be listed since the policy was created; the Ready condition explains why"
@@ -439,36 +450,36 @@ def _rpo_without_volumes(state: PolicyState) -> tuple[facts.Condition | None, da
     return None, state.since + state.rpo
 
 
-def _retention_condition(state: Tick, outcome: Outcome) -> Condition | None:
+def _evaluate_retention(state: ValidPolicy, outcome: PolicyResult) -> Condition | None:
     """Return RetentionApplied. While a run is active it stays as it was, and so does status.retention."""
     dry_run, error = state.spec.retention.dry_run, outcome.retention_error
     if error is not None:
         return Condition("RetentionApplied", "False", error.reason, error.message)
     if outcome.lost and not dry_run:
-        return backups_lost(outcome.lost)
+        return lost_backups_condition(outcome.lost)
     if outcome.not_owned:
-        return _not_owned(outcome.not_owned, state)
+        return _not_owner_condition(outcome.not_owned, state)
     if outcome.verdicts is None:
-        return _previous(state.before, "RetentionApplied")
+        return _previous_condition(state.before, "RetentionApplied")
     judged = {each.child.volume_id for each in outcome.verdicts}.union(outcome.coverage.lines, outcome.gone or ())
     others = (each for each in state.children if each.volume_id not in judged)
     unjudged = [each for each in others if each.state is ChildState.GOOD and not each.hold]
-    applied = retention_applied(outcome.verdicts, dry_run=dry_run, unjudged=unjudged)
-    return _with_earlier(applied, state, outcome) if applied.status == "True" else applied
+    applied = retention_condition(outcome.verdicts, dry_run=dry_run, unjudged=unjudged)
+    return _with_orphans(applied, state, outcome) if applied.status == "True" else applied
 
 
-def _retention(state: Tick, outcome: Outcome) -> RetentionStatus:
+def _retention_status(state: ValidPolicy, outcome: PolicyResult) -> RetentionStatus:
     if outcome.verdicts is None:
         return state.before.retention or RetentionStatus(kept=0, to_delete=0)
     kept = sum(1 for each in outcome.verdicts if each.kept)
     return RetentionStatus(
         kept=kept,
         to_delete=len(outcome.verdicts) - kept,
-        preview=tuple(_judgement(each) for each in outcome.verdicts[:MAX_LISTED]),
+        preview=tuple(_preview_entry(each) for each in outcome.verdicts[:MAX_LISTED]),
     )
 
 
-def _not_owned(refusals: Mapping[str, str], state: Tick) -> Condition:
+def _not_owner_condition(refusals: Mapping[str, str], state: ValidPolicy) -> Condition:
     name = max(refusals)
     message = f"{len(refusals)} backups stay although no retention rule keeps them, such as {name}: {refusals[name]}"
     if state.spec.retention.adopt != "Prune":
@@ -476,7 +487,7 @@ def _not_owned(refusals: Mapping[str, str], state: Tick) -> Condition:
     return Condition("RetentionApplied", "False", NOT_OWNER, message)
 
 
-def _with_earlier(applied: Condition, state: Tick, outcome: Outcome) -> Condition:
+def _with_orphans(applied: Condition, state: ValidPolicy, outcome: PolicyResult) -> Condition:
     """Return the True condition `applied`, or another if retention may not reach all earlier backups in the bank."""
     search, adopt = outcome.recalled, state.spec.retention.adopt
     verdicts = outcome.verdicts or ()
@@ -498,7 +509,7 @@ def _with_earlier(applied: Condition, state: Tick, outcome: Outcome) -> Conditio
         else:
             message += "other VolumeBackups have their names. `cinderbank bank delete` deletes a backup"
         return Condition(applied.type, "False", "EarlierBackups", message)
-    if count := sum(Why.ADOPTED in each.why for each in verdicts):
+    if count := sum(RetentionReason.ADOPTED in each.why for each in verdicts):
         until = "their previous owner has missed a scheduled run"
         if adopt != "Prune":
             until = "spec.retention.adopt is Prune; before that, set spec.hold on those that were held"
@@ -512,31 +523,31 @@ def _with_earlier(applied: Condition, state: Tick, outcome: Outcome) -> Conditio
     return applied
 
 
-def _previous(before: VolumeBackupPolicyStatus, type_: str) -> facts.Condition | None:
-    found = condition_of(before.conditions, type_)
+def _previous_condition(before: VolumeBackupPolicyStatus, type_: str) -> facts.Condition | None:
+    found = find_condition(before.conditions, type_)
     return None if found is None else found.to(facts.Condition)
 
 
-def _judgement(verdict: Verdict) -> Judgement:
+def _preview_entry(verdict: RetentionVerdict) -> RetentionPreviewEntry:
     child, reasons = verdict.child, tuple(map(str, verdict.why))
-    return Judgement(name=child.name, recovery_point=child.point_at, kept=verdict.kept, why=reasons)
+    return RetentionPreviewEntry(name=child.name, recovery_point=child.point_at, kept=verdict.kept, why=reasons)
 
 
-def _worst_first(volumes: Sequence[VolumeFacts], newest: dict[VolumeId, Child]) -> tuple[PolicyVolume, ...]:
+def _list_worst_first(volumes: Sequence[VolumeFacts], newest: dict[VolumeId, Child]) -> tuple[PolicyVolume, ...]:
     points = {volume.id: newest[volume.id].point_at for volume in volumes if volume.id in newest}
     no_backup = sorted((each for each in volumes if each.id not in points), key=lambda each: each.id)
     others = sorted((each for each in volumes if each.id in points), key=lambda each: (points[each.id], each.id))
-    return tuple(_volume(volume, points.get(volume.id)) for volume in [*no_backup, *others][:MAX_LISTED])
+    return tuple(_volume_entry(volume, points.get(volume.id)) for volume in [*no_backup, *others][:MAX_LISTED])
 
 
-def _volume(volume: VolumeFacts, point_at: datetime | None) -> PolicyVolume:
-    name = clipped(volume.name, 255) or None
+def _volume_entry(volume: VolumeFacts, point_at: datetime | None) -> PolicyVolume:
+    name = truncate_text(volume.name, 255) or None
     created_at = volume.created_at if point_at is None else None
     return PolicyVolume(volume_id=volume.id, name=name, recovery_point=point_at, created_time=created_at)
 
 
-def _unprotected(found: Sequence[VolumeFacts] | None) -> Unprotected | None:
+def _unprotected_status(found: Sequence[VolumeFacts] | None) -> UnprotectedStatus | None:
     if found is None:
         return None
     listed = sorted(found, key=lambda volume: volume.id)[:MAX_LISTED]
-    return Unprotected(count=len(found), volumes=tuple(_volume(each, None) for each in listed))
+    return UnprotectedStatus(count=len(found), volumes=tuple(_volume_entry(each, None) for each in listed))

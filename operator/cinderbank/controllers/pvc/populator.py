@@ -15,41 +15,48 @@ from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import quote
 
-from cinderbank.api.view import VolumeBackupPolicy, VolumeRestore, or_empty, stored
+from cinderbank.api.view import VolumeBackupPolicy, VolumeRestore, or_empty, raw_json
 from cinderbank.api.volume_backup_policy import PolicyRestore
 from cinderbank.bank.catalog.run_choice import RUNS_DIFFER, choose_backups, describe_mixed_runs
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, SourceGone
-from cinderbank.facts import Warned
+from cinderbank.facts import RunWarning
 from cinderbank.kube.client import create_object
-from cinderbank.kube.objects import CLAIM, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
-from cinderbank.kube.paths import claim_path, collection_path, object_path
-from cinderbank.kube.pvc.client import claim_facts
+from cinderbank.kube.objects import PVC, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
+from cinderbank.kube.paths import kind_path, object_path, pvc_path
+from cinderbank.kube.pvc.client import pvc_facts
 from cinderbank.kube.pvc.driver_options import PROVISIONERS
-from cinderbank.lineage import CLAIM_NAME_TAG, CLAIM_NAMESPACE_TAG
+from cinderbank.lineage import PVC_NAME_TAG, PVC_NAMESPACE_TAG
 from cinderbank.model import GROUP, kubernetes_time
 from cinderbank.policy.volume_selection import trigger_digest
-from cinderbank.restore.pvc.populator import WATCHED_SECONDS, Claim, Filler, Observed, Provisioning, decide
-from cinderbank.restore.pvc_state import ClaimMode
+from cinderbank.restore.pvc.populator import (
+    WATCHED_SECONDS,
+    PopulatorObserved,
+    PopulatorPvc,
+    PopulatorRestore,
+    Provisioning,
+    decide,
+)
+from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.runs import intents
 from cinderbank.runs.pvc.interface import CSI_DRIVER, ReclaimPolicy
 from cinderbank.runs.state import Phase
-from cinderbank.runs.wait_limits import QUEUES
+from cinderbank.runs.wait_limits import QUEUE_REASONS
 
 log = logging.getLogger(__name__)
 
-CLAIM_LIST = f"{CLAIM}List"
+PVC_LIST = f"{PVC}List"
 """The kind of the queue keys that `Populator.poll` handles."""
 POLL_SECONDS = 120.0
 CONFLICT_SECONDS = 1.0
-ASKED = f"{GROUP}/fill-digest"
-ATTEMPT = f"{GROUP}/fill-attempt"
-PROVISIONER = "volume.kubernetes.io/storage-provisioner"
+DIGEST_ANNOTATION = f"{GROUP}/fill-digest"
+ATTEMPT_ANNOTATION = f"{GROUP}/fill-attempt"
+PROVISIONER_ANNOTATION = "volume.kubernetes.io/storage-provisioner"
 """Kubernetes sets it on a PVC when it is time to provision."""
 
 
 @dataclass(slots=True)
-class _Waiting:
+class _PendingPvc:
     policy: str = ""
     version: str = ""
     attempt: int = 1
@@ -64,7 +71,7 @@ class Populator:
         self._context = context
         self._wake = wake
         self._is_watched = is_watched
-        self._waiting: dict[str, dict[Key, _Waiting]] = {}
+        self._waiting: dict[str, dict[Key, _PendingPvc]] = {}
         """By namespace, like `_policies`."""
         self._policies: dict[str, dict[Key, int]] = {}
         self._lock = threading.RLock()
@@ -73,8 +80,8 @@ class Populator:
         """Wake the PVCs that a changed or deleted PVC, restore or policy affects. Sends no request."""
         key = key_of(raw)
         with self._lock:
-            if key.kind == CLAIM:
-                self._see_claim(key, raw)
+            if key.kind == PVC:
+                self._see_pvc(key, raw)
             elif key.kind == VOLUME_RESTORE:
                 self._see_restore(key, VolumeRestore(raw))
             elif key.kind == VOLUME_BACKUP_POLICY:
@@ -92,24 +99,24 @@ class Populator:
             return None
         if not self._is_watched(namespace):
             try:
-                for raw in self._context.api.list_all(claim_path(namespace)):
-                    self.see({**raw, "kind": CLAIM})
+                for raw in self._context.api.list_all(pvc_path(namespace)):
+                    self.see({**raw, "kind": PVC})
             except (Forbidden, SourceGone) as error:
                 log.debug("the PVCs of namespace %s cannot be listed: %s", namespace, error.message)
         return POLL_SECONDS
 
-    def _see_claim(self, key: Key, raw: Raw) -> None:
-        pvc = claim_of(raw)
-        if pvc is None or not (pvc.waits or self._knows(key)):
+    def _see_pvc(self, key: Key, raw: Raw) -> None:
+        pvc = parse_populator_pvc(raw)
+        if pvc is None or not (pvc.waits or self._is_tracked(key)):
             return
-        pending, version = self._remember(key), raw["metadata"]["resourceVersion"]
+        pending, version = self._track(key), raw["metadata"]["resourceVersion"]
         if pending.version != version:
             pending.policy, pending.version = pvc.policy, version
             self._wake(key)
 
     def _see_restore(self, key: Key, restore: VolumeRestore) -> None:
-        pvc = _owner(key, restore)
-        if pvc is not None and (self._knows(pvc) or restore.status.phase != Phase.COMPLETED):
+        pvc = _owner_pvc(key, restore)
+        if pvc is not None and (self._is_tracked(pvc) or restore.status.phase != Phase.COMPLETED):
             self._wake(pvc)
 
     def _see_policy(self, key: Key, generation: int) -> None:
@@ -117,17 +124,17 @@ class Populator:
         if policies.get(key) == generation:
             return
         policies[key] = generation
-        self._wake(Key(CLAIM_LIST, key.namespace, "", ""))
+        self._wake(Key(PVC_LIST, key.namespace, "", ""))
         for pvc, pending in self._waiting.get(key.namespace, {}).items():
             if pending.policy == key.name:
                 self._wake(pvc)
 
-    def _knows(self, key: Key) -> bool:
+    def _is_tracked(self, key: Key) -> bool:
         return key in self._waiting.get(key.namespace, ())
 
-    def _remember(self, key: Key) -> _Waiting:
+    def _track(self, key: Key) -> _PendingPvc:
         with self._lock:
-            return self._waiting.setdefault(key.namespace, {}).setdefault(key, _Waiting())
+            return self._waiting.setdefault(key.namespace, {}).setdefault(key, _PendingPvc())
 
     def reconcile(self, key: Key) -> float | None:
         """Create or delete the restore of one PVC; return the seconds until the next call. Raises API server errors."""
@@ -138,28 +145,28 @@ class Populator:
         active = (each for each in peers if not each.is_final and each.outcome != Phase.COMPLETED)
         others = sorted(each.name for each in active if each.name != key.uid)
         restore = api.get(object_path(VOLUME_RESTORE, key.namespace, key.uid))
-        raw = api.get(claim_path(key.namespace, key.name))
-        pvc = claim_of(raw) if raw is not None and raw["metadata"]["uid"] == key.uid else None
+        raw = api.get(pvc_path(key.namespace, key.name))
+        pvc = parse_populator_pvc(raw) if raw is not None and raw["metadata"]["uid"] == key.uid else None
         if raw is None or pvc is None:
             self.forget(key)  # Kubernetes deletes its restore
             return None
-        pending = self._remember(key)
+        pending = self._track(key)
         pending.policy = pvc.policy
-        facts = None if restore is None else _filler(key, VolumeRestore(restore))
+        facts = None if restore is None else _restore_facts(key, VolumeRestore(restore))
         if facts and restore:
-            facts = replace(facts, warnings=(*self._run_warnings(key, VolumeRestore(restore)), *facts.warnings))
-        observed, spec = Observed(self._context.clock.now(), pvc, facts, others=tuple(others)), None
+            facts = replace(facts, warnings=(*self._mixed_run_warnings(key, VolumeRestore(restore)), *facts.warnings))
+        observed, spec = PopulatorObserved(self._context.clock.now(), pvc, facts, others=tuple(others)), None
         if pvc.waits and (policy := api.get(object_path(VOLUME_BACKUP_POLICY, key.namespace, pvc.policy))):
             spec = restore_spec(key, VolumeBackupPolicy(policy))
-            observed = replace(observed, asked=_digest(spec))
+            observed = replace(observed, asked=_spec_digest(spec))
         if pvc.waits and facts is None:
-            observed = replace(observed, provisioning=self._provisioning(pvc, raw))
+            observed = replace(observed, provisioning=self._read_provisioning(pvc, raw))
         decision = decide(observed)
         for note in decision.notes:
-            self._say(key, note.reason, note.message, warning=note.is_warning)
+            self._emit_event(key, note.reason, note.message, warning=note.is_warning)
         try:
             if decision.creates and spec is not None:
-                self._create(key, pvc, spec, pending.attempt)
+                self._create_restore(key, pvc, spec, pending.attempt)
             elif decision.deletes and restore is not None:
                 # Delete only the version that was read: the restore may have begun to bind since.
                 uid, version = restore["metadata"]["uid"], restore["metadata"]["resourceVersion"]
@@ -169,31 +176,33 @@ class Populator:
             return CONFLICT_SECONDS
         except (Forbidden, InvalidSpec, SourceGone) as error:  # a quota, a webhook, or a CRD of an earlier release
             message = f"the API server refuses a request for VolumeRestore {key.uid}; it is retried: {error.message}"
-            self._say(key, "RestoreRefused", message, warning=True)
+            self._emit_event(key, "RestoreRefused", message, warning=True)
             return WATCHED_SECONDS
         if decision.seconds is None:
             self.forget(key)
         return decision.seconds
 
-    def _run_warnings(self, key: Key, restore: VolumeRestore) -> Iterator[Warned]:
+    def _mixed_run_warnings(self, key: Key, restore: VolumeRestore) -> Iterator[RunWarning]:
         """Yield warnings if a consistency group is restored from different runs, as each PVC gets its newest backup."""
         history, remedy = restore.run_history(), "`cinderbank rollback` with all of its PVCs restores one run"
         if history and history[0].group and (missing := history[0].missing):
-            yield Warned(RUNS_DIFFER, f"the run of this backup lacks {missing} of the same consistency group; {remedy}")
+            yield RunWarning(
+                RUNS_DIFFER, f"the run of this backup lacks {missing} of the same consistency group; {remedy}"
+            )
         if restore.status.phase != Phase.COMPLETED or not any(each.group for each in history):
             return
-        others = map(VolumeRestore, self._context.api.list_all(collection_path(VOLUME_RESTORE, key.namespace)))
+        others = map(VolumeRestore, self._context.api.list_all(kind_path(VOLUME_RESTORE, key.namespace)))
         histories = {
             pvc.name: found
             for each in others
-            if ASKED in each.metadata.annotations and (pvc := each.spec.target.persistent_volume_claim)
+            if DIGEST_ANNOTATION in each.metadata.annotations and (pvc := each.spec.target.persistent_volume_claim)
             if (found := each.run_history())
         }
         for group in choose_backups(histories).groups:
             if key.name in group and (text := describe_mixed_runs({name: histories[name][0] for name in group})):
-                yield Warned(RUNS_DIFFER, f"{text}. They form a consistency group; {remedy}")
+                yield RunWarning(RUNS_DIFFER, f"{text}. They form a consistency group; {remedy}")
 
-    def _provisioning(self, pvc: Claim, raw: Raw) -> Provisioning | None:
+    def _read_provisioning(self, pvc: PopulatorPvc, raw: Raw) -> Provisioning | None:
         if not pvc.storage_class:
             return Provisioning(CSI_DRIVER)
         path = f"/apis/storage.k8s.io/v1/storageclasses/{quote(pvc.storage_class, safe='')}"
@@ -201,31 +210,33 @@ class Populator:
             found = self._context.api.get(path)
             if found is None:
                 return None
-            return Provisioning(_driver(found["provisioner"]), found.get("volumeBindingMode") == "WaitForFirstConsumer")
-        return Provisioning(_driver(claim_facts(raw).annotations.get(PROVISIONER, "")))
+            return Provisioning(
+                _driver_name(found["provisioner"]), found.get("volumeBindingMode") == "WaitForFirstConsumer"
+            )
+        return Provisioning(_driver_name(pvc_facts(raw).annotations.get(PROVISIONER_ANNOTATION, "")))
 
-    def _create(self, key: Key, pvc: Claim, spec: Raw, attempt: int) -> None:
+    def _create_restore(self, key: Key, pvc: PopulatorPvc, spec: Raw, attempt: int) -> None:
         metadata = {
-            "annotations": {ASKED: _digest(spec), ATTEMPT: str(attempt)},
-            "ownerReferences": [{"apiVersion": "v1", "kind": CLAIM, "name": key.name, "uid": key.uid}],
+            "annotations": {DIGEST_ANNOTATION: _spec_digest(spec), ATTEMPT_ANNOTATION: str(attempt)},
+            "ownerReferences": [{"apiVersion": "v1", "kind": PVC, "name": key.name, "uid": key.uid}],
         }
         create_object(self._context.api, VOLUME_RESTORE, key.namespace, key.uid, spec, **metadata)
         message = f"VolumeRestore {key.uid} populates the PVC, as VolumeBackupPolicy {pvc.policy} specifies"
-        self._say(key, "Filling", message, warning=False)
+        self._emit_event(key, "Filling", message, warning=False)
 
-    def _say(self, key: Key, reason: str, message: str, *, warning: bool) -> None:
+    def _emit_event(self, key: Key, reason: str, message: str, *, warning: bool) -> None:
         metadata = {"namespace": key.namespace, "name": key.name, "uid": key.uid}
-        reference = {"apiVersion": "v1", "kind": CLAIM, "metadata": metadata}
+        reference = {"apiVersion": "v1", "kind": PVC, "metadata": metadata}
         self._context.events.say(reference, reason, message, warning=warning)
 
 
-def claim_of(raw: Mapping[str, Any]) -> Claim | None:
+def parse_populator_pvc(raw: Mapping[str, Any]) -> PopulatorPvc | None:
     """Parse a v1 PersistentVolumeClaim. Return None unless its dataSourceRef names a policy."""
     source = (raw.get("spec") or {}).get("dataSourceRef") or {}
     if (source.get("apiGroup"), source.get("kind")) != (GROUP, VOLUME_BACKUP_POLICY):
         return None
-    found, namespace = claim_facts(raw), source.get("namespace") or ""
-    return Claim(
+    found, namespace = pvc_facts(raw), source.get("namespace") or ""
+    return PopulatorPvc(
         name=found.name,
         policy=source["name"],
         other_namespace="" if namespace == found.namespace else namespace,
@@ -239,50 +250,52 @@ def claim_of(raw: Mapping[str, Any]) -> Claim | None:
 def restore_spec(claim: Key, policy: VolumeBackupPolicy) -> Raw:
     """Return the spec of the restore that populates a PVC. The rest of the policy need not be valid."""
     template, options = policy.spec.template.spec, or_empty(policy.spec.restore, PolicyRestore)
-    tags = {CLAIM_NAMESPACE_TAG: claim.namespace, CLAIM_NAME_TAG: claim.name}
+    tags = {PVC_NAMESPACE_TAG: claim.namespace, PVC_NAME_TAG: claim.name}
     bank = {
         "bankRef": {"name": (options.bank_ref or template.bank_ref).name},
         # Copy asOf unparsed: an unreadable time must not mean the present.
-        "selector": _given(tags=tags, site=options.site, asOf=stored(options).get("asOf")),
+        "selector": _omit_empty(tags=tags, site=options.site, asOf=raw_json(options).get("asOf")),
     }
-    target = {"name": claim.name, "mode": str(ClaimMode.RESERVE), "reclaimPolicy": str(ReclaimPolicy.INHERIT)}
-    return _given(
-        source={"bank": bank | _given(emptyIfNone=dict(stored(options.empty_if_none)))},
-        cloudCredentialsRef=dict(stored(template.cloud_credentials_ref)),
+    target = {"name": claim.name, "mode": str(PvcMode.RESERVE), "reclaimPolicy": str(ReclaimPolicy.INHERIT)}
+    return _omit_empty(
+        source={"bank": bank | _omit_empty(emptyIfNone=dict(raw_json(options.empty_if_none)))},
+        cloudCredentialsRef=dict(raw_json(template.cloud_credentials_ref)),
         target={"persistentVolumeClaim": target},
-        mappings=dict(stored(options.mappings)),
+        mappings=dict(raw_json(options.mappings)),
     )
 
 
-def _driver(provisioner: str) -> str:
+def _driver_name(provisioner: str) -> str:
     return CSI_DRIVER if provisioner in PROVISIONERS else provisioner
 
 
-def _given(**fields: object) -> Raw:
+def _omit_empty(**fields: object) -> Raw:
     return {name: value for name, value in fields.items() if value}
 
 
-def _digest(spec: Raw) -> str:
+def _spec_digest(spec: Raw) -> str:
     return trigger_digest(json.dumps(spec, sort_keys=True))
 
 
-def _owner(key: Key, restore: VolumeRestore) -> Key | None:
+def _owner_pvc(key: Key, restore: VolumeRestore) -> Key | None:
     """Return the PVC for which the populator has created this restore; None for any other restore."""
-    owners = stored(restore.metadata).get("ownerReferences") or ()
-    name = next((each["name"] for each in owners if (each["kind"], each["uid"]) == (CLAIM, key.name)), None)
+    owners = raw_json(restore.metadata).get("ownerReferences") or ()
+    name = next((each["name"] for each in owners if (each["kind"], each["uid"]) == (PVC, key.name)), None)
     return (
-        None if name is None or ASKED not in restore.metadata.annotations else Key(CLAIM, key.namespace, name, key.name)
+        None
+        if name is None or DIGEST_ANNOTATION not in restore.metadata.annotations
+        else Key(PVC, key.namespace, name, key.name)
     )
 
 
-def _filler(pvc: Key, restore: VolumeRestore) -> Filler:
+def _restore_facts(pvc: Key, restore: VolumeRestore) -> PopulatorRestore:
     metadata, status, outcome = restore.metadata, restore.status, restore.status.outcome
-    attempt, stalled = metadata.annotations.get(ATTEMPT, ""), restore.condition("Stalled")
+    attempt, stalled = metadata.annotations.get(ATTEMPT_ANNOTATION, ""), restore.condition("Stalled")
     problem = None
     if restore.holds("Stalled"):
-        problem = Warned(stalled.reason, stalled.message)
-    elif outcome is None and status.failures and (error := status.last_error) and error.reason not in QUEUES:
-        problem = Warned(error.reason, error.message)
+        problem = RunWarning(stalled.reason, stalled.message)
+    elif outcome is None and status.failures and (error := status.last_error) and error.reason not in QUEUE_REASONS:
+        problem = RunWarning(error.reason, error.message)
     resolved = status.resolved
     warnings = (each for part in (resolved, status.placement) if part is not None for each in part.warnings)
     content = "an empty volume, because the bank has no backup of it" if status.is_empty else "its volume"
@@ -290,10 +303,10 @@ def _filler(pvc: Key, restore: VolumeRestore) -> Filler:
         content = (
             f"the data of {kubernetes_time(resolved.snapshot_at)}: backup {resolved.backup_id} of site {resolved.site}"
         )
-    return Filler(
+    return PopulatorRestore(
         name=metadata.name,
-        is_ours=_owner(Key(VOLUME_RESTORE, pvc.namespace, metadata.name, metadata.uid), restore) == pvc,
-        asked=metadata.annotations.get(ASKED, ""),
+        is_ours=_owner_pvc(Key(VOLUME_RESTORE, pvc.namespace, metadata.name, metadata.uid), restore) == pvc,
+        asked=metadata.annotations.get(DIGEST_ANNOTATION, ""),
         attempt=int(attempt) if attempt.isdecimal() and len(attempt) < 10 else 1,
         persistent_volume=intents.persistent_volume_name(metadata.uid),
         is_binding=status.swap is not None or any(each.step == intents.PERSISTENT_VOLUME for each in status.intents),
@@ -301,6 +314,6 @@ def _filler(pvc: Key, restore: VolumeRestore) -> Filler:
         outcome=outcome.phase if outcome else "",
         ended_at=outcome.at if outcome and outcome.final else None,
         problem=problem,
-        warnings=tuple(Warned(each.reason, each.message) for each in warnings),
+        warnings=tuple(RunWarning(each.reason, each.message) for each in warnings),
         content=content,
     )

@@ -12,21 +12,21 @@ from dataclasses import dataclass
 from itertools import islice
 
 from cinderbank.controllers.context.clients import Context
-from cinderbank.controllers.context.clouds import Cloud, claims_refusal
+from cinderbank.controllers.context.clouds import CloudClients, csi_trust_problem
 from cinderbank.errors import Forbidden, Unsupported
 from cinderbank.facts import DeviceFacts, VolumeFacts, VolumeId
-from cinderbank.kube.jobs import OBJECT
+from cinderbank.kube.jobs import OBJECT_ANNOTATION
 from cinderbank.kube.objects import Key, Raw
-from cinderbank.kube.paths import claim_path, persistent_volume_path
-from cinderbank.kube.pvc.client import KubeClaims, csi_of, zone_affinity
+from cinderbank.kube.paths import persistent_volume_path, pvc_path
+from cinderbank.kube.pvc.client import KubePvcs, csi_of, zone_affinity
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
 from cinderbank.model import GROUP
 from cinderbank.ports.cloud import Cinder
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 
-LABEL = f"{GROUP}/device"
-CLAIM, VOLUME = "persistentvolumeclaim", "persistentvolume"
-NODES_ASKED = 3
+DEVICE_LABEL = f"{GROUP}/device"
+PVC_KEY, PV_KEY = "persistentvolumeclaim", "persistentvolume"
+MAX_NODES_CHECKED = 3
 """More than one, because the server of a node may have just been deleted."""
 
 
@@ -36,8 +36,8 @@ class KubeDevices:
 
     context: Context
     key: Key
-    cloud: Cloud
-    open_nodes_cloud: Callable[[], Cloud] | None
+    cloud: CloudClients
+    open_nodes_cloud: Callable[[], CloudClients] | None
     """Opens the project of spec.cloudCredentialsRef.nodesCloudName, if that is set."""
 
     @property
@@ -50,12 +50,12 @@ class KubeDevices:
 
     def check(self, zone: str | None) -> None:
         self._require_allowed()
-        with _rights():
-            servers = list(islice(self._servers(), NODES_ASKED))
+        with _explain_forbidden():
+            servers = list(islice(self._node_server_ids(), MAX_NODES_CHECKED))
             if not servers:
                 message = f"no node of this cluster runs the CSI driver {CSI_DRIVER}; install it"
                 raise Unsupported(message, reason="DriverMissing")
-            self._affinity(zone)
+            self._node_affinity(zone)
         cloud = self._nodes_cloud()
         project_id = cloud.connection.session.get_project_id()
         if not any(found and found.project_id == project_id for found in map(cloud.nova.find_server, servers)):
@@ -67,11 +67,11 @@ class KubeDevices:
             )
 
     def observe(self) -> DeviceFacts | None:
-        with _rights():
-            found = _existing(self.context, self.key)
+        with _explain_forbidden():
+            found = _find_objects(self.context, self.key)
         if not found:
             return None
-        pvc, volume, name = found.get(CLAIM, {}), found.get(VOLUME, {}), _name(self.key)
+        pvc, volume, name = found.get(PVC_KEY, {}), found.get(PV_KEY, {}), _device_name(self.key)
         deleted = ["deletionTimestamp" in each["metadata"] for each in found.values()]
         is_pair = bool(pvc and volume) and volume["spec"].get("claimRef", {}).get("uid") == pvc["metadata"]["uid"]
         is_broken = any(deleted) or not is_pair
@@ -86,17 +86,21 @@ class KubeDevices:
 
     def create(self, volume: VolumeFacts) -> None:
         self._require_allowed()  # check again, because others can write the transport in the status
-        api, key, name, namespace = self.context.api, self.key, _name(self.key), self.context.devices.namespace
-        labels, size = {LABEL: key.uid}, {"storage": f"{volume.size_gib}Gi"}
-        metadata = {"name": name, "labels": labels, "annotations": {OBJECT: f"{key.kind} {key.namespace}/{key.name}"}}
+        api, key, name, namespace = self.context.api, self.key, _device_name(self.key), self.context.devices.namespace
+        labels, size = {DEVICE_LABEL: key.uid}, {"storage": f"{volume.size_gib}Gi"}
+        metadata = {
+            "name": name,
+            "labels": labels,
+            "annotations": {OBJECT_ANNOTATION: f"{key.kind} {key.namespace}/{key.name}"},
+        }
         shared = {"storageClassName": "", "accessModes": ["ReadWriteOnce"], "volumeMode": "Block"}
-        with _rights():
-            affinity = self._affinity(volume.availability_zone)
+        with _explain_forbidden():
+            affinity = self._node_affinity(volume.availability_zone)
             # The PVC comes first and names no volume: Kubernetes then binds it as soon as it sees the PersistentVolume.
             # In any other order it may wait for its next sync, 15 s. The selector excludes all other PersistentVolumes.
             spec: Raw = {**shared, "resources": {"requests": size}, "selector": {"matchLabels": labels}}
             kind = {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
-            pvc = api.create(claim_path(namespace), {**kind, "metadata": metadata, "spec": spec})
+            pvc = api.create(pvc_path(namespace), {**kind, "metadata": metadata, "spec": spec})
             spec = {
                 **shared,
                 **affinity,
@@ -109,10 +113,10 @@ class KubeDevices:
             api.create(persistent_volume_path(), body)
 
     def delete(self) -> None:
-        with _rights():
+        with _explain_forbidden():
             delete_device(self.context, self.key)
 
-    def _nodes_cloud(self) -> Cloud:
+    def _nodes_cloud(self) -> CloudClients:
         return self.cloud if self.open_nodes_cloud is None else self.open_nodes_cloud()
 
     def _require_allowed(self) -> None:
@@ -123,20 +127,20 @@ class KubeDevices:
                 reason="DevicesDisabled",
             )
         for cloud in (self.cloud, self._nodes_cloud()):
-            if refusal := claims_refusal(cloud, self.context.csi_auth_urls):
+            if refusal := csi_trust_problem(cloud, self.context.csi_auth_urls):
                 raise Unsupported(refusal, reason="ClaimsNotAllowed")
 
-    def _servers(self) -> Iterator[str]:
+    def _node_server_ids(self) -> Iterator[str]:
         """Yield the Nova id of each node that runs the driver."""
         for node in self.context.api.list_all("/apis/storage.k8s.io/v1/csinodes"):
             yield from (each["nodeID"] for each in node["spec"].get("drivers") or () if each["name"] == CSI_DRIVER)
 
-    def _affinity(self, zone: str | None) -> Raw:
+    def _node_affinity(self, zone: str | None) -> Raw:
         """Return the fields that keep the Pod in the zone of the volume. Raises Unsupported if no node is there."""
         api = self.context.api
         if not zone:
             return {}
-        if KubeClaims(api, "", None).has_nodes_in(zone):
+        if KubePvcs(api, "", None).has_nodes_in(zone):
             return zone_affinity(zone)
         if self.context.devices.cross_az_attach or not api.has_any("/api/v1/nodes", ZONE_LABEL):
             return {}
@@ -149,25 +153,28 @@ class KubeDevices:
 
 def delete_device(context: Context, key: Key) -> None:
     """Delete the PVC and the PersistentVolume of a backup or restore, even if that object is gone. Idempotent."""
-    paths = _paths(context, key)
-    for kind, found in _existing(context, key).items():
+    paths = _object_paths(context, key)
+    for kind, found in _find_objects(context, key).items():
         context.api.delete(paths[kind], found["metadata"]["uid"])
 
 
-def _existing(context: Context, key: Key) -> dict[str, Raw]:
-    return {kind: found for kind, path in _paths(context, key).items() if (found := context.api.get(path))}
+def _find_objects(context: Context, key: Key) -> dict[str, Raw]:
+    return {kind: found for kind, path in _object_paths(context, key).items() if (found := context.api.get(path))}
 
 
-def _paths(context: Context, key: Key) -> dict[str, str]:
-    return {CLAIM: claim_path(context.devices.namespace, _name(key)), VOLUME: persistent_volume_path(_name(key))}
+def _object_paths(context: Context, key: Key) -> dict[str, str]:
+    return {
+        PVC_KEY: pvc_path(context.devices.namespace, _device_name(key)),
+        PV_KEY: persistent_volume_path(_device_name(key)),
+    }
 
 
-def _name(key: Key) -> str:
+def _device_name(key: Key) -> str:
     return f"cinderbank-device-{key.uid}"
 
 
 @contextmanager
-def _rights() -> Iterator[None]:
+def _explain_forbidden() -> Iterator[None]:
     try:
         yield
     except Forbidden as error:

@@ -16,27 +16,27 @@ from cinderbank.api.compat import has_ranges_as_objects
 from cinderbank.api.run_status import RunStatus
 from cinderbank.api.view import VolumeBackup, VolumeRestore
 from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
-from cinderbank.api.volume_restore import LostRanges, VolumeRestoreSpec, VolumeRestoreStatus
+from cinderbank.api.volume_restore import LostRangesStatus, VolumeRestoreSpec, VolumeRestoreStatus
 from cinderbank.backup.freeze_hooks import holds_freeze
-from cinderbank.backup.quota import backup_standings
-from cinderbank.backup.reconcile import BACKUP, has_turn, is_committed
+from cinderbank.backup.quota import backup_quota_states
+from cinderbank.backup.reconcile import BACKUP, has_left_queue, is_committed
 from cinderbank.backup.set_rules import SetContext
-from cinderbank.backup.sets import Stage
+from cinderbank.backup.sets import SetStage
 from cinderbank.backup.steps import BackupMemory, BackupRequest, DeletionPolicy
 from cinderbank.bank.layout import is_backup_id, is_site, is_uuid
-from cinderbank.controllers.backup_origins import earlier_of, home_of, maker_tags
-from cinderbank.controllers.bank.recovery_points import forget_point
-from cinderbank.controllers.context.bandwidth import sharing_transfers
+from cinderbank.controllers.backup_origins import find_earlier_backup, origin_tags, read_namespace
+from cinderbank.controllers.bank.recovery_points import delete_recovery_point
+from cinderbank.controllers.context.bandwidth import bank_transfer_slots
 from cinderbank.controllers.context.banks import OpenBank
-from cinderbank.controllers.context.ceph import ceph_keys
+from cinderbank.controllers.context.ceph import allowed_ceph_keys
 from cinderbank.controllers.context.clients import Context
-from cinderbank.controllers.context.clouds import Cloud, claims_refusal
-from cinderbank.controllers.context.orphans import PATIENCE
-from cinderbank.controllers.context.set_index import SetOf
-from cinderbank.controllers.ownership import Ownership, asks_to_adopt
+from cinderbank.controllers.context.clouds import CloudClients, csi_trust_problem
+from cinderbank.controllers.context.orphans import CLEANUP_TIMEOUT
+from cinderbank.controllers.context.set_index import SetView
+from cinderbank.controllers.ownership import Ownership, requests_adoption
 from cinderbank.controllers.runs.devices import KubeDevices
 from cinderbank.controllers.runs.standbys import KubeStandbys, StandbyBank
-from cinderbank.controllers.runs.unavailable_bank import ClosedBank, works_without_bank
+from cinderbank.controllers.runs.unavailable_bank import UnavailableBank, works_without_bank
 from cinderbank.errors import (
     AuthRefused,
     BrokenInvariant,
@@ -49,42 +49,42 @@ from cinderbank.errors import (
     Unavailable,
     Unsupported,
 )
-from cinderbank.facts import BackupId, Named, PointKey, VolumeId
+from cinderbank.facts import BackupId, NamedBackup, PointKey, VolumeId
 from cinderbank.kube.client import is_torn_down
 from cinderbank.kube.hooks import PodHooks
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Key, Raw
 from cinderbank.kube.paths import object_path
-from cinderbank.kube.pvc.client import KubeClaims, VolumeHandles
+from cinderbank.kube.pvc.client import KubePvcs, VolumeHandles
 from cinderbank.kube.status_writer import KubeRecords
-from cinderbank.kube.work_queue import LONGEST_RETRY_SECONDS
+from cinderbank.kube.work_queue import MAX_RETRY_SECONDS
 from cinderbank.lineage import NOT_OWNER
 from cinderbank.model import FINALIZER
-from cinderbank.policy.adoption import Home
+from cinderbank.policy.adoption import NamespaceIdentity
 from cinderbank.ports.bank import Bank
-from cinderbank.restore.pvc_state import Undone
-from cinderbank.restore.quota import restore_standings
+from cinderbank.restore.pvc_state import UndoSource
+from cinderbank.restore.quota import restore_quota_demands
 from cinderbank.restore.reconcile import RESTORE
 from cinderbank.restore.standby_state import UNAVAILABLE, StandbyMode
-from cinderbank.restore.steps import OnDelete, RestoreContext, RestoreMemory, RestoreRequest, SwapContext
+from cinderbank.restore.steps import OnDelete, RestoreContext, RestoreMemory, RestoreRequest, RollbackContext
 from cinderbank.runs import intents
-from cinderbank.runs.reconcile import Kind, TickResult, tick, tick_blocked
+from cinderbank.runs.reconcile import ReconcileResult, RunKind, reconcile_blocked, reconcile_run
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
-from cinderbank.runs.state import Identity, M, Memory, Phase, Record
-from cinderbank.runs.steps import Idle, Offline, Records, TickContext
+from cinderbank.runs.state import M, Memory, Phase, Record, RunIdentity
+from cinderbank.runs.steps import Idle, OfflineContext, ReconcileContext, Records
 from cinderbank.runs.transport.traits import traits_of
 
 log = logging.getLogger(__name__)
 
 SILENT_STEPS = frozenset({"", "Wait", "Idle"})
-CLEAN_UP_TURN = timedelta(minutes=5)
+CLEANUP_SLOT_TIME = timedelta(minutes=5)
 """A backup whose clean-up takes longer loses its slot, so that it does not delay the next backup."""
-REFUSAL_SHOWN = timedelta(minutes=2)
+REFUSAL_DURATION = timedelta(minutes=2)
 
 
-class Reconciler(ABC):
+class RunReconciler(ABC):
     """The reconciler of one kind: VolumeBackup or VolumeRestore."""
 
-    kind: ClassVar[Kind[Any]]
+    kind: ClassVar[RunKind[Any]]
     spec: ClassVar[type[VolumeBackupSpec] | type[VolumeRestoreSpec]]
     status: ClassVar[type[RunStatus]]
 
@@ -92,21 +92,21 @@ class Reconciler(ABC):
         self._context = context
         self._handles = VolumeHandles()
         # A key is never worked on by two threads at once, so what is kept by uid needs no lock.
-        self._processed: dict[str, int] = {}
-        self._reached: dict[str, bool] = {}
+        self._processed_bytes: dict[str, int] = {}
+        self._had_bank: dict[str, bool] = {}
         """For each object whose cloud could be opened in the last reconciliation: whether its bank could too."""
-        self._opened: dict[str, tuple[Cloud, OpenBank | None]] = {}
+        self._opened: dict[str, tuple[CloudClients, OpenBank | None]] = {}
         """Cloud and bank of each object that is worked on, by uid: its Secrets may be deleted with it."""
-        self._opened_nodes: dict[str, Cloud] = {}
+        self._opened_nodes: dict[str, CloudClients] = {}
 
     def forget(self, key: Key) -> None:
         self._opened.pop(key.uid, None)
         self._opened_nodes.pop(key.uid, None)
-        self._processed.pop(key.uid, None)
-        self._reached.pop(key.uid, None)
-        self._leave(key)
+        self._processed_bytes.pop(key.uid, None)
+        self._had_bank.pop(key.uid, None)
+        self._dequeue(key)
 
-    def _leave(self, key: Key) -> None:
+    def _dequeue(self, key: Key) -> None:
         self._context.turns.quota.forget(key, self._context.clock.now())
         self._context.turns.leave(key)
 
@@ -115,24 +115,26 @@ class Reconciler(ABC):
         with suppress(InvalidSpec):  # its reconciliation reports that
             spec, memory = self.spec.read(raw.get("spec"), "spec"), self.status.remembered(raw.get("status"))
             if not self._context.turns.quota.knows(key):  # otherwise the reservation is newer than the watch
-                self._reserve(key, raw, self.request(key, spec, Named(BackupId(""), ""), lambda: False), memory)
-            self._line_up(key, raw, memory)
+                self._reserve_quota(
+                    key, raw, self.request(key, spec, NamedBackup(BackupId(""), ""), lambda: False), memory
+                )
+            self._update_queue(key, raw, memory)
 
-    def _reserve(self, key: Key, raw: Raw, request: Any, memory: Any, project: str = "") -> None:
+    def _reserve_quota(self, key: Key, raw: Raw, request: Any, memory: Any, project: str = "") -> None:
         """Record for the other runs of the project how much quota this run holds, and how much it still needs."""
         quota, now = self._context.turns.quota, self._context.clock.now()
         if memory.outcome is not None and memory.outcome.final:
             quota.forget(key, now)
             return
-        needs_of = backup_standings if key.kind == VOLUME_BACKUP else restore_standings
+        needs_of = backup_quota_states if key.kind == VOLUME_BACKUP else restore_quota_demands
         needs = needs_of(request, memory, now, project or memory.project or "")
         quota.see(key, needs, now, raw["metadata"].get("creationTimestamp", ""))
 
-    def _line_up(self, key: Key, raw: Raw, memory: Memory, raised: CinderbankError | None = None) -> None:
+    def _update_queue(self, key: Key, raw: Raw, memory: Memory, raised: CinderbankError | None = None) -> None:
         """Add a run to the queue or remove it. A backup keeps its slot while it has cloud resources, a restore until it
         has read its data. Otherwise a run with an error lets the next pass; a status Conflict does not count."""
         outcome = memory.outcome
-        has_created = has_turn(memory) if isinstance(memory, BackupMemory) else intents.has_created(memory)
+        has_created = has_left_queue(memory) if isinstance(memory, BackupMemory) else intents.has_created(memory)
         recorded = memory.last_error if memory.failures else None
         error = recorded if raised is None or isinstance(raised, Conflict) else raised
         stays = error is None or error.reason == NO_TRANSFER_SLOT
@@ -143,8 +145,10 @@ class Reconciler(ABC):
                 reads_nothing = not has_created and error is None  # it may wait for an update queued behind it
             stays = stays and outcome is None and not (reads_nothing or intents.made_something(memory, last))
         elif outcome is not None:
-            stays = has_created and not outcome.final and abs(self._context.clock.now() - outcome.at) < CLEAN_UP_TURN
-        elif is_in_set(raw) and (memory.set is None or memory.set.stage is not Stage.DONE):
+            stays = (
+                has_created and not outcome.final and abs(self._context.clock.now() - outcome.at) < CLEANUP_SLOT_TIME
+            )
+        elif is_in_set(raw) and (memory.set is None or memory.set.stage is not SetStage.DONE):
             stays = False  # it may wait for quota that runs queued behind it hold
         else:
             stays = stays or has_created
@@ -156,11 +160,11 @@ class Reconciler(ABC):
             self._context.turns.leave(key)
 
     @abstractmethod
-    def named(self, namespace: str, spec: Any, memory: Any) -> Named:
+    def named(self, namespace: str, spec: Any, memory: Any) -> NamedBackup:
         """Return the bank, and for a restore also the backup. Raises CinderbankError if it cannot be found now."""
 
     @abstractmethod
-    def request(self, key: Key, spec: Any, named: Named, torn_down: Callable[[], bool]) -> Any:
+    def request(self, key: Key, spec: Any, named: NamedBackup, torn_down: Callable[[], bool]) -> Any:
         """Return the request that the spec describes. `torn_down` returns whether the namespace or the CRD is being
         deleted, which is no request to delete backups or volumes. It is called only if they would be deleted."""
 
@@ -176,7 +180,7 @@ class Reconciler(ABC):
             self.forget(key)
             return None
         with suppress(Forbidden):  # without permission to read the namespace, clean up as usual
-            if identity.deleting and self._is_torn_down(key, raw, PATIENCE):
+            if identity.deleting and self._is_torn_down(key, raw, CLEANUP_TIMEOUT):
                 self._context.left.keep(raw)
                 self.records(key, raw).remove_finalizer()
                 return None
@@ -184,60 +188,60 @@ class Reconciler(ABC):
             memory: Any = self.status.remembered(raw.get("status"))
             spec = self.spec.read(raw.get("spec"), "spec")
         except InvalidSpec:
-            self._leave(key)
+            self._dequeue(key)
             raise
 
         def request() -> Any:
             return self.request(key, spec, source, lambda: identity.deleting and self._is_torn_down(key, raw))
 
         records = self.records(key, raw)
-        source = Named(memory.backup_id or BackupId(""), "")
-        if not identity.deleting and self._rests(raw, Record(identity, request(), memory)):
+        source = NamedBackup(memory.backup_id or BackupId(""), "")
+        if not identity.deleting and self._is_idle(raw, Record(identity, request(), memory)):
             self.forget(key)
             return None
         try:
             source = self.named(key.namespace, spec, memory)
-            run_context = self._world(key, raw, spec, source.bank_name, records, memory)
+            run_context = self._open_context(key, raw, spec, source.bank_name, records, memory)
             extra = self.recalled(key, raw, spec, memory)
         except CinderbankError as error:
-            self._reached.pop(key.uid, None)
-            offline = Offline(records, self._context.clock)
+            self._had_bank.pop(key.uid, None)
+            offline = OfflineContext(records, self._context.clock)
             record = Record(identity, request(), memory)
-            result = tick_blocked(self.kind, record, offline, error)
-            self._reserve(key, raw, record.request, result.memory)
-            self._line_up(key, raw, result.memory, error)
-            self._measure(key, memory, result, started_at)
-            return blocked_seconds(result, self._context.retry_seconds)
+            result = reconcile_blocked(self.kind, record, offline, error)
+            self._reserve_quota(key, raw, record.request, result.memory)
+            self._update_queue(key, raw, result.memory, error)
+            self._record_result(key, memory, result, started_at)
+            return blocked_delay_seconds(result, self._context.retry_seconds)
         memory = replace(
             memory, project=memory.project or run_context.project, cloud=memory.cloud or run_context.whereabouts or None
         )
-        has_bank = not isinstance(run_context.bank, ClosedBank)
-        record = Record(identity, replace(request(), **extra), self._resumed(key, memory, has_bank))
-        result = tick(self.kind, record, run_context)
+        has_bank = not isinstance(run_context.bank, UnavailableBank)
+        record = Record(identity, replace(request(), **extra), self._reset_backoff(key, memory, has_bank))
+        result = reconcile_run(self.kind, record, run_context)
         if result.step == "DeleteFromBank" and result.error is None and memory.source:
             deleted = PointKey(memory.site, memory.backup_id, memory.source.id)
-            forget_point(self._context.api, key.namespace, source.bank_name, deleted)
+            delete_recovery_point(self._context.api, key.namespace, source.bank_name, deleted)
         last = result.memory.last_error
-        self._reserve(key, raw, record.request, result.memory, run_context.project)
-        self._line_up(key, raw, result.memory, result.error)
+        self._reserve_quota(key, raw, record.request, result.memory, run_context.project)
+        self._update_queue(key, raw, result.memory, result.error)
         refused = last is not None and last != memory.last_error and last.reason == AuthRefused.default_reason
         if refused and result.step == "ForgetTransfer":
-            # A job could not log in. Drop the token, so that the operator logs in again, within the limits of `LogIns`.
+            # A job could not log in. Drop the token, so that the operator logs in again, within the limits of `LoginLimiter`.
             self._opened[key.uid][0].connection.session.invalidate()
-        self._measure(key, memory, result, started_at)
+        self._record_result(key, memory, result, started_at)
         return (
-            next_seconds(result)
+            requeue_seconds(result)
             if has_bank or not source.bank_name
-            else blocked_seconds(result, self._context.retry_seconds)
+            else blocked_delay_seconds(result, self._context.retry_seconds)
         )
 
-    def _resumed(self, key: Key, memory: M, has_bank: bool = True) -> M:
+    def _reset_backoff(self, key: Key, memory: M, has_bank: bool = True) -> M:
         """Return `memory` without its back-off if the cloud or the bank could not be opened before, or the bank cannot
         now. The back-off is for services that respond with errors. A missing Secret or BackupBank shows nothing about
         them, and neither does a restart of the operator, which often is the fix."""
-        if self._reached.get(key.uid) == has_bank:
+        if self._had_bank.get(key.uid) == has_bank:
             return memory
-        self._reached[key.uid] = has_bank
+        self._had_bank[key.uid] = has_bank
         return replace(memory, next_try_at=None)
 
     def _is_torn_down(self, key: Key, raw: Raw, min_age: timedelta = timedelta.min) -> bool:
@@ -245,7 +249,7 @@ class Reconciler(ABC):
         deleting_for = self._context.clock.now() - datetime.fromisoformat(raw["metadata"]["deletionTimestamp"])
         return deleting_for >= min_age and is_torn_down(self._context.api, key.kind, key.namespace, deleting_for)
 
-    def _rests(self, raw: Raw, record: Record) -> bool:
+    def _is_idle(self, raw: Raw, record: Record) -> bool:
         """Return True if the object is final, cleaned up and unchanged. Thousands of such objects must cost nothing."""
         identity, memory = record.identity, record.memory
         if memory.outcome is None or not memory.outcome.final:
@@ -265,7 +269,9 @@ class Reconciler(ABC):
             now=context.clock.now,
         )
 
-    def _world(self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory) -> TickContext:
+    def _open_context(
+        self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory
+    ) -> ReconcileContext:
         """Open the cloud and the bank, or raise CinderbankError. A run that is ending, or has an application to thaw,
         falls back on the cloud that it had opened before, and works without a bank if it has to."""
         context, credentials = self._context, spec.cloud_credentials_ref
@@ -289,17 +295,17 @@ class Reconciler(ABC):
             if not (is_ending and is_deleted and bank):  # a BackupBank is deleted with its namespace
                 if bank_name and not works_without_bank(memory, is_ending=is_ending):
                     raise
-                bank, closed = None, cast(Bank, ClosedBank(error))
+                bank, closed = None, cast(Bank, UnavailableBank(error))
         self._opened[key.uid] = cloud, bank
-        slots = sharing_transfers(bank.spec.limits, context.transfer_slots) if bank else context.transfer_slots
-        refusal = claims_refusal(cloud, context.csi_auth_urls)
+        slots = bank_transfer_slots(bank.spec.limits, context.transfer_slots) if bank else context.transfer_slots
+        refusal = csi_trust_problem(cloud, context.csi_auth_urls)
         build = self.context_type(key, spec)
         if is_in_set(raw):
             context.sets.see(key, raw)  # the watch may not have brought its last status yet
-            sets = SetOf(context.sets, key)
+            sets = SetView(context.sets, key)
             build = partial(SetContext, sets=sets, hooks=PodHooks(context.api, key.namespace))
         nodes = credentials.nodes_cloud_name
-        open_nodes = partial(self._open_nodes, key, credentials.secret_name, nodes, is_ending) if nodes else None
+        open_nodes = partial(self._open_nodes_cloud, key, credentials.secret_name, nodes, is_ending) if nodes else None
         return build(
             cinder=cloud.cinder,
             glance=cloud.glance,
@@ -309,7 +315,7 @@ class Reconciler(ABC):
             clock=context.clock,
             identities=context.identities,
             site=bank.spec.site if bank else memory.site or "",
-            claims=KubeClaims(
+            claims=KubePvcs(
                 context.api, key.namespace, refusal, self._handles, cross_az_attach=context.devices.cross_az_attach
             ),
             nova=lambda: cloud.nova,
@@ -318,17 +324,19 @@ class Reconciler(ABC):
             whereabouts=cloud.whereabouts,
             is_bank_read_only=bank is not None and bank.bank.read_only,
             try_bank=lambda: bank.bank.try_writing() if bank else None,
-            ceph=partial(ceph_keys, context.ceph_clusters, key.namespace, cloud) if context.ceph_clusters else None,
+            ceph=partial(allowed_ceph_keys, context.ceph_clusters, key.namespace, cloud)
+            if context.ceph_clusters
+            else None,
             devices=KubeDevices(context, key, cloud, open_nodes),
             ask_quota=partial(context.turns.quota.ask, key),
             take_turn=lambda: context.turns.take(key, raw, slots),
             count_runs=lambda: min(context.turns.count(key, raw), slots),
         )
 
-    def context_type(self, key: Key, spec: Any) -> Callable[..., TickContext]:
-        return TickContext
+    def context_type(self, key: Key, spec: Any) -> Callable[..., ReconcileContext]:
+        return ReconcileContext
 
-    def _open_nodes(self, key: Key, secret_name: str, cloud_name: str, is_ending: bool) -> Cloud:
+    def _open_nodes_cloud(self, key: Key, secret_name: str, cloud_name: str, is_ending: bool) -> CloudClients:
         """Open the project of the cluster's nodes. A run that is ending falls back on its previous clients."""
         try:
             self._opened_nodes[key.uid] = self._context.clouds.open(key.namespace, secret_name, cloud_name)
@@ -337,7 +345,7 @@ class Reconciler(ABC):
                 raise
         return self._opened_nodes[key.uid]
 
-    def _measure(self, key: Key, before: Memory, result: TickResult, started_at: float) -> None:
+    def _record_result(self, key: Key, before: Memory, result: ReconcileResult, started_at: float) -> None:
         """Update the metrics and log the result of a reconciliation."""
         seconds = time.monotonic() - started_at
         error = result.error
@@ -349,25 +357,25 @@ class Reconciler(ABC):
         self._count_bytes(key, result)
         after = result.memory
         if before.completed_at is None and after.completed_at is not None:
-            self._processed.pop(key.uid, None)
+            self._processed_bytes.pop(key.uid, None)
             if after.outcome is not None:
                 started = after.started_at or after.completed_at
                 duration = (after.completed_at - started).total_seconds()
                 self._context.metrics.durations[key.kind].labels(after.outcome.phase.value).observe(duration)
-        self._log(before, result, seconds)
+        self._log_result(before, result, seconds)
 
-    def _count_bytes(self, key: Key, result: TickResult) -> None:
+    def _count_bytes(self, key: Key, result: ReconcileResult) -> None:
         progress = result.report.progress
         if progress is None:
             return
-        counted = self._processed.get(key.uid, 0)
-        self._processed[key.uid] = progress.bytes_processed
+        counted = self._processed_bytes.get(key.uid, 0)
+        self._processed_bytes[key.uid] = progress.bytes_processed
         # a new attempt starts at 0 again, and its bytes count again
         delta = progress.bytes_processed - (counted if progress.bytes_processed >= counted else 0)
         if delta:
             self._context.metrics.bytes.labels("backup" if key.kind == VOLUME_BACKUP else "restore").inc(delta)
 
-    def _log(self, before: Memory, result: TickResult, seconds: float) -> None:
+    def _log_result(self, before: Memory, result: ReconcileResult, seconds: float) -> None:
         fields = {
             "backupID": result.memory.backup_id or "",
             "step": result.step,
@@ -390,59 +398,64 @@ class Reconciler(ABC):
             log.info("%s", result.step, extra=extra)
 
 
-class BackupReconciler(Reconciler):
+class BackupReconciler(RunReconciler):
     kind = BACKUP
     spec = VolumeBackupSpec
     status = VolumeBackupStatus
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self._homes: dict[str, Home | None] = {}
-        self._counted: dict[str, tuple[int, int, int]] = {}
+        self._namespaces: dict[str, NamespaceIdentity | None] = {}
+        self._counted_bytes: dict[str, tuple[int, int, int]] = {}
         """The attempt of each backup, and how many of its read and stored bytes the metrics include."""
 
     def forget(self, key: Key) -> None:
-        self._homes.pop(key.uid, None)
-        self._counted.pop(key.uid, None)
+        self._namespaces.pop(key.uid, None)
+        self._counted_bytes.pop(key.uid, None)
         super().forget(key)
 
-    def _measure(self, key: Key, before: Memory, result: TickResult, started_at: float) -> None:
-        super()._measure(key, before, result, started_at)
+    def _record_result(self, key: Key, before: Memory, result: ReconcileResult, started_at: float) -> None:
+        super()._record_result(key, before, result, started_at)
         metrics, after, progress = self._context.metrics, cast(BackupMemory, result.memory), result.report.progress
         if after.missed_change != cast(BackupMemory, before).missed_change:
             metrics.missed_changes.inc()
         if progress is None or after.outcome is not None:
             return  # the commit record repeats the figures of the job, or has those of an adopted backup
-        attempt, old_read, old_stored = self._counted.get(key.uid, (0, 0, 0))
+        attempt, old_read, old_stored = self._counted_bytes.get(key.uid, (0, 0, 0))
         if attempt != before.transfer_attempt:
             old_read = old_stored = 0
         read = (progress.bytes_read or 0) if traits_of(before.transport).skips_unchanged else progress.bytes_processed
         read, stored = max(read, old_read), max(progress.bytes_stored, old_stored)
         metrics.read_bytes.inc(read - old_read)
         metrics.stored_bytes.inc(stored - old_stored)
-        self._counted[key.uid] = before.transfer_attempt, read, stored
+        self._counted_bytes[key.uid] = before.transfer_attempt, read, stored
 
     def recalled(self, key: Key, raw: Raw, spec: VolumeBackupSpec, memory: BackupMemory) -> dict[str, Any]:
         bank = self._opened[key.uid][1]
-        if bank is not None and self._keeps_for_its_owner(key, raw, spec, memory):
+        if bank is not None and self._must_retain(key, raw, spec, memory):
             return {"deletion_policy": DeletionPolicy.RETAIN}
         is_ending = memory.outcome is not None or spec.cancel or "deletionTimestamp" in raw["metadata"]
         if bank is None or is_ending or spec.backup_id or holds_freeze(memory):
             return {}
-        if key.uid not in self._homes:
-            self._homes[key.uid] = home_of(self._context, key.namespace)
-        namespace = self._homes[key.uid]
+        if key.uid not in self._namespaces:
+            self._namespaces[key.uid] = read_namespace(self._context, key.namespace)
+        namespace = self._namespaces[key.uid]
         if memory.backup_id is not None:
-            return {"maker_tags": maker_tags(raw, namespace)}
-        return {"earlier": earlier_of(self._context, bank.bank, raw, spec.to_request(key.name), namespace)}
+            return {"maker_tags": origin_tags(raw, namespace)}
+        return {"earlier": find_earlier_backup(self._context, bank.bank, raw, spec.to_request(key.name), namespace)}
 
-    def _keeps_for_its_owner(self, key: Key, raw: Raw, spec: VolumeBackupSpec, memory: BackupMemory) -> bool:
+    def _must_retain(self, key: Key, raw: Raw, spec: VolumeBackupSpec, memory: BackupMemory) -> bool:
         """Return True, with an Event, if the deleted object may not delete its backup because it is not the owner.
         After `cinderbank delete`, first raise InvalidSpec for `REFUSAL_DURATION`, so that the command can report it."""
         backup, context = VolumeBackup(raw), self._context
         if not (backup.is_deleting and spec.deletion_policy is DeletionPolicy.DELETE and is_committed(memory)):
             return False
-        if spec.hold or memory.ignores_delete or memory.backup_id is None or intents.is_done(memory, intents.FREE):
+        if (
+            spec.hold
+            or memory.ignores_delete
+            or memory.backup_id is None
+            or intents.is_done(memory, intents.DELETE_BACKUP)
+        ):
             return False
         if self._is_torn_down(key, raw):
             return False  # `request` keeps the backup
@@ -451,18 +464,20 @@ class BackupReconciler(Reconciler):
         message = f"backup {memory.backup_id} stays in the bank: {reason}"
         stalled = backup.condition("Stalled")
         was_shown = (
-            stalled.reason == NOT_OWNER and abs(context.clock.now() - stalled.last_transition_time) >= REFUSAL_SHOWN
+            stalled.reason == NOT_OWNER and abs(context.clock.now() - stalled.last_transition_time) >= REFUSAL_DURATION
         )
-        if asks_to_adopt(backup) and not was_shown:
+        if requests_adoption(backup) and not was_shown:
             raise InvalidSpec(message, reason=NOT_OWNER)
         log.warning("%s", message)
         context.events.say(raw, NOT_OWNER, message, warning=True)
         return True
 
-    def named(self, namespace: str, spec: VolumeBackupSpec, memory: BackupMemory) -> Named:
-        return Named(BackupId(""), spec.bank_ref.name)
+    def named(self, namespace: str, spec: VolumeBackupSpec, memory: BackupMemory) -> NamedBackup:
+        return NamedBackup(BackupId(""), spec.bank_ref.name)
 
-    def request(self, key: Key, spec: VolumeBackupSpec, named: Named, torn_down: Callable[[], bool]) -> BackupRequest:
+    def request(
+        self, key: Key, spec: VolumeBackupSpec, named: NamedBackup, torn_down: Callable[[], bool]
+    ) -> BackupRequest:
         request = spec.to_request(key.name)
         if request.deletion_policy is DeletionPolicy.DELETE and torn_down():
             log.warning("the namespace or the CRD is being deleted: the backup stays in the bank")
@@ -470,7 +485,7 @@ class BackupReconciler(Reconciler):
         return request
 
 
-class RestoreReconciler(Reconciler):
+class RestoreReconciler(RunReconciler):
     kind = RESTORE
     spec = VolumeRestoreSpec
     status = VolumeRestoreStatus
@@ -485,37 +500,39 @@ class RestoreReconciler(Reconciler):
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
         if has_ranges_as_objects(raw):
-            lost = LostRanges.read(raw["status"]["lost"], "status.lost").dump()
+            lost = LostRangesStatus.read(raw["status"]["lost"], "status.lost").dump()
             patch = {"metadata": {"resourceVersion": raw["metadata"]["resourceVersion"]}, "status": {"lost": lost}}
             raw = self._context.api.merge_patch(f"{object_path(key.kind, key.namespace, key.name)}/status", patch)
         self._context.claim_restores.see(key, raw)  # the watch may not have brought its last status yet
         return super().reconcile(key, raw)
 
-    def _world(self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory) -> TickContext:
-        base = cast(RestoreContext, super()._world(key, raw, spec, bank_name, records, memory))
+    def _open_context(
+        self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory
+    ) -> ReconcileContext:
+        base = cast(RestoreContext, super()._open_context(key, raw, spec, bank_name, records, memory))
         seen_at = self._seen_at.setdefault(key.uid, {})
         return replace(base, standbys=KubeStandbys(self._context, key, spec, bank_name, base.project, seen_at))
 
-    def context_type(self, key: Key, spec: VolumeRestoreSpec) -> Callable[..., TickContext]:
+    def context_type(self, key: Key, spec: VolumeRestoreSpec) -> Callable[..., ReconcileContext]:
         pvc = spec.target.persistent_volume_claim
         if pvc is None:
             return RestoreContext
         peers = partial(self._context.claim_restores.peers, key.namespace, pvc.name, pvc.set.name if pvc.set else "")
-        return partial(SwapContext, peers=peers, find_undone=partial(self._find_undone, key.namespace))
+        return partial(RollbackContext, peers=peers, find_undone=partial(self._find_undone, key.namespace))
 
-    def _find_undone(self, namespace: str, name: str) -> Undone | None:
+    def _find_undone(self, namespace: str, name: str) -> UndoSource | None:
         restore = VolumeRestore(self._context.api.get(object_path(VOLUME_RESTORE, namespace, name)))
         if restore.status.outcome is None or restore.status.swap is None:
             return None
-        return Undone(name, restore.metadata.uid, restore.status.swap.old_volume)
+        return UndoSource(name, restore.metadata.uid, restore.status.swap.old_volume)
 
-    def named(self, namespace: str, spec: VolumeRestoreSpec, memory: RestoreMemory) -> Named:
+    def named(self, namespace: str, spec: VolumeRestoreSpec, memory: RestoreMemory) -> NamedBackup:
         resolved = memory.resolved
         if resolved is not None:  # stays valid, whatever happens to the object that named it
-            return Named(resolved.backup_id, resolved.bank_name, resolved.site)
+            return NamedBackup(resolved.backup_id, resolved.bank_name, resolved.site)
         source, api = spec.source, self._context.api
         if source.undo_ref is not None:
-            return Named(BackupId(""), "")
+            return NamedBackup(BackupId(""), "")
         if source.bank is not None:
             return source.bank.to_domain()
         if source.recovery_point_ref is not None:
@@ -528,7 +545,7 @@ class RestoreReconciler(Reconciler):
                     " with source.bank",
                     reason="RecoveryPointNotFound",
                 )
-            return of_recovery_point(raw, f"{namespace}/{name}")
+            return source_from_recovery_point(raw, f"{namespace}/{name}")
         assert source.backup_ref is not None  # the CRD requires exactly one source
         name = source.backup_ref.name
         raw = api.get(object_path(VOLUME_BACKUP, namespace, name))
@@ -538,9 +555,11 @@ class RestoreReconciler(Reconciler):
                 " source.bank and the id of the backup",
                 reason="BackupNotFound",
             )
-        return of_volume_backup(raw, f"{namespace}/{name}")
+        return source_from_backup(raw, f"{namespace}/{name}")
 
-    def request(self, key: Key, spec: VolumeRestoreSpec, named: Named, torn_down: Callable[[], bool]) -> RestoreRequest:
+    def request(
+        self, key: Key, spec: VolumeRestoreSpec, named: NamedBackup, torn_down: Callable[[], bool]
+    ) -> RestoreRequest:
         request = spec.to_request(named.backup_id, named.bank_name)
         request = replace(request, site=named.site, volume_id=named.volume_id)
         if request.on_delete is OnDelete.DELETE and torn_down():
@@ -554,9 +573,9 @@ def is_in_set(raw: Raw) -> bool:
     return bool(spec.get("set") or spec.get("hooks"))
 
 
-def identity_of(raw: Mapping[str, Any]) -> Identity:
+def identity_of(raw: Mapping[str, Any]) -> RunIdentity:
     metadata = raw["metadata"]
-    return Identity(
+    return RunIdentity(
         namespace=metadata["namespace"],
         name=metadata["name"],
         uid=metadata["uid"],
@@ -566,23 +585,23 @@ def identity_of(raw: Mapping[str, Any]) -> Identity:
     )
 
 
-def next_seconds(result: TickResult) -> float | None:
+def requeue_seconds(result: ReconcileResult) -> float | None:
     """Return the requested delay, or the longest delay after a bug in the operator, as a quick retry does not help."""
     if isinstance(result.error, BrokenInvariant):
-        return LONGEST_RETRY_SECONDS
+        return MAX_RETRY_SECONDS
     return result.requeue_after_seconds
 
 
-def blocked_seconds(result: TickResult, longest: float) -> float:
+def blocked_delay_seconds(result: ReconcileResult, longest: float) -> float:
     """Return the delay for an object that cannot reach its cloud or bank: at most `longest`, as no event signals their
     recovery. An object with an invalid Secret or BackupBank waits longer, because a change of these wakes it."""
-    seconds = next_seconds(result)
+    seconds = requeue_seconds(result)
     if seconds is not None and isinstance(result.error, InvalidSpec) and result.report.phase is not Phase.DELETING:
         return seconds
     return longest if seconds is None else min(seconds, longest)
 
 
-def of_volume_backup(raw: Mapping[str, Any], where: str) -> Named:
+def source_from_backup(raw: Mapping[str, Any], where: str) -> NamedBackup:
     """Return the backup that an untrusted VolumeBackup names. Raises Unavailable (BackupNotCompleted), InvalidSpec."""
     status = raw.get("status") or {}
     backup_id, phase = status.get("backupID"), status.get("phase")
@@ -596,11 +615,11 @@ def of_volume_backup(raw: Mapping[str, Any], where: str) -> Named:
         raise Unavailable(
             f"VolumeBackup {where} is {phase or 'not started'}, not Completed", reason="BackupNotCompleted"
         )
-    site = _site(status.get("site"), f"VolumeBackup {where}: status.site")
-    return Named(BackupId(backup_id), raw["spec"]["bankRef"]["name"], site)
+    site = _parse_site(status.get("site"), f"VolumeBackup {where}: status.site")
+    return NamedBackup(BackupId(backup_id), raw["spec"]["bankRef"]["name"], site)
 
 
-def of_recovery_point(raw: Mapping[str, Any], where: str) -> Named:
+def source_from_recovery_point(raw: Mapping[str, Any], where: str) -> NamedBackup:
     """Return the backup that a RecoveryPoint names. Others can write the object, so a bad value raises InvalidSpec."""
     spec = raw.get("spec") or {}
     backup_id, volume_id = spec.get("backupID"), spec.get("volumeID")
@@ -612,11 +631,11 @@ def of_recovery_point(raw: Mapping[str, Any], where: str) -> Named:
         raise InvalidSpec(f"RecoveryPoint {where}: spec.volumeID is not a volume id")
     if not isinstance(bank, str):
         raise InvalidSpec(f"RecoveryPoint {where}: spec.bankRef.name is missing")
-    site = _site(spec.get("site"), f"RecoveryPoint {where}: spec.site")
-    return Named(BackupId(backup_id), bank, site, VolumeId(volume_id))
+    site = _parse_site(spec.get("site"), f"RecoveryPoint {where}: spec.site")
+    return NamedBackup(BackupId(backup_id), bank, site, VolumeId(volume_id))
 
 
-def _site(value: object, field: str) -> str:
+def _parse_site(value: object, field: str) -> str:
     if not isinstance(value, str) or not is_site(value):
         raise InvalidSpec(f"{field} is not the name of a site")
     return value

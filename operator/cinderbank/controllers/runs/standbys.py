@@ -12,15 +12,15 @@ from functools import cache
 from cinderbank.api.view import VolumeStandby
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.api.volume_standby import StandbyVolume
-from cinderbank.bank.bank import LOOK_SECONDS, StoredBank
+from cinderbank.bank.bank import MAX_SCAN_SECONDS, StoredBank
 from cinderbank.bank.catalog.selector import Point, choose
 from cinderbank.bank.data.difference import bytes_to_fetch
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.error_status import NOT_RECONCILED
-from cinderbank.controllers.runs.unavailable_bank import ClosedBank
+from cinderbank.controllers.runs.unavailable_bank import UnavailableBank
 from cinderbank.errors import CinderbankError, Permanent, SourceGone, format_names
-from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen, RunBackup, Selection, VolumeId
+from cinderbank.facts import BackupId, BackupSelector, RunBackup, SelectedBackup, Selection, SelectionFailure, VolumeId
 from cinderbank.kube.objects import VOLUME_STANDBY, Key
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.standby_backups import recovery_points, standbys_of
@@ -118,14 +118,14 @@ def _why_irreplaceable(
 
 def _estimate_fetch_bytes(found: BackupDescription, base: WrittenBackup, bank: StoredBank) -> int | None:
     with suppress(CinderbankError):  # the base may have expired
-        store = bank.within(LOOK_SECONDS)
+        store = bank.within(MAX_SCAN_SECONDS)
         new, old = (BackupReader.open(store, found.site, it.backup_id, bank.keys) for it in (found, base))
         return bytes_to_fetch(new, old)
     return found.stored_bytes if found.base_id == base.backup_id else None
 
 
 @dataclass(frozen=True, slots=True)
-class StandbyBank(ClosedBank):
+class StandbyBank(UnavailableBank):
     """Replaces the bank for a restore with AsIs. Its backups are the recovery points of the standbys."""
 
     context: Context
@@ -145,9 +145,9 @@ class StandbyBank(ClosedBank):
         of_site = (each for each in found if selector.site in (None, each.site))
         points = (Point.of(each) for each in of_site if selector.volume_id in (None, each.volume_id))
         if (point := choose(points, selector).chosen) is None:
-            return NoneChosen(UNAVAILABLE, self._missing_message("exactly one matching backup"))
+            return SelectionFailure(UNAVAILABLE, self._missing_message("exactly one matching backup"))
         message, history = "the recovery point of the standby is used", tuple(self._incomplete_run(point))
-        return Chosen(point.key.backup_id, point.key.site, point.at, message, history=history[:1] or None)
+        return SelectedBackup(point.key.backup_id, point.key.site, point.at, message, history=history[:1] or None)
 
     def _incomplete_run(self, point: Point) -> Iterator[RunBackup]:
         """Yields the backup if its consistency group is split, because a member was handed over with another run."""

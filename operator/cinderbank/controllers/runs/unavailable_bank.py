@@ -8,13 +8,13 @@ from typing import NoReturn
 
 from cinderbank.backup.freeze_hooks import holds_freeze
 from cinderbank.errors import CinderbankError
-from cinderbank.restore.handover import has_left_bank
+from cinderbank.restore.handover import is_data_transferred
 from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs.state import Memory
 
 
 @dataclass(frozen=True, slots=True)
-class ClosedBank:
+class UnavailableBank:
     """Stands in for a `ports.Bank` that cannot be opened: every method raises `error`."""
 
     error: CinderbankError
@@ -30,4 +30,4 @@ def works_without_bank(memory: Memory, *, is_ending: bool) -> bool:
     """Return True for a run that is ending or has an application to thaw, or a restore that has read all its data."""
     if is_ending or holds_freeze(memory):
         return True
-    return isinstance(memory, RestoreMemory) and (has_left_bank(memory) or bool(memory.is_empty))
+    return isinstance(memory, RestoreMemory) and (is_data_transferred(memory) or bool(memory.is_empty))

@@ -9,16 +9,16 @@ from datetime import datetime
 from itertools import islice
 
 from cinderbank import lineage
-from cinderbank.api.volume_standby import MOST_VOLUMES, VolumeStandbySpec
+from cinderbank.api.volume_standby import MAX_STANDBY_VOLUMES, VolumeStandbySpec
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing, volume_listing
 from cinderbank.bank.catalog.run_choice import RunChoice, choose_backups
 from cinderbank.bank.catalog.run_history import HistoryReader, RunMember
-from cinderbank.bank.catalog.selector import lineage_in
+from cinderbank.bank.catalog.selector import lineage_metadata
 from cinderbank.bank.stored_catalog import LIST_SECONDS, StoredCatalog
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import MAX_HISTORY, PointKey
-from cinderbank.ports.bank import BackupDescription, Described, Unreadable
+from cinderbank.ports.bank import BackupDescription, ReadableBackup, UnreadableBackup
 from cinderbank.restore.standby_state import source_name
 from cinderbank.standby.observed import BankScan, selects
 
@@ -30,13 +30,13 @@ class BankScanner:
     """Caches the manifests for one VolumeStandby and one version of its BackupBank."""
 
     def __init__(self) -> None:
-        self._read: dict[PointKey, tuple[BackupDescription, RunMember] | Unreadable | None] = {}
+        self._read: dict[PointKey, tuple[BackupDescription, RunMember] | UnreadableBackup | None] = {}
 
     def scan(self, bank: StoredBank, spec: VolumeStandbySpec, namespace: str, now: datetime) -> BankScan:
         """Choose the target of each selected source. After BankTooSlow, the next call reads the remaining manifests."""
         bank_id, catalog, store = bank.open().bank_id, StoredCatalog(bank), bank.within(LIST_SECONDS)
-        damaged, future = bank.damaged_backups(), listing.first_id(now + listing.FUTURE)
-        site = volume_listing.of_site(store, spec.site, now)
+        damaged, future = bank.damaged_backups(), listing.first_id(now + listing.MAX_ID_CLOCK_SKEW)
+        site = volume_listing.list_site(store, spec.site, now)
         used, by_id = set[PointKey](), dict[str, BackupDescription]()
 
         def read_backups(keys: Iterable[PointKey]) -> Iterator[tuple[BackupDescription, RunMember]]:
@@ -44,7 +44,9 @@ class BankScanner:
                 used.add(key)
                 if key not in self._read:
                     it = catalog.look(key, store)
-                    self._read[key] = (_trim(it.about), RunMember.of(it.about)) if isinstance(it, Described) else it
+                    self._read[key] = (
+                        (_trim(it.about), RunMember.of(it.about)) if isinstance(it, ReadableBackup) else it
+                    )
                 if isinstance(found := self._read[key], tuple):
                     by_id[key.backup_id] = found[0]
                     yield found
@@ -65,7 +67,7 @@ class BankScanner:
             source, name = (source_name(last), last.volume_name) if last else ("", "")
             if keys and selects(spec.selector, namespace, source, volume.volume_id, name):
                 selected[source] += keys if last else []
-                if isinstance(first := self._read[keys[0]], Unreadable):
+                if isinstance(first := self._read[keys[0]], UnreadableBackup):
                     unreadable = replace(first, message=f"backup {keys[0].backup_id}: {first.message}")
         sources = {it: sorted(keys, reverse=True) for it, keys in selected.items() if any(matching_keys(it, keys))}
         check_volume_limit(len(sources))
@@ -94,12 +96,16 @@ def _run_names(choice: RunChoice) -> dict[str, str]:
 
 
 def check_volume_limit(count: int) -> None:
-    if count > MOST_VOLUMES:
-        message = f"spec.selector selects {count} volumes, and the limit is {MOST_VOLUMES}; use several VolumeStandbys"
+    if count > MAX_STANDBY_VOLUMES:
+        message = (
+            f"spec.selector selects {count} volumes, and the limit is {MAX_STANDBY_VOLUMES}; use several VolumeStandbys"
+        )
         raise InvalidSpec(message, reason="SelectorTooWide")
 
 
 def _trim(about: BackupDescription) -> BackupDescription:
     """Drop the metadata that a standby does not need, because thousands of descriptions are cached."""
-    tags = {name: value for name, value in about.tags.items() if not name.startswith(lineage.CLAIM_METADATA_TAG)}
-    return replace(about, tags=tags, volume_metadata=lineage_in(about.volume_metadata), image_metadata={}, server=None)
+    tags = {name: value for name, value in about.tags.items() if not name.startswith(lineage.PVC_METADATA_TAG)}
+    return replace(
+        about, tags=tags, volume_metadata=lineage_metadata(about.volume_metadata), image_metadata={}, server=None
+    )

@@ -8,91 +8,93 @@ from dataclasses import replace
 from functools import cache, partial
 
 from cinderbank.api.volume_standby import StandbyVolume
-from cinderbank.controllers.context.ceph import ceph_keys
+from cinderbank.controllers.context.ceph import allowed_ceph_keys
 from cinderbank.controllers.context.clients import Context
-from cinderbank.controllers.context.clouds import Cloud
+from cinderbank.controllers.context.clouds import CloudClients
 from cinderbank.controllers.runs.devices import KubeDevices
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, Permanent, Unsupported
 from cinderbank.facts import ENCRYPTION_TAG, size_gib
-from cinderbank.kube.pvc.client import KubeClaims
-from cinderbank.ports.bank import BackupDescription, source_of
-from cinderbank.restore.encryption import placed
-from cinderbank.restore.placement import Offered, Placement, Wanted, place
-from cinderbank.restore.pvc.checks import for_cluster
+from cinderbank.kube.pvc.client import KubePvcs
+from cinderbank.ports.bank import BackupDescription, source_volume_facts
+from cinderbank.restore.encryption import encrypted_placement
+from cinderbank.restore.placement import PlacementOptions, PlacementRequest, VolumePlacement, choose_placement
+from cinderbank.restore.pvc.checks import placement_for_cluster
 from cinderbank.restore.standby_state import NEEDS_TRANSPORT
-from cinderbank.restore.steps import RestoreMemory, RestoreObserved, RestoreRequest, Surroundings
-from cinderbank.runs.pvc.interface import from_tags
-from cinderbank.runs.quota import Need, Part, shortage
-from cinderbank.runs.quota_steps import too_small
-from cinderbank.runs.state import Identity, known
-from cinderbank.runs.transport.ceph import ENCRYPTED
+from cinderbank.restore.steps import ClusterFacts, RestoreMemory, RestoreObserved, RestoreRequest
+from cinderbank.runs.pvc.interface import pvc_from_tags
+from cinderbank.runs.quota import Allocation, QuotaNeed, find_shortage
+from cinderbank.runs.quota_steps import quota_too_small_error
+from cinderbank.runs.state import RunIdentity, required
+from cinderbank.runs.transport.ceph import ENCRYPTED_OBSTACLE
 from cinderbank.standby.observed import StandbyObserved
 from cinderbank.standby.rules import adoptable_volume
 
 
 def with_placements(
-    entries: Sequence[StandbyVolume], o: StandbyObserved, context: Context, cloud: Cloud
+    entries: Sequence[StandbyVolume], o: StandbyObserved, context: Context, cloud: CloudClients
 ) -> StandbyObserved:
     """Choose type and zone of each missing volume. The quota must cover all of them, and a snapshot of every volume."""
     missing = [each for each in entries if not each.volume_id and o.is_due(each) and not o.new_volume(each)]
     if not missing:
         return o
-    found: dict[str, Placement | CinderbankError] = {}
+    found: dict[str, VolumePlacement | CinderbankError] = {}
     try:
         placer, quota = _VolumePlacer(o, context, cloud), cloud.cinder.quota_left()
     except CinderbankError as error:
         return replace(o, placements={each.source: error for each in missing})
-    new: dict[str, Need] = {}
+    new: dict[str, QuotaNeed] = {}
     for each in missing:
-        backup = known(o.scan).newest[each.source]
+        backup = required(o.scan).newest[each.source]
         try:
             found[each.source] = placement = placer.place(backup, is_pvc="/" in each.source)
             if not adoptable_volume(each, o):
-                new[each.source] = Need(size_gib(backup.size_bytes), placement.volume_type or "")
+                new[each.source] = QuotaNeed(size_gib(backup.size_bytes), placement.volume_type or "")
         except CinderbankError as error:
             found[each.source] = error
     without_snapshot = (each for each in o.owned_volumes.values() if not o.snapshots_of(each.id))
-    snapshots = [Need(each.size_gib, each.volume_type, volume=Part.NONE) for each in without_snapshot]
-    if short := shortage(quota, [*new.values(), *snapshots]):
-        found |= dict.fromkeys(new, too_small(short, "a standby needs a volume and a snapshot for each source"))
+    snapshots = [QuotaNeed(each.size_gib, each.volume_type, volume=Allocation.NONE) for each in without_snapshot]
+    if short := find_shortage(quota, [*new.values(), *snapshots]):
+        found |= dict.fromkeys(
+            new, quota_too_small_error(short, "a standby needs a volume and a snapshot for each source")
+        )
     return replace(o, placements=found)
 
 
 class _VolumePlacer:
     """Places a volume as a restore with the same fields would."""
 
-    def __init__(self, o: StandbyObserved, context: Context, cloud: Cloud) -> None:
+    def __init__(self, o: StandbyObserved, context: Context, cloud: CloudClients) -> None:
         self._o, self._context, self._cloud = o, context, cloud
-        self._offered = Offered(cloud.cinder.volume_types(), cloud.cinder.availability_zones())
+        self._offered = PlacementOptions(cloud.cinder.volume_types(), cloud.cinder.availability_zones())
         self._class_and_zones, self._no_transport = cache(self._read_class_and_zones), cache(self._why_no_transport)
 
-    def place(self, backup: BackupDescription, *, is_pvc: bool) -> Placement:
+    def place(self, backup: BackupDescription, *, is_pvc: bool) -> VolumePlacement:
         spec, key, is_encrypted = self._o.spec, self._o.key, ENCRYPTION_TAG in backup.tags
         if backup.encryption is not None:
             message = "its backup is the ciphertext of an encrypted volume; back it up with the Device transport"
             raise Unsupported(message, reason=NEEDS_TRANSPORT)
         maps = spec.mappings
-        wanted = Wanted(spec.volume_type, spec.availability_zone, maps.volume_type, maps.availability_zone)
+        wanted = PlacementRequest(spec.volume_type, spec.availability_zone, maps.volume_type, maps.availability_zone)
         try:
-            placement = place(wanted, source_of(backup), self._offered)
-            placement = placed(placement, backup, 0) if is_encrypted else placement
+            placement = choose_placement(wanted, source_volume_facts(backup), self._offered)
+            placement = encrypted_placement(placement, backup, 0) if is_encrypted else placement
         except InvalidSpec as error:
             message = error.message.replace("spec.target.", "spec.").removesuffix(" in a new VolumeRestore")
             raise InvalidSpec(message, reason=error.reason) from error
         if is_pvc:
-            name = pvc.storage_class if (pvc := from_tags(backup.tags)) else ""
+            name = pvc.storage_class if (pvc := pvc_from_tags(backup.tags)) else ""
             around = self._class_and_zones((spec.mappings.storage_class or {}).get(name, name))
-            identity, request = Identity(key.namespace, key.name, key.uid, 0), RestoreRequest(backup.backup_id, "")
+            identity, request = RunIdentity(key.namespace, key.name, key.uid, 0), RestoreRequest(backup.backup_id, "")
             restore = RestoreObserved(identity, request, RestoreMemory(), self._o.now, offered=self._offered)
-            placement = for_cluster(replace(restore, around=around), placement)
+            placement = placement_for_cluster(replace(restore, around=around), placement)
         if why := self._no_transport(placement.availability_zone, is_encrypted):
             message = f"a standby needs the Ceph or the Device transport, because Glance cannot update a volume. {why}"
             raise Unsupported(message, reason=NEEDS_TRANSPORT)
         return placement
 
-    def _read_class_and_zones(self, class_name: str) -> Surroundings:
-        context, zones, found = self._context, self._offered.availability_zones, Surroundings()
-        pvcs = KubeClaims(context.api, self._o.key.namespace, None, cross_az_attach=context.devices.cross_az_attach)
+    def _read_class_and_zones(self, class_name: str) -> ClusterFacts:
+        context, zones, found = self._context, self._offered.availability_zones, ClusterFacts()
+        pvcs = KubePvcs(context.api, self._o.key.namespace, None, cross_az_attach=context.devices.cross_az_attach)
         with suppress(Forbidden):  # these permissions are optional
             if zones and pvcs.zones_matter():
                 found = replace(found, node_zones=frozenset(filter(pvcs.has_nodes_in, zones)))
@@ -101,9 +103,9 @@ class _VolumePlacer:
 
     def _why_no_transport(self, zone: str | None, is_encrypted: bool) -> str:
         context, key, credentials = self._context, self._o.key, self._o.spec.cloud_credentials_ref
-        no_ceph, nodes = ENCRYPTED, credentials.nodes_cloud_name
+        no_ceph, nodes = ENCRYPTED_OBSTACLE, credentials.nodes_cloud_name
         try:
-            if not is_encrypted and ceph_keys(context.ceph_clusters, key.namespace, self._cloud, writes=True):
+            if not is_encrypted and allowed_ceph_keys(context.ceph_clusters, key.namespace, self._cloud, writes=True):
                 return ""
         except Permanent as error:
             no_ceph = error.message

@@ -11,9 +11,9 @@ from datetime import datetime
 
 from cinderbank.api.view import VolumeStandby
 from cinderbank.api.volume_standby import StandbyVolume, VolumeStandbySpec, VolumeStandbyStatus
-from cinderbank.controllers.context.clients import Context, merged
-from cinderbank.controllers.context.clouds import Cloud
-from cinderbank.controllers.context.orphans import PATIENCE
+from cinderbank.controllers.context.clients import Context, status_conditions
+from cinderbank.controllers.context.clouds import CloudClients
+from cinderbank.controllers.context.orphans import CLEANUP_TIMEOUT
 from cinderbank.controllers.standby.bank_scan import BankScanner, check_volume_limit
 from cinderbank.controllers.standby.placement import with_placements
 from cinderbank.controllers.standby.restores import StandbyRestores
@@ -25,7 +25,7 @@ from cinderbank.kube.paths import object_path
 from cinderbank.kube.status_writer import add_finalizer, remove_finalizer
 from cinderbank.model import API_VERSION, FINALIZER
 from cinderbank.restore.standby_state import MODIFIED, StandbyMode
-from cinderbank.runs.conditions import blocked
+from cinderbank.runs.conditions import error_conditions
 from cinderbank.runs.intents import STANDBY_TAG
 from cinderbank.runs.reconcile import AFTER_EFFECT_SECONDS
 from cinderbank.standby import cleanup, progress, rules, status
@@ -73,7 +73,7 @@ class StandbyReconciler:
             # Deleting a namespace or the CRD is no request to delete volumes, and must not wait for long.
             if is_torn_down(context.api, key.kind, key.namespace, waited):
                 spec = copy_with(spec, deletion_policy="Retain")
-                if waited >= PATIENCE:
+                if waited >= CLEANUP_TIMEOUT:
                     return self._remove_finalizer(raw)
         try:
             cloud = context.clouds.open(key.namespace, credentials.secret_name, credentials.cloud_name)
@@ -84,7 +84,7 @@ class StandbyReconciler:
                 return self._remove_finalizer(raw)
             context.metrics.error(error.reason)
             accepted = Condition("Accepted", "False" if is_lasting else "Unknown", error.reason, error.message)
-            self._write(raw, before, (*blocked(error), accepted))
+            self._write(raw, before, (*error_conditions(error), accepted))
             return context.retry_seconds
         return self._advance(raw if has_finalizer else add_finalizer(context.api, raw), before, o, cloud)
 
@@ -93,7 +93,7 @@ class StandbyReconciler:
         return None
 
     def _observe(
-        self, key: Key, spec: VolumeStandbySpec, before: VolumeStandbyStatus, cloud: Cloud, *, is_deleting: bool
+        self, key: Key, spec: VolumeStandbySpec, before: VolumeStandbyStatus, cloud: CloudClients, *, is_deleting: bool
     ) -> StandbyObserved:
         entries, cinder = before.volumes, cloud.cinder
         if any(each.volume_id for each in entries) and not is_same_project(before.project, cloud.project):
@@ -110,7 +110,7 @@ class StandbyReconciler:
         snapshots = cinder.snapshots_tagged(STANDBY_TAG, tag_of(key))
         return StandbyObserved(key, spec, is_deleting, self._context.clock.now(), restores, volumes, snapshots)
 
-    def _advance(self, raw: Raw, before: VolumeStandbyStatus, o: StandbyObserved, cloud: Cloud) -> float | None:
+    def _advance(self, raw: Raw, before: VolumeStandbyStatus, o: StandbyObserved, cloud: CloudClients) -> float | None:
         """Apply the rules, store the entries, and send their steps. Return the seconds until the next reconciliation."""
         cache = self._cache_for(o)
         timers, entries = cache.timers, [progress.with_facts(each, o) for each in before.volumes]
@@ -177,7 +177,7 @@ class StandbyReconciler:
         cache.timers.scanned_at, cache.timers.scanned_for = self._context.clock.now(), waiting_failovers(entries, o)
         return replace(o, scan=cache.scan, bank_error=cache.bank_error, is_scan_new=cache.scan is not None)
 
-    def _send(self, step: StandbyStep, o: StandbyObserved, cloud: Cloud) -> CinderbankError | None:
+    def _send(self, step: StandbyStep, o: StandbyObserved, cloud: CloudClients) -> CinderbankError | None:
         """Send the step's request. Return its error, if any."""
         context = self._context
         try:
@@ -200,7 +200,7 @@ class StandbyReconciler:
         log.debug("%s", type(step).__name__)
         return None
 
-    def _publish(self, raw: Raw, entries: Sequence[StandbyVolume], o: StandbyObserved, cloud: Cloud) -> Raw:
+    def _publish(self, raw: Raw, entries: Sequence[StandbyVolume], o: StandbyObserved, cloud: CloudClients) -> Raw:
         """Store the status, and wake the restores whose entry has changed. Raises Conflict."""
         before = {each.source: each for each in VolumeStandbyStatus.read(raw.get("status"), "status").volumes}
         entries = [status.with_summary(each, o) for each in entries]
@@ -231,7 +231,7 @@ class StandbyReconciler:
             is_warning = is_stalled.status == "True" or is_ready.reason == MODIFIED
             context.events.say(raw, is_ready.reason, is_ready.message, warning=is_warning)
         generation, now = raw["metadata"].get("generation", 0), context.clock.now()
-        found = copy_with(found, observed_generation=generation, conditions=merged(raw, conditions, now))
+        found = copy_with(found, observed_generation=generation, conditions=status_conditions(raw, conditions, now))
         return context.writer.write_if_worth_it(raw, found.dump()) or raw
 
 

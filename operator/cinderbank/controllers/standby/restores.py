@@ -12,11 +12,11 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 
 from cinderbank.api.view import VolumeRestore, or_empty
-from cinderbank.api.volume_restore import StandbyResult, StandbyUse
-from cinderbank.facts import Warned, size_gib
+from cinderbank.api.volume_restore import StandbyResult, StandbyUseStatus
+from cinderbank.facts import RunWarning, size_gib
 from cinderbank.kube.objects import VOLUME_RESTORE, VOLUME_STANDBY, Key, Name, Raw
 from cinderbank.restore.standby_state import StandbyMode, StandbyStage
-from cinderbank.runs.wait_limits import QUEUES
+from cinderbank.runs.wait_limits import QUEUE_REASONS
 from cinderbank.standby.observed import WatchedRestore
 
 
@@ -67,13 +67,15 @@ def _read_restore(key: Key, raw: Raw) -> tuple[str, WatchedRestore] | None:
     """Return the name of the restore's VolumeStandby and its progress, or None if it uses no standby."""
     restore, owners = VolumeRestore(raw), raw["metadata"].get("ownerReferences") or ()
     owner: Raw = next((each for each in owners if each.get("kind") == VOLUME_STANDBY), {})
-    status, use = restore.status, or_empty(restore.status.standby, StandbyUse)
+    status, use = restore.status, or_empty(restore.status.standby, StandbyUseStatus)
     if restore.spec.dry_run or not (name := use.name or owner.get("name")):
         return None
     outcome, delay, result = status.outcome, status.delay, or_empty(use.result, StandbyResult)
     is_held_up = delay is not None and (delay.state in ("Failing", "Unobserved") or restore.holds("Stalled"))
     trouble = outcome or (delay if is_held_up else None)
-    is_trouble = trouble is not None and trouble.reason not in QUEUES and not (outcome and outcome.phase == "Completed")
+    is_trouble = (
+        trouble is not None and trouble.reason not in QUEUE_REASONS and not (outcome and outcome.phase == "Completed")
+    )
     return name, WatchedRestore(
         key=key,
         mode=restore.spec.standby or StandbyMode.AUTO,
@@ -85,7 +87,7 @@ def _read_restore(key: Key, raw: Raw) -> tuple[str, WatchedRestore] | None:
         has_base=use.has_base,
         outcome=outcome.phase if outcome else "",
         is_deleting=restore.is_deleting,
-        problem=Warned(trouble.reason, trouble.message) if trouble and is_trouble else None,
+        problem=RunWarning(trouble.reason, trouble.message) if trouble and is_trouble else None,
         is_stalled=restore.holds("Stalled") is True,
         backup_id=status.backup_id or "",
         snapshot_at=status.snapshot_taken_at,

@@ -1,4 +1,4 @@
-"""Reads, creates and deletes PersistentVolumeClaims and PersistentVolumes (the port `Claims`).
+"""Reads, creates and deletes PersistentVolumeClaims and PersistentVolumes (the port `Pvcs`).
 
 The objects look like those of the driver's own provisioner (compared with cinder-csi-plugin v1.36.0 and
 external-provisioner v6.3.0). The annotation pv.kubernetes.io/provisioned-by lets the provisioner delete the Cinder
@@ -18,37 +18,37 @@ from urllib.parse import quote
 
 from kubernetes.utils.quantity import parse_quantity
 
-from cinderbank.api.view import time_of
+from cinderbank.api.view import parse_time_or_none
 from cinderbank.cache import Cache
 from cinderbank.errors import BrokenInvariant, Forbidden, SourceGone, Unavailable
 from cinderbank.facts import VolumeId, size_gib
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.paths import claim_path, namespace_path, persistent_volume_path
-from cinderbank.kube.pvc import swap_checks
-from cinderbank.kube.pvc.driver_options import ZONE_LABEL, add_options, class_facts, options_of, zone_of
+from cinderbank.kube.paths import namespace_path, persistent_volume_path, pvc_path
+from cinderbank.kube.pvc import rollback_checks
+from cinderbank.kube.pvc.driver_options import ZONE_LABEL, add_options, class_facts, read_driver_options, zone_of
 from cinderbank.lineage import RESTORED_BACKUP
 from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.pvc.creator import creator_tags
 from cinderbank.runs.pvc.interface import (
     CSI_DRIVER,
-    MOST_FIELDS_CHARACTERS,
+    MAX_FIELDS_CHARACTERS,
     REPLACE_FORBIDDEN,
-    SWAP_FINALIZER,
-    ClaimedVolume,
-    ClaimFacts,
-    NewClaim,
+    ROLLBACK_FINALIZER,
     NewPersistentVolume,
+    NewPvc,
     PersistentVolumeFacts,
     PodFacts,
+    PvcFacts,
+    PvcVolume,
     ReclaimPolicy,
-    SwapChecks,
+    RollbackChecks,
+    allowed_file_system,
     has_volume,
     is_object_name,
-    known_file_system,
     volume_mode_of,
 )
-from cinderbank.runs.pvc.metadata import ClaimMetadata, portable
-from cinderbank.runs.pvc.storage_class import ClassFacts
+from cinderbank.runs.pvc.metadata import PvcMetadata, portable_metadata
+from cinderbank.runs.pvc.storage_class import StorageClassFacts
 
 PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
@@ -56,9 +56,9 @@ BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller"
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
 RESIZE_REQUIRED = "cinder.csi.openstack.org/resizeRequired"
 """A volume attribute. Without it the driver does not compare the size of the file system with that of the device."""
-KEPT_BY = "cinderbank.io/kept-by"
+RETAINED_BY = "cinderbank.io/kept-by"
 EARLIER_POLICY = "cinderbank.io/reclaim-policy"
-CARRIED_OVER = ("resources", "selector", "dataSource", "dataSourceRef", "volumeAttributesClassName")
+CARRIED_OVER_FIELDS = ("resources", "selector", "dataSource", "dataSourceRef", "volumeAttributesClassName")
 """Fields of the spec that a PVC keeps in a rollback, because its manifest must still apply."""
 
 OLD_STORAGE_CLASS = "volume.beta.kubernetes.io/storage-class"
@@ -74,8 +74,8 @@ class VolumeHandles(Cache[tuple[str, str], str]):
         super().__init__(size=50_000)
 
 
-class KubeClaims:
-    """Implements `runs.pvc.interface.Claims` for one namespace. `refusal` says why volumes of this cloud must not become
+class KubePvcs:
+    """Implements `runs.pvc.interface.Pvcs` for one namespace. `refusal` says why volumes of this cloud must not become
     PersistentVolumes; None allows it."""
 
     def __init__(
@@ -97,23 +97,23 @@ class KubeClaims:
         if self._refusal is not None:
             raise Forbidden(self._refusal, reason="ClaimsNotAllowed")
 
-    def find_claim(self, name: str) -> ClaimFacts | None:
-        found = self._api.get(claim_path(self._namespace, name))
-        return None if found is None else claim_facts(found)
+    def find_claim(self, name: str) -> PvcFacts | None:
+        found = self._api.get(pvc_path(self._namespace, name))
+        return None if found is None else pvc_facts(found)
 
     def find_persistent_volume(self, name: str) -> PersistentVolumeFacts | None:
-        with _rights("PersistentVolumes"):
+        with _explain_forbidden("PersistentVolumes"):
             found = self._api.get(persistent_volume_path(name))
         return None if found is None else persistent_volume_facts(found)
 
-    def find_claim_of(self, volume_id: VolumeId) -> tuple[ClaimFacts, PersistentVolumeFacts] | None:
+    def find_claim_of(self, volume_id: VolumeId) -> tuple[PvcFacts, PersistentVolumeFacts] | None:
         try:
-            for found in self._api.list_all(claim_path(self._namespace)):
-                pvc = claim_facts(found)
+            for found in self._api.list_all(pvc_path(self._namespace)):
+                pvc = pvc_facts(found)
                 if pvc.phase != "Bound" or not pvc.volume_name:
                     continue
                 cache_key = pvc.uid, found["metadata"]["resourceVersion"]
-                if self._handles.get(cache_key, partial(self._handle_of, pvc.volume_name)) != volume_id:
+                if self._handles.get(cache_key, partial(self._read_volume_handle, pvc.volume_name)) != volume_id:
                     continue
                 volume = self.find_persistent_volume(pvc.volume_name)
                 if volume is not None and has_volume(pvc, volume, volume_id):
@@ -122,120 +122,125 @@ class KubeClaims:
             raise Unavailable(error.message) from error
         return None
 
-    def _handle_of(self, name: str) -> str:
+    def _read_volume_handle(self, name: str) -> str:
         found = self.find_persistent_volume(name)
         return "" if found is None else found.volume_handle
 
     def has_nodes_in(self, zone: str) -> bool:
         if not _LABEL_VALUE.fullmatch(zone):
             return False
-        with _rights("Nodes"):
+        with _explain_forbidden("Nodes"):
             return self._api.has_any("/api/v1/nodes", f"{ZONE_LABEL}={zone}")
 
     def zones_matter(self) -> bool:
-        with _rights("Nodes"):
+        with _explain_forbidden("Nodes"):
             return not self._cross_az_attach and self._api.has_any("/api/v1/nodes", ZONE_LABEL)
 
     def is_node_in(self, node: str, zone: str) -> bool:
         if not is_object_name(node) or not _LABEL_VALUE.fullmatch(zone):
             return False
-        with _rights("Nodes"):
+        with _explain_forbidden("Nodes"):
             return any(self._api.list_all("/api/v1/nodes", f"{ZONE_LABEL}={zone}", f"metadata.name={node}"))
 
-    def find_class(self, name: str) -> ClassFacts | None:
+    def find_class(self, name: str) -> StorageClassFacts | None:
         found = self._api.get(f"/apis/storage.k8s.io/v1/storageclasses/{quote(name, safe='')}")
         return None if found is None else class_facts(found)
 
     def create_persistent_volume(self, wanted: NewPersistentVolume) -> str:
         self.check_allowed()
-        with _rights("PersistentVolumes"):
+        with _explain_forbidden("PersistentVolumes"):
             body = persistent_volume_body(wanted, self._namespace)
             return _uid(self._api.create(persistent_volume_path(), body))
 
-    def create_claim(self, wanted: NewClaim) -> str:
-        return _uid(self._api.create(claim_path(self._namespace), claim_body(wanted)))
+    def create_claim(self, wanted: NewPvc) -> str:
+        return _uid(self._api.create(pvc_path(self._namespace), pvc_body(wanted)))
 
     def delete_persistent_volume(self, name: str, uid: str) -> None:
-        with _rights("PersistentVolumes"):
+        with _explain_forbidden("PersistentVolumes"):
             self._api.delete(persistent_volume_path(name), uid)
 
     def delete_claim(self, name: str, uid: str, version: str = "") -> None:
-        self._api.delete(claim_path(self._namespace, name), uid, version or None)
+        self._api.delete(pvc_path(self._namespace, name), uid, version or None)
 
-    def check_replacing(self, claim: ClaimFacts | None, volume: PersistentVolumeFacts | None) -> None:
-        paths = [claim_path(self._namespace, claim.name)] if claim else []
+    def check_replacing(self, claim: PvcFacts | None, volume: PersistentVolumeFacts | None) -> None:
+        paths = [pvc_path(self._namespace, claim.name)] if claim else []
         paths += [persistent_volume_path(volume.name)] if volume and volume.driver == CSI_DRIVER else []
         for path in paths:
-            with _replacing(), suppress(SourceGone):
+            with _explain_rollback_forbidden(), suppress(SourceGone):
                 self._api.merge_patch(f"{path}?dryRun=All", {})
 
-    def check_swap(self, wanted: NewClaim, old: ClaimFacts | None, pods: Sequence[PodFacts]) -> SwapChecks:
-        api, namespace, body = self._api, self._namespace, claim_body(wanted)
+    def check_rollback(self, wanted: NewPvc, old: PvcFacts | None, pods: Sequence[PodFacts]) -> RollbackChecks:
+        api, namespace, body = self._api, self._namespace, pvc_body(wanted)
         identity = {"metadata": {"namespace": namespace, "name": wanted.claim.name, "uid": ""}}
-        with _replacing():
-            templates = swap_checks.templates_of(api, namespace, wanted.claim.name)
-            refusal = swap_checks.creation_refusal(api, body, claim_facts(body | identity), old)
-            return SwapChecks(
-                refusal=refusal or (swap_checks.deletion_refusal(api, old, pods) if old else ""),
-                templates={owner: claim_facts({**template, **identity}) for owner, template in templates},
-                is_guarded=swap_checks.is_guarded(api, namespace, body),
+        with _explain_rollback_forbidden():
+            templates = rollback_checks.find_pvc_templates(api, namespace, wanted.claim.name)
+            refusal = rollback_checks.creation_refusal(api, body, pvc_facts(body | identity), old)
+            return RollbackChecks(
+                refusal=refusal or (rollback_checks.deletion_refusal(api, old, pods) if old else ""),
+                templates={owner: pvc_facts({**template, **identity}) for owner, template in templates},
+                is_guarded=rollback_checks.is_guarded(api, namespace, body),
             )
 
     def pods_using(self, claim: str) -> Sequence[PodFacts]:
         try:
-            with _replacing():
+            with _explain_rollback_forbidden():
                 listed = self._api.list_all(f"{namespace_path(self._namespace)}/pods")
-                return [_pod_facts(each) for each in listed if _uses(each, claim)]
+                return [_pod_facts(each) for each in listed if _is_scheduled_with_pvc(each, claim)]
         except SourceGone as error:  # the list has expired between two pages
             raise Unavailable(error.message) from error
 
     def delete_pod(self, pod: PodFacts) -> None:
-        with _replacing():
+        with _explain_rollback_forbidden():
             self._api.delete(f"{namespace_path(self._namespace)}/pods/{quote(pod.name, safe='')}", pod.uid)
 
     def wake_stateful_set(self, name: str, message: str) -> None:
         # Any change wakes its controller. Permission for the status alone cannot change what its Pods run.
         path = f"/apis/apps/v1/namespaces/{quote(self._namespace, safe='')}/statefulsets/{quote(name, safe='')}/status"
         condition = {"type": "VolumeSwapped", "status": "True", "reason": "ClaimBound", "message": message}
-        with _replacing():
+        with _explain_rollback_forbidden():
             self._api.merge_patch(path, {"status": {"conditions": [condition]}})
 
-    def hold_claim(self, claim: ClaimFacts, *, is_held: bool) -> None:
-        finalizers = [each for each in claim.finalizers if each != SWAP_FINALIZER] + [SWAP_FINALIZER] * is_held
+    def hold_claim(self, claim: PvcFacts, *, is_held: bool) -> None:
+        finalizers = [each for each in claim.finalizers if each != ROLLBACK_FINALIZER] + [ROLLBACK_FINALIZER] * is_held
         patch = {"metadata": {"resourceVersion": claim.version, "finalizers": finalizers}}
-        with _replacing():
-            self._api.merge_patch(claim_path(self._namespace, claim.name), patch)
+        with _explain_rollback_forbidden():
+            self._api.merge_patch(pvc_path(self._namespace, claim.name), patch)
 
-    def disown_claim(self, claim: ClaimFacts) -> None:
-        path = claim_path(self._namespace, claim.name)
+    def disown_claim(self, claim: PvcFacts) -> None:
+        path = pvc_path(self._namespace, claim.name)
         if found := self._api.get(path):
-            patch = {"metadata": {"resourceVersion": claim.version, "managedFields": _disowned(found["metadata"])}}
-            with _replacing():
+            patch = {
+                "metadata": {
+                    "resourceVersion": claim.version,
+                    "managedFields": _disowned_managed_fields(found["metadata"]),
+                }
+            }
+            with _explain_rollback_forbidden():
                 self._api.merge_patch(path, patch)
 
     def keep_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
-        annotations = {KEPT_BY: restore_uid, EARLIER_POLICY: str(volume.own_policy)}
-        self._change(volume, {"persistentVolumeReclaimPolicy": "Retain"}, annotations=annotations)
+        annotations = {RETAINED_BY: restore_uid, EARLIER_POLICY: str(volume.own_policy)}
+        self._patch_volume(volume, {"persistentVolumeReclaimPolicy": "Retain"}, annotations=annotations)
 
     def unkeep_volume(self, volume: PersistentVolumeFacts) -> None:
         spec = {"persistentVolumeReclaimPolicy": str(volume.own_policy)}
-        self._change(volume, spec, annotations={KEPT_BY: None, EARLIER_POLICY: None})
+        self._patch_volume(volume, spec, annotations={RETAINED_BY: None, EARLIER_POLICY: None})
 
     def reopen_volume(self, volume: PersistentVolumeFacts) -> None:
-        self._change(volume, {"claimRef": {"uid": None, "resourceVersion": None}})
+        self._patch_volume(volume, {"claimRef": {"uid": None, "resourceVersion": None}})
 
     def close_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:
-        self._change(volume, {"claimRef": {"uid": restore_uid}, "persistentVolumeReclaimPolicy": "Retain"})
+        self._patch_volume(volume, {"claimRef": {"uid": restore_uid}, "persistentVolumeReclaimPolicy": "Retain"})
 
-    def _change(self, volume: PersistentVolumeFacts, spec: Mapping[str, Any], **metadata: Any) -> None:
+    def _patch_volume(self, volume: PersistentVolumeFacts, spec: Mapping[str, Any], **metadata: Any) -> None:
         if volume.claim_namespace != self._namespace:
             raise BrokenInvariant(f"PersistentVolume {volume.name} does not belong to this namespace")
         patch = {"metadata": {"resourceVersion": volume.version, **metadata}, "spec": spec}
-        with _replacing():
+        with _explain_rollback_forbidden():
             self._api.merge_patch(persistent_volume_path(volume.name), patch)
 
 
-def _uses(pod: Mapping[str, Any], pvc: str) -> bool:
+def _is_scheduled_with_pvc(pod: Mapping[str, Any], pvc: str) -> bool:
     spec = pod.get("spec") or {}
     pvc_names = ((each.get("persistentVolumeClaim") or {}).get("claimName") for each in spec.get("volumes") or ())
     return bool(spec.get("nodeName")) and pvc in pvc_names
@@ -256,20 +261,20 @@ def _pod_facts(pod: Mapping[str, Any]) -> PodFacts:
         stateful_set,
         has_ended,
         metadata.get("deletionGracePeriodSeconds") or 0,
-        time_of(metadata.get("deletionTimestamp")),
+        parse_time_or_none(metadata.get("deletionTimestamp")),
         tuple(metadata.get("finalizers") or ()),
     )
 
 
-def _fields(pvc: Mapping[str, Any]) -> str:
+def _carried_fields_json(pvc: Mapping[str, Any]) -> str:
     """Return the fields and owners that a PVC keeps in a rollback. If too long, drop the owners, then everything."""
     spec = pvc.get("spec") or {}
-    fields = {name: spec[name] for name in CARRIED_OVER if spec.get(name)}
+    fields = {name: spec[name] for name in CARRIED_OVER_FIELDS if spec.get(name)}
     with_owners = {**fields, "ownerReferences": pvc["metadata"].get("ownerReferences") or []}
-    return next(text for text in map(json.dumps, (with_owners, fields, {})) if len(text) <= MOST_FIELDS_CHARACTERS)
+    return next(text for text in map(json.dumps, (with_owners, fields, {})) if len(text) <= MAX_FIELDS_CHARACTERS)
 
 
-def _disowned(metadata: Mapping[str, Any]) -> list[Any]:
+def _disowned_managed_fields(metadata: Mapping[str, Any]) -> list[Any]:
     """Return managedFields in which the manager of our label owns only that label. One entry must remain, or the next
     apply finds all fields owned by `before-first-apply`."""
     label = f"f:{RESTORE_TAG}"
@@ -282,10 +287,10 @@ def _disowned(metadata: Mapping[str, Any]) -> list[Any]:
     ]
 
 
-def claim_facts(found: Mapping[str, Any]) -> ClaimFacts:
+def pvc_facts(found: Mapping[str, Any]) -> PvcFacts:
     metadata, spec = found["metadata"], found.get("spec") or {}
     requests, annotations = (spec.get("resources") or {}).get("requests") or {}, metadata.get("annotations") or {}
-    return ClaimFacts(
+    return PvcFacts(
         namespace=metadata["namespace"],
         name=metadata["name"],
         uid=metadata["uid"],
@@ -305,9 +310,9 @@ def claim_facts(found: Mapping[str, Any]) -> ClaimFacts:
         selected_node=annotations.get(SELECTED_NODE, ""),
         is_ephemeral=any(each.get("kind") == "Pod" for each in metadata.get("ownerReferences") or ()),
         creator_tags=creator_tags(metadata),
-        fields=_fields(found),
+        fields=_carried_fields_json(found),
         names_volume=BIND_COMPLETED in annotations and BOUND_BY_CONTROLLER not in annotations,
-        is_managed_by_restore=_disowned(metadata) != (metadata.get("managedFields") or []),
+        is_managed_by_restore=_disowned_managed_fields(metadata) != (metadata.get("managedFields") or []),
     )
 
 
@@ -333,14 +338,14 @@ def persistent_volume_facts(found: Mapping[str, Any]) -> PersistentVolumeFacts:
         version=metadata.get("resourceVersion", ""),
         size_gib=size_gib(quantity_bytes(str((spec.get("capacity") or {}).get("storage", "0")))),
         zone=zone_of(found),
-        options=options_of(found),
-        reclaim_policy=_policy(spec.get("persistentVolumeReclaimPolicy")),
-        kept_by=annotations.get(KEPT_BY, ""),
-        earlier_policy=_policy(annotations[EARLIER_POLICY]) if EARLIER_POLICY in annotations else None,
+        options=read_driver_options(found),
+        reclaim_policy=_reclaim_policy(spec.get("persistentVolumeReclaimPolicy")),
+        kept_by=annotations.get(RETAINED_BY, ""),
+        earlier_policy=_reclaim_policy(annotations[EARLIER_POLICY]) if EARLIER_POLICY in annotations else None,
     )
 
 
-def _policy(text: object) -> ReclaimPolicy:
+def _reclaim_policy(text: object) -> ReclaimPolicy:
     return ReclaimPolicy.DELETE if text in ("Delete", "Recycle") else ReclaimPolicy.RETAIN
 
 
@@ -370,10 +375,10 @@ def persistent_volume_body(wanted: NewPersistentVolume, namespace: str) -> dict[
     csi: dict[str, Any] = {"driver": CSI_DRIVER, "volumeHandle": wanted.volume_id}
     if wanted.grows:
         csi["volumeAttributes"] = {RESIZE_REQUIRED: "true"}
-    if file_system := known_file_system(pvc.fs_type):  # it may come from a status, which others can write
+    if file_system := allowed_file_system(pvc.fs_type):  # it may come from a status, which others can write
         csi["fsType"] = file_system
     spec = {
-        **_shared(pvc),
+        **_binding_fields(pvc),
         "capacity": {"storage": f"{wanted.size_gib}Gi"},
         "persistentVolumeReclaimPolicy": str(wanted.reclaim_policy),
         "claimRef": {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": namespace, "name": pvc.name},
@@ -400,11 +405,11 @@ def zone_affinity(zone: str) -> dict[str, Any]:
     return {"nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [in_zone]}]}}}
 
 
-def claim_body(wanted: NewClaim) -> dict[str, Any]:
+def pvc_body(wanted: NewPvc) -> dict[str, Any]:
     pvc = wanted.claim
-    given = pvc.metadata or ClaimMetadata()
+    given = pvc.metadata or PvcMetadata()
     # Filter the labels and annotations: they come from a status, which others can write.
-    kept = portable(given.labels, given.annotations, in_place=bool(wanted.fields)) or ClaimMetadata()
+    kept = portable_metadata(given.labels, given.annotations, in_place=bool(wanted.fields)) or PvcMetadata()
     carried = json.loads(wanted.fields or "{}")
     metadata: dict[str, Any] = {"name": pvc.name, "labels": {**kept.labels, RESTORE_TAG: wanted.restore_uid}}
     if kept.annotations:
@@ -417,15 +422,15 @@ def claim_body(wanted: NewClaim) -> dict[str, Any]:
         "kind": "PersistentVolumeClaim",
         "metadata": metadata,
         "spec": {
-            **_shared(pvc),
+            **_binding_fields(pvc),
             "volumeName": pvc.persistent_volume,
             "resources": {"requests": {"storage": f"{wanted.size_gib}Gi"}},
-            **{name: carried[name] for name in CARRIED_OVER if name in carried},
+            **{name: carried[name] for name in CARRIED_OVER_FIELDS if name in carried},
         },
     }
 
 
-def _shared(pvc: ClaimedVolume) -> dict[str, Any]:
+def _binding_fields(pvc: PvcVolume) -> dict[str, Any]:
     """Return the fields that must match for a PVC and its volume to bind. An omitted class would mean the default."""
     return {
         "storageClassName": pvc.storage_class,
@@ -439,7 +444,7 @@ def _uid(raw: Mapping[str, Any]) -> str:
 
 
 @contextmanager
-def _replacing() -> Iterator[None]:
+def _explain_rollback_forbidden() -> Iterator[None]:
     try:
         yield
     except Forbidden as error:
@@ -453,7 +458,7 @@ def _replacing() -> Iterator[None]:
 
 
 @contextmanager
-def _rights(kind: str) -> Iterator[None]:
+def _explain_forbidden(kind: str) -> Iterator[None]:
     """Add to a Forbidden error how to grant permission for `kind`. Not for PVCs: every installation may use those, and
     quotas or admission webhooks return 403 for them too."""
     try:

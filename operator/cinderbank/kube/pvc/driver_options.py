@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from cinderbank.runs.pvc.interface import CSI_DRIVER, known_file_system
-from cinderbank.runs.pvc.storage_class import PROVISIONER_SECRET, SECRET_FIELDS, ClassFacts, DriverOptions
+from cinderbank.runs.pvc.interface import CSI_DRIVER, allowed_file_system
+from cinderbank.runs.pvc.storage_class import PROVISIONER_SECRET, SECRET_FIELDS, DriverOptions, StorageClassFacts
 
 ZONE_LABEL = "topology.cinder.csi.openstack.org/zone"
 """The label of nodes and of node affinities that the CSI driver sets when its topology feature is on."""
@@ -17,35 +17,37 @@ ZONE_LABEL = "topology.cinder.csi.openstack.org/zone"
 PROVISIONERS = (CSI_DRIVER, "kubernetes.io/cinder")
 """Kubernetes gives the classes of the old built-in driver to the CSI driver."""
 
-_PARAMETER = "csi.storage.k8s.io/"
+_PARAMETER_PREFIX = "csi.storage.k8s.io/"
 _DELETION_SECRET = "volume.kubernetes.io/provisioner-deletion-secret-"  # noqa: S105  a prefix of annotations
 
 
-def class_facts(found: Mapping[str, Any]) -> ClassFacts | None:
+def class_facts(found: Mapping[str, Any]) -> StorageClassFacts | None:
     """Return the facts of a StorageClass, or None if it belongs to another driver."""
     if found.get("provisioner") not in PROVISIONERS:
         return None
     parameters = found.get("parameters") or {}
-    secrets = {each: pair for each in (PROVISIONER_SECRET, *SECRET_FIELDS) if (pair := _secret_of(parameters, each))}
+    secrets = {
+        each: pair for each in (PROVISIONER_SECRET, *SECRET_FIELDS) if (pair := _find_secret_ref(parameters, each))
+    }
     terms = (each for term in found.get("allowedTopologies") or () for each in term.get("matchLabelExpressions") or ())
-    return ClassFacts(
+    return StorageClassFacts(
         name=found["metadata"]["name"],
         volume_type=parameters.get("type", ""),
         zones=(parameters["availability"],) if parameters.get("availability") else _zones(terms),
-        fs_type=known_file_system(
-            parameters.get(f"{_PARAMETER}fstype") or parameters.get("fsType") or parameters.get("fstype") or ""
+        fs_type=allowed_file_system(
+            parameters.get(f"{_PARAMETER_PREFIX}fstype") or parameters.get("fsType") or parameters.get("fstype") or ""
         ),
         deletes=found.get("reclaimPolicy") != "Retain",
         options=DriverOptions(secrets, tuple(found.get("mountOptions") or ())),
     )
 
 
-def _secret_of(parameters: Mapping[str, str], operation: str) -> tuple[str, str] | None:
+def _find_secret_ref(parameters: Mapping[str, str], operation: str) -> tuple[str, str] | None:
     legacy_prefix = "csi" + operation.title().replace("-", "") + "Secret"
     for namespace, name in (
-        (f"{_PARAMETER}{operation}-secret-namespace", f"{_PARAMETER}{operation}-secret-name"),
+        (f"{_PARAMETER_PREFIX}{operation}-secret-namespace", f"{_PARAMETER_PREFIX}{operation}-secret-name"),
         (f"{legacy_prefix}Namespace", f"{legacy_prefix}Name"),
-        (f"{_PARAMETER}secret-namespace", f"{_PARAMETER}secret-name"),
+        (f"{_PARAMETER_PREFIX}secret-namespace", f"{_PARAMETER_PREFIX}secret-name"),
     ):
         if name in parameters:
             return parameters.get(namespace, ""), parameters[name]
@@ -63,7 +65,7 @@ def zone_of(volume: Mapping[str, Any]) -> str:
     return next(iter(_zones(each for each in terms if each.get("operator") == "In")), "")
 
 
-def options_of(volume: Mapping[str, Any]) -> DriverOptions:
+def read_driver_options(volume: Mapping[str, Any]) -> DriverOptions:
     spec, annotations = volume.get("spec") or {}, volume["metadata"].get("annotations") or {}
     references = {operation: (spec.get("csi") or {}).get(name) or {} for operation, name in SECRET_FIELDS.items()}
     references[PROVISIONER_SECRET] = {each: annotations.get(_DELETION_SECRET + each) for each in ("namespace", "name")}

@@ -12,38 +12,38 @@ from collections.abc import Callable, Sequence
 from cinderbank.errors import CinderbankError, Forbidden, SourceGone
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.list_watch import ListWatch
-from cinderbank.kube.objects import CLAIM, Raw
-from cinderbank.kube.paths import claim_path
+from cinderbank.kube.objects import PVC, Raw
+from cinderbank.kube.paths import pvc_path
 
 log = logging.getLogger(__name__)
 
 WATCH_SECONDS = 120
-AGAIN_SECONDS = 1.0
-FAILED_SECONDS = 10.0
-REFUSED_SECONDS = 120.0
-BEGINNING = "1"
+RESTART_SECONDS = 1.0
+FAILED_RETRY_SECONDS = 10.0
+REFUSED_RETRY_SECONDS = 120.0
+OLDEST_VERSION = "1"
 """A watch from this resourceVersion is forbidden, has expired, or replays all events. So the PVCs are listed only once
 watching is known to be permitted."""
 
 
-class ClaimWatch(ListWatch):
+class PvcWatch(ListWatch):
     """Watches the PVCs of one namespace ("" for all). `on_event` gets (is_gone, PVC), and may miss a deletion."""
 
     def __init__(self, api: KubeApi, namespace: str, on_event: Callable[[bool, Raw], None]) -> None:
-        path = claim_path(namespace) if namespace else "/api/v1/persistentvolumeclaims"
-        super().__init__(api, path, WATCH_SECONDS, BEGINNING)
+        path = pvc_path(namespace) if namespace else "/api/v1/persistentvolumeclaims"
+        super().__init__(api, path, WATCH_SECONDS, OLDEST_VERSION)
         self._on_event = on_event
 
     follow = ListWatch.run_once
 
     @property
     def is_current(self) -> bool:
-        return self._is_watching and self._version != BEGINNING
+        return self._is_watching and self._version != OLDEST_VERSION
 
     def _list(self) -> str:
         for page in self._api.pages(self._path):
             for raw in page.get("items") or ():
-                self._on_event(False, {**raw, "kind": CLAIM})  # the items of a list have no kind
+                self._on_event(False, {**raw, "kind": PVC})  # the items of a list have no kind
         return str(page["metadata"]["resourceVersion"])
 
     def _on_change(self, change: str, raw: Raw) -> None:
@@ -53,23 +53,23 @@ class ClaimWatch(ListWatch):
     def _on_end(self, error: Exception | None) -> float:
         match error:
             case None | SourceGone():
-                return AGAIN_SECONDS
+                return RESTART_SECONDS
             case Forbidden():
                 log.debug("PVCs are not watched, but listed periodically: %s", error.message)
             case CinderbankError():
                 log.debug("restarting the PVC watch: %s", error.message)
-                return FAILED_SECONDS
+                return FAILED_RETRY_SECONDS
             case _:
                 log.error("restarting the PVC watch", exc_info=error)
-        self._version = BEGINNING
-        return REFUSED_SECONDS
+        self._version = OLDEST_VERSION
+        return REFUSED_RETRY_SECONDS
 
 
-class ClaimWatches:
+class PvcWatches:
     """Runs a `PvcWatch` for each of `namespaces`, or one for the cluster, in threads that end with the process."""
 
     def __init__(self, api: KubeApi, namespaces: Sequence[str], on_event: Callable[[bool, Raw], None]) -> None:
-        self._watches = {each: ClaimWatch(api, each, on_event) for each in namespaces or ("",)}
+        self._watches = {each: PvcWatch(api, each, on_event) for each in namespaces or ("",)}
 
     def start(self, stop: threading.Event) -> None:
         for watch in self._watches.values():

@@ -11,11 +11,11 @@ from dataclasses import replace
 from cinderbank.restore.steps import RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.retry import poll_seconds
-from cinderbank.runs.rules import age_seconds, delete_volumes, paced
-from cinderbank.runs.steps import DeleteSnapshot, Step, TickContext, Wait
+from cinderbank.runs.rules import age_seconds, delete_volumes, throttle_delete
+from cinderbank.runs.steps import DeleteSnapshot, ReconcileContext, Step, Wait
 
 
-def with_snapshots(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def with_snapshots(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Adds the snapshot. It has our name in addition to our tag, which users may copy."""
     if intents.find(seen.memory, intents.SNAPSHOT) is None:
         return seen
@@ -35,7 +35,7 @@ def flattening(o: RestoreObserved) -> Step | None:
         return step
     for each in o.snapshots:
         if each.status in ("available", "error"):
-            return paced(o, DeleteSnapshot(each.id))
+            return throttle_delete(o, DeleteSnapshot(each.id))
         message = f"waiting until snapshot {each.id}, which is {each.status}, is deleted"
         return Wait(poll_seconds(age_seconds(o, DeleteSnapshot.intent)), "CleaningUp", message)
     is_replaced = any(each.id == o.memory.created_volume_id and each.snapshot_id in ours for each in o.volumes)

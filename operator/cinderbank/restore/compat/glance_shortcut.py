@@ -6,23 +6,23 @@ from dataclasses import dataclass, replace
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import VolumeFacts
-from cinderbank.restore.encryption import refuse_volume
-from cinderbank.restore.steps import BEING_MADE, RestoreMemory, RestoreObserved
+from cinderbank.restore.encryption import check_volume_encryption
+from cinderbank.restore.steps import CREATING_STATUSES, RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.compat import ReturnToDevice, is_leaving
-from cinderbank.runs.image_format import is_shortcut
-from cinderbank.runs.rules import USELESS_VOLUME, delete_images, delete_volumes, end_transfer, settling
-from cinderbank.runs.steps import Step, TickContext
+from cinderbank.runs.image_format import is_glance_shortcut
+from cinderbank.runs.rules import UNUSABLE_VOLUME, delete_images, delete_volumes, end_transfer, wait_for_create
+from cinderbank.runs.steps import ReconcileContext, Step
 
 
 def leaving_glance(o: RestoreObserved) -> Step | None:
-    if not (is_leaving(o.memory) or (is_shortcut(o.memory) and may_leave_glance(o, o.memory))):
+    if not (is_leaving(o.memory) or (is_glance_shortcut(o.memory) and may_leave_glance(o, o.memory))):
         return None
     return (
         end_transfer(o)
         or delete_volumes(o, o.volumes)
         or delete_images(o, o.images)
-        or settling(o, intents.IMAGE)
+        or wait_for_create(o, intents.IMAGE)
         or RestoreWithDevice((intents.IMAGE, intents.VOLUME))
     )
 
@@ -39,15 +39,15 @@ def may_leave_glance(o: RestoreObserved, memory: RestoreMemory) -> bool:
 def _is_useless(o: RestoreObserved, volume: VolumeFacts) -> bool:
     """True if Cinder has failed to create the volume, or may have cut off its end to encrypt it."""
     try:
-        if volume.status not in BEING_MADE:
-            refuse_volume(o, volume)
+        if volume.status not in CREATING_STATUSES:
+            check_volume_encryption(o, volume)
     except InvalidSpec:
         return True
-    return volume.status in USELESS_VOLUME
+    return volume.status in UNUSABLE_VOLUME
 
 
 @dataclass(frozen=True, slots=True)
 class RestoreWithDevice(ReturnToDevice):
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:  # type: ignore[override]
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:  # type: ignore[override]
         memory = replace(memory, image_proven=None, created_volume_id=None, lost=None)
         return ReturnToDevice.perform(self, o, context, memory)

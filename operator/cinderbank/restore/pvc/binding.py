@@ -20,33 +20,33 @@ from dataclasses import dataclass, replace
 
 from cinderbank import lineage
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, ResourceFailed
-from cinderbank.facts import GIB, VolumeFacts, Warned
-from cinderbank.restore.image_properties import kept_metadata
-from cinderbank.restore.pvc.checks import new_persistent_volume, with_class
-from cinderbank.restore.pvc_state import ClaimMode
-from cinderbank.restore.steps import BEING_MADE, ClaimRequest, RestoreMemory, RestoreObserved
+from cinderbank.facts import GIB, RunWarning, VolumeFacts
+from cinderbank.restore.image_properties import restorable_metadata
+from cinderbank.restore.pvc.checks import new_persistent_volume, with_storage_class
+from cinderbank.restore.pvc_state import PvcMode
+from cinderbank.restore.steps import CREATING_STATUSES, PvcRequest, RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.intents import persistent_volume_name
-from cinderbank.runs.pvc.creator import MANAGED_BY, Creator, CreatorKind, creator_of
+from cinderbank.runs.pvc.creator import MANAGED_BY, Creator, CreatorKind, infer_creator
 from cinderbank.runs.pvc.interface import (
-    TAG,
+    PVC_TAG_PREFIX,
     UNKNOWN_FILE_SYSTEM,
-    ClaimedVolume,
-    ClaimFacts,
-    NewClaim,
     NewPersistentVolume,
+    NewPvc,
     PersistentVolumeFacts,
+    PvcFacts,
+    PvcVolume,
     VolumeMode,
-    from_tags,
+    allowed_file_system,
     is_bound,
     is_object_name,
-    known_file_system,
+    pvc_from_tags,
 )
-from cinderbank.runs.pvc.metadata import MOST_NAMED, ClaimMetadata, portable, without_owner
+from cinderbank.runs.pvc.metadata import MAX_OMITTED_KEYS, PvcMetadata, portable_metadata, without_owner
 from cinderbank.runs.retry import poll_seconds
-from cinderbank.runs.rules import HELD, HELD_BEAT_SECONDS, age_seconds, before_fresh_try, paced
-from cinderbank.runs.state import Temporary, known
-from cinderbank.runs.steps import BackOff, Delete, Effect, Step, TickContext, Wait
+from cinderbank.runs.rules import HELD, HELD_POLL_SECONDS, age_seconds, throttle_delete, wait_before_retry
+from cinderbank.runs.state import TempResource, required
+from cinderbank.runs.steps import BackOff, Delete, Effect, ReconcileContext, Step, Wait
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,19 +55,19 @@ class CreatePersistentVolume(Effect):
     durable = True
     wanted: NewPersistentVolume
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         uid = context.claims.create_persistent_volume(self.wanted)
-        return intents.answered(memory, self.intent, uid)
+        return intents.record_id(memory, self.intent, uid)
 
 
 @dataclass(frozen=True, slots=True)
 class CreateClaim(Effect):
-    intent = intents.CLAIM
+    intent = intents.PVC
     durable = True
-    wanted: NewClaim
+    wanted: NewPvc
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        return intents.answered(memory, self.intent, context.claims.create_claim(self.wanted))
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        return intents.record_id(memory, self.intent, context.claims.create_claim(self.wanted))
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +78,7 @@ class DeleteClaim(Delete):
     kind = "persistentvolumeclaim"
     name: str = ""
 
-    def delete(self, context: TickContext) -> None:
+    def delete(self, context: ReconcileContext) -> None:
         context.claims.delete_claim(self.name, self.resource_id)
 
 
@@ -90,11 +90,11 @@ class DeletePersistentVolume(Delete):
     kind = "persistentvolume"
     name: str = ""
 
-    def delete(self, context: TickContext) -> None:
+    def delete(self, context: ReconcileContext) -> None:
         context.claims.delete_persistent_volume(self.name, self.resource_id)
 
 
-def with_claim(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def with_pvc(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the target PVC, its new PersistentVolume and its old one to the observation."""
     if seen.request.claim is None:
         return seen
@@ -106,73 +106,75 @@ def with_claim(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
     return replace(seen, claim=pvcs.find_claim(target.name), persistent_volume=pv, old_volume=old)
 
 
-def with_pods(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def with_pods(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the Pods that use the PVC. Read the PVC afterwards: if it is still the old one, none of them has the new."""
-    return replace(seen, pods=context.claims.pods_using(known(seen.request.claim).name))
+    return replace(seen, pods=context.claims.pods_using(required(seen.request.claim).name))
 
 
-def with_planned_class(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def with_planned_class(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the StorageClass that the PVC will have. The PVC and the backup must have been observed."""
     target = seen.request.claim
-    return seen if target is None else with_class(seen, context, _plan(seen, target).storage_class)
+    return seen if target is None else with_storage_class(seen, context, _build_pvc_plan(seen, target).storage_class)
 
 
-def proposed_claim(seen: RestoreObserved) -> ClaimedVolume:
+def proposed_pvc(seen: RestoreObserved) -> PvcVolume:
     """Return the properties that `plan_pvc` would choose, without its checks."""
-    return _plan(seen, known(seen.request.claim))
+    return _build_pvc_plan(seen, required(seen.request.claim))
 
 
-def with_claim_to_bind(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def with_pvc_to_bind(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Once the new volume exists, add the PVC and the PersistentVolume to the observation. Until there is a
     PersistentVolume, also add the StorageClass and whether the volume's zone has nodes."""
-    if seen.request.claim is None or all(v.status in BEING_MADE for v in seen.volumes):
+    if seen.request.claim is None or all(v.status in CREATING_STATUSES for v in seen.volumes):
         return seen
-    seen = with_claim(seen, context)
+    seen = with_pvc(seen, context)
     if seen.persistent_volume is not None:
         return seen
     zone, plan = seen.volumes[0].availability_zone, seen.memory.claim
-    seen = with_class(seen, context, plan.storage_class if plan else "")
+    seen = with_storage_class(seen, context, plan.storage_class if plan else "")
     return replace(seen, has_nodes_in_zone=bool(zone) and context.claims.has_nodes_in(zone))
 
 
-def _ours(o: RestoreObserved) -> tuple[ClaimFacts | None, PersistentVolumeFacts | None]:
+def _own_objects(o: RestoreObserved) -> tuple[PvcFacts | None, PersistentVolumeFacts | None]:
     """Return the PVC and the PersistentVolume, each if this restore created it. A rollback's new PVC is the user's."""
-    pvc, pv = o.claim if o.request.mode is ClaimMode.CREATE else None, o.persistent_volume
+    pvc, pv = o.claim if o.request.mode is PvcMode.CREATE else None, o.persistent_volume
     return (
         pvc if pvc is not None and pvc.restore_uid == o.identity.uid else None,
         pv if pv is not None and pv.restore_uid == o.identity.uid else None,
     )
 
 
-def claim_temporaries(seen: RestoreObserved) -> tuple[Temporary, ...]:
-    kinds = zip((DeleteClaim.kind, DeletePersistentVolume.kind), _ours(seen), strict=True)
-    return tuple(Temporary(kind, found.uid, found.name) for kind, found in kinds if found is not None)
+def pvc_temporaries(seen: RestoreObserved) -> tuple[TempResource, ...]:
+    kinds = zip((DeleteClaim.kind, DeletePersistentVolume.kind), _own_objects(seen), strict=True)
+    return tuple(TempResource(kind, found.uid, found.name) for kind, found in kinds if found is not None)
 
 
-def planned_claim(o: RestoreObserved, size_gib: int) -> ClaimedVolume | BackOff | None:
+def plan_pvc(o: RestoreObserved, size_gib: int) -> PvcVolume | BackOff | None:
     """Choose the PVC's properties: from the spec, else the existing PVC, else the backed-up one. Return None if no PVC
     is requested. Back off while the existing PVC is being deleted, and raise if it cannot get the volume."""
     target = o.request.claim
     if target is None:
         return None
-    plan = _plan(o, target)
+    plan = _build_pvc_plan(o, target)
     if o.persistent_volume is not None:
-        raise name_taken(plan.persistent_volume)
+        raise pv_taken_error(plan.persistent_volume)
     if o.claim is not None:
-        is_created = target.mode is ClaimMode.CREATE
-        problem = _misfit(o.claim, plan, size_gib) if is_created else _incompatible(o.claim, plan, size_gib)
+        is_created = target.mode is PvcMode.CREATE
+        problem = (
+            _existing_pvc_error(o.claim, plan, size_gib) if is_created else _mismatch_error(o.claim, plan, size_gib)
+        )
         if isinstance(problem, Conflict):
             return BackOff(problem)
-        problem = problem or _would_be_formatted(o, target, plan)
+        problem = problem or _formatting_risk_error(o, target, plan)
         if problem is not None:
             raise problem
     return plan
 
 
-def _would_be_formatted(o: RestoreObserved, target: ClaimRequest, plan: ClaimedVolume) -> InvalidSpec | None:
+def _formatting_risk_error(o: RestoreObserved, target: PvcRequest, plan: PvcVolume) -> InvalidSpec | None:
     """Return an error if the backup of a Block PVC would implicitly get the mode Filesystem. The driver formats a
     volume without a file system at its first mount, which would destroy the data."""
-    recorded = None if o.found is None else from_tags(o.found.tags)
+    recorded = None if o.found is None else pvc_from_tags(o.found.tags)
     if (
         recorded is None
         or recorded.volume_mode is not VolumeMode.BLOCK
@@ -188,41 +190,41 @@ def _would_be_formatted(o: RestoreObserved, target: ClaimRequest, plan: ClaimedV
     )
 
 
-def _plan(o: RestoreObserved, target: ClaimRequest) -> ClaimedVolume:
-    recorded = None if o.found is None else from_tags(o.found.tags)
-    base = o.claim or recorded or ClaimedVolume(target.name, "")
+def _build_pvc_plan(o: RestoreObserved, target: PvcRequest) -> PvcVolume:
+    recorded = None if o.found is None else pvc_from_tags(o.found.tags)
+    base = o.claim or recorded or PvcVolume(target.name, "")
     fs_type = target.fs_type
     if fs_type is None:
         fs_type = "" if recorded is None else recorded.fs_type
         if o.old_volume is not None and o.found is not None and not _records_file_system(o.found.tags):
-            fs_type = known_file_system(o.old_volume.fs_type)
+            fs_type = allowed_file_system(o.old_volume.fs_type)
     volume_mode = target.volume_mode or base.volume_mode
     mapped = base.storage_class if o.claim else target.storage_classes.get(base.storage_class, base.storage_class)
-    creator = _creator(o, recorded)
-    return ClaimedVolume(
+    creator = _original_creator(o, recorded)
+    return PvcVolume(
         name=target.name,
         persistent_volume=persistent_volume_name(o.identity.uid),
         storage_class=mapped if target.storage_class is None else target.storage_class,
         access_modes=target.access_modes or base.access_modes or ("ReadWriteOnce",),
         volume_mode=volume_mode,
         fs_type=fs_type if volume_mode is VolumeMode.FILESYSTEM else "",
-        metadata=_metadata(o, target, recorded, creator),
+        metadata=_planned_metadata(o, target, recorded, creator),
         creator=creator,
     )
 
 
 def _records_file_system(tags: Mapping[str, str]) -> bool:
-    recorded = from_tags(tags)
+    recorded = pvc_from_tags(tags)
     was_mounted = recorded is not None and recorded.volume_mode is VolumeMode.FILESYSTEM
-    return was_mounted and tags.get(TAG + "fs-type") != UNKNOWN_FILE_SYSTEM
+    return was_mounted and tags.get(PVC_TAG_PREFIX + "fs-type") != UNKNOWN_FILE_SYSTEM
 
 
-def _creator(o: RestoreObserved, recorded: ClaimedVolume | None) -> Creator | None:
+def _original_creator(o: RestoreObserved, recorded: PvcVolume | None) -> Creator | None:
     """Return what created the backed-up PVC. A controller counts as guessed if the metadata may not suit it."""
-    if o.found is None or (source := lineage.claim_of(o.found.tags, o.found.volume_metadata)) is None:
+    if o.found is None or (source := lineage.source_pvc(o.found.tags, o.found.volume_metadata)) is None:
         return None
     metadata = recorded.metadata if recorded else None
-    found = creator_of(o.found.tags, metadata)
+    found = infer_creator(o.found.tags, metadata)
     if metadata is None or found.kind is not CreatorKind.CONTROLLER:
         return found
     doubts = [f"the backup lacks {key}" for key in metadata.left_out]
@@ -232,15 +234,15 @@ def _creator(o: RestoreObserved, recorded: ClaimedVolume | None) -> Creator | No
     return Creator(found.kind, f"{found.evidence}, but {doubts[0]}", guessed=True) if doubts else found
 
 
-def _metadata(
-    o: RestoreObserved, target: ClaimRequest, recorded: ClaimedVolume | None, creator: Creator | None
-) -> ClaimMetadata | None:
+def _planned_metadata(
+    o: RestoreObserved, target: PvcRequest, recorded: PvcVolume | None, creator: Creator | None
+) -> PvcMetadata | None:
     """Return the new PVC's labels and annotations. Under another name or namespace, those of its owner are omitted."""
-    if target.mode is ClaimMode.REPLACE and o.claim is not None:
-        return portable(o.claim.labels, o.claim.annotations, in_place=True)
+    if target.mode is PvcMode.REPLACE and o.claim is not None:
+        return portable_metadata(o.claim.labels, o.claim.annotations, in_place=True)
     if o.found is None or recorded is None or recorded.metadata is None:
         return None
-    if lineage.claim_of(o.found.tags, {}) == (o.identity.namespace, target.name):
+    if lineage.source_pvc(o.found.tags, {}) == (o.identity.namespace, target.name):
         return recorded.metadata
     kept = without_owner(recorded.metadata)
     if creator is None or creator.kind is not CreatorKind.CONTROLLER or recorded.name != target.name:
@@ -250,12 +252,12 @@ def _metadata(
     return replace(kept, labels={**kept.labels, **own})
 
 
-def claim_warnings(o: RestoreObserved, plan: ClaimedVolume | None) -> Iterator[Warned]:
+def pvc_warnings(o: RestoreObserved, plan: PvcVolume | None) -> Iterator[RunWarning]:
     """Yield warnings about PVC properties that fall back to defaults, and labels or annotations that are lost."""
     target, found = o.request.claim, o.found
     if target is None or found is None or plan is None:
         return
-    recorded = from_tags(found.tags)
+    recorded = pvc_from_tags(found.tags)
     is_mounted, is_undescribed = plan.volume_mode is VolumeMode.FILESYSTEM, recorded is None and o.claim is None
     defaults = []
     if is_mounted and target.fs_type is None:
@@ -263,79 +265,79 @@ def claim_warnings(o: RestoreObserved, plan: ClaimedVolume | None) -> Iterator[W
             defaults.append("volumeMode (it becomes Filesystem, and the first mount FORMATS a volume with raw data)")
         if not plan.fs_type and not _records_file_system(found.tags):
             defaults.append("fsType (it becomes ext4, and a volume with xfs cannot be mounted)")
-    had_pvc = lineage.claim_of({}, found.volume_metadata) is not None
+    had_pvc = lineage.source_pvc({}, found.volume_metadata) is not None
     if is_undescribed and had_pvc and target.storage_class is None:
         defaults.append("storageClassName (it gets none)")
     if defaults:
-        yield Warned(
+        yield RunWarning(
             "ClaimNotRecorded",
             f"the backup does not record the PVC's {', '.join(defaults)}. Unless that is correct, set it in"
             " spec.target.persistentVolumeClaim (--set target.persistentVolumeClaim.FIELD=VALUE)",
         )
-    if target.mode is ClaimMode.RESERVE:
+    if target.mode is PvcMode.RESERVE:
         missing = []  # the PVC comes from its manifest
-    elif target.mode is ClaimMode.REPLACE and o.claim is not None:
-        missing = list(_lacks(plan.metadata, plan.metadata, None)) if plan.metadata else []
+    elif target.mode is PvcMode.REPLACE and o.claim is not None:
+        missing = list(_describe_missing_metadata(plan.metadata, plan.metadata, None)) if plan.metadata else []
     elif recorded is not None and recorded.metadata is not None and plan.metadata is not None:
-        missing = list(_lacks(recorded.metadata, plan.metadata, o.claim))
+        missing = list(_describe_missing_metadata(recorded.metadata, plan.metadata, o.claim))
     elif o.claim is None and (recorded is not None or had_pvc):
         missing = ["labels, because the backup has none"]
     else:
         missing = []
     if missing:
-        yield Warned(
+        yield RunWarning(
             "ClaimLabelsNotRestored",
             f'PVC "{plan.name}" does not get {"; nor ".join(missing)}. If a policy should select it, check its labels',
         )
 
 
-def _lacks(old: ClaimMetadata, planned: ClaimMetadata, existing: ClaimFacts | None) -> Iterator[str]:
+def _describe_missing_metadata(old: PvcMetadata, planned: PvcMetadata, existing: PvcFacts | None) -> Iterator[str]:
     new = existing or planned
     keys = {key for key, _ in old.labels.items() - new.labels.items()} | old.annotations.keys() - new.annotations.keys()
     if keys:
         cause = "it exists and is not changed" if existing else "the tool that owns the original could prune a copy"
-        yield f"{', '.join(sorted(keys)[:MOST_NAMED])}{', ...' * (len(keys) > MOST_NAMED)}, because {cause}"
+        yield f"{', '.join(sorted(keys)[:MAX_OMITTED_KEYS])}{', ...' * (len(keys) > MAX_OMITTED_KEYS)}, because {cause}"
     if old.left_out:
         yield f"labels or annotations that were too large or invalid ({', '.join(old.left_out)})"
 
 
-def claim_stage(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
+def next_step_for_pvc(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
     """Return the next step to bind the finished volume to its PVC. None if it is bound, or no PVC was requested."""
     target, plan = o.request.claim, o.memory.claim
     if target is None or plan is None:
         return None
     pvc, pv = o.claim, o.persistent_volume
-    problem = None if pvc is None else _misfit(pvc, plan, volume.size_gib)
+    problem = None if pvc is None else _existing_pvc_error(pvc, plan, volume.size_gib)
     if isinstance(problem, Conflict):
         return BackOff(problem)
     if problem is not None:
         raise problem
-    if (step := persistent_volume_stage(o, volume)) or pv is None:
+    if (step := next_step_for_pv(o, volume)) or pv is None:
         return step
     if pvc is None:
         gone = ResourceFailed(f"PersistentVolumeClaim {plan.name} disappeared", reason="ClaimLost")
-        first = before_fresh_try(o, intents.CLAIM, gone)
-        return first or CreateClaim(NewClaim(plan, volume.size_gib, o.identity.uid))
+        first = wait_before_retry(o, intents.PVC, gone)
+        return first or CreateClaim(NewPvc(plan, volume.size_gib, o.identity.uid))
     if pvc.phase == "Bound" and is_bound(pvc, pv):
         return None
     message = f"PersistentVolumeClaim {pvc.name} is {pvc.phase}; waiting for Kubernetes to bind it to {pv.name}"
-    age = age_seconds(o, intents.CLAIM) or age_seconds(o, intents.PERSISTENT_VOLUME)
+    age = age_seconds(o, intents.PVC) or age_seconds(o, intents.PERSISTENT_VOLUME)
     return Wait(poll_seconds(age), "BindingClaim", message)
 
 
-def persistent_volume_stage(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
+def next_step_for_pv(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
     """Return the step that creates the PersistentVolume, or None if it exists. Raise ResourceFailed if it changed."""
-    plan = known(o.memory.claim)
+    plan = required(o.memory.claim)
     if o.persistent_volume is None:
         gone = ResourceFailed(f"PersistentVolume {plan.persistent_volume} disappeared", reason="PersistentVolumeGone")
-        first = before_fresh_try(o, intents.PERSISTENT_VOLUME, gone)
+        first = wait_before_retry(o, intents.PERSISTENT_VOLUME, gone)
         return first or CreatePersistentVolume(new_persistent_volume(o, plan, volume))
-    if problem := _not_ours(o, o.persistent_volume, plan, volume):
+    if problem := _pv_error(o, o.persistent_volume, plan, volume):
         raise problem
     return None
 
 
-def mismatches(claim: ClaimFacts, plan: ClaimedVolume, size_gib: int) -> list[str]:
+def pvc_mismatches(claim: PvcFacts, plan: PvcVolume, size_gib: int) -> list[str]:
     """Return the reasons why Kubernetes would not bind the PVC even to a volume that is reserved for it."""
     problems = []
     if claim.volume_mode != plan.volume_mode:
@@ -347,8 +349,8 @@ def mismatches(claim: ClaimFacts, plan: ClaimedVolume, size_gib: int) -> list[st
     return problems
 
 
-def _incompatible(pvc: ClaimFacts, plan: ClaimedVolume, size_gib: int, *extra: str) -> InvalidSpec | None:
-    problems = [*extra, *mismatches(pvc, plan, size_gib)]
+def _mismatch_error(pvc: PvcFacts, plan: PvcVolume, size_gib: int, *extra: str) -> InvalidSpec | None:
+    problems = [*extra, *pvc_mismatches(pvc, plan, size_gib)]
     if not problems:
         return None
     return InvalidSpec(
@@ -358,7 +360,7 @@ def _incompatible(pvc: ClaimFacts, plan: ClaimedVolume, size_gib: int, *extra: s
     )
 
 
-def _misfit(pvc: ClaimFacts, plan: ClaimedVolume, size_gib: int) -> CinderbankError | None:
+def _existing_pvc_error(pvc: PvcFacts, plan: PvcVolume, size_gib: int) -> CinderbankError | None:
     """Return why the existing PVC cannot get the volume, or None. The error is a Conflict if it is being deleted."""
     what = f'PersistentVolumeClaim "{pvc.name}"'
     if pvc.deleting:
@@ -372,15 +374,15 @@ def _misfit(pvc: ClaimFacts, plan: ClaimedVolume, size_gib: int) -> CinderbankEr
     extra = ["it has a selector or a data source"] * pvc.wants_other_data
     if pvc.storage_class != plan.storage_class:
         extra.append(f"storageClassName {pvc.storage_class!r} is not {plan.storage_class!r}")
-    return _incompatible(pvc, plan, size_gib, *extra)
+    return _mismatch_error(pvc, plan, size_gib, *extra)
 
 
-def _not_ours(
-    o: RestoreObserved, found: PersistentVolumeFacts, plan: ClaimedVolume, volume: VolumeFacts
+def _pv_error(
+    o: RestoreObserved, found: PersistentVolumeFacts, plan: PvcVolume, volume: VolumeFacts
 ) -> ResourceFailed | None:
     reserved = found.names_claim(o.identity.namespace, plan.name)
     if found.restore_uid != o.identity.uid or found.volume_handle != volume.id or not reserved:
-        return name_taken(found.name)
+        return pv_taken_error(found.name)
     if found.deleting or found.phase in ("Released", "Failed"):
         return ResourceFailed(
             f"PersistentVolume {found.name} is {'being deleted' if found.deleting else found.phase}: someone deleted"
@@ -390,7 +392,7 @@ def _not_ours(
     return None
 
 
-def name_taken(name: str) -> ResourceFailed:
+def pv_taken_error(name: str) -> ResourceFailed:
     return ResourceFailed(
         f"PersistentVolume {name} already exists, and this restore did not create it. Delete it and create a "
         "new VolumeRestore",
@@ -398,37 +400,39 @@ def name_taken(name: str) -> ResourceFailed:
     )
 
 
-def claim_listed(o: RestoreObserved, memory: RestoreMemory) -> RestoreMemory:
+def with_pvc_intents(o: RestoreObserved, memory: RestoreMemory) -> RestoreMemory:
     """Return the persisted state with the observed PVC and PersistentVolume recorded in their intents."""
-    pvc, pv = _ours(o)
-    memory = intents.listed(memory, intents.PERSISTENT_VOLUME, [] if pv is None else [pv.uid])
-    return intents.listed(memory, intents.CLAIM, [] if pvc is None else [pvc.uid])
+    pvc, pv = _own_objects(o)
+    memory = intents.record_listing(memory, intents.PERSISTENT_VOLUME, [] if pv is None else [pv.uid])
+    return intents.record_listing(memory, intents.PVC, [] if pvc is None else [pvc.uid])
 
 
-def claim_cleanup(o: RestoreObserved) -> Step | None:
+def clean_up_pvc(o: RestoreObserved) -> Step | None:
     """Return the next step to delete the PVC and PersistentVolume that this restore created, or None."""
-    pvc, pv = _ours(o)
+    pvc, pv = _own_objects(o)
     if pvc is not None:
-        return _delete(o, DeleteClaim(pvc.uid, name=pvc.name), pvc.deleting, "once no Pod uses it")
+        return _delete_or_wait(o, DeleteClaim(pvc.uid, name=pvc.name), pvc.deleting, "once no Pod uses it")
     if pv is not None:
         delete = DeletePersistentVolume(pv.uid, name=pv.name)
-        return _delete(o, delete, pv.deleting, "once its PVC is deleted")
+        return _delete_or_wait(o, delete, pv.deleting, "once its PVC is deleted")
     return None
 
 
-def _delete(o: RestoreObserved, delete: DeleteClaim | DeletePersistentVolume, is_deleting: bool, when: str) -> Step:
+def _delete_or_wait(
+    o: RestoreObserved, delete: DeleteClaim | DeletePersistentVolume, is_deleting: bool, when: str
+) -> Step:
     if not is_deleting:
-        return paced(o, delete)
+        return throttle_delete(o, delete)
     age = age_seconds(o, delete.intent)
     return Wait(poll_seconds(age), "CleaningUp", f"{delete.kind} {delete.name} will be deleted {when}")
 
 
-def claim_kept(o: RestoreObserved) -> Wait | None:
+def wait_if_volume_held(o: RestoreObserved) -> Wait | None:
     """Return a wait that blocks the volume's deletion while a rollback retains it, or someone else's PVC has it."""
     target, pvc, pv = o.request.claim, o.claim, o.persistent_volume
     if target is None or pv is None:
         return None
-    our_pvc, our_volume = _ours(o)
+    our_pvc, our_volume = _own_objects(o)
     if our_volume is None and pv.volume_handle != o.memory.created_volume_id:
         return None
     if pv.kept_by:
@@ -437,24 +441,24 @@ def claim_kept(o: RestoreObserved) -> Wait | None:
             " the volume is not deleted. Delete that PersistentVolume, or set spec.onDelete to Detach to delete only"
             " the VolumeRestore"
         )
-        return Wait(HELD_BEAT_SECONDS, HELD, message)
+        return Wait(HELD_POLL_SECONDS, HELD, message)
     cause = ""
     if pv.claim_name and not pv.names_claim(o.identity.namespace, target.name):
         # The name of a PVC in another namespace must not be shown.
         cause = f"a PVC other than {target.name} has, or had, PersistentVolume {pv.name}"
-    elif pvc is not None and our_pvc is None and _wants(pvc, pv):
+    elif pvc is not None and our_pvc is None and _binds_to(pvc, pv):
         cause = f"PersistentVolumeClaim {pvc.name} has the restored volume and does not belong to this restore"
     if not cause:
         return None
     return Wait(
-        HELD_BEAT_SECONDS,
+        HELD_POLL_SECONDS,
         HELD,
         f"{cause}, so the volume is not deleted. Delete that PVC and then the PersistentVolume, or set spec.onDelete to"
         " Detach to delete only the VolumeRestore",
     )
 
 
-def _wants(pvc: ClaimFacts, pv: PersistentVolumeFacts) -> bool:
+def _binds_to(pvc: PvcFacts, pv: PersistentVolumeFacts) -> bool:
     """Return True if the PVC is or will be bound to the volume. Moving a volume by hand clears `claimRef.uid`."""
     if not pvc.volume_name:
         return pv.claim_uid in ("", pvc.uid)
@@ -471,14 +475,14 @@ def volume_name(o: RestoreObserved, source: VolumeFacts) -> str:
 
 def source_metadata(o: RestoreObserved, source: VolumeFacts) -> Mapping[str, str]:
     """Return the backed-up volume's metadata with lineage marks and, for a PVC, the CSI driver's updated keys."""
-    kept = kept_metadata(source.metadata) | lineage.marks_of_restored(source.id, source.metadata, o.now)
-    return kept if o.request.claim is None else kept | claim_names(o)
+    kept = restorable_metadata(source.metadata) | lineage.restored_volume_metadata(source.id, source.metadata, o.now)
+    return kept if o.request.claim is None else kept | csi_metadata(o)
 
 
-def claim_names(o: RestoreObserved) -> dict[str, str]:
+def csi_metadata(o: RestoreObserved) -> dict[str, str]:
     """Return the metadata that the CSI driver gives to the volume of a PVC."""
     return {
-        lineage.CSI_CLAIM_NAMESPACE: o.identity.namespace,
-        lineage.CSI_CLAIM_NAME: known(o.request.claim).name,
+        lineage.CSI_PVC_NAMESPACE: o.identity.namespace,
+        lineage.CSI_PVC_NAME: required(o.request.claim).name,
         lineage.CSI_PERSISTENT_VOLUME: persistent_volume_name(o.identity.uid),
     }

@@ -17,12 +17,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from cinderbank.facts import Warned
+from cinderbank.facts import RunWarning
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 from cinderbank.runs.retry import BackoffCurve
 from cinderbank.runs.state import Phase
 
-RETRY = BackoffCurve(30, 3600)
+RETRY_BACKOFF = BackoffCurve(30, 3600)
 WATCHED_SECONDS = 300.0
 """The poll interval while a watch reports changes. Polling repeats the PVC's Events, which expire."""
 UNWATCHED_SECONDS = 30.0
@@ -30,7 +30,7 @@ DELETING_SECONDS = 5.0
 
 
 @dataclass(frozen=True, slots=True)
-class Claim:
+class PopulatorPvc:
     """A PVC whose `dataSourceRef` names a policy."""
 
     name: str
@@ -57,7 +57,7 @@ class Provisioning:
 
 
 @dataclass(frozen=True, slots=True)
-class Filler:
+class PopulatorRestore:
     """The VolumeRestore that populates a PVC. Its name is the UID of the PVC."""
 
     name: str
@@ -73,18 +73,18 @@ class Filler:
     """Completed, Failed or Canceled, once that is decided."""
     ended_at: datetime | None = None
     """Set only once the clean-up has finished too."""
-    problem: Warned | None = None
+    problem: RunWarning | None = None
     """Why it has failed, or what holds it up."""
-    warnings: tuple[Warned, ...] = ()
+    warnings: tuple[RunWarning, ...] = ()
     content: str = ""
     """Describes the content of its volume, for messages."""
 
 
 @dataclass(frozen=True, slots=True)
-class Observed:
+class PopulatorObserved:
     now: datetime
-    claim: Claim
-    filler: Filler | None = None
+    claim: PopulatorPvc
+    filler: PopulatorRestore | None = None
     asked: str | None = None
     """Digest of the restore spec that the policy requests; None if there is no policy."""
     provisioning: Provisioning | None = None
@@ -94,106 +94,112 @@ class Observed:
 
 
 @dataclass(frozen=True, slots=True)
-class Note:
+class PvcEvent:
     reason: str
     message: str
     is_warning: bool = True
 
 
 @dataclass(frozen=True, slots=True)
-class Decision:
+class PopulatorDecision:
     seconds: float | None
     """The time until the next check. None if the PVC needs no more checks."""
-    notes: tuple[Note, ...] = ()
+    notes: tuple[PvcEvent, ...] = ()
     creates: bool = False
     deletes: bool = False
     next_attempt: int = 1
     """With `deletes`: the number of the restore that follows."""
 
 
-def decide(o: Observed) -> Decision:
+def decide(o: PopulatorObserved) -> PopulatorDecision:
     restore = o.filler
     if not o.claim.waits:
-        return _settled(o.claim, restore) if restore is not None and restore.is_ours else Decision(None)
+        return (
+            _decide_bound_or_deleted(o.claim, restore)
+            if restore is not None and restore.is_ours
+            else PopulatorDecision(None)
+        )
     if restore is None:
-        return _obstacle(o) or Decision(WATCHED_SECONDS, creates=True)
+        return _wait_for_prerequisites(o) or PopulatorDecision(WATCHED_SECONDS, creates=True)
     if not restore.is_ours:
         message = f"VolumeRestore {restore.name} has the name that the restore of this PVC needs; delete it"
-        return Decision(UNWATCHED_SECONDS, (Note("ChildNameTaken", message),))
+        return PopulatorDecision(UNWATCHED_SECONDS, (PvcEvent("ChildNameTaken", message),))
     if restore.is_deleting:
-        return Decision(UNWATCHED_SECONDS if restore.problem else DELETING_SECONDS, _trouble(restore))
+        return PopulatorDecision(UNWATCHED_SECONDS if restore.problem else DELETING_SECONDS, _problem_events(restore))
     is_outdated = o.asked not in (None, restore.asked)
     if restore.ended_at is not None and restore.outcome != Phase.COMPLETED:
-        return _after_failure(o, restore, restore.ended_at, is_outdated=is_outdated)
+        return _decide_after_failure(o, restore, restore.ended_at, is_outdated=is_outdated)
     if is_outdated and not restore.is_binding:
-        return Decision(DELETING_SECONDS, deletes=True)
-    return Decision(WATCHED_SECONDS, (*_warnings(restore), *_trouble(restore)))
+        return PopulatorDecision(DELETING_SECONDS, deletes=True)
+    return PopulatorDecision(WATCHED_SECONDS, (*_warning_events(restore), *_problem_events(restore)))
 
 
-def _settled(pvc: Claim, restore: Filler) -> Decision:
+def _decide_bound_or_deleted(pvc: PopulatorPvc, restore: PopulatorRestore) -> PopulatorDecision:
     if pvc.volume_name == restore.persistent_volume:
         if restore.outcome != Phase.COMPLETED:
-            return Decision(None if restore.ended_at else WATCHED_SECONDS, _trouble(restore))
+            return PopulatorDecision(None if restore.ended_at else WATCHED_SECONDS, _problem_events(restore))
         message = f"VolumeRestore {restore.name} has populated the PVC with {restore.content}"
-        return Decision(None, (*_warnings(restore), Note("Filled", message, is_warning=False)))
+        return PopulatorDecision(None, (*_warning_events(restore), PvcEvent("Filled", message, is_warning=False)))
     if restore.outcome == Phase.COMPLETED or restore.is_deleting:
-        return Decision(None)
-    return Decision(DELETING_SECONDS, deletes=True)
+        return PopulatorDecision(None)
+    return PopulatorDecision(DELETING_SECONDS, deletes=True)
 
 
-def _obstacle(o: Observed) -> Decision | None:
+def _wait_for_prerequisites(o: PopulatorObserved) -> PopulatorDecision | None:
     pvc, provisioning = o.claim, o.provisioning
     if pvc.other_namespace:
         message = (
             f'spec.dataSourceRef.namespace is "{pvc.other_namespace}", but only a policy in the same namespace can'
             " populate a PVC. Create the PVC again without that field"
         )
-        return Decision(WATCHED_SECONDS, (Note("PolicyOfOtherNamespace", message),))
+        return PopulatorDecision(WATCHED_SECONDS, (PvcEvent("PolicyOfOtherNamespace", message),))
     if o.others:
         message = f"VolumeRestore {o.others[0]} restores into this PVC, so the policy does not"
-        return Decision(UNWATCHED_SECONDS, (Note("WaitingForRestore", message, is_warning=False),))
+        return PopulatorDecision(UNWATCHED_SECONDS, (PvcEvent("WaitingForRestore", message, is_warning=False),))
     if provisioning is None:
         message = f'StorageClass "{pvc.storage_class}" does not exist; the PVC is populated once it does'
-        return Decision(UNWATCHED_SECONDS, (Note("WaitingForStorageClass", message),))
+        return PopulatorDecision(UNWATCHED_SECONDS, (PvcEvent("WaitingForStorageClass", message),))
     if provisioning.provisioner not in ("", CSI_DRIVER):
         message = (
             f'StorageClass "{pvc.storage_class}" has the provisioner {provisioning.provisioner}, so the PVC is not'
             f" populated. Create it again with a class of {CSI_DRIVER}"
         )
-        return Decision(WATCHED_SECONDS, (Note("ClaimNotCinder", message),))
+        return PopulatorDecision(WATCHED_SECONDS, (PvcEvent("ClaimNotCinder", message),))
     if o.asked is None:
-        return Decision(WATCHED_SECONDS, (_no_policy(pvc),))
+        return PopulatorDecision(WATCHED_SECONDS, (_no_policy_event(pvc),))
     # Kubernetes has an Event of its own for this wait.
     is_early = not provisioning.provisioner or (provisioning.needs_node and not pvc.has_node)
-    return Decision(WATCHED_SECONDS) if is_early else None
+    return PopulatorDecision(WATCHED_SECONDS) if is_early else None
 
 
-def _after_failure(o: Observed, restore: Filler, ended_at: datetime, *, is_outdated: bool) -> Decision:
+def _decide_after_failure(
+    o: PopulatorObserved, restore: PopulatorRestore, ended_at: datetime, *, is_outdated: bool
+) -> PopulatorDecision:
     if is_outdated:
-        return Decision(DELETING_SECONDS, deletes=True)
+        return PopulatorDecision(DELETING_SECONDS, deletes=True)
     retry_when = f"when spec.restore of the policy changes, or you delete VolumeRestore {restore.name}"
     if restore.outcome == Phase.CANCELED:
-        return Decision(WATCHED_SECONDS, _trouble(restore, f"The restore is retried {retry_when}"))
+        return PopulatorDecision(WATCHED_SECONDS, _problem_events(restore, f"The restore is retried {retry_when}"))
     if o.asked is None:
-        return Decision(WATCHED_SECONDS, (*_trouble(restore), _no_policy(o.claim)))
-    next_at = ended_at + timedelta(seconds=RETRY.seconds(restore.attempt))
-    events = _trouble(restore, f"The restore is retried at {next_at:%Y-%m-%dT%H:%M:%SZ}, or {retry_when}")
+        return PopulatorDecision(WATCHED_SECONDS, (*_problem_events(restore), _no_policy_event(o.claim)))
+    next_at = ended_at + timedelta(seconds=RETRY_BACKOFF.seconds(restore.attempt))
+    events = _problem_events(restore, f"The restore is retried at {next_at:%Y-%m-%dT%H:%M:%SZ}, or {retry_when}")
     if o.now < next_at:
-        return Decision(min((next_at - o.now).total_seconds(), WATCHED_SECONDS), events)
-    return Decision(DELETING_SECONDS, events, deletes=True, next_attempt=restore.attempt + 1)
+        return PopulatorDecision(min((next_at - o.now).total_seconds(), WATCHED_SECONDS), events)
+    return PopulatorDecision(DELETING_SECONDS, events, deletes=True, next_attempt=restore.attempt + 1)
 
 
-def _no_policy(pvc: Claim) -> Note:
+def _no_policy_event(pvc: PopulatorPvc) -> PvcEvent:
     message = f'this namespace has no VolumeBackupPolicy "{pvc.policy}"; the PVC is populated once the policy exists'
-    return Note("WaitingForPolicy", message)
+    return PvcEvent("WaitingForPolicy", message)
 
 
-def _trouble(restore: Filler, advice: str = "") -> tuple[Note, ...]:
+def _problem_events(restore: PopulatorRestore, advice: str = "") -> tuple[PvcEvent, ...]:
     if restore.problem is None:
         return ()
     message = f"VolumeRestore {restore.name}: {restore.problem.message}"
-    return (Note(restore.problem.reason, f"{message.rstrip('.')}. {advice}" if advice else message),)
+    return (PvcEvent(restore.problem.reason, f"{message.rstrip('.')}. {advice}" if advice else message),)
 
 
-def _warnings(restore: Filler) -> tuple[Note, ...]:
-    return tuple(Note(each.reason, each.message) for each in restore.warnings)
+def _warning_events(restore: PopulatorRestore) -> tuple[PvcEvent, ...]:
+    return tuple(PvcEvent(each.reason, each.message) for each in restore.warnings)

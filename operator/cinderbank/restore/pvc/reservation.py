@@ -5,51 +5,56 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from cinderbank.errors import Conflict, InvalidSpec
-from cinderbank.facts import VolumeFacts, Warned
-from cinderbank.restore.pvc.binding import persistent_volume_stage
-from cinderbank.restore.pvc.swap_set import has_reached, some_of
-from cinderbank.restore.pvc.swap_steps import Advance, KeepVolume
-from cinderbank.restore.pvc_state import ClaimMode, Peer, Swap, SwapStage
+from cinderbank.facts import RunWarning, VolumeFacts
+from cinderbank.restore.pvc.binding import next_step_for_pv
+from cinderbank.restore.pvc.rollback_set import format_few_names, has_reached
+from cinderbank.restore.pvc.rollback_steps import Advance, KeepVolume
+from cinderbank.restore.pvc_state import PeerRestore, PvcMode, RollbackStage, RollbackState
 from cinderbank.restore.steps import RestoreObserved
-from cinderbank.runs.pvc.interface import CSI_DRIVER, ClaimFacts, ReclaimPolicy, is_bound
-from cinderbank.runs.state import Phase, known
+from cinderbank.runs.pvc.interface import CSI_DRIVER, PvcFacts, ReclaimPolicy, is_bound
+from cinderbank.runs.state import Phase, required
 from cinderbank.runs.steps import BackOff, Step
 
 
-def refuse_taken(o: RestoreObserved) -> BackOff | None:
+def check_no_rival(o: RestoreObserved) -> BackOff | None:
     """Raise InvalidSpec if an earlier restore targets the same PVC, which could then bind to either reserved volume.
     Return a back-off instead if that restore is committed or ending."""
-    rival = None if o.request.dry_run else _rival(o)
+    rival = None if o.request.dry_run else _find_rival(o)
     if rival is None:
         return None
-    if rival.outcome or has_reached(rival, SwapStage.COMMITTED):
+    if rival.outcome or has_reached(rival, RollbackStage.COMMITTED):
         return BackOff(Conflict(f"waiting until VolumeRestore {rival.name} of the same PVC has finished"))
-    raise InvalidSpec(_taken_by(rival), reason="ClaimTaken")
+    raise InvalidSpec(_rival_message(rival), reason="ClaimTaken")
 
 
-def _rival(o: RestoreObserved) -> Peer | None:
+def _find_rival(o: RestoreObserved) -> PeerRestore | None:
     own = next((each for each in o.peers if each.uid == o.identity.uid), None)
     for each in o.peers:
-        if each is own or each.claim != known(o.request.claim).name or each.is_final or each.outcome == Phase.COMPLETED:
+        if (
+            each is own
+            or each.claim != required(o.request.claim).name
+            or each.is_final
+            or each.outcome == Phase.COMPLETED
+        ):
             continue
         is_first = each.stage is not None or own is None or (each.created, each.name) < (own.created, own.name)
-        if is_first and {each.mode, o.request.mode} != {ClaimMode.CREATE}:
+        if is_first and {each.mode, o.request.mode} != {PvcMode.CREATE}:
             return each
     return None
 
 
-def _taken_by(rival: Peer) -> str:
+def _rival_message(rival: PeerRestore) -> str:
     return (
         f'VolumeRestore {rival.name} already restores into the PVC "{rival.claim}". Wait for it, or cancel it with'
         f" `cinderbank cancel restore/{rival.name}` in this namespace"
     )
 
 
-def refuse_changed(o: RestoreObserved) -> None:
+def check_old_volume(o: RestoreObserved) -> None:
     """In the mode Replace, raise InvalidSpec unless the PVC has the spec's `oldVolume` and that can be retained."""
-    target, pvc, old = known(o.request.claim), o.claim, o.old_volume
+    target, pvc, old = required(o.request.claim), o.claim, o.old_volume
     current = pvc.volume_name if pvc else ""
-    if o.request.mode is not ClaimMode.REPLACE or (current and current == o.new_volume_name and o.memory.claim):
+    if o.request.mode is not PvcMode.REPLACE or (current and current == o.new_volume_name and o.memory.claim):
         return
     what = f'PersistentVolumeClaim "{target.name}"'
     if current != target.old_volume:
@@ -75,45 +80,47 @@ def refuse_changed(o: RestoreObserved) -> None:
     )
 
 
-def swap_warnings(o: RestoreObserved) -> Iterator[Warned]:
-    if o.request.dry_run and (rival := _rival(o)) and not rival.outcome:
-        yield Warned("ClaimTaken", _taken_by(rival))
-    if o.request.mode is ClaimMode.RESERVE and o.claim and o.claim.volume_name:
-        yield Warned("ClaimHasOtherVolume", has_other_volume(o.claim))
-    if o.request.mode is ClaimMode.REPLACE and o.claim and o.claim.names_volume and not o.claim.restore_uid:
-        yield Warned(
+def rollback_warnings(o: RestoreObserved) -> Iterator[RunWarning]:
+    if o.request.dry_run and (rival := _find_rival(o)) and not rival.outcome:
+        yield RunWarning("ClaimTaken", _rival_message(rival))
+    if o.request.mode is PvcMode.RESERVE and o.claim and o.claim.volume_name:
+        yield RunWarning("ClaimHasOtherVolume", other_volume_message(o.claim))
+    if o.request.mode is PvcMode.REPLACE and o.claim and o.claim.names_volume and not o.claim.restore_uid:
+        yield RunWarning(
             "ClaimNamesVolume",
             f'the PVC "{o.claim.name}" was created with spec.volumeName. Remove that from its manifest first: the'
             " field is immutable, so the manifest could not be applied after the rollback",
         )
     if bare := [each.name for each in o.pods if not each.has_controller]:
-        yield Warned("PodNotRecreated", f"no controller recreates these Pods when they are deleted: {some_of(bare)}")
+        yield RunWarning(
+            "PodNotRecreated", f"no controller recreates these Pods when they are deleted: {format_few_names(bare)}"
+        )
 
 
-def reserve_stage(o: RestoreObserved, volume: VolumeFacts | None) -> Step:
+def next_step_for_reservation(o: RestoreObserved, volume: VolumeFacts | None) -> Step:
     """Return the next step to reserve the finished volume. An undo has its PersistentVolume, and passes no `volume`."""
-    if waiting := refuse_taken(o):
+    if waiting := check_no_rival(o):
         return waiting
-    refuse_changed(o)
-    return keep_old(o) or (persistent_volume_stage(o, volume) if volume else None) or first_stage(o)
+    check_old_volume(o)
+    return retain_old_volume(o) or (next_step_for_pv(o, volume) if volume else None) or advance_to_reserved(o)
 
 
-def first_stage(o: RestoreObserved) -> Advance:
+def advance_to_reserved(o: RestoreObserved) -> Advance:
     old = o.old_volume
     if old is None:
-        return Advance(Swap(SwapStage.RESERVED, o.now))
+        return Advance(RollbackState(RollbackStage.RESERVED, o.now))
     fields = o.claim.fields if o.claim else ""
-    return Advance(Swap(SwapStage.RESERVED, o.now, old.name, old.volume_handle, claim_fields=fields))
+    return Advance(RollbackState(RollbackStage.RESERVED, o.now, old.name, old.volume_handle, claim_fields=fields))
 
 
-def keep_old(o: RestoreObserved) -> KeepVolume | None:
+def retain_old_volume(o: RestoreObserved) -> KeepVolume | None:
     old, uid = o.old_volume, o.identity.uid
     if old is None or (old.kept_by == uid and old.reclaim_policy is ReclaimPolicy.RETAIN):
         return None
     return KeepVolume(old, uid)
 
 
-def has_other_volume(claim: ClaimFacts) -> str:
+def other_volume_message(claim: PvcFacts) -> str:
     return (
         f'PersistentVolumeClaim "{claim.name}" has the volume "{claim.volume_name}", which is not the restored one and'
         " may be empty. To replace it and keep both volumes, cancel this restore and run `cinderbank rollback --pvc"

@@ -6,25 +6,37 @@ from dataclasses import dataclass, replace
 
 from cinderbank import lineage
 from cinderbank.errors import InvalidSpec, ResourceFailed, SourceGone, Unavailable
-from cinderbank.facts import NoneChosen, VolumeFacts, VolumeId, size_gib
-from cinderbank.restore.placement import Offered, Placement, place
-from cinderbank.restore.pvc.binding import claim_names, planned_claim, with_claim, with_claim_to_bind, with_pods
-from cinderbank.restore.pvc.checks import for_claim, with_class, with_nodes
-from cinderbank.restore.pvc.reservation import refuse_changed, refuse_taken, reserve_stage, swap_warnings
-from cinderbank.restore.pvc.swap_checks import refuse_blocked, with_checks, with_metadata_of
-from cinderbank.restore.pvc_state import ClaimMode
-from cinderbank.restore.steps import BEING_MADE, CreateVolume, RestoreMemory, RestoreObserved, SwapContext
+from cinderbank.facts import SelectionFailure, VolumeFacts, VolumeId, size_gib
+from cinderbank.restore.placement import PlacementOptions, VolumePlacement, choose_placement
+from cinderbank.restore.pvc.binding import csi_metadata, plan_pvc, with_pods, with_pvc, with_pvc_to_bind
+from cinderbank.restore.pvc.checks import placement_for_pvc, with_node_zones, with_storage_class
+from cinderbank.restore.pvc.reservation import (
+    check_no_rival,
+    check_old_volume,
+    next_step_for_reservation,
+    rollback_warnings,
+)
+from cinderbank.restore.pvc.rollback_checks import require_no_obstacle, with_metadata_of, with_rollback_checks
+from cinderbank.restore.pvc_state import PvcMode
+from cinderbank.restore.steps import CREATING_STATUSES, CreateVolume, RestoreMemory, RestoreObserved, RollbackContext
 from cinderbank.runs import intents
-from cinderbank.runs.pvc.interface import CSI_DRIVER, ClaimedVolume, PersistentVolumeFacts, VolumeMode
+from cinderbank.runs.pvc.interface import CSI_DRIVER, PersistentVolumeFacts, PvcVolume, VolumeMode
 from cinderbank.runs.retry import poll_seconds
-from cinderbank.runs.rules import USELESS_VOLUME, age_seconds, before_fresh_try, first_usable, guarded, settling
-from cinderbank.runs.state import Outcome, Phase, known
-from cinderbank.runs.steps import BackOff, Conclude, Step, TickContext, Wait
+from cinderbank.runs.rules import (
+    UNUSABLE_VOLUME,
+    age_seconds,
+    ensure_finalizer,
+    first_usable,
+    wait_before_retry,
+    wait_for_create,
+)
+from cinderbank.runs.state import Phase, RunOutcome, required
+from cinderbank.runs.steps import BackOff, Conclude, ReconcileContext, Step, Wait
 
 
 @dataclass(frozen=True, slots=True)
 class ChooseEmpty(Step):
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         context.records.event("NoBackupOfClaim", "the bank has no backup of the PVC, so it gets an empty volume")
         return replace(memory, is_empty=True)
 
@@ -33,60 +45,60 @@ class ChooseEmpty(Step):
 class PlanClaim(Step):
     """Record the PVC, and for an empty volume its type, zone and size."""
 
-    claim: ClaimedVolume
-    placement: Placement | None = None
+    claim: PvcVolume
+    placement: VolumePlacement | None = None
     size_gib: int | None = None
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        for warning in (*(self.placement.warnings if self.placement else ()), *swap_warnings(o)):
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        for warning in (*(self.placement.warnings if self.placement else ()), *rollback_warnings(o)):
             context.records.event(warning.reason, warning.message, warning=True)
         return replace(memory, claim=self.claim, placement=self.placement, target_gib=self.size_gib, started_at=o.now)
 
 
-def _dry_run(o: RestoreObserved, what: str) -> Conclude:
-    message = "; ".join([f"dry run: {what}", *(each.message for each in swap_warnings(o))])
-    return Conclude(Outcome(Phase.COMPLETED, "DryRun", message, o.now))
+def _conclude_dry_run(o: RestoreObserved, what: str) -> Conclude:
+    message = "; ".join([f"dry run: {what}", *(each.message for each in rollback_warnings(o))])
+    return Conclude(RunOutcome(Phase.COMPLETED, "DryRun", message, o.now))
 
 
-def with_kept(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def with_retained_volume(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the Cinder volume of the retained PersistentVolume, if that belongs to this PVC."""
-    pv, target = seen.persistent_volume, known(seen.request.claim)
+    pv, target = seen.persistent_volume, required(seen.request.claim)
     if pv is None or pv.driver != CSI_DRIVER or not pv.names_claim(seen.identity.namespace, target.name):
         return seen
     return replace(seen, kept_volume=context.cinder.find_volume(VolumeId(pv.volume_handle)))
 
 
-def observe_undo(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def observe_undo(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Observe what an undo needs before it reaches the stage Reserved."""
     context.claims.check_allowed()
-    if isinstance(context, SwapContext):
-        seen = replace(seen, undone=context.find_undone(known(seen.request.undoes).name))
-    seen = with_kept(with_claim(with_pods(seen, context), context), context)
+    if isinstance(context, RollbackContext):
+        seen = replace(seen, undone=context.find_undone(required(seen.request.undoes).name))
+    seen = with_retained_volume(with_pvc(with_pods(seen, context), context), context)
     context.claims.check_replacing(seen.claim, seen.old_volume)
     pv = seen.persistent_volume
     if pv is None or seen.kept_volume is None or seen.memory.claim is not None:
         return seen
-    return with_checks(seen, context, _claim_of(pv), pv.size_gib)
+    return with_rollback_checks(seen, context, _pvc_of(pv), pv.size_gib)
 
 
-def _claim_of(pv: PersistentVolumeFacts) -> ClaimedVolume:
-    return ClaimedVolume(pv.claim_name, pv.name, pv.storage_class, pv.access_modes, pv.volume_mode)
+def _pvc_of(pv: PersistentVolumeFacts) -> PvcVolume:
+    return PvcVolume(pv.claim_name, pv.name, pv.storage_class, pv.access_modes, pv.volume_mode)
 
 
-def unseen_undo(o: RestoreObserved) -> Step | None:
+def back_off_offline_undo(o: RestoreObserved) -> Step | None:
     """Back off if a begun undo cannot open its cloud. It has no intents, so it would appear never to have begun."""
     if o.is_offline and o.request.undoes is not None and o.memory.claim is not None:
         return BackOff(Unavailable("the progress of the restore is not known"))
     return None
 
 
-def undo(o: RestoreObserved) -> Step | None:
+def next_step_for_undo(o: RestoreObserved) -> Step | None:
     """Return the next step to reserve the volume that an earlier rollback retained. None unless this is an undo."""
     if o.request.undoes is None:
         return None
-    target, pv = known(o.request.claim), o.persistent_volume
+    target, pv = required(o.request.claim), o.persistent_volume
     what = f"VolumeRestore {o.request.undoes.name} of spec.source.undoRef"
-    if o.request.mode is not ClaimMode.REPLACE:
+    if o.request.mode is not PvcMode.REPLACE:
         raise InvalidSpec("spec.source.undoRef needs spec.target.persistentVolumeClaim with the mode Replace")
     if o.undone is None or not o.undone.old_volume:
         raise SourceGone(f"{what} does not exist, has not finished, or has retained no volume", reason="NothingToUndo")
@@ -97,15 +109,15 @@ def undo(o: RestoreObserved) -> Step | None:
             " deleted",
             reason="NothingToUndo",
         )
-    if pv.deleting or o.kept_volume is None or o.kept_volume.status in USELESS_VOLUME:
+    if pv.deleting or o.kept_volume is None or o.kept_volume.status in UNUSABLE_VOLUME:
         raise SourceGone(
             f"PersistentVolume {pv.name} is being deleted, or the project of spec.cloudCredentialsRef does not have"
             f" its volume {pv.volume_handle}. Restore a backup instead",
             reason="NothingToUndo",
         )
-    if step := refuse_taken(o):
+    if step := check_no_rival(o):
         return step
-    refuse_changed(o)
+    check_old_volume(o)
     if o.claim is not None and o.claim.volume_name == pv.name:
         raise SourceGone(f'the PVC "{target.name}" already has the volume {pv.name}', reason="NothingToUndo")
     if o.claim is not None and size_gib(o.claim.requested_bytes) > pv.size_gib:
@@ -114,24 +126,24 @@ def undo(o: RestoreObserved) -> Step | None:
             " would not be bound to it. Back that volume up, and restore it with `cinderbank rollback`",
             reason="ClaimIncompatible",
         )
-    refuse_blocked(o, _claim_of(pv), pv.size_gib)
+    require_no_obstacle(o, _pvc_of(pv), pv.size_gib)
     if o.request.dry_run:
-        return _dry_run(o, f"the PVC would get its volume {pv.volume_handle} ({pv.name}) back")
+        return _conclude_dry_run(o, f"the PVC would get its volume {pv.volume_handle} ({pv.name}) back")
     if o.memory.claim is not None:
-        return guarded(o) or reserve_stage(o, None)
-    return guarded(o) or PlanClaim(with_metadata_of(o.claim, _claim_of(pv)))
+        return ensure_finalizer(o) or next_step_for_reservation(o, None)
+    return ensure_finalizer(o) or PlanClaim(with_metadata_of(o.claim, _pvc_of(pv)))
 
 
-def with_doubt(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def with_absence_check(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """If no backup matches and an empty volume is allowed, add why the bank may nevertheless have one (`doubt`)."""
     request, selected = seen.request, seen.selected
-    if request.empty_in_bank is None or not isinstance(selected, NoneChosen) or selected.reason != "NoBackupFits":
+    if request.empty_in_bank is None or not isinstance(selected, SelectionFailure) or selected.reason != "NoBackupFits":
         return seen
-    pvc = seen.identity.namespace, known(request.claim).name
+    pvc = seen.identity.namespace, required(request.claim).name
     return replace(seen, doubt=context.bank.doubt_about(pvc, request.empty_in_bank))
 
 
-def if_none(o: RestoreObserved, none: NoneChosen) -> Step:
+def step_without_backup(o: RestoreObserved, none: SelectionFailure) -> Step:
     """Choose an empty volume if that is allowed and the bank provably has no backup. Otherwise raise SourceGone."""
     if o.doubt is None:
         raise SourceGone(none.message, reason=none.reason)
@@ -142,65 +154,70 @@ def if_none(o: RestoreObserved, none: NoneChosen) -> Step:
     return ChooseEmpty()
 
 
-def observe_empty(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def observe_empty(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Observe what a restore needs to create an empty volume, until that is reserved."""
     if seen.memory.claim is not None:
-        return with_claim_to_bind(replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag)), context)
-    seen = with_claim(seen, context)
-    seen = replace(seen, offered=Offered(context.cinder.volume_types(), context.cinder.availability_zones()))
-    return with_nodes(with_class(seen, context, seen.claim.storage_class if seen.claim else ""), context)
+        return with_pvc_to_bind(replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag)), context)
+    seen = with_pvc(seen, context)
+    seen = replace(seen, offered=PlacementOptions(context.cinder.volume_types(), context.cinder.availability_zones()))
+    return with_node_zones(with_storage_class(seen, context, seen.claim.storage_class if seen.claim else ""), context)
 
 
-def empty(o: RestoreObserved) -> Step | None:
+def next_step_for_empty(o: RestoreObserved) -> Step | None:
     """Return the next step to plan, create and reserve an empty volume. None unless the PVC is to get one."""
     if not o.memory.is_empty:
         return None
     if o.memory.claim is None:
         return _plan_empty(o)
-    volume = first_usable(o.volumes, USELESS_VOLUME)
+    volume = first_usable(o.volumes, UNUSABLE_VOLUME)
     if volume is None:
         gone = ResourceFailed("the new volume disappeared", reason="VolumeFailed")
-        return guarded(o) or settling(o, intents.VOLUME) or before_fresh_try(o, intents.VOLUME, gone) or _create(o)
+        return (
+            ensure_finalizer(o)
+            or wait_for_create(o, intents.VOLUME)
+            or wait_before_retry(o, intents.VOLUME, gone)
+            or _create_empty_volume(o)
+        )
     age = age_seconds(o, intents.VOLUME)
-    if volume.status in USELESS_VOLUME or (
-        volume.status in BEING_MADE and age > o.request.timeouts.clone.total_seconds()
+    if volume.status in UNUSABLE_VOLUME or (
+        volume.status in CREATING_STATUSES and age > o.request.timeouts.clone.total_seconds()
     ):
         raise ResourceFailed(f"the new volume {volume.id} is {volume.status}", reason="VolumeFailed")
-    if volume.status in BEING_MADE:
+    if volume.status in CREATING_STATUSES:
         return Wait(poll_seconds(age), "CreatingVolume", f"volume {volume.id} is {volume.status}")
-    return reserve_stage(o, volume)
+    return next_step_for_reservation(o, volume)
 
 
 def _plan_empty(o: RestoreObserved) -> Step:
-    if o.request.mode is not ClaimMode.RESERVE or o.claim is None or o.claim.volume_name:
+    if o.request.mode is not PvcMode.RESERVE or o.claim is None or o.claim.volume_name:
         raise InvalidSpec(
             "the bank has no backup of the PVC. spec.source.bank.emptyIfNone gives an empty volume only with the mode"
             " Reserve, and only to a PVC that exists and has no volume",
             reason="ClaimIncompatible",
         )
     gib = max(o.request.size_gib or 1, size_gib(o.claim.requested_bytes))
-    if waiting := refuse_taken(o):
+    if waiting := check_no_rival(o):
         return waiting
-    pvc = planned_claim(o, gib)
+    pvc = plan_pvc(o, gib)
     assert pvc is not None  # the mode is Reserve
     if isinstance(pvc, BackOff):
         return pvc
     if o.request.dry_run:
-        return _dry_run(o, f"the bank has no backup of the PVC, which would get an empty volume of {gib} GiB")
+        return _conclude_dry_run(o, f"the bank has no backup of the PVC, which would get an empty volume of {gib} GiB")
     if not pvc.fs_type and o.around.storage_class and pvc.volume_mode is VolumeMode.FILESYSTEM:
         pvc = replace(pvc, fs_type=o.around.storage_class.fs_type)
-    placement = place(o.request.wanted, VolumeFacts(VolumeId(""), "", "", gib), known(o.offered))
-    return guarded(o) or PlanClaim(pvc, for_claim(o, placement, pvc), gib)
+    placement = choose_placement(o.request.wanted, VolumeFacts(VolumeId(""), "", "", gib), required(o.offered))
+    return ensure_finalizer(o) or PlanClaim(pvc, placement_for_pvc(o, placement, pvc), gib)
 
 
-def _create(o: RestoreObserved) -> CreateVolume:
-    placement, pvc = known(o.memory.placement), known(o.memory.claim)
+def _create_empty_volume(o: RestoreObserved) -> CreateVolume:
+    placement, pvc = required(o.memory.placement), required(o.memory.claim)
     return CreateVolume(
         image_id=None,
         name=o.request.volume_name or pvc.persistent_volume,
         description=o.request.description or "",
-        size_gib=known(o.memory.target_gib),
+        size_gib=required(o.memory.target_gib),
         volume_type=placement.volume_type,
         availability_zone=placement.availability_zone,
-        metadata={**intents.without_tags(o.request.metadata), **claim_names(o), lineage.CREATED_EMPTY: o.identity.uid},
+        metadata={**intents.without_tags(o.request.metadata), **csi_metadata(o), lineage.CREATED_EMPTY: o.identity.uid},
     )

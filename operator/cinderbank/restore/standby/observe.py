@@ -21,31 +21,31 @@ from cinderbank.restore.standby_state import (
 )
 from cinderbank.restore.steps import RestoreContext, RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
-from cinderbank.runs.state import Transport, known
-from cinderbank.runs.steps import TickContext
+from cinderbank.runs.state import Transport, required
+from cinderbank.runs.steps import ReconcileContext
 from cinderbank.runs.transport.device import with_device
 
 
-def _standbys(context: TickContext) -> Standbys | None:
+def _standbys(context: ReconcileContext) -> Standbys | None:
     return context.standbys if isinstance(context, RestoreContext) else None
 
 
-def with_offers(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def with_offers(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the offers of all standbys that have the backup's source, so that the plan can choose one."""
     request, standbys = seen.request, _standbys(context)
     if standbys is None or request.standby is StandbyMode.NEVER or request.drill or request.salvage:
         return seen
-    return replace(seen, offers=standbys.offers(known(seen.found)))
+    return replace(seen, offers=standbys.offers(required(seen.found)))
 
 
-def with_offer(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def with_offer(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the chosen standby's offer. Read the volume only afterwards: it is tagged before the lease is granted."""
-    offer = known(_standbys(context)).offer(known(seen.memory.standby))
+    offer = required(_standbys(context)).offer(required(seen.memory.standby))
     return replace(seen, offers=[offer] if offer else [])
 
 
-def with_leased_volume(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    """Add the leased volume as `leased`. It is kept out of `volumes`, which the cleanup deletes."""
+def with_leased_volume(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
+    """Add the leased volume as `leased_volume`. It is kept out of `volumes`, which the cleanup deletes."""
     tag, memory = (LEASE_TAG, seen.identity.uid), seen.memory
     found = with_device(replace(seen, volumes=context.cinder.volumes_tagged(*tag)), context, *tag)
     offered = {(each.volume_id, each.uid) for each in seen.offers if each.lease}
@@ -55,10 +55,10 @@ def with_leased_volume(seen: RestoreObserved, context: TickContext) -> RestoreOb
         if ((each.id, each.metadata.get(OWNER_TAG)) in offered and intents.STANDBY_TAG in each.metadata)
         or (not offered and intents.is_for(memory, intents.VOLUME, each.id))
     ]
-    seen, use = replace(found, volumes=seen.volumes, leased=next(iter(volumes), None)), known(memory.standby)
-    if (volume := seen.leased) is None:
+    seen, use = replace(found, volumes=seen.volumes, leased_volume=next(iter(volumes), None)), required(memory.standby)
+    if (volume := seen.leased_volume) is None:
         return seen
-    gap_seconds = known(_standbys(context)).seconds_since_seen(use.updated_at, volume.updated_at)
+    gap_seconds = required(_standbys(context)).seconds_since_seen(use.updated_at, volume.updated_at)
     if use.stage is not StandbyStage.LEASED:
         return seen
     if memory.required_encryption and not seen.is_ending:

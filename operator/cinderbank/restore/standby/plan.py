@@ -5,19 +5,19 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cinderbank.errors import ResourceFailed
-from cinderbank.facts import Warned
-from cinderbank.restore.placement import Placement
+from cinderbank.facts import RunWarning
+from cinderbank.restore.placement import VolumePlacement
 from cinderbank.restore.standby_state import UNAVAILABLE, StandbyMemory, StandbyMode, StandbyOffer
 from cinderbank.restore.steps import RestoreObserved
-from cinderbank.runs.state import Transport, TransportChoice, known
+from cinderbank.runs.state import Transport, TransportChoice, required
 
 NOT_USED = "StandbyNotUsed"
 _DIRECT = (Transport.CEPH, Transport.DEVICE)
 
 
 def choose_offer(
-    o: RestoreObserved, choice: TransportChoice, placement: Placement
-) -> tuple[StandbyOffer | None, Placement]:
+    o: RestoreObserved, choice: TransportChoice, placement: VolumePlacement
+) -> tuple[StandbyOffer | None, VolumePlacement]:
     """Choose a standby volume, and add its warnings to the placement. Raise if one is required and none fits."""
     objections = [(each, each.refusal or _why_unsuitable(o, each, choice, placement)) for each in o.offers]
     offer = next((each for each, why in objections if not why), None)
@@ -25,7 +25,7 @@ def choose_offer(
     if offer is None and o.request.needs_standby:
         none = f"spec.standby is {o.request.standby}, but no VolumeStandby of this project has the volume"
         raise ResourceFailed(why_not or none, reason=UNAVAILABLE)
-    warnings = offer.warnings if offer else (Warned(NOT_USED, why_not),) if why_not else ()
+    warnings = offer.warnings if offer else (RunWarning(NOT_USED, why_not),) if why_not else ()
     return offer, replace(placement, warnings=(*placement.warnings, *warnings))
 
 
@@ -33,7 +33,9 @@ def not_used_message(name: str, why: str) -> str:
     return f"the volume of VolumeStandby {name} is not used: {why}"
 
 
-def _why_unsuitable(o: RestoreObserved, offer: StandbyOffer, choice: TransportChoice, placement: Placement) -> str:
+def _why_unsuitable(
+    o: RestoreObserved, offer: StandbyOffer, choice: TransportChoice, placement: VolumePlacement
+) -> str:
     if o.request.standby is StandbyMode.UPDATE:
         return ""
     for what, wanted, has in (
@@ -71,6 +73,6 @@ def bytes_to_move(o: RestoreObserved, offer: StandbyOffer, all_bytes: int) -> in
 
 
 def initial_memory(o: RestoreObserved, offer: StandbyOffer) -> StandbyMemory:
-    use, found = StandbyMemory(offer.name, offer.source), known(o.found)
+    use, found = StandbyMemory(offer.name, offer.source), required(o.found)
     is_update = o.request.standby is StandbyMode.UPDATE
     return replace(use, tags=found.tags, backup_name=found.backup_name) if is_update else use

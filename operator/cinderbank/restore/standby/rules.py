@@ -9,9 +9,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cinderbank.errors import ResourceFailed
-from cinderbank.facts import JobAbsent, VolumeFacts, Warned
-from cinderbank.restore.encryption import refuse_volume
-from cinderbank.restore.new_volume import wanted_volume
+from cinderbank.facts import JobAbsent, RunWarning, VolumeFacts
+from cinderbank.restore.encryption import check_volume_encryption
+from cinderbank.restore.new_volume import build_volume_request
 from cinderbank.restore.standby.plan import NOT_USED, has_backup, not_used_message
 from cinderbank.restore.standby.steps import BeginLease, CompleteHandover, ReportWritten, ReturnLease, StartUpdate
 from cinderbank.restore.standby_state import NEEDS_TRANSPORT, UNAVAILABLE, StandbyMode, StandbyOffer, StandbyStage
@@ -20,10 +20,10 @@ from cinderbank.restore.transport.direct import finish_volume
 from cinderbank.restore.transport.registry import TRANSPORTS
 from cinderbank.runs import intents
 from cinderbank.runs.rules import POLL_SECONDS, end_transfer
-from cinderbank.runs.state import Outcome, Phase, known
+from cinderbank.runs.state import Phase, RunOutcome, required
 from cinderbank.runs.steps import BackOff, Conclude, Step, Wait
 from cinderbank.runs.transport.device import ATTACHED, OFFERED, MoveVolume, detach
-from cinderbank.runs.transport.interface import chosen
+from cinderbank.runs.transport.interface import chosen_transport
 
 _WAIT_SECONDS = 30.0
 """The VolumeStandby wakes the restore earlier."""
@@ -41,15 +41,15 @@ def standby_stage(o: RestoreObserved) -> Step | None:
     """Return the next step while the restore requests or has a lease."""
     if not o.uses_standby:
         return None
-    use, offer, volume = known(o.memory.standby), next(iter(o.offers), None), o.leased
+    use, offer, volume = required(o.memory.standby), next(iter(o.offers), None), o.leased_volume
     if use.stage is StandbyStage.WRITTEN and o.request.standby is StandbyMode.UPDATE:
         message = f"the volume of VolumeStandby {use.name} for {use.source} has backup {o.backup_id}"
-        return Conclude(Outcome(Phase.COMPLETED, "StandbyUpdated", message, o.now))
+        return Conclude(RunOutcome(Phase.COMPLETED, "StandbyUpdated", message, o.now))
     if o.volumes and offer and offer.busy_until and o.now < offer.busy_until:
         # Some backends rewrite a volume while they delete its snapshot, so it should not be attached yet.
         return Wait(1.0, "WaitingForStandby", f"waiting for VolumeStandby {offer.name} to delete its snapshot")
     if o.volumes:
-        return CompleteHandover(o.volumes[0], wanted_volume(o, None).description)
+        return CompleteHandover(o.volumes[0], build_volume_request(o, None).description)
     if offer is None or offer.refusal:
         return _give_up(o, offer.refusal if offer else "it was deleted, or does not select this volume any more")
     if is_waiting(o):
@@ -63,7 +63,7 @@ def standby_stage(o: RestoreObserved) -> Step | None:
 
 def is_waiting(o: RestoreObserved) -> bool:
     """True if the next step is up to the VolumeStandby, so that the cloud need not be read."""
-    use = known(o.memory.standby)
+    use = required(o.memory.standby)
     return any(
         not each.lease or (use.stage is StandbyStage.WRITTEN and use.lease == each.lease and not each.is_released)
         for each in o.offers
@@ -86,19 +86,19 @@ def _wait(o: RestoreObserved, offer: StandbyOffer) -> Wait:
 
 
 def _write(o: RestoreObserved, offer: StandbyOffer, volume: VolumeFacts) -> Step:
-    memory, use = o.memory, known(o.memory.standby)
+    memory, use = o.memory, required(o.memory.standby)
     if intents.find(memory, intents.WRITTEN):
         return _stop_and_detach(o) or ReportWritten(volume)
     if not memory.is_direct:
         why = "; ".join(each.message for each in (memory.no_ceph, memory.no_device) if each)
         return _give_up(o, f"writing it needs the Ceph or the Device transport: {why}", NEEDS_TRANSPORT)
-    refuse_volume(o, volume)
+    check_volume_encryption(o, volume)
     if isinstance(o.transfer, JobAbsent) and (step := _prepare(o, volume)):
         return step
     is_settled = use.has_base or o.request.standby is StandbyMode.AS_IS  # the VolumeStandby checks the proof
     if is_settled and not use.has_started and may_need_no_job(o, offer):
         return ReportWritten(volume)
-    step = known(chosen(TRANSPORTS, memory).open_volume(o, volume, wanted_volume(o, None)))
+    step = required(chosen_transport(TRANSPORTS, memory).open_volume(o, volume, build_volume_request(o, None)))
     if isinstance(step, StartTransfer) and not isinstance(step.target, str):
         return StartUpdate(step.target, offer)
     return step
@@ -116,20 +116,20 @@ def _prepare(o: RestoreObserved, volume: VolumeFacts) -> Step | None:
 
 def _take(o: RestoreObserved, offer: StandbyOffer, volume: VolumeFacts) -> Step:
     """Take a released volume by replacing the standby's name and tags with those of the restore."""
-    is_unchanged = offer.skips_verification or volume.updated_at == known(o.memory.standby).updated_at
+    is_unchanged = offer.skips_verification or volume.updated_at == required(o.memory.standby).updated_at
     if volume.status != "available" or not is_unchanged:
         return _wait(o, offer)  # the standby ends the lease, so that the volume is compared again
     kept = {key: value for key, value in volume.metadata.items() if not key.startswith(intents.STANDBY_TAG)}
-    return finish_volume(replace(volume, metadata=kept), wanted_volume(o, None))
+    return finish_volume(replace(volume, metadata=kept), build_volume_request(o, None))
 
 
 def _stop_and_detach(o: RestoreObserved) -> Step | None:
     """Return the next step to end the job, detach the volume and move it back to its project; None when done."""
-    volume = o.leased
+    volume = o.leased_volume
     if volume is None:
         return end_transfer(o) or detach(o, [])
     # An attachment of somebody else must not hold up the restore.
-    is_ours = volume.status != "in-use" or known(o.memory.standby).attachment_id in volume.attachment_ids
+    is_ours = volume.status != "in-use" or required(o.memory.standby).attachment_id in volume.attachment_ids
     is_moved, was_attached = volume.id in o.moved, intents.find(o.memory, intents.DEVICE) is not None
     awaited = [volume] if is_moved or volume.status == OFFERED or (is_ours and was_attached) else []
     return end_transfer(o) or detach(o, awaited) or (MoveVolume(volume) if is_moved else None)
@@ -137,7 +137,7 @@ def _stop_and_detach(o: RestoreObserved) -> Step | None:
 
 def _give_up(o: RestoreObserved, why: str, reason: str = UNAVAILABLE) -> Step:
     """Return the lease and continue with a new volume. An update or a restore with AsIs fails instead."""
-    message = not_used_message(known(o.memory.standby).name, why)
+    message = not_used_message(required(o.memory.standby).name, why)
     if o.request.needs_standby:
         raise ResourceFailed(why if o.request.standby is StandbyMode.UPDATE else message, reason=reason)
-    return _stop_and_detach(o) or ReturnLease(Warned(NOT_USED, message))
+    return _stop_and_detach(o) or ReturnLease(RunWarning(NOT_USED, message))

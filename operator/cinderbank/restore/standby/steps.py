@@ -6,26 +6,26 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
-from cinderbank.facts import Device, VolumeFacts, Warned
+from cinderbank.facts import Device, RunWarning, VolumeFacts
 from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.jobs import UpdateTransfer
-from cinderbank.restore.placement import MOST_WARNINGS
+from cinderbank.restore.placement import MAX_WARNINGS
 from cinderbank.restore.standby_state import StandbyMemory, StandbyMode, StandbyOffer, StandbyStage
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
-from cinderbank.runs.state import Intent, known
-from cinderbank.runs.steps import Effect, Step, TickContext
+from cinderbank.runs.state import StepIntent, required
+from cinderbank.runs.steps import Effect, ReconcileContext, Step
 
 
 def _with_standby(memory: RestoreMemory, **changes: Any) -> RestoreMemory:
-    return replace(memory, standby=replace(known(memory.standby), **changes))
+    return replace(memory, standby=replace(required(memory.standby), **changes))
 
 
 def may_have_job(memory: RestoreMemory) -> bool:
     """True if a job may have started under this lease. A start that found no free job slot does not count."""
     error = memory.current_error
-    return known(memory.standby).has_started and not (error and error.reason == NO_TRANSFER_SLOT)
+    return required(memory.standby).has_started and not (error and error.reason == NO_TRANSFER_SLOT)
 
 
 def _drop_intents(memory: RestoreMemory) -> RestoreMemory:
@@ -39,14 +39,14 @@ class BeginLease(Step):
     offer: StandbyOffer
     volume: VolumeFacts
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        old, base, updated_at = known(memory.standby), self.offer.base, self.volume.updated_at
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        old, base, updated_at = required(memory.standby), self.offer.base, self.volume.updated_at
         is_untouched = base is not None and bool(updated_at) and base.updated_at == updated_at
         use = StandbyMemory(
             old.name, old.source, StandbyStage.LEASED, old.tags, old.backup_name, self.offer.lease, updated_at
         )
         # This intent keeps the restore's place in the queue, reserves no quota, and times out without progress.
-        memory = intents.put(_drop_intents(memory), Intent(intents.VOLUME, o.now, 1, self.volume.id, seen=True))
+        memory = intents.put(_drop_intents(memory), StepIntent(intents.VOLUME, o.now, 1, self.volume.id, seen=True))
         return replace(memory, standby=replace(use, has_base=is_untouched, is_untouched=is_untouched))
 
 
@@ -63,20 +63,20 @@ class StartUpdate(Effect):
         has_base = memory.standby.has_base and not may_have_job(memory)
         memory = _with_standby(memory, has_started=True, has_base=has_base, is_untouched=True, attachment_id="")
         memory = Effect.begun(self, memory, now)
-        return intents.answered(memory, self.intent, self.target.volume_id)
+        return intents.record_id(memory, self.intent, self.target.volume_id)
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         base = self.offer.base
         context.transfers.start(
             UpdateTransfer(
-                site=known(memory.site),
-                backup_id=known(memory.backup_id),
+                site=required(memory.site),
+                backup_id=required(memory.backup_id),
                 target=self.target,
                 sequence=int(o.now.timestamp() * 1000),
                 base_id=base.backup_id if base else None,
                 base_hash=base.content_hash if base else "",
                 stamp=base.stamp if base else "",
-                is_untouched=known(memory.standby).has_base,
+                is_untouched=required(memory.standby).has_base,
                 sample=self.offer.lease if o.request.standby is StandbyMode.UPDATE else None,
             )
         )
@@ -89,8 +89,8 @@ class ReportWritten(Step):
 
     volume: VolumeFacts
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        memory = intents.put(memory, Intent(intents.WRITTEN, o.now, 1, self.volume.id, seen=True))
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        memory = intents.put(memory, StepIntent(intents.WRITTEN, o.now, 1, self.volume.id, seen=True))
         return replace(_with_standby(memory, stage=StandbyStage.WRITTEN), target_gib=self.volume.size_gib)
 
 
@@ -101,7 +101,7 @@ class CompleteHandover(Effect):
     volume: VolumeFacts
     description: str
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         context.cinder.set_description(self.volume.id, self.description)
         return _with_standby(memory, stage=StandbyStage.TAKEN)
 
@@ -110,11 +110,11 @@ class CompleteHandover(Effect):
 class ReturnLease(Step):
     """Tell the VolumeStandby that this restore will not touch its volume again."""
 
-    warning: Warned | None = None
+    warning: RunWarning | None = None
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        placement = known(memory.placement)
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        placement = required(memory.placement)
         if self.warning is not None:
             context.records.event(self.warning.reason, self.warning.message, warning=True)
-            placement = replace(placement, warnings=(*placement.warnings[: MOST_WARNINGS - 1], self.warning))
+            placement = replace(placement, warnings=(*placement.warnings[: MAX_WARNINGS - 1], self.warning))
         return replace(_with_standby(_drop_intents(memory), stage=StandbyStage.RETURNED), placement=placement)

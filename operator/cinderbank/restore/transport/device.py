@@ -11,23 +11,23 @@ from dataclasses import dataclass
 
 from cinderbank.facts import ENCRYPTION_TAG, VolumeFacts
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.restore.new_volume import create_volume, wanted_volume
+from cinderbank.restore.new_volume import build_volume_request, create_volume
 from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved
-from cinderbank.restore.transport.direct import finish_volume, job_step
-from cinderbank.restore.unfinished import as_unfinished, unfinished
+from cinderbank.restore.transport.direct import finish_volume, next_step_for_job
+from cinderbank.restore.unfinished import as_unfinished, unfinished_volumes
 from cinderbank.runs import intents
 from cinderbank.runs.image_format import REFUSED_AS_RAW
-from cinderbank.runs.rules import settling, transfer_step
-from cinderbank.runs.state import Transport, TransportChoice, known
-from cinderbank.runs.steps import Step, TickContext
+from cinderbank.runs.rules import transfer_step, wait_for_create
+from cinderbank.runs.state import Transport, TransportChoice, required
+from cinderbank.runs.steps import ReconcileContext, Step
 from cinderbank.runs.transport.device import (
     MoveVolume,
+    check_attachment,
     clean_device,
     detach,
     device_choice,
-    device_of,
-    not_attached,
-    with_check,
+    ensure_device,
+    with_attach_check,
 )
 
 NAME = Transport.DEVICE
@@ -37,17 +37,17 @@ NAME = Transport.DEVICE
 class Detached(Step):
     """Record that the written volume was detached."""
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        return intents.done(memory, intents.WRITTEN)
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        return intents.mark_done(memory, intents.WRITTEN)
 
 
-def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
-    found = known(seen.found)
+def observe(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
+    found = required(seen.found)
     if found.encryption is not None:
         return seen
     is_encrypted, zone = ENCRYPTION_TAG in found.tags, seen.request.wanted.availability_zone
     is_needed = is_encrypted or found.content_format in REFUSED_AS_RAW
-    return with_check(seen, context, zone, is_needed=is_needed, is_encrypted=is_encrypted)
+    return with_attach_check(seen, context, zone, is_needed=is_needed, is_encrypted=is_encrypted)
 
 
 def choose(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportChoice | None:
@@ -55,29 +55,29 @@ def choose(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportC
 
 
 def prepare(o: RestoreObserved) -> Step:
-    blank = as_unfinished(o, wanted_volume(o, None))
-    return clean_device(o, []) or settling(o, intents.VOLUME) or create_volume(o, blank)
+    blank = as_unfinished(o, build_volume_request(o, None))
+    return clean_device(o, []) or wait_for_create(o, intents.VOLUME) or create_volume(o, blank)
 
 
 def open_volume(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -> Step | None:
     """Return the next step to write, detach, and compare or name the existing volume. None once it is finished."""
     if not intents.is_for(o.memory, intents.WRITTEN, volume.id):
-        return _job(o, volume, intents.TRANSFER)
+        return _next_step_for_job(o, volume, intents.TRANSFER)
     if not intents.is_done(o.memory, intents.WRITTEN):
         return detach(o, [volume]) or Detached()
     if o.request.drill:
-        return _job(o, volume, intents.COMPARE)
-    if volume not in unfinished(o) and volume.id not in o.moved:
+        return _next_step_for_job(o, volume, intents.COMPARE)
+    if volume not in unfinished_volumes(o) and volume.id not in o.moved:
         return None
     return detach(o, [volume]) or (MoveVolume(volume) if volume.id in o.moved else finish_volume(volume, wanted))
 
 
 def clean_up(o: RestoreObserved) -> Step | None:
-    return clean_device(o, unfinished(o))
+    return clean_device(o, unfinished_volumes(o))
 
 
-def _job(o: RestoreObserved, volume: VolumeFacts, intent: str) -> Step:
+def _next_step_for_job(o: RestoreObserved, volume: VolumeFacts, intent: str) -> Step:
     is_needed = bool(o.memory.required_encryption) or o.memory.content_format in REFUSED_AS_RAW
-    return job_step(
-        o, volume, intent, device_of, lambda o: not_attached(o, intent, is_needed=is_needed) or transfer_step(o)
+    return next_step_for_job(
+        o, volume, intent, ensure_device, lambda o: check_attachment(o, intent, is_needed=is_needed) or transfer_step(o)
     )

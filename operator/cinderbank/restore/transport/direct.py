@@ -8,20 +8,20 @@ from dataclasses import dataclass, field, replace
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import Device, JobAbsent, LostRanges, TransferSucceeded, VolumeFacts, VolumeId
 from cinderbank.ports.ceph import RbdVolume
-from cinderbank.restore.drill import StartComparison, believed
-from cinderbank.restore.image_properties import CINDERS_OWN
+from cinderbank.restore.drill import StartComparison, step_after_comparison
+from cinderbank.restore.image_properties import ATTACHMENT_KEYS
 from cinderbank.restore.steps import (
     CreateVolume,
     RestoreMemory,
     RestoreObserved,
     StartTransfer,
-    is_about_metadata,
-    require_backup,
+    is_metadata_error,
+    require_backup_content,
 )
 from cinderbank.runs import intents
 from cinderbank.runs.intents import UNFINISHED
 from cinderbank.runs.state import Transport
-from cinderbank.runs.steps import CancelTransfer, Effect, Step, TickContext
+from cinderbank.runs.steps import CancelTransfer, Effect, ReconcileContext, Step
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,11 +31,11 @@ class ProveVolume(Step):
     volume_id: VolumeId
     lost: LostRanges | None
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
-        memory = intents.begun(memory, intents.WRITTEN, o.now, creates=False)
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        memory = intents.mark_begun(memory, intents.WRITTEN, o.now, creates=False)
         if memory.transport is Transport.CEPH:
-            memory = intents.done(memory, intents.WRITTEN)  # there is nothing to detach
-        return replace(intents.answered(memory, intents.WRITTEN, self.volume_id), lost=self.lost)
+            memory = intents.mark_done(memory, intents.WRITTEN)  # there is nothing to detach
+        return replace(intents.record_id(memory, intents.WRITTEN, self.volume_id), lost=self.lost)
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,12 +47,12 @@ class FinishVolume(Effect):
     own: Mapping[str, str] = field(default_factory=dict)
     """The volume's existing metadata, which is preserved."""
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         name, metadata = self.wanted.name, self.wanted.metadata
         try:
             context.cinder.update_volume(self.volume_id, name=name, metadata={**metadata, **self.own})
         except CinderbankError as error:
-            if not is_about_metadata(error):
+            if not is_metadata_error(error):
                 raise
             context.cinder.update_volume(
                 self.volume_id, name=name, metadata={**intents.only_tags(metadata), **self.own}
@@ -62,11 +62,11 @@ class FinishVolume(Effect):
 
 def finish_volume(volume: VolumeFacts, wanted: CreateVolume) -> FinishVolume:
     """Return the step that names the volume. Its existing metadata stays: a storage driver may find its LUN by it."""
-    own = {key: value for key, value in volume.metadata.items() if key != UNFINISHED and key not in CINDERS_OWN}
+    own = {key: value for key, value in volume.metadata.items() if key != UNFINISHED and key not in ATTACHMENT_KEYS}
     return FinishVolume(volume.id, wanted, own)
 
 
-def job_step(
+def next_step_for_job(
     o: RestoreObserved,
     volume: VolumeFacts,
     intent: str,
@@ -87,6 +87,6 @@ def job_step(
     if job.compared != compares:
         return CancelTransfer()
     if compares:
-        return believed(o, job)
-    require_backup(o, job)
+        return step_after_comparison(o, job)
+    require_backup_content(o, job)
     return ProveVolume(volume.id, job.lost)

@@ -11,16 +11,16 @@ from dataclasses import dataclass, replace
 from cinderbank.errors import CinderbankError, ResourceFailed, Retryable
 from cinderbank.facts import ENCRYPTION_TAG, GIB, ImageFacts, JobAbsent, JobFailed, TransferSucceeded, VolumeFacts
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.restore.drill import StartComparison, believed, read_back_as, scratch_bytes
+from cinderbank.restore.drill import StartComparison, read_back_format, scratch_bytes, step_after_comparison
 from cinderbank.restore.encryption import (
+    delete_wrong_key_image,
+    encrypted_scratch_error,
     encrypted_transport,
     is_encrypted,
-    not_read_back,
+    next_step_for_secret,
     plain_text_transport,
-    secret_stage,
-    wrong_image,
 )
-from cinderbank.restore.new_volume import create_volume, wanted_volume
+from cinderbank.restore.new_volume import build_volume_request, create_volume
 from cinderbank.restore.steps import (
     CreateImage,
     CreateVolume,
@@ -28,43 +28,43 @@ from cinderbank.restore.steps import (
     RestoreMemory,
     RestoreObserved,
     StartTransfer,
-    require_backup,
+    require_backup_content,
 )
 from cinderbank.runs import intents
-from cinderbank.runs.image_format import IMAGE_FORMAT_REFUSED, fallback, for_restore
+from cinderbank.runs.image_format import IMAGE_FORMAT_REFUSED, choose_restore_format, raw_fallback
 from cinderbank.runs.retry import COPY_FROM_IMAGE, has_message_about, poll_seconds
 from cinderbank.runs.rules import (
-    OUTAGES,
-    USELESS_IMAGE,
+    OUTAGE_REASONS,
+    UNUSABLE_IMAGE,
     age_seconds,
-    before_fresh_try,
-    counted,
     delete_images,
+    existing_images,
     first_usable,
     remove_failed,
-    settling,
-    still_there,
+    retry_transfer,
     transfer_step,
+    wait_before_retry,
+    wait_for_create,
 )
-from cinderbank.runs.state import Transport, TransportChoice, known
-from cinderbank.runs.steps import CancelTransfer, DeleteImage, FallBack, Step, TickContext, Wait, raw_or_raise
-from cinderbank.runs.transport.disk_size import MOST_EXTRA_BYTES, disk_in, is_disk_of
+from cinderbank.runs.state import Transport, TransportChoice, required
+from cinderbank.runs.steps import CancelTransfer, DeleteImage, FallBack, ReconcileContext, Step, Wait, fall_back_to_raw
+from cinderbank.runs.transport.disk_size import MAX_EXTRA_DISK_BYTES, image_disk_bytes, is_plausible_size
 from cinderbank.runs.transport.glance import (
-    Upload,
+    ImageUpload,
     UploadToImage,
-    finished_image,
-    not_readable,
-    not_the_volume,
-    unwanted_image,
-    upload_stage,
+    await_image,
+    check_image_size,
+    delete_stale_image,
+    handle_wrong_image,
+    upload_step,
 )
 
 NAME = Transport.GLANCE
 
-NO_QCOW2 = frozenset({"ImageContentRefused", "SizeNotInSectors", "TooManyChunks"})
+NO_QCOW2_REASONS = frozenset({"ImageContentRefused", "SizeNotInSectors", "TooManyChunks"})
 """Reasons of a failed transfer: Glance responded with 415, or the backup cannot be converted to qcow2."""
-RECEIVING = frozenset({"saving", "uploading", "importing"})
-MOST_ROUNDED_BYTES = 8 * GIB
+RECEIVING_STATUSES = frozenset({"saving", "uploading", "importing"})
+MAX_ROUNDING_BYTES = 8 * GIB
 """Dell PowerFlex rounds sizes up to this, and does not report it to Cinder for a volume created from an image."""
 
 
@@ -73,14 +73,14 @@ class UploadScratch(UploadToImage):
     intent = intents.DRILL_IMAGE
 
 
-def observe(seen: RestoreObserved, context: TickContext) -> RestoreObserved:
+def observe(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     return seen  # the description of the backup decides the image format
 
 
 def choose(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportChoice:
     if found.encryption is not None:
         return encrypted_transport(o.request)
-    through_glance = for_restore(
+    through_glance = choose_restore_format(
         o.request.transport,
         size_bytes=found.size_bytes,
         data_bytes=found.data_bytes,
@@ -91,11 +91,11 @@ def choose(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportC
 
 
 def prepare(o: RestoreObserved) -> Step:
-    return settling(o, intents.VOLUME) or _transfer_stage(o)
+    return wait_for_create(o, intents.VOLUME) or _next_step_for_transfer(o)
 
 
 def open_volume(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -> Step | None:
-    return read_back(o, volume) if o.request.drill else None
+    return upload_scratch_volume(o, volume) if o.request.drill else None
 
 
 def clean_up(o: RestoreObserved) -> Step | None:
@@ -103,58 +103,58 @@ def clean_up(o: RestoreObserved) -> Step | None:
     return delete_images(o, o.drill_images)
 
 
-def _transfer_stage(o: RestoreObserved) -> Step:
+def _next_step_for_transfer(o: RestoreObserved) -> Step:
     if o.memory.transport is Transport.RAW and (
-        step := unwanted_image(o, still_there(o.images), intents.IMAGE, "ImageFailed")
+        step := delete_stale_image(o, existing_images(o.images), intents.IMAGE, "ImageFailed")
     ):
         return step
-    if step := wrong_image(o):
+    if step := delete_wrong_key_image(o):
         return step
     image = _first_image(o)
-    if isinstance(o.transfer, JobFailed) and o.transfer.reason in NO_QCOW2:
-        return _content_refused(o, o.transfer)
+    if isinstance(o.transfer, JobFailed) and o.transfer.reason in NO_QCOW2_REASONS:
+        return _fall_back_to_raw(o, o.transfer)
     if image is not None and image.status == "active" and image.id == o.memory.image_proven:
-        return _active(o, image)  # whatever a later transfer reports
+        return _step_for_active_image(o, image)  # whatever a later transfer reports
     if (
         isinstance(o.transfer, JobFailed)
         and o.transfer.retryable
-        and o.transfer.reason not in OUTAGES
+        and o.transfer.reason not in OUTAGE_REASONS
         and image is not None
         and image.status == "active"
     ):
         # For Glance the image is complete, for the transfer it is not. No more data can be sent to it.
         error = ResourceFailed(o.transfer.message, reason=o.transfer.reason)
-        return _remake_image(o, image, error)
-    return transfer_step(o) or _image_stage(o, image)
+        return _delete_failed_image(o, image, error)
+    return transfer_step(o) or _next_step_for_image(o, image)
 
 
-def _content_refused(o: RestoreObserved, failed: JobFailed) -> Step:
+def _fall_back_to_raw(o: RestoreObserved, failed: JobFailed) -> Step:
     """Switch to a raw image, or fail, after qcow2 conversion was impossible or Glance refused the content."""
     message = "Glance refuses the qcow2 image, or this backup cannot be converted to one"
     error = ResourceFailed(failed.message, reason=failed.reason)
-    return raw_or_raise(error, o.request.transport, o.memory.transport, IMAGE_FORMAT_REFUSED, message)
+    return fall_back_to_raw(error, o.request.transport, o.memory.transport, IMAGE_FORMAT_REFUSED, message)
 
 
-def _image_stage(o: RestoreObserved, image: ImageFacts | None) -> Step:
+def _next_step_for_image(o: RestoreObserved, image: ImageFacts | None) -> Step:
     if image is None:
         return _create_image(o)
     if image.status == "active":
-        return _active(o, image)
+        return _step_for_active_image(o, image)
     if isinstance(o.transfer, TransferSucceeded):
         error = Retryable(f"image {image.id} is {image.status}", reason="ImageNotActive")
-        return counted(o, error)
+        return retry_transfer(o, error)
     if image.status == "queued":
         return StartTransfer(image.id, o.request.salvage)
-    if image.status in RECEIVING:
+    if image.status in RECEIVING_STATUSES:
         age = age_seconds(o, intents.BUSY)
         if age <= o.request.timeouts.no_progress.total_seconds():
             message = f"waiting for Glance to end the interrupted upload to image {image.id}"
             return Wait(poll_seconds(age), "Transferring", message)
     error_ = ResourceFailed(f"image {image.id} is {image.status}", reason="ImageFailed")
-    return _remake_image(o, image, error_)
+    return _delete_failed_image(o, image, error_)
 
 
-def _active(o: RestoreObserved, image: ImageFacts) -> Step:
+def _step_for_active_image(o: RestoreObserved, image: ImageFacts) -> Step:
     memory = o.memory
     size_bytes = image.size_bytes
     if image.disk_format != "raw" and size_bytes:
@@ -165,43 +165,43 @@ def _active(o: RestoreObserved, image: ImageFacts) -> Step:
         error = ResourceFailed(
             f"image {image.id} is active with {size_bytes} of {memory.size_bytes} bytes", reason="ImageSizeMismatch"
         )
-        return _remake_image(o, image, error)
+        return _delete_failed_image(o, image, error)
     if memory.image_proven == image.id:
-        return create_volume(o, wanted_volume(o, image.id))
+        return create_volume(o, build_volume_request(o, image.id))
     if not isinstance(o.transfer, TransferSucceeded):
         return StartTransfer(image.id, o.request.salvage)
     if not intents.is_for(memory, intents.TRANSFER, image.id):
         return CancelTransfer()  # it belongs to another image
-    require_backup(o, o.transfer)
+    require_backup_content(o, o.transfer)
     return ProveImage(image.id, o.transfer.lost)
 
 
 def _create_image(o: RestoreObserved) -> Step:
     error = ResourceFailed("the temporary image failed or disappeared", reason="ImageFailed")
     return (
-        settling(o, intents.IMAGE)
-        or secret_stage(o)
-        or before_fresh_try(o, intents.IMAGE, error)
-        or CreateImage(known(o.memory.transport).disk_format, o.secrets[0] if is_encrypted(o) else None)
+        wait_for_create(o, intents.IMAGE)
+        or next_step_for_secret(o)
+        or wait_before_retry(o, intents.IMAGE, error)
+        or CreateImage(required(o.memory.transport).disk_format, o.secrets[0] if is_encrypted(o) else None)
     )
 
 
-def _remake_image(o: RestoreObserved, image: ImageFacts, error: CinderbankError) -> Step:
+def _delete_failed_image(o: RestoreObserved, image: ImageFacts, error: CinderbankError) -> Step:
     return remove_failed(o, intents.IMAGE, DeleteImage(image.id, because=error), error)
 
 
 def _first_image(o: RestoreObserved) -> ImageFacts | None:
-    images = still_there(o.images)
+    images = existing_images(o.images)
     proven = [image for image in images if image.id == o.memory.image_proven]
-    return first_usable(proven or images, USELESS_IMAGE)
+    return first_usable(proven or images, UNUSABLE_IMAGE)
 
 
-def failed_conversion(o: RestoreObserved, volume: VolumeFacts) -> FallBack | None:
+def conversion_fallback(o: RestoreObserved, volume: VolumeFacts) -> FallBack | None:
     """Use a raw image next if Cinder reports that it could not create the volume from a qcow2 image."""
     if not has_message_about(o, volume.id, COPY_FROM_IMAGE):
         return None
     message = "Cinder could not create the volume from a qcow2 image"
-    choice = fallback(o.request.transport, o.memory.transport, "ConversionFailed", message)
+    choice = raw_fallback(o.request.transport, o.memory.transport, "ConversionFailed", message)
     return None if choice is None else FallBack(choice)
 
 
@@ -224,16 +224,16 @@ def with_refusal_message(o: RestoreObserved, step: DeleteImage) -> DeleteImage:
     return replace(step, in_use=message)
 
 
-def drill_stage(o: RestoreObserved) -> Step | None:
+def next_step_for_drill(o: RestoreObserved) -> Step | None:
     """Return the next step to compare a drill's image with the backup. None while there is no such image."""
     if not o.request.drill:
         return None
-    upload = _upload(o.memory)
-    image = finished_image(o, upload, o.drill_images)
+    upload = _drill_upload(o.memory)
+    image = await_image(o, upload, o.drill_images)
     if not isinstance(image, ImageFacts):
         return image
     disk_bytes = _disk_bytes(o.memory, image)
-    if step := not_the_volume(o, upload, image, disk_bytes):
+    if step := check_image_size(o, upload, image, disk_bytes):
         return step
     transfer = o.transfer
     if isinstance(transfer, JobAbsent):
@@ -241,25 +241,25 @@ def drill_stage(o: RestoreObserved) -> Step | None:
     if not intents.is_for(o.memory, intents.COMPARE, image.id):
         return CancelTransfer()  # the transfer that filled the volume, or that compared an earlier image
     if isinstance(transfer, TransferSucceeded):
-        return believed(o, transfer) if transfer.compared else CancelTransfer()
-    return not_readable(o, upload) or transfer_step(o) or StartComparison(image.id, disk_bytes)
+        return step_after_comparison(o, transfer) if transfer.compared else CancelTransfer()
+    return handle_wrong_image(o, upload) or transfer_step(o) or StartComparison(image.id, disk_bytes)
 
 
-def read_back(o: RestoreObserved, volume: VolumeFacts) -> Step:
+def upload_scratch_volume(o: RestoreObserved, volume: VolumeFacts) -> Step:
     if volume.encrypted:
-        raise not_read_back(volume)
+        raise encrypted_scratch_error(volume)
     if not isinstance(o.transfer, JobAbsent):
         return CancelTransfer()  # the transfer that filled the volume, or compared an earlier image
-    return upload_stage(o, UploadScratch(volume, intents.drill_image_name(o.identity.uid), _upload(o.memory)))
+    return upload_step(o, UploadScratch(volume, intents.drill_image_name(o.identity.uid), _drill_upload(o.memory)))
 
 
-def _upload(memory: RestoreMemory) -> Upload:
-    return Upload(intents.DRILL_IMAGE, intents.COMPARE, Transport.AUTO, read_back_as(memory))
+def _drill_upload(memory: RestoreMemory) -> ImageUpload:
+    return ImageUpload(intents.DRILL_IMAGE, intents.COMPARE, Transport.AUTO, read_back_format(memory))
 
 
 def _disk_bytes(memory: RestoreMemory, image: ImageFacts) -> int:
     """Return the size of the scratch volume's disk, which a storage array may have rounded up. More excess is accepted
     if the content is not a disk image, because only rounding can explain it then."""
-    expected, actual = scratch_bytes(memory), disk_in(image) or 0
-    max_extra_bytes = MOST_EXTRA_BYTES if memory.content_format else MOST_ROUNDED_BYTES
-    return actual if is_disk_of(expected, actual, max_extra_bytes) else expected
+    expected, actual = scratch_bytes(memory), image_disk_bytes(image) or 0
+    max_extra_bytes = MAX_EXTRA_DISK_BYTES if memory.content_format else MAX_ROUNDING_BYTES
+    return actual if is_plausible_size(expected, actual, max_extra_bytes) else expected

@@ -13,7 +13,7 @@ from enum import StrEnum
 from typing import Any
 
 from cinderbank.lineage import RESTORE_UID
-from cinderbank.runs.pvc.metadata import ClaimMetadata
+from cinderbank.runs.pvc.metadata import PvcMetadata
 
 OWNER_TAG = "cinderbank.io/pvc-owner"
 """KIND.GROUP/NAME, or NO_OWNER. A backup without this tag has no record of the creator."""
@@ -25,7 +25,7 @@ NO_OWNER = "none"
 MANAGED_BY = "app.kubernetes.io/managed-by"
 
 _POD, _STATEFUL_SET = "Pod/", "StatefulSet.apps/"
-_KUBERNETES = ("kube-controller-manager", "k3s", "kubelite")
+_KUBERNETES_MANAGERS = ("kube-controller-manager", "k3s", "kubelite")
 _TOOL = re.compile(
     r"(kubectl|oc|helm|tiller|argo-?cd|kustomize|flux(cd)?|kapp|fleet(agent)?|terraform|opentofu|hashicorp|pulumi"
     r"|ansible|skaffold|tanka|spinnaker)\b",
@@ -56,19 +56,19 @@ class Creator:
 
 def creator_tags(metadata: Mapping[str, Any]) -> dict[str, str]:
     """Return the backup tags that record the owner and the field manager of a PVC with this ObjectMeta."""
-    owners = {_owner(each): bool(each.get("controller")) for each in metadata.get("ownerReferences") or ()}
+    owners = {_format_owner(each): bool(each.get("controller")) for each in metadata.get("ownerReferences") or ()}
     owner = min(owners, key=lambda it: (not owners[it], it.startswith((_POD, _STATEFUL_SET)), it), default=NO_OWNER)
-    managers = (each.get("manager", "") for each in metadata.get("managedFields") or () if _has_created(each))
+    managers = (each.get("manager", "") for each in metadata.get("managedFields") or () if _is_creator_entry(each))
     tags = {OWNER_TAG: owner, CONTROLLED_TAG: "true" if owners.get(owner) else "", MANAGER_TAG: next(managers, "")}
-    return {name: _printable(value) for name, value in tags.items() if value}
+    return {name: _make_printable(value) for name, value in tags.items() if value}
 
 
-def _owner(reference: Mapping[str, Any]) -> str:
+def _format_owner(reference: Mapping[str, Any]) -> str:
     group = reference.get("apiVersion", "").rpartition("/")[0]
     return f"{reference.get('kind', '')}{'.' if group else ''}{group}/{reference.get('name', '')}"
 
 
-def _has_created(entry: Mapping[str, Any]) -> bool:
+def _is_creator_entry(entry: Mapping[str, Any]) -> bool:
     """Return True if this managedFields entry identifies the PVC's creator. A restore only stands in for the creator,
     and `before-first-apply` is the API server's name for an unknown manager."""
     fields = entry.get("fieldsV1") or {}
@@ -77,31 +77,31 @@ def _has_created(entry: Mapping[str, Any]) -> bool:
     return "f:accessModes" in fields.get("f:spec", ()) and is_named and not is_restore
 
 
-def _printable(text: str) -> str:
+def _make_printable(text: str) -> str:
     return re.sub("[^ -~]", "?", text[:200])
 
 
-def owner_in(tags: Mapping[str, str]) -> str:
+def recorded_owner(tags: Mapping[str, str]) -> str:
     """Return the PVC's owner from a backup's tags, or an empty string if it had none or none is recorded."""
     owner = tags.get(OWNER_TAG, NO_OWNER)
-    return "" if owner == NO_OWNER else _printable(owner)
+    return "" if owner == NO_OWNER else _make_printable(owner)
 
 
-def creator_of(tags: Mapping[str, str], metadata: ClaimMetadata | None) -> Creator:
+def infer_creator(tags: Mapping[str, str], metadata: PvcMetadata | None) -> Creator:
     """Infer what created a PVC. Labels count least, because controllers copy them from their custom resources."""
     if metadata is None or (metadata.left_out and not metadata.labels and OWNER_TAG not in tags):
         return Creator(CreatorKind.UNKNOWN, "the backup has neither its owner nor its labels", guessed=True)
-    owner, manager = owner_in(tags), _printable(tags.get(MANAGER_TAG, ""))
+    owner, manager = recorded_owner(tags), _make_printable(tags.get(MANAGER_TAG, ""))
     managed_by = metadata.labels.get(MANAGED_BY, "")
     names_controller = bool(managed_by) and not _TOOL.match(managed_by)
-    is_deployed = bool(_TOOL.match(manager)) if manager else _is_tracked(metadata) and not names_controller
+    is_deployed = bool(_TOOL.match(manager)) if manager else _is_tracked_by_tool(metadata) and not names_controller
     if owner.startswith(_POD):
         return Creator(CreatorKind.POD, f"owner {owner}")
     if owner.startswith(_STATEFUL_SET):
         return Creator(CreatorKind.MANIFEST, f"owner {owner}")
     if owner and (CONTROLLED_TAG in tags or not is_deployed):
         return Creator(CreatorKind.CONTROLLER, f"owner {owner}")
-    if is_deployed or manager in _KUBERNETES:
+    if is_deployed or manager in _KUBERNETES_MANAGERS:
         return Creator(CreatorKind.MANIFEST, f"field manager {manager}" if manager else "tracked by Helm or Argo CD")
     if names_controller:
         return Creator(CreatorKind.CONTROLLER, f"label {MANAGED_BY}={managed_by}")
@@ -115,6 +115,6 @@ def creator_of(tags: Mapping[str, str], metadata: ClaimMetadata | None) -> Creat
     return Creator(CreatorKind.MANIFEST, "the backup does not record the owner", guessed=True)
 
 
-def _is_tracked(metadata: ClaimMetadata) -> bool:
+def _is_tracked_by_tool(metadata: PvcMetadata) -> bool:
     tracking_id = metadata.annotations.get("argocd.argoproj.io/tracking-id", "")
     return "meta.helm.sh/release-name" in metadata.annotations or ":/PersistentVolumeClaim:" in tracking_id

@@ -17,8 +17,8 @@ from typing import Literal, Protocol, get_args
 from cinderbank.errors import CinderbankError, Conflict, SourceGone, Unavailable, Unsupported
 from cinderbank.facts import VolumeId
 from cinderbank.runs.pvc.creator import Creator
-from cinderbank.runs.pvc.metadata import ClaimMetadata, metadata_of, metadata_tags, portable
-from cinderbank.runs.pvc.storage_class import ClassFacts, DriverOptions
+from cinderbank.runs.pvc.metadata import PvcMetadata, metadata_from_tags, metadata_tags, portable_metadata
+from cinderbank.runs.pvc.storage_class import DriverOptions, StorageClassFacts
 
 CSI_DRIVER = "cinder.csi.openstack.org"
 
@@ -32,13 +32,13 @@ FILE_SYSTEMS, ACCESS_MODES = get_args(FileSystem), get_args(AccessMode)
 UNKNOWN_FILE_SYSTEM = "unknown"
 """Recorded if the PersistentVolume could not be read. An empty file system is the driver's default."""
 
-SWAP_FINALIZER = "cinderbank.io/swap"
+ROLLBACK_FINALIZER = "cinderbank.io/swap"
 """On a PVC whose volume is replaced, until no Pod uses any old PVC of its set."""
-SWAP_GUARD = "cinderbank-swap-guard"
+ROLLBACK_GUARD = "cinderbank-swap-guard"
 """The ValidatingAdmissionPolicy that lets only the operator create a PVC while its volume is replaced."""
 REPLACE_FORBIDDEN = "ReplaceForbidden"
 
-MOST_FIELDS_CHARACTERS = 8192
+MAX_FIELDS_CHARACTERS = 8192
 """The size limit of `PvcFacts.fields`."""
 
 _UUID = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
@@ -60,7 +60,7 @@ class ReclaimPolicy(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class ClaimFacts:
+class PvcFacts:
     """A PersistentVolumeClaim. The phase is that of Kubernetes: Pending, Bound or Lost."""
 
     namespace: str
@@ -98,7 +98,7 @@ class ClaimFacts:
 
     @property
     def is_held(self) -> bool:
-        return SWAP_FINALIZER in self.finalizers
+        return ROLLBACK_FINALIZER in self.finalizers
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,12 +120,12 @@ class PodFacts:
 
 
 @dataclass(frozen=True, slots=True)
-class SwapChecks:
+class RollbackChecks:
     """What would happen if a PVC were deleted and created again now."""
 
     refusal: str = ""
     """Why admission control or a quota would refuse one of the requests."""
-    templates: Mapping[str, ClaimFacts] = field(default_factory=dict)
+    templates: Mapping[str, PvcFacts] = field(default_factory=dict)
     """The PVC of this name as each StatefulSet would create it."""
     is_guarded: bool = False
     """True if `ROLLBACK_GUARD` prevents others from creating the PVC."""
@@ -173,7 +173,7 @@ class PersistentVolumeFacts:
 
 
 @dataclass(frozen=True, slots=True)
-class ClaimedVolume:
+class PvcVolume:
     """A PVC and its PersistentVolume: the source of a backup, or what a restore is to create."""
 
     name: str
@@ -182,7 +182,7 @@ class ClaimedVolume:
     access_modes: tuple[str, ...] = ()
     volume_mode: VolumeMode = VolumeMode.FILESYSTEM
     fs_type: str = ""
-    metadata: ClaimMetadata | None = None
+    metadata: PvcMetadata | None = None
     creator: Creator | None = None
     """Only in a restore: what created the backed-up PVC."""
 
@@ -191,7 +191,7 @@ class ClaimedVolume:
 class NewPersistentVolume:
     """A PersistentVolume for one Cinder volume, reserved for one PVC in this namespace."""
 
-    claim: ClaimedVolume
+    claim: PvcVolume
     """Its `persistent_volume` is the name of the new object."""
     volume_id: VolumeId
     size_gib: int
@@ -207,10 +207,10 @@ class NewPersistentVolume:
 
 
 @dataclass(frozen=True, slots=True)
-class NewClaim:
+class NewPvc:
     """A PVC that requests one PersistentVolume by name."""
 
-    claim: ClaimedVolume
+    claim: PvcVolume
     size_gib: int
     restore_uid: str
     fields: str = ""
@@ -221,12 +221,12 @@ def volume_mode_of(text: object) -> VolumeMode:
     return VolumeMode.BLOCK if text == VolumeMode.BLOCK else VolumeMode.FILESYSTEM
 
 
-def known_file_system(text: str) -> str:
+def allowed_file_system(text: str) -> str:
     """Return the file system if it may be mounted, or else an empty string, which means the driver's default."""
     return text if text in FILE_SYSTEMS else ""
 
 
-def is_bound(claim: ClaimFacts, volume: PersistentVolumeFacts) -> bool:
+def is_bound(claim: PvcFacts, volume: PersistentVolumeFacts) -> bool:
     """Return True if the PVC names the PersistentVolume, and that refers back to the PVC with its UID."""
     return (
         claim.volume_name == volume.name
@@ -235,7 +235,7 @@ def is_bound(claim: ClaimFacts, volume: PersistentVolumeFacts) -> bool:
     )
 
 
-def has_volume(claim: ClaimFacts, volume: PersistentVolumeFacts, volume_id: str) -> bool:
+def has_volume(claim: PvcFacts, volume: PersistentVolumeFacts, volume_id: str) -> bool:
     """Return True if the PVC is bound to this Cinder volume."""
     return is_bound(claim, volume) and (volume.driver, volume.volume_handle) == (CSI_DRIVER, volume_id)
 
@@ -244,7 +244,7 @@ def is_object_name(text: str) -> bool:
     return _OBJECT_NAME.fullmatch(text) is not None
 
 
-def source_problem(name: str, claim: ClaimFacts | None, volume: PersistentVolumeFacts | None) -> CinderbankError | None:
+def source_pvc_error(name: str, claim: PvcFacts | None, volume: PersistentVolumeFacts | None) -> CinderbankError | None:
     """Return why the PVC has no Cinder volume to back up (Retryable if it may get one), or None if it has one."""
     subject = f'PersistentVolumeClaim "{name}" of spec.source'
     if claim is None:
@@ -278,24 +278,24 @@ def source_problem(name: str, claim: ClaimFacts | None, volume: PersistentVolume
     return None
 
 
-def claimed(claim: ClaimFacts, volume: PersistentVolumeFacts) -> ClaimedVolume:
+def to_pvc_volume(claim: PvcFacts, volume: PersistentVolumeFacts) -> PvcVolume:
     """Return what a backup stores about its PVC, without invalid values."""
-    return ClaimedVolume(
+    return PvcVolume(
         name=claim.name,
         persistent_volume=volume.name,
         storage_class=claim.storage_class if is_object_name(claim.storage_class) else "",  # an annotation may name it
         access_modes=tuple(mode for mode in dict.fromkeys(claim.access_modes) if mode in ACCESS_MODES),
         volume_mode=claim.volume_mode,
-        fs_type=known_file_system(volume.fs_type),
-        metadata=portable(claim.labels, claim.annotations),
+        fs_type=allowed_file_system(volume.fs_type),
+        metadata=portable_metadata(claim.labels, claim.annotations),
     )
 
 
-TAG = "cinderbank.io/pvc-"
+PVC_TAG_PREFIX = "cinderbank.io/pvc-"
 """Prefix of the backup's tags that describe the PVC. Bank format 1 has no other place for them."""
 
 
-def to_tags(source: ClaimedVolume, namespace: str) -> dict[str, str]:
+def pvc_to_tags(source: PvcVolume, namespace: str) -> dict[str, str]:
     """Return the tags that describe the PVC in the bank. Empty values are omitted."""
     tags = {
         "namespace": namespace,
@@ -305,28 +305,28 @@ def to_tags(source: ClaimedVolume, namespace: str) -> dict[str, str]:
         "volume-mode": str(source.volume_mode),
         "fs-type": source.fs_type,
     }
-    return {TAG + key: value for key, value in tags.items() if value} | metadata_tags(source.metadata)
+    return {PVC_TAG_PREFIX + key: value for key, value in tags.items() if value} | metadata_tags(source.metadata)
 
 
-def from_tags(tags: Mapping[str, str]) -> ClaimedVolume | None:
+def pvc_from_tags(tags: Mapping[str, str]) -> PvcVolume | None:
     """Return the PVC that a backup's tags describe, or None. Ignore invalid values, because a bank is untrusted."""
-    name = tags.get(TAG + "name", "")
+    name = tags.get(PVC_TAG_PREFIX + "name", "")
     if not is_object_name(name):
         return None
-    modes = tags.get(TAG + "access-modes", "")[:200].split(",")
-    storage_class = tags.get(TAG + "storage-class", "")
-    return ClaimedVolume(
+    modes = tags.get(PVC_TAG_PREFIX + "access-modes", "")[:200].split(",")
+    storage_class = tags.get(PVC_TAG_PREFIX + "storage-class", "")
+    return PvcVolume(
         name=name,
         persistent_volume="",
         storage_class=storage_class if is_object_name(storage_class) else "",
         access_modes=tuple(mode for mode in ACCESS_MODES if mode in modes),
-        volume_mode=volume_mode_of(tags.get(TAG + "volume-mode")),
-        fs_type=known_file_system(tags.get(TAG + "fs-type", "")),
-        metadata=metadata_of(tags),
+        volume_mode=volume_mode_of(tags.get(PVC_TAG_PREFIX + "volume-mode")),
+        fs_type=allowed_file_system(tags.get(PVC_TAG_PREFIX + "fs-type", "")),
+        metadata=metadata_from_tags(tags),
     )
 
 
-class Claims(Protocol):
+class Pvcs(Protocol):
     """The PersistentVolumeClaims of one namespace, and the PersistentVolumes of its cluster.
 
     Every method may raise Unavailable, AuthRefused and Forbidden (reason PersistentVolumesForbidden without access to
@@ -341,11 +341,11 @@ class Claims(Protocol):
         """Raise Forbidden (reason ClaimsNotAllowed) if no PersistentVolume may be created from volumes of this object's
         cloud. Must be called before anything is created for a PVC."""
 
-    def find_claim(self, name: str) -> ClaimFacts | None: ...
+    def find_claim(self, name: str) -> PvcFacts | None: ...
 
     def find_persistent_volume(self, name: str) -> PersistentVolumeFacts | None: ...
 
-    def find_claim_of(self, volume_id: VolumeId) -> tuple[ClaimFacts, PersistentVolumeFacts] | None:
+    def find_claim_of(self, volume_id: VolumeId) -> tuple[PvcFacts, PersistentVolumeFacts] | None:
         """Return the PVC bound to the Cinder volume, with its PV. Repeated calls must not cost a request per PVC."""
 
     def has_nodes_in(self, zone: str) -> bool:
@@ -356,13 +356,13 @@ class Claims(Protocol):
 
     def is_node_in(self, node: str, zone: str) -> bool: ...
 
-    def find_class(self, name: str) -> ClassFacts | None:
+    def find_class(self, name: str) -> StorageClassFacts | None:
         """Return the StorageClass, or None if it is missing or belongs to another driver."""
 
     def create_persistent_volume(self, wanted: NewPersistentVolume) -> str:
         """Create a PersistentVolume that is reserved for the PVC, and return its UID. May also raise InvalidSpec."""
 
-    def create_claim(self, wanted: NewClaim) -> str:
+    def create_claim(self, wanted: NewPvc) -> str:
         """Create a PVC and return its UID. May also raise InvalidSpec, or SourceGone if the namespace is missing."""
 
     def delete_persistent_volume(self, name: str, uid: str) -> None: ...
@@ -372,10 +372,10 @@ class Claims(Protocol):
     # The methods below serve a rollback. Without permission they raise Forbidden with the reason ReplaceForbidden. A
     # change raises Conflict if the object no longer has the given version.
 
-    def check_replacing(self, claim: ClaimFacts | None, volume: PersistentVolumeFacts | None) -> None:
+    def check_replacing(self, claim: PvcFacts | None, volume: PersistentVolumeFacts | None) -> None:
         """Raise Forbidden unless the operator may replace this PVC and modify this volume. Change nothing."""
 
-    def check_swap(self, wanted: NewClaim, old: ClaimFacts | None, pods: Sequence[PodFacts]) -> SwapChecks:
+    def check_rollback(self, wanted: NewPvc, old: PvcFacts | None, pods: Sequence[PodFacts]) -> RollbackChecks:
         """Return what would happen if `pods` were deleted and `old` were replaced by `wanted`. Change nothing."""
 
     def pods_using(self, claim: str) -> Sequence[PodFacts]: ...
@@ -386,10 +386,10 @@ class Claims(Protocol):
         """Make the StatefulSet controller try to create Pods now. It does not watch PVCs, and after each Pod that it
         could not create on a deleted PVC it waits twice as long, up to 17 minutes."""
 
-    def hold_claim(self, claim: ClaimFacts, *, is_held: bool) -> None:
+    def hold_claim(self, claim: PvcFacts, *, is_held: bool) -> None:
         """Add `ROLLBACK_FINALIZER` to the PVC, or remove it."""
 
-    def disown_claim(self, claim: ClaimFacts) -> None:
+    def disown_claim(self, claim: PvcFacts) -> None:
         """Give up the restore's field ownership of the PVC (`is_managed_by_restore`), without changing any value."""
 
     def keep_volume(self, volume: PersistentVolumeFacts, restore_uid: str) -> None:

@@ -30,7 +30,7 @@ class DriverOptions:
 
 
 @dataclass(frozen=True, slots=True)
-class ClassFacts:
+class StorageClassFacts:
     """A StorageClass of the Cinder CSI driver."""
 
     name: str
@@ -43,7 +43,7 @@ class ClassFacts:
     options: DriverOptions = field(default_factory=DriverOptions)
 
 
-def filled_in(
+def expand_secret_templates(
     options: DriverOptions, persistent_volume: str, namespace: str, claim: str, annotations: Mapping[str, str]
 ) -> DriverOptions:
     """Expand the templates in Secret references as the provisioner does, and omit those with an invalid result. The
@@ -51,11 +51,11 @@ def filled_in(
     trusted = {"pv.name": persistent_volume, "pvc.namespace": namespace}
     untrusted = {"pvc.name": claim, **{f"pvc.annotations['{key}']": value for key, value in annotations.items()}}
     secrets = {
-        operation: (_filled(where, trusted), _filled(name, trusted | untrusted))
+        operation: (_expand(where, trusted), _expand(name, trusted | untrusted))
         for operation, (where, name) in options.secrets.items()
     }
     return replace(options, secrets={key: each for key, each in secrets.items() if all(map(_NAME.fullmatch, each))})
 
 
-def _filled(template: str, values: Mapping[str, str]) -> str:
+def _expand(template: str, values: Mapping[str, str]) -> str:
     return _TOKEN.sub(lambda found: values.get(found[1], found[0]), template)

@@ -10,20 +10,22 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from cinderbank.errors import CinderbankError, ResourceFailed, Retryable, Unsupported
-from cinderbank.facts import JobFailed, Warned
+from cinderbank.facts import JobFailed, RunWarning
 from cinderbank.ports.ceph import CEPH_NOT_ALLOWED, CEPH_UNAVAILABLE, CEPH_UNUSABLE
 from cinderbank.runs import intents
 from cinderbank.runs.rules import L, transfer_step
-from cinderbank.runs.state import M, Observed, Transport, TransportChoice
-from cinderbank.runs.steps import Effect, Step, TickContext
+from cinderbank.runs.state import M, RunObserved, Transport, TransportChoice
+from cinderbank.runs.steps import Effect, ReconcileContext, Step
 
-ENCRYPTED = "the Ceph transport is not used for volumes that Cinder encrypts"
-_NOT_CONFIGURED = Warned(CEPH_NOT_ALLOWED, "no Ceph cluster is configured (docs/ceph.md)")
-_MAY_BE_LIBRBD = frozenset({Retryable.default_reason, "InternalError", "NoProgress", "OutOfMemory", "TransferDied"})
+ENCRYPTED_OBSTACLE = "the Ceph transport is not used for volumes that Cinder encrypts"
+_NOT_CONFIGURED = RunWarning(CEPH_NOT_ALLOWED, "no Ceph cluster is configured (docs/ceph.md)")
+_LIBRBD_FAILURE_REASONS = frozenset(
+    {Retryable.default_reason, "InternalError", "NoProgress", "OutOfMemory", "TransferDied"}
+)
 """librbd may cause these failures. If the last attempt ends with one, another transport may still succeed."""
 
 
-def with_keys(o: L, context: TickContext, obstacle: str, *, writes: bool) -> L:
+def with_ceph_keys(o: L, context: ReconcileContext, obstacle: str, *, writes: bool) -> L:
     """Add the Ceph keys, or record why there are none. `obstacle`, if set, is why Ceph does not suit this run."""
     memory = o.memory
     is_allowed = o.request.transport in (Transport.AUTO, Transport.CEPH)
@@ -36,11 +38,11 @@ def with_keys(o: L, context: TickContext, obstacle: str, *, writes: bool) -> L:
     except Retryable:
         raise
     except CinderbankError as error:
-        return replace(o, memory=replace(memory, no_ceph=Warned(error.reason, error.message)))
+        return replace(o, memory=replace(memory, no_ceph=RunWarning(error.reason, error.message)))
     return replace(o, ceph=clusters)
 
 
-def ceph_choice(o: Observed) -> TransportChoice | None:
+def ceph_choice(o: RunObserved) -> TransportChoice | None:
     """Choose Ceph if there are keys, else return None. Raise Unsupported if Ceph was requested but is unusable."""
     is_requested = o.request.transport is Transport.CEPH
     if o.ceph:
@@ -57,31 +59,31 @@ def ceph_choice(o: Observed) -> TransportChoice | None:
 class GiveUpCeph(Effect):
     """End the job, and record why Ceph is not used, so that the transport is chosen again. This is not a failure."""
 
-    why: Warned
+    cause: RunWarning
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         context.transfers.forget()
-        context.records.event(self.why.reason, self.why.message, warning=True)
+        context.records.event(self.cause.reason, self.cause.message, warning=True)
         for step in (intents.TRANSFER, intents.TRANSFER_ERRORS, intents.COMPARE, intents.WRITTEN):
             memory = intents.drop(memory, step)
-        memory = intents.tries_reset(memory, intents.VOLUME)
-        return replace(memory, transport=None, transport_reason="", no_ceph=self.why, furthest_bytes=None)
+        memory = intents.reset_tries(memory, intents.VOLUME)
+        return replace(memory, transport=None, transport_reason="", no_ceph=self.cause, furthest_bytes=None)
 
 
-def without_keys(o: Observed) -> GiveUpCeph | None:
+def give_up_without_keys(o: RunObserved) -> GiveUpCeph | None:
     return None if o.ceph else GiveUpCeph(o.memory.no_ceph or _NOT_CONFIGURED)
 
 
-def after_job(o: Observed) -> Step | None:
+def ceph_transfer_step(o: RunObserved) -> Step | None:
     """Return `transfer_step`, except that Auto tries the next transport instead of waiting for Ceph or failing."""
     job = o.transfer
     if o.request.transport is Transport.CEPH:
         return transfer_step(o)
     if isinstance(job, JobFailed) and job.reason in (CEPH_UNUSABLE, CEPH_UNAVAILABLE):
-        return GiveUpCeph(Warned(job.reason, job.message))
+        return GiveUpCeph(RunWarning(job.reason, job.message))
     try:
         return transfer_step(o)
     except ResourceFailed as error:
-        if error.reason not in _MAY_BE_LIBRBD:
+        if error.reason not in _LIBRBD_FAILURE_REASONS:
             raise
-        return GiveUpCeph(Warned(error.reason, error.message))
+        return GiveUpCeph(RunWarning(error.reason, error.message))

@@ -17,24 +17,34 @@ from cinderbank.errors import CinderbankError, OverQuota, Permanent, Retryable, 
 from cinderbank.facts import GIB, Device, JobFailed, JobRunning, NoDevice, VolumeFacts
 from cinderbank.runs import intents
 from cinderbank.runs.retry import poll_seconds
-from cinderbank.runs.rules import POLL_SECONDS, L, age_seconds, counted, delete_volumes, end_transfer, settling
-from cinderbank.runs.state import M, Observed, Temporary, Transport, TransportChoice, known
-from cinderbank.runs.steps import Effect, Step, TickContext, Wait, owner_of
+from cinderbank.runs.rules import (
+    POLL_SECONDS,
+    L,
+    age_seconds,
+    delete_volumes,
+    end_transfer,
+    retry_transfer,
+    wait_for_create,
+)
+from cinderbank.runs.state import M, RunObserved, TempResource, Transport, TransportChoice, required
+from cinderbank.runs.steps import Effect, ReconcileContext, Step, Wait, cinder_for
 from cinderbank.runs.wait_limits import worked_seconds
 
 ATTACHED = frozenset({"reserved", "attaching", "in-use", "detaching"})
 OFFERED = "awaiting-transfer"
-NOT_MOVED = "an encrypted volume is not moved into the project of the nodes"
+ENCRYPTED_NOT_MOVED = "an encrypted volume is not moved into the project of the nodes"
 SLOW_DETACH_SECONDS = 20.0
 DETACH_POLL_SECONDS = 1.0
 """A detach waits for the kubelet's report, which comes every 10 s. More frequent polls would only load the cloud."""
-RELEASE_SECONDS = 600.0
+MAX_PV_WAIT_SECONDS = 600.0
 """How long a run waits for the deletion of its PersistentVolume if Cinder shows the volume as detached. Kubernetes
 itself waits six minutes for a lost node."""
-LONGEST_REATTACH_SECONDS = 12 * 3600
+MAX_REATTACH_SECONDS = 12 * 3600
 
 
-def with_check(seen: L, context: TickContext, zone: str | None, *, is_needed: bool, is_encrypted: bool = False) -> L:
+def with_attach_check(
+    seen: L, context: ReconcileContext, zone: str | None, *, is_needed: bool, is_encrypted: bool = False
+) -> L:
     """Add whether a volume in this zone can be attached. If a device `is_needed` because Glance cannot do the work, or
     was requested, raise on an outage instead of ruling the device out."""
     requested = seen.request.transport
@@ -48,7 +58,7 @@ def with_check(seen: L, context: TickContext, zone: str | None, *, is_needed: bo
     try:
         context.devices.check(zone)
         if is_encrypted and context.devices.other_project:
-            raise Unsupported(NOT_MOVED, reason="VolumeTransferRefused")
+            raise Unsupported(ENCRYPTED_NOT_MOVED, reason="VolumeTransferRefused")
     except CinderbankError as error:
         if isinstance(error, Retryable) and (is_needed or requested is Transport.DEVICE):
             raise
@@ -56,7 +66,7 @@ def with_check(seen: L, context: TickContext, zone: str | None, *, is_needed: bo
     return replace(seen, can_attach=True)
 
 
-def with_device(seen: L, context: TickContext, key: str, value: str) -> L:
+def with_device(seen: L, context: ReconcileContext, key: str, value: str) -> L:
     """Add the device's PVC and PersistentVolume, and the volumes with this tag in the project of the nodes."""
     devices = context.devices
     if devices is None:
@@ -75,9 +85,9 @@ def with_device(seen: L, context: TickContext, key: str, value: str) -> L:
     return replace(seen, volumes=volumes, moved=frozenset(moved))
 
 
-def device_temporaries(o: Observed) -> tuple[Temporary, ...]:
+def device_temporaries(o: RunObserved) -> tuple[TempResource, ...]:
     device = o.device
-    return () if device is None else tuple(Temporary(kind, uid, device.name) for kind, uid in device.uids.items())
+    return () if device is None else tuple(TempResource(kind, uid, device.name) for kind, uid in device.uids.items())
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,9 +97,9 @@ class GiveUpDevice(Step):
     reason: str
     message: str
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         context.records.event(self.reason, self.message, warning=True)
-        memory = intents.drop(intents.tries_reset(memory, intents.VOLUME), intents.TRANSFER)
+        memory = intents.drop(intents.reset_tries(memory, intents.VOLUME), intents.TRANSFER)
         return replace(memory, transport=None, transport_reason="", no_device=NoDevice(self.reason, self.message))
 
 
@@ -99,9 +109,9 @@ class CreateDevice(Effect):
     durable = True
     volume: VolumeFacts
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         try:
-            known(context.devices).create(self.volume)
+            required(context.devices).create(self.volume)
         except Permanent as error:
             return GiveUpDevice(error.reason, error.message).perform(o, context, memory)
         return memory
@@ -112,10 +122,10 @@ class DeleteDevice(Effect):
     intent = "delete-device"
 
     def begun(self, memory: M, now: datetime) -> M:
-        return intents.begun(intents.drop(memory, self.intent), self.intent, now, creates=False)  # tries stays 1
+        return intents.mark_begun(intents.drop(memory, self.intent), self.intent, now, creates=False)  # tries stays 1
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
-        known(context.devices).delete()
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+        required(context.devices).delete()
         return memory
 
 
@@ -130,29 +140,29 @@ class MoveVolume(Effect):
     durable = True
     volume: VolumeFacts
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         comes_back = self.volume.id in o.moved
-        receiver = context.cinder if comes_back else known(context.devices).cinder()
+        receiver = context.cinder if comes_back else required(context.devices).cinder()
         try:
-            receiver.accept_volume(owner_of(self.volume.id, o, context).offer_volume(self.volume.id))
+            receiver.accept_volume(cinder_for(self.volume.id, o, context).offer_volume(self.volume.id))
         except CinderbankError as error:
             if comes_back or not (isinstance(error, Permanent | OverQuota) or error.reason == "RequestRefused"):
                 raise
             message = f"the volume cannot be moved into the project of the nodes: {error.message}"
             memory = GiveUpDevice("VolumeTransferRefused", message).perform(o, context, memory)
-        return intents.done(memory, self.intent)
+        return intents.mark_done(memory, self.intent)
 
 
 @dataclass(frozen=True, slots=True)
 class WithdrawOffer(Effect):
     volume: VolumeFacts
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
-        owner_of(self.volume.id, o, context).withdraw_offer(self.volume.id)
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+        cinder_for(self.volume.id, o, context).withdraw_offer(self.volume.id)
         return memory
 
 
-def device_choice(o: Observed) -> TransportChoice | None:
+def device_choice(o: RunObserved) -> TransportChoice | None:
     """Choose Device if the volume can be attached, else return None. Raise if Device was requested but is unusable."""
     is_requested = o.request.transport is Transport.DEVICE
     if o.can_attach:
@@ -160,20 +170,20 @@ def device_choice(o: Observed) -> TransportChoice | None:
         return TransportChoice(Transport.DEVICE, reason, "the volume is attached to a Job as a block device")
     if not is_requested:
         return None
-    cause = why_no_device(o)
+    cause = no_device_cause(o)
     message = f"spec.transport is Device: {cause.message}. Or create a new object with transport Auto"
     raise Unsupported(message, reason=cause.reason)
 
 
-def why_no_device(o: Observed) -> NoDevice:
+def no_device_cause(o: RunObserved) -> NoDevice:
     if o.request.transport not in (Transport.AUTO, Transport.DEVICE):
         return NoDevice("Requested", f"spec.transport is {o.request.transport}")
     return o.memory.no_device or NoDevice("DevicesDisabled", "only an operator in a cluster can attach volumes")
 
 
-def device_of(o: Observed, volume: VolumeFacts) -> Device | Step:
+def ensure_device(o: RunObserved, volume: VolumeFacts) -> Device | Step:
     """Return the device once its PVC is bound, so that a Job can use it, or else the next step towards that."""
-    device, limit = o.device, _attach_limit(o)
+    device, limit = o.device, _attach_timeout(o)
     if device is not None and device.volume_id == volume.id and device.is_bound:
         return Device(volume.id, device.name, volume.size_gib * GIB, volume.encrypted)
     if device is not None and device.volume_id == volume.id and not device.is_broken:
@@ -183,30 +193,30 @@ def device_of(o: Observed, volume: VolumeFacts) -> Device | Step:
         return Wait(poll_seconds(age), "Attaching", f"PersistentVolumeClaim {device.name} is not bound yet")
     if step := detach(o, [volume]):
         return step
-    if wait := device_kept(o):  # a new one would have the same name
+    if wait := wait_for_pv_deletion(o):  # a new one would have the same name
         is_late = age_seconds(o, DeleteDevice.intent) > limit.total_seconds()
         return GiveUpDevice("AttachFailed", wait.message) if is_late else wait
     if o.memory.nodes_project is None or volume.id in o.moved:
         return CreateDevice(volume)
     if volume.encrypted:
-        return GiveUpDevice("VolumeTransferRefused", NOT_MOVED)
+        return GiveUpDevice("VolumeTransferRefused", ENCRYPTED_NOT_MOVED)
     return MoveVolume(volume)
 
 
-def _attach_limit(o: Observed) -> timedelta:
+def _attach_timeout(o: RunObserved) -> timedelta:
     """Return spec.timeouts.attach, plus the time that repeating the work would take if a Job has had the device."""
     memory = o.memory
     has_run = memory.furthest_bytes or any(
         intents.find(memory, each) for each in (intents.TRANSFER_OUTAGES, intents.WRITTEN)
     )
-    extra_seconds = min(worked_seconds(memory, o.now), LONGEST_REATTACH_SECONDS) if has_run else 0
+    extra_seconds = min(worked_seconds(memory, o.now), MAX_REATTACH_SECONDS) if has_run else 0
     return o.request.timeouts.attach + timedelta(seconds=extra_seconds)
 
 
-def not_attached(o: Observed, step: str, *, is_needed: bool) -> Step | None:
+def check_attachment(o: RunObserved, step: str, *, is_needed: bool) -> Step | None:
     """Return the step for a Job that has no usable device, else None: wait, then give up the transport. If the device
     `is_needed` or was requested, retry a Job that has not started instead, up to `retry_limit` times."""
-    job, limit = o.transfer, _attach_limit(o)
+    job, limit = o.transfer, _attach_timeout(o)
     if isinstance(job, JobFailed) and job.reason == "DeviceUnusable":
         return GiveUpDevice(job.reason, job.message)
     if not isinstance(job, JobRunning) or not job.waiting or job.is_suspended:
@@ -217,11 +227,11 @@ def not_attached(o: Observed, step: str, *, is_needed: bool) -> Step | None:
         return Wait(max(poll_seconds(age), POLL_SECONDS), "Attaching", f"the Job has not started yet: {job.waiting}")
     message = f"the Job has not started within {limit} (see spec.timeouts.attach): {job.waiting}"
     if is_needed or o.request.transport is Transport.DEVICE:
-        return counted(o, Retryable(message, reason="AttachFailed"))
+        return retry_transfer(o, Retryable(message, reason="AttachFailed"))
     return GiveUpDevice("AttachFailed", message)
 
 
-def detach(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
+def detach(o: RunObserved, volumes: Sequence[VolumeFacts]) -> Step | None:
     """Return the next step to delete Job, PVC and PersistentVolume, or None once no volume is attached or offered.
 
     The driver's attacher keeps a PersistentVolume until its last VolumeAttachment is gone, so nothing attaches later. A
@@ -230,7 +240,7 @@ def detach(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
     device, age = o.device, age_seconds(o, DeleteDevice.intent)
     if device is not None and not (device.is_deleted and intents.find(o.memory, DeleteDevice.intent)):
         return end_transfer(o) or DeleteDevice()
-    is_awaited = device is not None and age <= RELEASE_SECONDS
+    is_awaited = device is not None and age <= MAX_PV_WAIT_SECONDS
     if (is_awaited or (device is not None and o.memory.transport is Transport.DEVICE)) and (step := end_transfer(o)):
         return step
     obstacles = [f"volume {each.id} is {each.status}" for each in volumes if each.status in ATTACHED]
@@ -248,17 +258,17 @@ def detach(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
         seconds = poll_seconds(age or age_seconds(o, intents.VOLUME))
         return Wait(max(seconds, DETACH_POLL_SECONDS) if is_attached else seconds, "Detaching", message)
     offered = (WithdrawOffer(each) for each in volumes if each.status == OFFERED)
-    return settling(o, intents.MOVE) or next(offered, None)
+    return wait_for_create(o, intents.MOVE) or next(offered, None)
 
 
-def clean_device(o: Observed, volumes: Sequence[VolumeFacts]) -> Step | None:
+def clean_device(o: RunObserved, volumes: Sequence[VolumeFacts]) -> Step | None:
     """Return the next step to detach the volumes and delete those in the nodes' project, or None when that is done."""
     if not (o.device or o.memory.nodes_project or intents.find(o.memory, intents.DEVICE)):
         return None
     return detach(o, volumes) or delete_volumes(o, [each for each in volumes if each.id in o.moved])
 
 
-def device_kept(o: Observed) -> Wait | None:
+def wait_for_pv_deletion(o: RunObserved) -> Wait | None:
     """Return a wait while Kubernetes keeps the device's deleted PVC or PersistentVolume. An object that is being
     deleted does not wait, because they disappear without its help."""
     if o.device is None or o.identity.deleting:

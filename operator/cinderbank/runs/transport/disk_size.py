@@ -7,27 +7,27 @@ restored into a volume of the next GiB.
 
 from __future__ import annotations
 
-from cinderbank.facts import CONVERTED, GIB, MIB, ImageFacts
+from cinderbank.facts import CONVERTED_FORMATS, GIB, MIB, ImageFacts
 from cinderbank.runs.qcow2_layout import SECTOR_BYTES
 
-MOST_EXTRA_BYTES = 64 * MIB
+MAX_EXTRA_DISK_BYTES = 64 * MIB
 """Allows for rounding and for an encryption header (LUKS1 has 2 MiB, LUKS2 16 MiB). It is small, because only the size
 reveals that Cinder has unpacked a disk image from inside the volume instead of copying the volume."""
 
 
-def is_disk_of(volume_bytes: int, disk_bytes: int, most_extra_bytes: int = MOST_EXTRA_BYTES) -> bool:
+def is_plausible_size(volume_bytes: int, disk_bytes: int, most_extra_bytes: int = MAX_EXTRA_DISK_BYTES) -> bool:
     """Return True if a volume that has `volume_bytes` in Cinder may be a disk of `disk_bytes`."""
     extra_bytes = disk_bytes - volume_bytes
     return 0 <= extra_bytes <= most_extra_bytes and extra_bytes % SECTOR_BYTES == 0
 
 
-def in_cinder_bytes(disk_bytes: int) -> int:
+def cinder_size_bytes(disk_bytes: int) -> int:
     """Return the size that Cinder reports for a disk of this size: rounded down to whole GiB."""
     return disk_bytes - disk_bytes % GIB
 
 
-def disk_in(image: ImageFacts) -> int | None:
+def image_disk_bytes(image: ImageFacts) -> int | None:
     """Return the size of the disk in an image, or None if the image is not active or Glance did not determine it."""
     if image.status != "active":
         return None
-    return (image.virtual_size_bytes or None) if image.disk_format in CONVERTED else image.size_bytes
+    return (image.virtual_size_bytes or None) if image.disk_format in CONVERTED_FORMATS else image.size_bytes

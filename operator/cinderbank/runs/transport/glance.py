@@ -22,32 +22,41 @@ from cinderbank.errors import (
     Retryable,
     Unsupported,
 )
-from cinderbank.facts import CONVERTED, ImageFacts, JobFailed, VolumeFacts
+from cinderbank.facts import CONVERTED_FORMATS, ImageFacts, JobFailed, VolumeFacts
 from cinderbank.runs import intents
-from cinderbank.runs.image_format import IMAGE_FORMAT_REFUSED, fallback, with_way_out
+from cinderbank.runs.image_format import IMAGE_FORMAT_REFUSED, raw_fallback, with_transport_advice
 from cinderbank.runs.retry import UPLOAD_TO_IMAGE, cinder_failure, poll_seconds
 from cinderbank.runs.rules import (
-    USELESS_IMAGE,
-    USELESS_VOLUME,
+    UNUSABLE_IMAGE,
+    UNUSABLE_VOLUME,
     age_seconds,
-    before_fresh_try,
+    existing_images,
     first_usable,
     remove_failed,
-    settling,
-    still_there,
-    timed_out,
+    timeout_error,
+    wait_before_retry,
+    wait_for_create,
 )
-from cinderbank.runs.state import M, Memory, Observed, Transport
-from cinderbank.runs.steps import DeleteImage, Effect, FallBack, Step, TickContext, Wait, raw_or_raise, refused_format
+from cinderbank.runs.state import M, Memory, RunObserved, Transport
+from cinderbank.runs.steps import (
+    DeleteImage,
+    Effect,
+    FallBack,
+    ReconcileContext,
+    Step,
+    Wait,
+    fall_back_to_raw,
+    handle_refused_format,
+)
 
-NOT_THE_VOLUME = frozenset({"ImageSizeMismatch", "ImageUnsupported"})
+WRONG_IMAGE_REASONS = frozenset({"ImageSizeMismatch", "ImageUnsupported"})
 """Reasons of a transfer that read a VDI image and found that it does not contain the volume."""
 
-REMOVAL_TRIES = 5
+MAX_REMOVAL_TRIES = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Upload:
+class ImageUpload:
     """The settings for copying one volume into an image."""
 
     step: str
@@ -65,21 +74,21 @@ class UploadToImage(Effect):
     durable = True
     volume: VolumeFacts
     image_name: str
-    upload: Upload
+    upload: ImageUpload
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         upload, disk_format = self.upload, self.upload.transport.disk_format
         try:
             image_id = context.cinder.upload_to_image(
                 self.volume.id, image_name=self.image_name, disk_format=disk_format
             )
         except (Unsupported, InvalidSpec) as error:
-            if not _is_about_format(error, self.volume) and _has_properties_to_remove(o, self.volume):
+            if not _is_format_error(error, self.volume) and _has_properties_to_remove(o, self.volume):
                 raise Retryable(error.message, reason=error.reason, request_id=error.request_id) from error
             if not isinstance(error, Unsupported):
                 raise
-            return refused_format(error, upload.asked, upload.transport).perform(o, context, memory)
-        return intents.answered(memory, self.intent, image_id)
+            return handle_refused_format(error, upload.asked, upload.transport).perform(o, context, memory)
+        return intents.record_id(memory, self.intent, image_id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,81 +98,83 @@ class RemoveImageProperties(Effect):
     intent = "image-properties"
     volume: VolumeFacts
 
-    def perform(self, o: Observed, context: TickContext, memory: M) -> M:
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         for key in self.volume.image_metadata:
             with suppress(Permanent):  # the next upload shows whether this one matters
                 context.cinder.delete_image_metadata(self.volume.id, [key])
-        return intents.answered(memory, self.intent, self.volume.id)
+        return intents.record_id(memory, self.intent, self.volume.id)
 
 
-def _is_about_format(error: CinderbankError, volume: VolumeFacts) -> bool:
+def _is_format_error(error: CinderbankError, volume: VolumeFacts) -> bool:
     """Return True if Glance refused the format. It refuses a property in the same words, but quotes its name."""
     quoted = (f"'{key}'" in error.message for key in volume.image_metadata if key != "disk_format")
     return error.reason == IMAGE_FORMAT_REFUSED and not any(quoted)
 
 
-def _has_properties_to_remove(o: Observed, volume: VolumeFacts) -> bool:
+def _has_properties_to_remove(o: RunObserved, volume: VolumeFacts) -> bool:
     last = intents.find(o.memory, RemoveImageProperties.intent)
     return bool(volume.image_metadata) and (
-        last is None or (last.resource_id != volume.id and last.tries < REMOVAL_TRIES)
+        last is None or (last.resource_id != volume.id and last.tries < MAX_REMOVAL_TRIES)
     )
 
 
-def finished_image(o: Observed, upload: Upload, found: Iterable[ImageFacts]) -> ImageFacts | Step | None:
+def await_image(o: RunObserved, upload: ImageUpload, found: Iterable[ImageFacts]) -> ImageFacts | Step | None:
     """Return the image once it is active, or else the step that waits for it or replaces it, or None without one."""
-    images = still_there(found)
-    if upload.transport is Transport.RAW and (step := unwanted_image(o, images, upload.step, "UploadToImageFailed")):
+    images = existing_images(found)
+    if upload.transport is Transport.RAW and (
+        step := delete_stale_image(o, images, upload.step, "UploadToImageFailed")
+    ):
         return step
-    image = first_usable(images, USELESS_IMAGE)
+    image = first_usable(images, UNUSABLE_IMAGE)
     if image is None or image.status == "active":
         return image
     if image.status == "deactivated":
         message = f"image {image.id} was deactivated by an administrator, so it cannot be read"
         raise ResourceFailed(message, reason="ImageDeactivated")
     if image.status == "killed":
-        return _remake_image(o, upload, image, f"image {image.id} was killed")
+        return _recreate_image(o, upload, image, f"image {image.id} was killed")
     age, limit = age_seconds(o, upload.step), o.request.timeouts.image
-    volume = first_usable(o.volumes, USELESS_VOLUME)
+    volume = first_usable(o.volumes, UNUSABLE_VOLUME)
     if (volume is None or volume.status != "uploading") and age > intents.SETTLE_SECONDS:
         # Cinder ends `uploading` only once the image is active, and volumes are read before images.
         detail = f"image {image.id} is {image.status}, but Cinder no longer uploads to it"
-        return _remake_image(o, upload, image, detail)
+        return _recreate_image(o, upload, image, detail)
     if age > limit.total_seconds():
-        raise timed_out("ImageTimeout", f"image {image.id} is still {image.status}", limit, volume)
+        raise timeout_error("ImageTimeout", f"image {image.id} is still {image.status}", limit, volume)
     return Wait(poll_seconds(age), "Imaging", f"image {image.id} is {image.status}")
 
 
-def upload_stage(o: Observed, create: UploadToImage) -> Step:
+def upload_step(o: RunObserved, create: UploadToImage) -> Step:
     """Return `create` once the volume is `available` and a try is due, or else the step that must come first."""
     volume, step, limit = create.volume, create.upload.step, o.request.timeouts.image
     if volume.status != "available":
         age = age_seconds(o, step if intents.find(o.memory, step) else intents.VOLUME)
         if age > limit.total_seconds():
-            raise timed_out("VolumeTimeout", f"volume {volume.id} is still {volume.status}", limit, volume)
+            raise timeout_error("VolumeTimeout", f"volume {volume.id} is still {volume.status}", limit, volume)
         return Wait(poll_seconds(age), "Imaging", f"volume {volume.id} is {volume.status}")
-    if wait := settling(o, step):
+    if wait := wait_for_create(o, step):
         return wait
     if intents.find(o.memory, step) and _has_properties_to_remove(o, volume):
         return RemoveImageProperties(volume)
-    if intents.made_something(o.memory, step) and (raw := _no_conversion(o, create.upload)):
+    if intents.made_something(o.memory, step) and (raw := _conversion_fallback(o, create.upload)):
         return raw
-    error = _upload_failed(o, create.upload, f"Cinder deleted the image of volume {volume.id} again")
-    return before_fresh_try(o, step, error) or create
+    error = _upload_error(o, create.upload, f"Cinder deleted the image of volume {volume.id} again")
+    return wait_before_retry(o, step, error) or create
 
 
-def unwanted_image(o: Observed, images: Sequence[ImageFacts], step: str, reason: str) -> Step | None:
+def delete_stale_image(o: RunObserved, images: Sequence[ImageFacts], step: str, reason: str) -> Step | None:
     """Return the step that deletes a converted image that remains from before a fallback to raw, or None."""
-    stale = next((image for image in images if image.disk_format in CONVERTED), None)
+    stale = next((image for image in images if image.disk_format in CONVERTED_FORMATS), None)
     if stale is None:
         return None
     message = f"image {stale.id} is {stale.disk_format}, which is not needed any more"
     return remove_failed(o, step, DeleteImage(stale.id), ResourceFailed(message, reason=reason))
 
 
-def not_the_volume(o: Observed, upload: Upload, image: ImageFacts, size_bytes: int) -> FallBack | None:
+def check_image_size(o: RunObserved, upload: ImageUpload, image: ImageFacts, size_bytes: int) -> FallBack | None:
     """Return None if the disk in the image has the volume's size. Otherwise fall back to raw, or raise. If Glance did
     not determine the disk size of a converted image, the transfer checks it instead."""
-    converted = image.disk_format in CONVERTED
+    converted = image.disk_format in CONVERTED_FORMATS
     disk_bytes = image.virtual_size_bytes if converted else image.size_bytes
     if disk_bytes == size_bytes or (not disk_bytes and converted):
         return None
@@ -174,18 +185,18 @@ def not_the_volume(o: Observed, upload: Upload, image: ImageFacts, size_bytes: i
     )
     if not converted:
         message += ". This cloud cannot copy such a volume into an image"
-    return _unconverted(upload, DataCorrupt(message, reason="ImageSizeMismatch"))
+    return _reject_image(upload, DataCorrupt(message, reason="ImageSizeMismatch"))
 
 
-def not_readable(o: Observed, upload: Upload) -> FallBack | None:
+def handle_wrong_image(o: RunObserved, upload: ImageUpload) -> FallBack | None:
     """Fall back to raw, or raise, if the job found that the image does not contain the volume. Else return None."""
     job = o.transfer
-    if not isinstance(job, JobFailed) or job.reason not in NOT_THE_VOLUME:
+    if not isinstance(job, JobFailed) or job.reason not in WRONG_IMAGE_REASONS:
         return None
-    return _unconverted(upload, DataCorrupt(job.message, reason=job.reason))
+    return _reject_image(upload, DataCorrupt(job.message, reason=job.reason))
 
 
-def _unconverted(upload: Upload, error: CinderbankError) -> FallBack:
+def _reject_image(upload: ImageUpload, error: CinderbankError) -> FallBack:
     """Return a fallback to raw for a wrong or unreadable image. Raise `error` if no fallback is allowed."""
     reason, detail = (
         "ContentIsImage",
@@ -193,37 +204,37 @@ def _unconverted(upload: Upload, error: CinderbankError) -> FallBack:
     )
     if error.reason == "ImageUnsupported":
         reason, detail = "ConversionFailed", "the image that Cinder created cannot be read"
-    return raw_or_raise(error, upload.asked, upload.transport, reason, detail)
+    return fall_back_to_raw(error, upload.asked, upload.transport, reason, detail)
 
 
-def _no_conversion(o: Observed, upload: Upload) -> FallBack | None:
+def _conversion_fallback(o: RunObserved, upload: ImageUpload) -> FallBack | None:
     """Return a fallback to raw after a failed conversion. Return None if not allowed, or a job has read an image."""
     if intents.find(o.memory, upload.reader) is not None:
         return None
     detail = f"Cinder created no {upload.transport.disk_format} image of the volume"
-    choice = fallback(upload.asked, upload.transport, "ConversionFailed", detail)
+    choice = raw_fallback(upload.asked, upload.transport, "ConversionFailed", detail)
     return None if choice is None else FallBack(choice)
 
 
-def _remake_image(o: Observed, upload: Upload, image: ImageFacts, detail: str) -> Step:
-    if step := _no_conversion(o, upload):
+def _recreate_image(o: RunObserved, upload: ImageUpload, image: ImageFacts, detail: str) -> Step:
+    if step := _conversion_fallback(o, upload):
         return step
-    error = _upload_failed(o, upload, detail)
+    error = _upload_error(o, upload, detail)
     return remove_failed(o, upload.step, DeleteImage(image.id, because=error), error)
 
 
-def _upload_failed(o: Observed, upload: Upload, detail: str) -> CinderbankError:
-    volume = first_usable(o.volumes, USELESS_VOLUME)
+def _upload_error(o: RunObserved, upload: ImageUpload, detail: str) -> CinderbankError:
+    volume = first_usable(o.volumes, UNUSABLE_VOLUME)
     error = cinder_failure(o, detail, "UploadToImageFailed", "" if volume is None else volume.id, UPLOAD_TO_IMAGE)
-    error.message = with_way_out(error.message, upload.asked)
+    error.message = with_transport_advice(error.message, upload.asked)
     return error
 
 
-def failed_uploads(o: Observed, step: str, images: Sequence[ImageFacts]) -> list[tuple[VolumeFacts, str]]:
+def failed_uploads(o: RunObserved, step: str, images: Sequence[ImageFacts]) -> list[tuple[VolumeFacts, str]]:
     """Return the volumes whose upload has produced no usable image, each with `step`, to look up Cinder's messages."""
     if not intents.made_something(o.memory, step) or any(image.status == "active" for image in images):
         return []
-    return [(v, step) for v in o.volumes if v.status not in USELESS_VOLUME and v.status != "uploading"]
+    return [(v, step) for v in o.volumes if v.status not in UNUSABLE_VOLUME and v.status != "uploading"]
 
 
 def may_have_image(memory: Memory) -> bool:

@@ -20,7 +20,7 @@ from typing import Any, Protocol, TypeVar
 
 from cinderbank.runs.rules import L
 from cinderbank.runs.state import Memory, Transport
-from cinderbank.runs.steps import Step, TickContext
+from cinderbank.runs.steps import ReconcileContext, Step
 
 
 class RunTransport(Protocol[L]):
@@ -28,7 +28,7 @@ class RunTransport(Protocol[L]):
 
     NAME: Transport
 
-    def observe(self, seen: L, context: TickContext) -> L:
+    def observe(self, seen: L, context: ReconcileContext) -> L:
         """Return the observation with the facts that the choice of this transport depends on."""
 
     def prepare(self, o: L) -> Step:
@@ -41,7 +41,7 @@ class RunTransport(Protocol[L]):
 _T = TypeVar("_T", bound=RunTransport[Any])
 
 
-def chosen(transports: Sequence[_T], memory: Memory) -> _T:
+def chosen_transport(transports: Sequence[_T], memory: Memory) -> _T:
     """Return the transport in use. For Glance, the status records the image format instead of its name."""
     name = memory.transport if memory.is_direct else Transport.GLANCE
     return next(each for each in transports if name is each.NAME)
@@ -49,5 +49,5 @@ def chosen(transports: Sequence[_T], memory: Memory) -> _T:
 
 def clean_up_abandoned(transports: Sequence[RunTransport[L]], o: L) -> Step | None:
     """Return the next clean-up step of the transports that may have been tried before the chosen one, or None."""
-    earlier = transports[: transports.index(chosen(transports, o.memory))]
+    earlier = transports[: transports.index(chosen_transport(transports, o.memory))]
     return next((step for each in earlier if (step := each.clean_up(o))), None)

@@ -21,7 +21,7 @@ class S3Host(NamedTuple):
     """False with a label in front, as a VPC endpoint has."""
 
 
-def s3_host(host: str) -> S3Host | None:
+def parse_s3_host(host: str) -> S3Host | None:
     """Parse a host name of Amazon S3. Return None for any other, including a load balancer or a server in EC2."""
     found = _S3.fullmatch(host)
     return found and S3Host(found["region"] or "", bool(found["fips"]), not found["label"])

@@ -16,14 +16,14 @@ from pathlib import Path
 from cinderbank.errors import InvalidSpec
 from cinderbank.text_files import read_text
 
-MOST_FILE_BYTES = 1 << 20
+MAX_FILE_BYTES = 1 << 20
 Section = dict[str, str]
 _MISPLACED = re.compile(r"(?:s3(?:api)?\.)?(?:aws_)?(?:s3_)?endpoint(?:[-_]?url)?(?:_s3)?")
-_READ = ("endpoint_url", "services")
+_ENDPOINT_SETTINGS = ("endpoint_url", "services")
 _REMEDY = "correct it, or name the store in AWS_ENDPOINT_URL_S3"
 
 
-def variable(*names: str) -> str:
+def env_value(*names: str) -> str:
     """Return the value of the first of these environment variables that is not empty, or ""."""
     return next(filter(None, (os.environ.get(name, "").strip() for name in names)), "")
 
@@ -41,14 +41,14 @@ class ProfileFile:
         path = Path(os.path.expanduser(os.path.expandvars(os.environ.get(named_by) or default)))
         parser = configparser.RawConfigParser(inline_comment_prefixes=("#", ";"))
         try:
-            parser.read_string(read_text(path, MOST_FILE_BYTES) if os.path.exists(path) else "")
+            parser.read_string(read_text(path, MAX_FILE_BYTES) if os.path.exists(path) else "")
         except configparser.Error as error:  # its text quotes the line
             line = getattr(error, "lineno", None) or next((number for number, _ in getattr(error, "errors", ())), "?")
             raise InvalidSpec(
                 f"{path}: line {line} is repeated, or is neither [PROFILE] nor NAME = VALUE below one",
                 reason="CredentialsMissing",
             ) from None
-        return cls(path, {" ".join(map(_unquoted, it.split(None, 1))): _flat(parser[it]) for it in parser.sections()})
+        return cls(path, {" ".join(map(_unquote, it.split(None, 1))): _flatten(parser[it]) for it in parser.sections()})
 
     def profile(self, name: str) -> Section | None:
         """Return the settings under [NAME] and [profile NAME], if any. The later section takes precedence."""
@@ -59,22 +59,26 @@ class ProfileFile:
         return [it.removeprefix("profile ") for it in self.sections if not it.startswith(("services ", "sso-session "))]
 
 
-def _flat(section: configparser.SectionProxy) -> Section:
+def _flatten(section: configparser.SectionProxy) -> Section:
     settings = {}
     for name, value in section.items():
         first, *nested = value.split("\n")
-        settings[name] = _unquoted(first)
+        settings[name] = _unquote(first)
         for key, _, text in (line.partition("=") for line in nested if line):
-            settings[f"{name}.{key.strip().lower()}"] = _unquoted(text)
+            settings[f"{name}.{key.strip().lower()}"] = _unquote(text)
     return settings
 
 
 def _is_misspelled(name: str) -> bool:
     key = name.removeprefix("s3.")
-    return "." not in key and key not in _READ and bool(get_close_matches(key, _READ, cutoff=0.85))
+    return (
+        "." not in key
+        and key not in _ENDPOINT_SETTINGS
+        and bool(get_close_matches(key, _ENDPOINT_SETTINGS, cutoff=0.85))
+    )
 
 
-def _unquoted(text: str) -> str:
+def _unquote(text: str) -> str:
     return re.sub(r"""^(["'])(.*)\1$""", r"\2", text.strip())
 
 
@@ -89,9 +93,9 @@ class Profile:
     @classmethod
     def read(cls) -> Profile:
         """Read the profile that the environment selects. Raises InvalidSpec, OSError."""
-        named_by = next(filter(variable, ("AWS_PROFILE", "AWS_DEFAULT_PROFILE")), "")
+        named_by = next(filter(env_value, ("AWS_PROFILE", "AWS_DEFAULT_PROFILE")), "")
         return cls(
-            variable(named_by) if named_by else "default",
+            env_value(named_by) if named_by else "default",
             named_by,
             ProfileFile.read("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials"),
             ProfileFile.read("AWS_CONFIG_FILE", "~/.aws/config"),
@@ -102,15 +106,15 @@ class Profile:
         return (self.config.profile(self.name) or {}) | (self.credentials.profile(self.name) or {})
 
     def is_on(self, setting: str) -> bool:
-        return (variable(f"AWS_{setting.upper()}") or self.settings.get(setting, "")).lower() == "true"
+        return (env_value(f"AWS_{setting.upper()}") or self.settings.get(setting, "")).lower() == "true"
 
     def endpoint(self, service: str, *, takes_general: bool = True) -> str:
         """Return the configured endpoint of s3 or sts; empty if that of AWS is meant. Without `takes_general`, the
         profile's endpoint_url for all services is left out. Raises InvalidSpec."""
         nested = f"{service}.endpoint_url"
         url = (
-            variable(f"AWS_ENDPOINT_URL_{service.upper()}", "AWS_ENDPOINT_URL")
-            or self._services().get(nested)
+            env_value(f"AWS_ENDPOINT_URL_{service.upper()}", "AWS_ENDPOINT_URL")
+            or self._services_section().get(nested)
             or self.settings.get(nested)
             or (self.settings.get("endpoint_url", "") if takes_general else "")
         )
@@ -123,7 +127,7 @@ class Profile:
             self._require_aws_is_meant()
         return url
 
-    def _services(self) -> Section:
+    def _services_section(self) -> Section:
         if not (name := self.settings.get("services")):
             return {}
         if not (found := self.config.sections.get(f"services {name}")):
@@ -140,7 +144,7 @@ class Profile:
                 f" profile; {_REMEDY}",
                 reason="CredentialsMissing",
             )
-        for name, value in (self.settings | self._services()).items():
+        for name, value in (self.settings | self._services_section()).items():
             is_misindented = name.endswith(".endpoint_url") and self.settings.get(name.partition(".")[0])
             if "://" in name:  # an indented line without `=`
                 raise InvalidSpec(

@@ -30,7 +30,7 @@ class Bandwidth:
         self._clock = clock
         self._sleep = sleep
         self._lock = threading.Lock()
-        self._paid_until = clock()
+        self._reserved_until = clock()
 
     def take(self, count: int) -> None:
         """Wait until `count` bytes may be transferred."""
@@ -41,9 +41,9 @@ class Bandwidth:
     def _reserve(self, count: int) -> float:
         with self._lock:
             now = self._clock()
-            begin = max(self._paid_until, now - BURST_SECONDS)
-            self._paid_until = begin + count / self._rate
-            return self._paid_until - now
+            begin = max(self._reserved_until, now - BURST_SECONDS)
+            self._reserved_until = begin + count / self._rate
+            return self._reserved_until - now
 
     def pieces(self, body: Iterable[Buffer]) -> Iterator[memoryview]:
         """Yield the same bytes in pieces, each when it may be sent."""

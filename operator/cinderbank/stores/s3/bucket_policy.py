@@ -6,7 +6,7 @@ import re
 from typing import Any
 
 from cinderbank.bank import layout
-from cinderbank.bank.object_lock.locks import Lock
+from cinderbank.bank.object_lock.locks import LockSetting
 from cinderbank.bank.store import redundancy
 
 NONCURRENT_DAYS = 7
@@ -14,12 +14,14 @@ NONCURRENT_DAYS = 7
 Document = dict[str, Any]
 
 
-def rights(bucket: str, folder: str, site: str | None, lock: Lock | None, principal: str | None = None) -> Document:
+def access_policy(
+    bucket: str, folder: str, site: str | None, lock: LockSetting | None, principal: str | None = None
+) -> Document:
     """Return the policy of a site that backs up; with None for `site`, of one that only restores. With a `principal` it
     is a bucket policy, else the policy of a user or role."""
     tenant, _, name = bucket.rpartition(":")
     bucket_arn = f"arn:aws:s3::{tenant}:{name}"
-    root = f"{bucket_arn}/{_literal(folder)}/" if folder else f"{bucket_arn}/"
+    root = f"{bucket_arn}/{_escape(folder)}/" if folder else f"{bucket_arn}/"
     bucket_actions = ["ListBucket", "ListBucketVersions", "GetBucketVersioning", "GetBucketObjectLockConfiguration"]
     statements = [
         _statement("List", "Allow", bucket_actions, [bucket_arn]),
@@ -27,7 +29,7 @@ def rights(bucket: str, folder: str, site: str | None, lock: Lock | None, princi
     ]
     if site is not None:
         writable = [
-            *redundancy.both(layout.BANK, f"{layout.KEYS}*"),
+            *redundancy.both_keys(layout.BANK, f"{layout.KEYS}*"),
             f"{layout.site_prefix(site)}*",
             f"{layout.scrubs_prefix(site)}*",
         ]
@@ -52,12 +54,12 @@ def _statement(name: str, effect: str, actions: list[str], resources: list[str])
     return {"Sid": name, "Effect": effect, "Action": [f"s3:{each}" for each in actions], "Resource": resources}
 
 
-def _literal(text: str) -> str:
+def _escape(text: str) -> str:
     """Escape the characters that are wildcards or begin a variable in a policy."""
     return re.sub(r"[*?$]", r"${\g<0>}", text)
 
 
-def lifecycle(folder: str) -> Document:
+def lifecycle_configuration(folder: str) -> Document:
     """Return the only lifecycle rule that a bank tolerates. It never touches a current or a locked version."""
     rule = {
         "ID": f"cinderbank {folder}".strip()[:255],

@@ -12,12 +12,12 @@ from typing import Protocol
 from cinderbank.errors import CinderbankError
 from cinderbank.stores.s3.signed_http import S3Credentials
 
-LOOK_SECONDS = 0.5
-MOST_RENEWALS = 3
+POLL_SECONDS = 0.5
+MAX_RENEWALS = 3
 """For one request, because a source may keep changing and never have keys that work."""
 
 
-class Keys(Protocol):
+class KeyProvider(Protocol):
     """Provides the S3 keys of one store. Thread-safe."""
 
     def current(self) -> S3Credentials:
@@ -53,38 +53,38 @@ class StoredKeys:
         self._renewal = renewal
         self._lock = threading.Lock()
         self._has_worked = False
-        self._waits_until: float | None = None
+        self._deadline: float | None = None
         """One deadline for all threads, from the first refusal after a success."""
 
     def current(self) -> S3Credentials:
         return self._keys
 
     def worked(self, keys: S3Credentials) -> None:
-        self._has_worked, self._waits_until = True, None
+        self._has_worked, self._deadline = True, None
 
     def renew(self, refused: S3Credentials, *, is_certain: bool) -> bool:
         if (renewal := self._renewal) is None:
             return False
         deadline = renewal.clock()
         if is_certain and self._has_worked:
-            deadline = self._waits_until = self._waits_until or deadline + renewal.patience_seconds
-        while not self._has_other(refused, renewal):
+            deadline = self._deadline = self._deadline or deadline + renewal.patience_seconds
+        while not self._poll_new_keys(refused, renewal):
             if renewal.clock() >= deadline:
                 return False
-            renewal.sleep(LOOK_SECONDS)
+            renewal.sleep(POLL_SECONDS)
         return True
 
-    def _has_other(self, refused: S3Credentials, renewal: Renewal) -> bool:
+    def _poll_new_keys(self, refused: S3Credentials, renewal: Renewal) -> bool:
         with self._lock:
-            if _same(self._keys, refused):
+            if _are_same_keys(self._keys, refused):
                 with suppress(CinderbankError, OSError):
                     if isinstance(found := renewal.read(), S3Credentials):
                         self._keys = found
-            return not _same(self._keys, refused)
+            return not _are_same_keys(self._keys, refused)
 
     def close(self) -> None:
         """Nothing is open."""
 
 
-def _same(one: S3Credentials, other: S3Credentials) -> bool:
+def _are_same_keys(one: S3Credentials, other: S3Credentials) -> bool:
     return replace(one, source=other.source) == other

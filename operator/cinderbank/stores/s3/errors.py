@@ -32,7 +32,7 @@ from cinderbank.errors import (
 
 
 @dataclass(frozen=True, slots=True)
-class Refusal:
+class S3ErrorKind:
     """One row of the table: how an error is recognised, and what it means."""
 
     name: str
@@ -62,7 +62,7 @@ def _phrase(pattern: bytes) -> re.Pattern[bytes]:
     return re.compile(pattern, re.IGNORECASE)
 
 
-FULL = Refusal(
+FULL = S3ErrorKind(
     "full",
     StoreFull,
     "BankFull",
@@ -82,7 +82,7 @@ FULL = Refusal(
     without_document=True,
 )
 
-CAP = Refusal(
+ACCOUNT_CAP = S3ErrorKind(
     "account cap reached",
     Unavailable,
     "BankUnavailable",
@@ -93,7 +93,7 @@ CAP = Refusal(
     ),
 )
 
-LOCKED = Refusal(
+LOCKED = S3ErrorKind(
     "object lock",
     Forbidden,
     "BankAccessDenied",
@@ -105,7 +105,7 @@ LOCKED = Refusal(
     ),
 )
 
-CLOCK = Refusal(
+CLOCK_SKEW = S3ErrorKind(
     "clock skew",
     Unavailable,
     "BankUnavailable",
@@ -115,7 +115,7 @@ CLOCK = Refusal(
     phrase=_phrase(rb"Request (?:has|is) (?:expired|not valid yet)"),
 )
 
-TOO_LARGE = Refusal(
+TOO_LARGE = S3ErrorKind(
     "too large",
     Unsupported,
     "BankObjectTooLarge",
@@ -127,7 +127,7 @@ TOO_LARGE = Refusal(
     without_document=True,
 )
 
-ARCHIVED = Refusal(
+ARCHIVED = S3ErrorKind(
     "archived",
     DataWithheld,
     "BankObjectArchived",
@@ -137,7 +137,7 @@ ARCHIVED = Refusal(
     _codes("InvalidObjectState ObjectArchived ObjectNotInActiveTierError"),
 )
 
-ACCOUNT = Refusal(
+ACCOUNT_SUSPENDED = S3ErrorKind(
     "account suspended",
     Forbidden,
     "BankAccessDenied",
@@ -150,7 +150,7 @@ ACCOUNT = Refusal(
     frozenset({402}),
 )
 
-CREDENTIALS = Refusal(
+BAD_CREDENTIALS = S3ErrorKind(
     "wrong credentials",
     AuthRefused,
     "BankCredentialsRefused",
@@ -164,7 +164,7 @@ CREDENTIALS = Refusal(
     frozenset({401}),
 )
 
-NO_BUCKET = Refusal(
+NO_BUCKET = S3ErrorKind(
     "no bucket",
     Unavailable,
     "BucketNotFound",
@@ -173,7 +173,7 @@ NO_BUCKET = Refusal(
     _codes("NoSuchBucket"),
 )
 
-ELSEWHERE = Refusal(
+WRONG_ENDPOINT = S3ErrorKind(
     "wrong region or endpoint",
     InvalidSpec,
     "BankServedElsewhere",
@@ -187,7 +187,7 @@ ELSEWHERE = Refusal(
     frozenset({301, 308}),
 )
 
-SLOW_DOWN = Refusal(
+SLOW_DOWN = S3ErrorKind(
     "slow down",
     Unavailable,
     "BankUnavailable",
@@ -203,7 +203,7 @@ SLOW_DOWN = Refusal(
     without_document=True,
 )
 
-NO_FEATURE = Refusal(
+NO_FEATURE = S3ErrorKind(
     "unsupported feature",
     Unsupported,
     "BankFeatureMissing",
@@ -213,7 +213,7 @@ NO_FEATURE = Refusal(
     frozenset({405, 501}),
 )
 
-WRITING = Refusal(
+BAD_PUT_OPTIONS = S3ErrorKind(
     "encryption or class refused",
     InvalidSpec,
     "BankWritingRefused",
@@ -226,7 +226,7 @@ WRITING = Refusal(
     phrase=_phrase(rb"KMS is not configured|server.side.encryption (?:specified|is not|not)"),
 )
 
-OUTAGE = Refusal(
+OUTAGE = S3ErrorKind(
     "outage",
     Unavailable,
     "BankUnavailable",
@@ -242,7 +242,7 @@ OUTAGE = Refusal(
     without_document=True,
 )
 
-NO_RIGHT = Refusal(
+NO_PERMISSION = S3ErrorKind(
     "missing permission",
     Forbidden,
     "BankAccessDenied",
@@ -253,13 +253,13 @@ NO_RIGHT = Refusal(
     frozenset({403}),
 )
 
-TABLE = (
-    FULL, CAP, LOCKED, CLOCK, TOO_LARGE, ARCHIVED, ACCOUNT, CREDENTIALS, NO_BUCKET, ELSEWHERE, SLOW_DOWN,
-    NO_FEATURE, WRITING, OUTAGE, NO_RIGHT,
+ERROR_TABLE = (
+    FULL, ACCOUNT_CAP, LOCKED, CLOCK_SKEW, TOO_LARGE, ARCHIVED, ACCOUNT_SUSPENDED, BAD_CREDENTIALS, NO_BUCKET, WRONG_ENDPOINT, SLOW_DOWN,
+    NO_FEATURE, BAD_PUT_OPTIONS, OUTAGE, NO_PERMISSION,
 )  # fmt: skip
 """In the order in which their phrases are tried."""
 
-UNKNOWN = Refusal(
+UNKNOWN = S3ErrorKind(
     "any other refusal",
     Retryable,
     "BankRefused",
@@ -269,7 +269,7 @@ UNKNOWN = Refusal(
 """For an error document whose code is in no row. It is not proven to be permanent, so the request is retried; but each
 attempt counts, so a backup whose requests are always refused ends."""
 
-NOT_S3 = Refusal(
+NOT_S3 = S3ErrorKind(
     "not an S3 response",
     Unavailable,
     "BankUnavailable",
@@ -278,10 +278,10 @@ NOT_S3 = Refusal(
     try_again=True,
 )
 """For the page of a proxy or of another server, whatever its status: counts as an outage."""
-_CODES = {code: row for row in TABLE for code in row.codes}
+_CODES = {code: row for row in ERROR_TABLE for code in row.codes}
 
 
-def meaning(status: int, code: str, message: bytes = b"") -> Refusal:
+def classify_error(status: int, code: str, message: bytes = b"") -> S3ErrorKind:
     """Return the row for an error response. `code` is empty when it has no S3 error document; `message` is the text of
     that document.
 
@@ -292,15 +292,17 @@ def meaning(status: int, code: str, message: bytes = b"") -> Refusal:
     if status == 507:
         return FULL
     by_code = _CODES.get(code)
-    if by_code is NO_FEATURE and WRITING.phrase is not None and WRITING.phrase.match(message):  # MinIO without a KMS
-        return WRITING
-    if message and 400 <= status < 500 and by_code in (None, NO_RIGHT, TOO_LARGE):
-        for row in TABLE:
+    if (
+        by_code is NO_FEATURE and BAD_PUT_OPTIONS.phrase is not None and BAD_PUT_OPTIONS.phrase.match(message)
+    ):  # MinIO without a KMS
+        return BAD_PUT_OPTIONS
+    if message and 400 <= status < 500 and by_code in (None, NO_PERMISSION, TOO_LARGE):
+        for row in ERROR_TABLE:
             if row.phrase is not None and row.phrase.match(message):
                 return row
     if by_code is not None:
         return by_code
-    by_status = next((row for row in TABLE if status in row.statuses), UNKNOWN)
+    by_status = next((row for row in ERROR_TABLE if status in row.statuses), UNKNOWN)
     return by_status if code or by_status.without_document else NOT_S3
 
 
@@ -309,7 +311,7 @@ _PLAIN = re.compile(r"(?:KMS\.|kms:)?[A-Za-z0-9_-]{1,64}", re.ASCII)
 _TUNNEL = re.compile(r"Tunnel connection failed: (\d{3})")
 # MinIO, SeaweedFS and others name the region only in their message.
 _EXPECTED_REGION = re.compile(rb"expect(?:ing|ed)[^<]{0,40}?['\"/]([a-z0-9-]{1,32})['\"/]")
-MAY_BE_A_FEATURE = frozenset({"InvalidArgument", "InvalidRequest", "InvalidHeader", "BadRequest"})
+GENERIC_REQUEST_CODES = frozenset({"InvalidArgument", "InvalidRequest", "InvalidHeader", "BadRequest"})
 """Codes that some stores send, with status 400, for a header or a query parameter that they do not know. Others invent
 their own, so a code that is in no row counts as well."""
 
@@ -318,7 +320,7 @@ their own, so a code that is in no row counts as well."""
 class S3Problem(Exception):
     """One failed attempt at a request."""
 
-    refusal: Refusal
+    refusal: S3ErrorKind
     text: str
     """Our own message."""
     _: KW_ONLY
@@ -339,7 +341,7 @@ class S3Problem(Exception):
     @property
     def may_be_a_feature(self) -> bool:
         """True when the same request might succeed without its optional parts."""
-        is_vague = self.refusal is UNKNOWN or self.code in MAY_BE_A_FEATURE
+        is_vague = self.refusal is UNKNOWN or self.code in GENERIC_REQUEST_CODES
         return self.refusal is NO_FEATURE or (self.status == 400 and is_vague)
 
     @classmethod
@@ -357,33 +359,37 @@ class S3Problem(Exception):
         the credentials were refused or lack a permission."""
         refusal = self.refusal
         text = f"bank {where}: {verb} {key or '/'}: {self.text}"
-        if source and refusal in (ACCOUNT, CREDENTIALS, NO_RIGHT):
+        if source and refusal in (ACCOUNT_SUSPENDED, BAD_CREDENTIALS, NO_PERMISSION):
             text += f"; the credentials are those of {source}"
         return refusal.error(text, reason=refusal.reason, status_code=self.status or None)
 
 
-def problem_of_answer(status: int, body: bytes, region: str = "") -> S3Problem:
+def problem_of_response(status: int, body: bytes, region: str = "") -> S3Problem:
     """Return the problem that an HTTP error response describes. `region` is its header x-amz-bucket-region."""
     document = _DOCUMENT.search(body)
     text = document.group() if document else b""
     # Only a plain word is accepted as the code, so that no other text of the store gets into a message.
-    code = (_plain(text, b"Code") or "NoCode") if text else ""
-    return _problem(status, code, text, region if _PLAIN.fullmatch(region) else "")
+    code = (_element_word(text, b"Code") or "NoCode") if text else ""
+    return _build_problem(status, code, text, region if _PLAIN.fullmatch(region) else "")
 
 
 def problem_of_code(code: str, message: str = "") -> S3Problem:
     """Return the problem of one key in the response to a bulk delete."""
     plain = code if _PLAIN.fullmatch(code) else "NoCode"
-    return _problem(400, plain, f"<Message>{message}</Message>".encode())
+    return _build_problem(400, plain, f"<Message>{message}</Message>".encode())
 
 
-def _problem(status: int, code: str, text: bytes, region: str = "") -> S3Problem:
-    refusal = meaning(status, code, _raw(text, b"Message").strip())
+def _build_problem(status: int, code: str, text: bytes, region: str = "") -> S3Problem:
+    refusal = classify_error(status, code, _element_bytes(text, b"Message").strip())
     description, remedy = refusal.says, refusal.way_out
-    if storage_class := _plain(text, b"StorageClass"):
+    if storage_class := _element_word(text, b"StorageClass"):
         description += f" (class {storage_class})"
-    region = region or _plain(text, b"Region")
-    if not region and refusal is ELSEWHERE and (expected := _EXPECTED_REGION.search(_raw(text, b"Message"))):
+    region = region or _element_word(text, b"Region")
+    if (
+        not region
+        and refusal is WRONG_ENDPOINT
+        and (expected := _EXPECTED_REGION.search(_element_bytes(text, b"Message")))
+    ):
         region = expected.group(1).decode("ascii")
     if region and refusal.reason == "BankServedElsewhere":
         remedy = f"the store says that its region is {region}; {remedy}"
@@ -393,12 +399,12 @@ def _problem(status: int, code: str, text: bytes, region: str = "") -> S3Problem
     return S3Problem(refusal, message, code=code, status=status, region=region, is_about_checksum=may_need_checksum)
 
 
-def _plain(document: bytes, name: bytes) -> str:
-    text = _raw(document, name).strip().decode("ascii", "replace")
+def _element_word(document: bytes, name: bytes) -> str:
+    text = _element_bytes(document, name).strip().decode("ascii", "replace")
     return text if _PLAIN.fullmatch(text) else ""
 
 
-def _raw(document: bytes, name: bytes) -> bytes:
+def _element_bytes(document: bytes, name: bytes) -> bytes:
     _, _, rest = document.partition(b"<" + name + b">")
     return rest.partition(b"</" + name + b">")[0]
 

@@ -13,7 +13,7 @@ from minio.time import to_iso8601utc
 
 from cinderbank.bank import layout
 from cinderbank.bank.store.interface import Body, body_bytes
-from cinderbank.bank.store.versions import Retention
+from cinderbank.bank.store.versions import LockRetention
 from cinderbank.errors import InvalidSpec
 
 ALGORITHMS = ("AES256", "aws:kms", "aws:kms:dsse")
@@ -68,7 +68,7 @@ def invalid_field(name: str, value: str, expected: str) -> InvalidSpec:
     return InvalidSpec(f"bank {name} {value[:200]!r}: it must be {expected}")
 
 
-def lock_headers(retention: Retention) -> dict[str, str]:
+def lock_headers(retention: LockRetention) -> dict[str, str]:
     return {
         "x-amz-object-lock-mode": retention.mode.upper(),
         "x-amz-object-lock-retain-until-date": str(to_iso8601utc(retention.until)),

@@ -27,13 +27,13 @@ from minio.signer import sign_v4_s3
 from minio.time import to_amz_date, utcnow
 from urllib3.exceptions import HTTPError, ProtocolError, SSLError
 
-from cinderbank.address_filter import checked
-from cinderbank.bank.store.concurrency import MOST_REQUESTS
+from cinderbank.address_filter import install_address_filter
+from cinderbank.bank.store.concurrency import MAX_REQUESTS
 from cinderbank.bank.store.interface import Body, Buffer, body_bytes
 from cinderbank.errors import InvalidSpec
-from cinderbank.stores.s3.aws_hosts import REGION, regional_host, s3_host
+from cinderbank.stores.s3.aws_hosts import REGION, parse_s3_host, regional_host
 from cinderbank.stores.s3.bandwidth import Bandwidth, split_body
-from cinderbank.stores.s3.errors import S3Problem, problem_of_answer
+from cinderbank.stores.s3.errors import S3Problem, problem_of_response
 from cinderbank.stores.s3.put_headers import PutOptions, invalid_field
 
 ADDRESSINGS = ("auto", "path", "virtual")
@@ -135,7 +135,7 @@ class S3Location:
 
     def _region_of_host(self) -> str:
         host = urlsplit(self.endpoint_url).hostname or ""
-        if aws := s3_host(host):
+        if aws := parse_s3_host(host):
             return aws.region
         found = _REGION_OF_HOST.match(host)  # other providers imitate the names of AWS
         return found[1] if found else ""
@@ -162,7 +162,7 @@ class S3Location:
             return self.addressing == "virtual"
         host = url.hostname or ""
         # These providers refuse path style, or will. A bucket name with a dot matches no wildcard certificate.
-        aws = s3_host(host)
+        aws = parse_s3_host(host)
         needs_virtual = aws.is_public if aws else host.endswith((".aliyuncs.com", ".myqcloud.com"))
         return needs_virtual and _HOST_NAME.fullmatch(self.bucket) is not None
 
@@ -180,7 +180,7 @@ def proxy_for(url: str) -> Proxy | None:
     proxies = getproxies_environment()
     address = urlsplit(url)
     setting = proxies.get(address.scheme) or proxies.get("all")
-    if not setting or _is_exempt(address, proxies):
+    if not setting or _bypasses_proxy(address, proxies):
         return None
     with suppress(ValueError):
         proxy = urlsplit(setting if "://" in setting else f"http://{setting}")
@@ -196,7 +196,7 @@ def proxy_for(url: str) -> Proxy | None:
     )
 
 
-def _is_exempt(address: SplitResult, proxies: dict[str, str]) -> bool:
+def _bypasses_proxy(address: SplitResult, proxies: dict[str, str]) -> bool:
     """Return True when NO_PROXY covers this address; it lists names, and networks such as 10.0.0.0/8."""
     hosts = address.netloc, address.hostname or ""  # of IPv6 the latter has no brackets
     if any(proxy_bypass_environment(each, proxies) for each in hosts):
@@ -212,14 +212,14 @@ def _is_exempt(address: SplitResult, proxies: dict[str, str]) -> bool:
 
 CONNECT_SECONDS = 10.0
 READ_SECONDS = 60.0
-POOL_CONNECTIONS = MOST_REQUESTS
+POOL_CONNECTIONS = MAX_REQUESTS
 """The idle connections to keep. With a distant object store, the round trips for a new one are expensive."""
-SENT_BYTES = 256 << 10
+SEND_BYTES = 256 << 10
 """A body is given to the socket in pieces of this size, as the timeout holds for each piece as a whole."""
 CA_VARIABLE = "AWS_CA_BUNDLE"
 
 
-def connections(location: S3Location) -> urllib3.PoolManager:
+def create_pool(location: S3Location) -> urllib3.PoolManager:
     """Return a connection pool that does not retry, and follows no redirect unless a request enables that.
 
     CAs are those of `location.ca_file`, else of AWS_CA_BUNDLE, else of SSL_CERT_FILE or the system. Raises InvalidSpec
@@ -230,18 +230,18 @@ def connections(location: S3Location) -> urllib3.PoolManager:
         "maxsize": POOL_CONNECTIONS,
         "retries": False,  # only `S3Store` retries
         "timeout": urllib3.Timeout(connect=CONNECT_SECONDS, read=READ_SECONDS),
-        **_tls(location),
+        **_tls_options(location),
     }
     proxy = proxy_for(location.endpoint_url)
     if proxy is None:
-        return checked(urllib3.PoolManager(**options))
+        return install_address_filter(urllib3.PoolManager(**options))
     headers = None
     if proxy.user_and_password is not None:
         headers = urllib3.make_headers(proxy_basic_auth=proxy.user_and_password)
     return urllib3.ProxyManager(proxy.url, proxy_headers=headers, **options)
 
 
-def _tls(location: S3Location) -> dict[str, Any]:
+def _tls_options(location: S3Location) -> dict[str, Any]:
     if location.endpoint_url.startswith("http://"):
         return {}
     if location.insecure_skip_tls_verify:
@@ -257,9 +257,9 @@ def _tls(location: S3Location) -> dict[str, Any]:
 ERROR_BODY_BYTES = 16 * 1024
 UNSIGNED = "UNSIGNED-PAYLOAD"
 """Replaces the hash of a body in the signature."""
-LARGE_BYTES = 512 << 10
+LARGE_BODY_BYTES = 512 << 10
 """No known proxy refuses smaller bodies."""
-ASK_SECONDS = 5.0
+PROBE_SECONDS = 5.0
 _REMOVED_BY_PROXIES = ("Expect", "Range")
 """These are not signed. Expect is meant for the next hop, and a caching proxy fetches the whole object instead of a range."""
 
@@ -277,11 +277,11 @@ class S3Requests:
         location.check()
         self._location = location
         region = location.first_region
-        self._place = region, location.address(region)
+        self._region_and_url = region, location.address(region)
         """One tuple, so that both change together while another thread may be signing a request."""
         self._credentials = credentials
         self._bandwidth = bandwidth
-        self._pool = connections(location)
+        self._pool = create_pool(location)
 
     def close(self) -> None:
         self._pool.clear()
@@ -289,15 +289,15 @@ class S3Requests:
     @property
     def region(self) -> str:
         """The region for which the next request is signed."""
-        return self._place[0]
+        return self._region_and_url[0]
 
     def learnt_region(self, region: str) -> bool:
         """Use the region that the store names from now on. Returns False when that changes nothing, or when the bank's
         spec names a region."""
-        current, _ = self._place
+        current, _ = self._region_and_url
         if region in ("", current) or not self._location.may_learn_region:
             return False
-        self._place = region, self._location.address(region)
+        self._region_and_url = region, self._location.address(region)
         return True
 
     def send(
@@ -311,7 +311,7 @@ class S3Requests:
     ) -> urllib3.BaseHTTPResponse:
         """Send a request and return the response before its body is read. Reading the body to its end returns the
         connection to the pool; otherwise it is closed."""
-        region, address = self._place
+        region, address = self._region_and_url
         path = f"{address.path}/{quote(key, safe='/~')}"
         query_string = urlencode(sorted((query or {}).items()), safe="~", quote_via=quote)
         # The content of an object is hashed already; a second hash would cost more than everything else.
@@ -323,20 +323,20 @@ class S3Requests:
             # The pieces are never joined. Without a length they would be sent chunked, which S3 refuses with 411.
             headers.setdefault("Content-Length", str(body_bytes(body)))
             sent = body if isinstance(body, tuple) else (body,)
-            sent = split_body(sent, SENT_BYTES) if self._bandwidth is None else self._bandwidth.pieces(sent)
+            sent = split_body(sent, SEND_BYTES) if self._bandwidth is None else self._bandwidth.pieces(sent)
         # urllib3 passes each piece to the socket unchanged, whatever its annotation says.
         pieces = cast("Iterable[bytes] | None", sent)
         return self._pool.urlopen(
             method,
             url.geturl(),
             body=pieces,
-            headers=self._signed(method, url, region, payload, headers),
+            headers=self._signed_headers(method, url, region, payload, headers),
             preload_content=False,
             redirect=False,
             **({} if wait is None else {"timeout": wait}),
         )
 
-    def _signed(
+    def _signed_headers(
         self, method: str, url: SplitResult, region: str, payload: str, extra: dict[str, str]
     ) -> dict[str, str]:
         """Return all headers of a request, with their signature. Stores refuse many headers unless they are signed."""
@@ -368,24 +368,24 @@ class S3Requests:
         try:
             return self.send("PUT", key, body=body, headers=headers)
         except (SSLError, ProtocolError):
-            if body_bytes(body) < LARGE_BYTES:
+            if body_bytes(body) < LARGE_BODY_BYTES:
                 raise
-            problem = self._ask_first(key, body_bytes(body), headers)
+            problem = self._probe_put(key, body_bytes(body), headers)
             if problem is None:
                 raise
         raise problem
 
-    def _ask_first(self, key: str, length: int, headers: dict[str, str]) -> S3Problem | None:
+    def _probe_put(self, key: str, length: int, headers: dict[str, str]) -> S3Problem | None:
         """Send only the headers of a PUT. Return the problem, or None if they are accepted or the connection fails."""
         headers = {**headers, "Content-Length": str(length), "Expect": "100-continue"}
         try:
-            with self.send("PUT", key, headers=headers, body=(), wait=ASK_SECONDS) as response:
-                return None if response.status < 400 else refusal_of(response)
+            with self.send("PUT", key, headers=headers, body=(), wait=PROBE_SECONDS) as response:
+                return None if response.status < 400 else read_problem(response)
         except HTTPError:
             return None
 
 
-def refusal_of(answer: urllib3.BaseHTTPResponse) -> S3Problem:
+def read_problem(answer: urllib3.BaseHTTPResponse) -> S3Problem:
     """Return the problem that an error response describes; reads its body."""
     region = answer.headers.get("x-amz-bucket-region", "")
-    return problem_of_answer(answer.status, answer.read(ERROR_BODY_BYTES), region)
+    return problem_of_response(answer.status, answer.read(ERROR_BODY_BYTES), region)

@@ -21,47 +21,47 @@ from xml.sax.saxutils import escape
 
 import urllib3
 
-from cinderbank.bank.store.interface import Body, DeleteFailure, Listed, OutOfTime, Peeked, body_bytes
-from cinderbank.bank.store.parallel import Outcome, RequestLimiter
-from cinderbank.bank.store.versions import NO_IDS, BucketLock, Retention, Version
+from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, OutOfTime, PeekResult, body_bytes
+from cinderbank.bank.store.parallel import RequestLimiter, RequestOutcome
+from cinderbank.bank.store.versions import NULL_VERSION_IDS, BucketLock, LockRetention, Version
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, Unsupported
 from cinderbank.stores.s3.bandwidth import PIECE_BYTES, Bandwidth
-from cinderbank.stores.s3.credential_renewal import MOST_RENEWALS, Keys, Renewal, StoredKeys
+from cinderbank.stores.s3.credential_renewal import MAX_RENEWALS, KeyProvider, Renewal, StoredKeys
 from cinderbank.stores.s3.errors import (
-    CREDENTIALS,
+    BAD_CREDENTIALS,
     LOCKED,
     NO_FEATURE,
-    NO_RIGHT,
+    NO_PERMISSION,
     SLOW_DOWN,
     UNKNOWN,
     S3Problem,
-    problem_of_answer,
     problem_of_code,
     problem_of_exception,
+    problem_of_response,
 )
 from cinderbank.stores.s3.put_headers import Checksum, lock_headers
-from cinderbank.stores.s3.signed_http import ERROR_BODY_BYTES, S3Credentials, S3Location, S3Requests, refusal_of
+from cinderbank.stores.s3.signed_http import ERROR_BODY_BYTES, S3Credentials, S3Location, S3Requests, read_problem
 from cinderbank.stores.s3.web_identity import AssumedKeys, WebIdentity
 from cinderbank.stores.s3.xml_documents import (
     NAMESPACE,
-    bucket_lock_of,
-    page_of,
+    child_text,
+    parse_bucket_lock,
+    parse_page,
+    parse_retention,
+    parse_root,
+    parse_versions_page,
+    read_document,
     retention_document,
-    retention_of,
-    root_of,
-    text_of,
-    versions_page_of,
     was_never_versioned,
-    whole,
 )
 
 T = TypeVar("T")
-Row = TypeVar("Row", bound=Listed | Version)
-ABSENT = ("NoSuchKey", "NoSuchVersion")
-MOVES_TIMES = re.compile(r"SeaweedFS|Ceph|tx[0-9a-f]{21}-[0-9a-f]{10}-")
+Row = TypeVar("Row", bound=ListingRow | Version)
+ABSENT_CODES = ("NoSuchKey", "NoSuchVersion")
+TIME_CHANGING_SERVERS = re.compile(r"SeaweedFS|Ceph|tx[0-9a-f]{21}-[0-9a-f]{10}-")
 """Matches the servers that change a version's time when its lock is extended: by name, or by the request id of radosgw,
 which may not send its name."""
-NOT_LOCKED = ("NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError")
+NOT_LOCKED_CODES = ("NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError")
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +81,7 @@ class Retries:
         self.sleep(self.jitter(self.base_seconds, highest))
 
 
-DELETES_AT_ONCE = 8
+MAX_PARALLEL_DELETES = 8
 SMALL_BATCH = 50
 """The number of objects in a bulk delete after one has timed out. Swift deletes two at a time, and responds at the end."""
 
@@ -112,7 +112,7 @@ class S3Store:
         OutOfTime, because a faulty store can list without an end. `line` is the request limiter for all requests.
         With `renewal`, a request whose keys are refused is repeated if their source has other ones.
         """
-        self._keys: Keys = (
+        self._keys: KeyProvider = (
             AssumedKeys(credentials, location)
             if isinstance(credentials, WebIdentity)
             else StoredKeys(credentials, renewal)
@@ -126,10 +126,10 @@ class S3Store:
         self._bandwidth = bandwidth
         self._listing_seconds = listing_seconds
         self.line = line
-        self._takes_conditions = True
-        self._deletes_many = True
+        self._has_conditional_put = True
+        self._has_bulk_delete = True
         self._deletes_slowly = False
-        self._knows_retention: bool | None = None
+        self._supports_retention: bool | None = None
         """None until a response has shown whether the store understands or ignores `?retention`."""
         self._checksum = Checksum.NONE
         self.has_named_version = self.moves_times = False
@@ -145,23 +145,26 @@ class S3Store:
         return f"{endpoint}/{self._location.bucket}/{self._root}".rstrip("/")
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
-        return self._try("GET", key, lambda: self._get(key, max_bytes))
+        return self._retry("GET", key, lambda: self._get(key, max_bytes))
 
     def get_version(self, version: Version, max_bytes: int) -> bytes | None:
-        return self._try("GET", version.key, lambda: self._get(version.key, max_bytes, version.id))
+        return self._retry("GET", version.key, lambda: self._get(version.key, max_bytes, version.id))
 
     def _get(self, key: str, max_bytes: int, version_id: str = "") -> bytes | None:
-        with self._http.send("GET", self._root + key, _of_version(version_id)) as response:
+        with self._http.send("GET", self._root + key, _version_query(version_id)) as response:
             self.has_named_version |= "x-amz-version-id" in response.headers
             if response.status != 200:
-                if _is_there(response):
+                if _exists_despite_error(response):
                     raise S3Problem.retryable("the store has the object, but does not send it")
                 return None
-            if version_id not in NO_IDS and response.headers.get("x-amz-version-id", version_id) != version_id:
+            if (
+                version_id not in NULL_VERSION_IDS
+                and response.headers.get("x-amz-version-id", version_id) != version_id
+            ):
                 raise S3Problem(NO_FEATURE, "the store sends a different version than the requested one")
-            return self._read(response, key, max_bytes)
+            return self._read_body(response, key, max_bytes)
 
-    def _read(self, response: urllib3.BaseHTTPResponse, key: str, max_bytes: int) -> bytes:
+    def _read_body(self, response: urllib3.BaseHTTPResponse, key: str, max_bytes: int) -> bytes:
         """Read the whole body. The stated length may be wrong: never more than the limit is read."""
         length = _object_length(response)
         if length is not None and length > max_bytes:
@@ -182,23 +185,23 @@ class S3Store:
             raise S3Problem.retryable(f"the body ended after {len(body)} of {length} bytes")
         return body
 
-    def peek(self, row: Listed, count_bytes: int) -> Peeked | None:
-        return self._try("GET", row.key, lambda: self._peek(row, count_bytes))
+    def peek(self, row: ListingRow, count_bytes: int) -> PeekResult | None:
+        return self._retry("GET", row.key, lambda: self._peek(row, count_bytes))
 
-    def peek_version(self, version: Version, count_bytes: int) -> Peeked | None:
-        return self._try("GET", version.key, lambda: self._peek(version.row, count_bytes, version.id))
+    def peek_version(self, version: Version, count_bytes: int) -> PeekResult | None:
+        return self._retry("GET", version.key, lambda: self._peek(version.row, count_bytes, version.id))
 
-    def _peek(self, row: Listed, count_bytes: int, version_id: str = "") -> Peeked | None:
+    def _peek(self, row: ListingRow, count_bytes: int, version_id: str = "") -> PeekResult | None:
         # Not HEAD, which also succeeds for an object in an archive.
         first_bytes = {"Range": f"bytes=0-{count_bytes - 1}"}
-        with self._http.send("GET", self._root + row.key, _of_version(version_id), headers=first_bytes) as response:
+        with self._http.send("GET", self._root + row.key, _version_query(version_id), headers=first_bytes) as response:
             if response.status not in (200, 206):
-                return Peeked(b"") if _is_there(response) else None
-            body = self._read(response, row.key, row.size_bytes)  # a store may ignore the range
-            return Peeked(body[:count_bytes], "expiry-date" in response.headers.get("x-amz-restore", ""))
+                return PeekResult(b"") if _exists_despite_error(response) else None
+            body = self._read_body(response, row.key, row.size_bytes)  # a store may ignore the range
+            return PeekResult(body[:count_bytes], "expiry-date" in response.headers.get("x-amz-restore", ""))
 
     def head(self, key: str) -> int | None:
-        return self._try("HEAD", key, lambda: self._head(key))
+        return self._retry("HEAD", key, lambda: self._head(key))
 
     def _head(self, key: str) -> int | None:
         with self._http.send("HEAD", self._root + key) as response:
@@ -208,12 +211,12 @@ class S3Store:
                 if length.isdecimal():
                     return int(length)
             if response.status == 429 or response.status >= 500:
-                raise problem_of_answer(response.status, b"")
+                raise problem_of_response(response.status, b"")
         # The response to a HEAD has no body: only the error document of a GET shows the problem.
         first_byte = {"Range": "bytes=0-0"}
         with self._http.send("GET", self._root + key, headers=first_byte) as response:
             if response.status not in (200, 206):
-                return 0 if _is_there(response) else None
+                return 0 if _exists_despite_error(response) else None
             length = str(_object_length(response))
             if response.status == 206:
                 response.read(1)
@@ -225,28 +228,28 @@ class S3Store:
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
         return self._store(key, body, if_absent, {})
 
-    def put_locked(self, key: str, body: Body, retention: Retention, if_absent: bool = False) -> bool:
+    def put_locked(self, key: str, body: Body, retention: LockRetention, if_absent: bool = False) -> bool:
         return self._store(key, body, if_absent, lock_headers(retention))
 
     def _store(self, key: str, body: Body, if_absent: bool, lock: dict[str, str]) -> bool:
-        send = self._create if if_absent and self._takes_conditions else self._put
+        send = self._put_if_absent if if_absent and self._has_conditional_put else self._put_with_checksum
         headers = {"Content-Type": "application/octet-stream", **self._location.writing.headers(key, body), **lock}
-        return self._try("PUT", key, lambda: send(key, body, headers), body_bytes(body))
+        return self._retry("PUT", key, lambda: send(key, body, headers), body_bytes(body))
 
-    def _create(self, key: str, body: Body, headers: dict[str, str]) -> bool:
+    def _put_if_absent(self, key: str, body: Body, headers: dict[str, str]) -> bool:
         """Write with `If-None-Match`, or without it from now on if the store does not support it."""
         for _ in range(2):
             # Require two refusals, not one odd response, because a PUT without the condition overwrites.
             try:
-                return self._put(key, body, {**headers, "If-None-Match": "*"})
+                return self._put_with_checksum(key, body, {**headers, "If-None-Match": "*"})
             except S3Problem as problem:
                 if not problem.may_be_a_feature:
                     raise
-        stored = self._put(key, body, headers)
-        self._takes_conditions = False
+        stored = self._put_with_checksum(key, body, headers)
+        self._has_conditional_put = False
         return stored
 
-    def _put(self, key: str, body: Body, headers: dict[str, str]) -> bool:
+    def _put_with_checksum(self, key: str, body: Body, headers: dict[str, str]) -> bool:
         """Write with the cheapest checksum that the store accepts. S3 demands one of an object that is locked."""
         checksum = max(self._checksum, Checksum.CRC32 if "x-amz-object-lock-mode" in headers else Checksum.NONE)
         is_upgraded = False
@@ -270,7 +273,7 @@ class S3Store:
                 response.read(ERROR_BODY_BYTES)
                 return False
             if not 200 <= response.status < 300:
-                raise refusal_of(response)
+                raise read_problem(response)
             response.read(ERROR_BODY_BYTES)
             is_stored = "ETag" in response.headers
         if not is_stored and self._head(key) != body_bytes(body):
@@ -281,14 +284,14 @@ class S3Store:
     def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
         if not keys:
             return []
-        if self._deletes_many:
+        if self._has_bulk_delete:
             description = f"{len(keys)} objects from {keys[0]}"
             with suppress(Unsupported):  # the store ignores `?delete`
-                if (failures := self._try("DELETE", description, lambda: self._delete_batches(keys))) is not None:
+                if (failures := self._retry("DELETE", description, lambda: self._delete_batches(keys))) is not None:
                     return failures
-        with ThreadPoolExecutor(DELETES_AT_ONCE, thread_name_prefix="delete") as pool:
+        with ThreadPoolExecutor(MAX_PARALLEL_DELETES, thread_name_prefix="delete") as pool:
             results = list(pool.map(self._delete, keys))
-        self._deletes_many = False
+        self._has_bulk_delete = False
         return [failure for failure in results if failure is not None]
 
     def _delete_batches(self, keys: Sequence[str]) -> list[DeleteFailure] | None:
@@ -297,7 +300,7 @@ class S3Store:
         failures: list[DeleteFailure] = []
         for first in range(0, len(keys), size):
             try:
-                refused = self._delete_at_once(keys[first : first + size])
+                refused = self._bulk_delete(keys[first : first + size])
             except (urllib3.exceptions.ReadTimeoutError, S3Problem) as error:
                 self._deletes_slowly |= not isinstance(error, S3Problem) or error.status == 504
                 raise
@@ -306,28 +309,28 @@ class S3Store:
             failures += refused
         return failures
 
-    def _delete_at_once(self, keys: Sequence[str]) -> list[DeleteFailure] | None:
+    def _bulk_delete(self, keys: Sequence[str]) -> list[DeleteFailure] | None:
         """Send one bulk delete. Return the failures, or None if the store does not support or allow it."""
         objects = "".join(f"<Object><Key>{escape(self._root + key)}</Key></Object>" for key in keys)
         body = f'<Delete xmlns="{NAMESPACE}"><Quiet>true</Quiet>{objects}</Delete>'.encode()
-        with self._http.send("POST", "", {"delete": ""}, body, _of_document(body)) as response:
+        with self._http.send("POST", "", {"delete": ""}, body, _xml_headers(body)) as response:
             if response.status != 200:
-                problem = refusal_of(response)
+                problem = read_problem(response)
                 # Deleting one at a time has the same effect, so a wrong guess is harmless. Ceph refuses the whole request
                 # unless a policy allows to delete in all of the bucket.
-                if problem.refusal in (NO_FEATURE, NO_RIGHT, UNKNOWN) or problem.status in (405, 501):
+                if problem.refusal in (NO_FEATURE, NO_PERMISSION, UNKNOWN) or problem.status in (405, 501):
                     return None
                 raise problem
-            refused = root_of(whole(response), "DeleteResult").iterfind("{*}Error")
+            refused = parse_root(read_document(response), "DeleteResult").iterfind("{*}Error")
         failures = []
         requested = set(keys)
         for each in refused:
-            code = text_of(each, "Code")
-            problem = problem_of_code(code, text_of(each, "Message"))
+            code = child_text(each, "Code")
+            problem = problem_of_code(code, child_text(each, "Message"))
             if problem.try_again:
                 raise problem
             # Only a requested key gets into a message, not any text that the store sends.
-            key = text_of(each, "Key").removeprefix(self._root)
+            key = child_text(each, "Key").removeprefix(self._root)
             if code != "NoSuchKey":
                 failures.append(DeleteFailure(key if key in requested else "?", problem.code))
         return failures
@@ -337,16 +340,16 @@ class S3Store:
             with self._http.send("DELETE", self._root + key) as response:
                 if response.status == 204 or (response.status == 200 and not response.read(1)):
                     return None
-                problem = refusal_of(response)
+                problem = read_problem(response)
             if problem.status == 404 and problem.code == "NoSuchKey":
                 return None
-            if problem.refusal in (NO_RIGHT, LOCKED, UNKNOWN):
+            if problem.refusal in (NO_PERMISSION, LOCKED, UNKNOWN):
                 return DeleteFailure(key, problem.code)
             raise problem
 
-        return self._try("DELETE", key, delete)
+        return self._retry("DELETE", key, delete)
 
-    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
         if delimiter not in ("", "/"):
             raise ValueError("S3 is listed flat or by '/'")
         # XML cannot represent every key that foreign objects may have.
@@ -354,10 +357,12 @@ class S3Store:
         if delimiter:
             query["delimiter"] = delimiter
         after = self._root + start_after if start_after else ""
-        for row in self._listing(prefix, query, {"start-after": after} if after else {}, page_of, attrgetter("key")):
+        for row in self._paginate(
+            prefix, query, {"start-after": after} if after else {}, parse_page, attrgetter("key")
+        ):
             # Needed for a store that does not support start-after.
             if row.is_prefix or row.key > after:
-                yield self._in_bank(row)
+                yield self._to_bank_row(row)
 
     def list_versions(self, prefix: str, start_after: str = "") -> Iterator[Version]:
         query = {"versions": "", "encoding-type": "url", "prefix": self._root + prefix}
@@ -365,17 +370,17 @@ class S3Store:
         first = {"key-marker": after} if after else {}
 
         def parse(body: bytes) -> tuple[list[Version], dict[str, str]]:
-            return versions_page_of(body, self.moves_times)
+            return parse_versions_page(body, self.moves_times)
 
-        for row in self._listing(prefix, query, first, parse, attrgetter("key", "id")):
+        for row in self._paginate(prefix, query, first, parse, attrgetter("key", "id")):
             if row.key > after:
-                yield self._in_bank(row)
+                yield self._to_bank_row(row)
 
-    def _in_bank(self, row: Row) -> Row:
+    def _to_bank_row(self, row: Row) -> Row:
         storage_class = self._location.writing.listed_class(row.storage_class)
         return replace(row, key=row.key.removeprefix(self._root), storage_class=storage_class)
 
-    def _listing(
+    def _paginate(
         self,
         prefix: str,
         query: dict[str, str],
@@ -390,11 +395,11 @@ class S3Store:
         def next_page() -> tuple[list[Row], dict[str, str]]:
             with self._http.send("GET", "", {**query, **cursor}) as response:
                 if response.status != 200:
-                    raise refusal_of(response)
+                    raise read_problem(response)
                 server_ids = (response.headers.get(name, "") for name in ("Server", "x-amz-request-id"))
-                self.moves_times |= any(map(MOVES_TIMES.match, server_ids))
+                self.moves_times |= any(map(TIME_CHANGING_SERVERS.match, server_ids))
                 self.is_swift |= "X-Trans-Id" in response.headers
-                page, next_cursor = parse(whole(response))
+                page, next_cursor = parse(read_document(response))
             if any(not row.key.startswith(query["prefix"]) for row in page):
                 raise S3Problem.retryable("the listing contains a key that was not requested")
             if page and id_of(page[0]) in seen_pages:
@@ -410,91 +415,91 @@ class S3Store:
                     f"bank {self.where()}: LIST {prefix} did not finish within {self._listing_seconds:.0f} s: the"
                     " store is slow, returns an endless listing, or the bank holds very many objects"
                 )
-            rows, cursor = self._try("LIST", prefix, next_page)
+            rows, cursor = self._retry("LIST", prefix, next_page)
             yield from rows
             if not cursor:
                 return
             seen_pages.update((frozenset(cursor.items()), *map(id_of, rows[:1])))
 
-    def retention(self, key: str, version_id: str = "") -> Retention | None:
-        def request() -> Retention | None:
-            with self._http.send("GET", self._root + key, {"retention": "", **_of_version(version_id)}) as response:
+    def retention(self, key: str, version_id: str = "") -> LockRetention | None:
+        def request() -> LockRetention | None:
+            with self._http.send("GET", self._root + key, {"retention": "", **_version_query(version_id)}) as response:
                 if response.status == 200:
-                    return self._retention_in(response, key, version_id)
-                problem = refusal_of(response)
-            if problem.code in NOT_LOCKED:
-                self._knows_retention = True
+                    return self._read_retention(response, key, version_id)
+                problem = read_problem(response)
+            if problem.code in NOT_LOCKED_CODES:
+                self._supports_retention = True
             # The last two: a delete marker, and a bucket without object lock.
-            if problem.code in (*ABSENT, *NOT_LOCKED, "MethodNotAllowed", "InvalidRequest"):
+            if problem.code in (*ABSENT_CODES, *NOT_LOCKED_CODES, "MethodNotAllowed", "InvalidRequest"):
                 return None
             raise problem
 
-        return self._try("GET retention of", key, request)
+        return self._retry("GET retention of", key, request)
 
-    def _retention_in(self, response: urllib3.BaseHTTPResponse, key: str, version_id: str) -> Retention | None:
+    def _read_retention(self, response: urllib3.BaseHTTPResponse, key: str, version_id: str) -> LockRetention | None:
         """Parse the retention. Return None if the store ignores `?retention` and sends the object, as Swift does."""
         if "ETag" in response.headers:
             body, is_object = response.read(ERROR_BODY_BYTES), False
             try:
-                root_of(body, "Retention")
+                parse_root(body, "Retention")
             except S3Problem:
                 is_object = True
             with suppress(DataCorrupt):  # an object can hold such a document, too
                 is_object = is_object or body == self._get(key, len(body), version_id)
             if is_object:
-                self._knows_retention = False
+                self._supports_retention = False
                 return None
         else:
-            body = whole(response)
-        found = retention_of(body)
-        self._knows_retention = True
+            body = read_document(response)
+        found = parse_retention(body)
+        self._supports_retention = True
         return found
 
-    def retain(self, version: Version, retention: Retention, *, bypasses: bool = False) -> bool:
+    def retain(self, version: Version, retention: LockRetention, *, bypasses: bool = False) -> bool:
         """Lock a version. Return False if it is gone or the store refuses. `bypasses` overrides Governance mode.
 
         A store that ignores `?retention` would store the document in place of the object. So nothing is written until the
         response to a GET has proven that the store understands it. Raises Unsupported if it does not."""
-        if self._knows_retention is None:
+        if self._supports_retention is None:
             with suppress(Forbidden):
                 self.retention(version.key, version.id)
-        if self._knows_retention is None:  # the version is gone, or we lack the permission
+        if self._supports_retention is None:  # the version is gone, or we lack the permission
             return False
-        if not self._knows_retention:
+        if not self._supports_retention:
             raise Unsupported(
                 f"the store at {self.where()} ignores requests for the retention of an object, so it cannot lock. Use a"
                 " store with S3 Object Lock, or remove `lock`",
                 reason="BankCannotLock",
             )
         body, query = retention_document(retention), {"retention": "", "versionId": version.id}
-        headers = _of_document(body) | ({"x-amz-bypass-governance-retention": "true"} if bypasses else {})
+        headers = _xml_headers(body) | ({"x-amz-bypass-governance-retention": "true"} if bypasses else {})
 
         def request() -> bool:
             with self._http.send("PUT", self._root + version.key, query, body, headers) as response:
                 if response.status not in (200, 204):
-                    problem = refusal_of(response)
-                    if problem.refusal in (LOCKED, NO_RIGHT, UNKNOWN) or problem.code in ABSENT:
+                    problem = read_problem(response)
+                    if problem.refusal in (LOCKED, NO_PERMISSION, UNKNOWN) or problem.code in ABSENT_CODES:
                         return False
                     raise problem
                 if response.read(ERROR_BODY_BYTES).strip():  # a proxy may return 200 for anything
                     raise S3Problem.retryable("the response does not come from an S3 server")
                 return True
 
-        return self._try("PUT retention of", version.key, request)
+        return self._retry("PUT retention of", version.key, request)
 
     def may_delete_versions(self, absent_key: str) -> bool:
         """Test the permission by deleting a version of a missing object: a store checks permissions first."""
 
         def request() -> bool:
-            with self._http.send("DELETE", self._root + absent_key, _of_version("null")) as response:
+            with self._http.send("DELETE", self._root + absent_key, _version_query("null")) as response:
                 if response.status in (200, 204):
                     return True
-                problem = refusal_of(response)
-            if problem.refusal in (NO_RIGHT, UNKNOWN) or problem.code in ABSENT:
-                return problem.refusal is not NO_RIGHT
+                problem = read_problem(response)
+            if problem.refusal in (NO_PERMISSION, UNKNOWN) or problem.code in ABSENT_CODES:
+                return problem.refusal is not NO_PERMISSION
             raise problem
 
-        return self._try("DELETE a version of", absent_key, request)
+        return self._retry("DELETE a version of", absent_key, request)
 
     def is_unversioned(self) -> bool:
         """Return True only if the store reports that versioning was never turned on for the bucket."""
@@ -503,37 +508,37 @@ class S3Store:
             with self._http.send("GET", "", {"versioning": ""}) as response:
                 if response.status == 200:
                     with suppress(S3Problem):  # any other document proves nothing
-                        return was_never_versioned(whole(response))
+                        return was_never_versioned(read_document(response))
                     return False
-                problem = refusal_of(response)
-            if problem.refusal in (NO_RIGHT, UNKNOWN) or problem.may_be_a_feature:
+                problem = read_problem(response)
+            if problem.refusal in (NO_PERMISSION, UNKNOWN) or problem.may_be_a_feature:
                 return False
             raise problem
 
-        return self._try("GET versioning of", "", request)
+        return self._retry("GET versioning of", "", request)
 
     def bucket_lock(self) -> BucketLock:
         def request() -> BucketLock:
             with self._http.send("GET", "", {"object-lock": ""}) as response:
                 if response.status == 200:
-                    return bucket_lock_of(whole(response))
-                problem = refusal_of(response)
-            if problem.code in NOT_LOCKED or problem.may_be_a_feature:
+                    return parse_bucket_lock(read_document(response))
+                problem = read_problem(response)
+            if problem.code in NOT_LOCKED_CODES or problem.may_be_a_feature:
                 return BucketLock(False)
             raise problem
 
         try:
-            return self._try("GET object lock of", "", request)
+            return self._retry("GET object lock of", "", request)
         except Unsupported:  # the store ignores `?object-lock`
             return BucketLock(False)
 
-    def _try(self, verb: str, key: str, call: Callable[[], T], sent_bytes: int = 0) -> T:
+    def _retry(self, verb: str, key: str, call: Callable[[], T], sent_bytes: int = 0) -> T:
         """Return the result of `call`, which must be safe to repeat. Retry temporary failures, and renew refused keys.
         Raises the last problem as a CinderbankError."""
         attempt, renewals = 1, 0
         while True:
             keys, region = None, self._http.region
-            with self.line.request(sent_bytes) if self.line else nullcontext(Outcome()) as outcome:
+            with self.line.request(sent_bytes) if self.line else nullcontext(RequestOutcome()) as outcome:
                 try:
                     keys = self._keys.current()
                     found = call()
@@ -556,29 +561,29 @@ class S3Store:
                 attempt += 1
                 continue
             # Some stores respond to an expired token with AccessDenied.
-            is_about_keys = problem.refusal in (CREDENTIALS, NO_RIGHT) and renewals < MOST_RENEWALS
-            if not (keys and is_about_keys and self._keys.renew(keys, is_certain=problem.refusal is CREDENTIALS)):
+            is_about_keys = problem.refusal in (BAD_CREDENTIALS, NO_PERMISSION) and renewals < MAX_RENEWALS
+            if not (keys and is_about_keys and self._keys.renew(keys, is_certain=problem.refusal is BAD_CREDENTIALS)):
                 # No `from`: an exception of the HTTP client may hold what was sent.
                 raise problem.to_domain(verb, key, self.where(), self._source) from None
             renewals += 1
 
 
-def _of_version(version_id: str) -> dict[str, str]:
+def _version_query(version_id: str) -> dict[str, str]:
     return {"versionId": version_id} if version_id else {}
 
 
-def _of_document(body: bytes) -> dict[str, str]:
+def _xml_headers(body: bytes) -> dict[str, str]:
     """Return the headers for an XML body, for which S3 requires a checksum."""
     return {"Content-Type": "application/xml", **Checksum.MD5.headers(body)}
 
 
-def _is_there(response: urllib3.BaseHTTPResponse) -> bool:
+def _exists_despite_error(response: urllib3.BaseHTTPResponse) -> bool:
     """For an error response to a GET: return True when the object exists, but ends before the requested range; False
     when the store itself says that it does not exist. Raises S3Problem for any other response."""
-    problem = refusal_of(response)
+    problem = read_problem(response)
     if problem.status == 416 and (problem.code == "InvalidRange" or "Content-Range" in response.headers):
         return True
-    if problem.status == 404 and problem.code in ABSENT:
+    if problem.status == 404 and problem.code in ABSENT_CODES:
         return False
     raise problem
 

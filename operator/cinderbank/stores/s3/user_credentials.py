@@ -18,19 +18,19 @@ from urllib.parse import parse_qsl, urlsplit
 from minio.credentials.providers import EnvAWSProvider, EnvMinioProvider
 
 from cinderbank.errors import InvalidSpec
-from cinderbank.stores.s3.aws_hosts import REGION, regional_host, s3_host
-from cinderbank.stores.s3.aws_profile import Profile, ProfileFile, variable
+from cinderbank.stores.s3.aws_hosts import REGION, parse_s3_host, regional_host
+from cinderbank.stores.s3.aws_profile import Profile, ProfileFile, env_value
 from cinderbank.stores.s3.signed_http import DEFAULT_REGION, S3Credentials
 from cinderbank.stores.s3.web_identity import WebIdentity
-from cinderbank.text_files import text_of
+from cinderbank.text_files import decode_text
 
 AWS = "https://s3.amazonaws.com"
 AWS_STS = "https://sts.amazonaws.com"
 SCHEME = "s3://"
-PLACES = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or put them in ~/.aws/credentials"
+CREDENTIALS_HINT = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or put them in ~/.aws/credentials"
 
 _KEYS = ("aws_access_key_id", "aws_secret_access_key")
-_PAIRS = (
+_VARIABLE_PAIRS = (
     ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
     ("MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"),
     ("AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE"),
@@ -38,9 +38,9 @@ _PAIRS = (
 _UNSUPPORTED = ("credential_process", "role_arn", "sso_session", "sso_start_url", "login_session")
 
 
-def usual_keys() -> S3Credentials | None:
+def find_keys() -> S3Credentials | None:
     """Return the keys in the environment or the AWS profile, if any. Raises InvalidSpec, OSError."""
-    for provider, pair in zip((EnvAWSProvider(), EnvMinioProvider()), _PAIRS, strict=False):
+    for provider, pair in zip((EnvAWSProvider(), EnvMinioProvider()), _VARIABLE_PAIRS, strict=False):
         with suppress(ValueError):
             found = provider.retrieve()
             if (access := found.access_key.strip()) and (secret := found.secret_key.strip()):
@@ -55,32 +55,32 @@ def usual_keys() -> S3Credentials | None:
     if profile.named_by == "AWS_PROFILE":
         raise InvalidSpec(
             f"AWS_PROFILE is {profile.name!r}, and {profile.credentials.path} has no credentials for"
-            f" it{unusable_keys()}",
+            f" it{unusable_keys_hint()}",
             reason="CredentialsMissing",
         )
     return None
 
 
-def unusable_keys() -> str:
+def unusable_keys_hint() -> str:
     """Return the end of a message that explains which variables or profile settings are incomplete, if any. It names
     settings, and never their values. Raises InvalidSpec, OSError."""
     profile = Profile.read()
     notes = [
         f"{one} is set, but {other} is {'empty' if other in os.environ else 'not'}"
-        for pair in _PAIRS
+        for pair in _VARIABLE_PAIRS
         for one, other in (pair, pair[::-1])
-        if variable(one) and not variable(other)
+        if env_value(one) and not env_value(other)
     ]
-    if (configured := variable("AWS_SHARED_CREDENTIALS_FILE")) and not os.path.exists(profile.credentials.path):
+    if (configured := env_value("AWS_SHARED_CREDENTIALS_FILE")) and not os.path.exists(profile.credentials.path):
         notes.append(f"AWS_SHARED_CREDENTIALS_FILE names {configured[:200]}, which does not exist")
     elif os.path.exists(profile.credentials.path) and not profile.credentials.sections:
         notes.append(f"The file {profile.credentials.path} is empty")
-    notes += _faults(profile.credentials, profile.name, is_for_keys=True)
-    notes += _faults(profile.config, profile.name, is_for_keys=False)
+    notes += _profile_problems(profile.credentials, profile.name, is_for_keys=True)
+    notes += _profile_problems(profile.config, profile.name, is_for_keys=False)
     return "".join(f". {each}" for each in notes)
 
 
-def _faults(file: ProfileFile, name: str, *, is_for_keys: bool) -> Iterator[str]:
+def _profile_problems(file: ProfileFile, name: str, *, is_for_keys: bool) -> Iterator[str]:
     section, where = file.profile(name), f"Profile {name!r} of {file.path}"
     if section is None:
         if others := ", ".join(repr(each[:80]) for each in file.profile_names()[:8]):
@@ -97,33 +97,33 @@ def _faults(file: ProfileFile, name: str, *, is_for_keys: bool) -> Iterator[str]
                 yield f"{where} has an empty {key}"
 
 
-def usual_identity(store: str, region: str = "") -> WebIdentity | None:
+def find_web_identity(store: str, region: str = "") -> WebIdentity | None:
     """Return the environment's web identity, if any, for the store at this URL. Raises InvalidSpec."""
-    role, token_file = variable("AWS_ROLE_ARN"), variable("AWS_WEB_IDENTITY_TOKEN_FILE")
-    return own_identity(role, Path(token_file), "", store, region) if role and token_file else None
+    role, token_file = env_value("AWS_ROLE_ARN"), env_value("AWS_WEB_IDENTITY_TOKEN_FILE")
+    return user_web_identity(role, Path(token_file), "", store, region) if role and token_file else None
 
 
-def own_identity(role_arn: str, token_file: Path, sts_endpoint: str, store: str, region: str = "") -> WebIdentity:
+def user_web_identity(role_arn: str, token_file: Path, sts_endpoint: str, store: str, region: str = "") -> WebIdentity:
     """Return a web identity of the user. Without `sts_endpoint`, use the configured STS, or the regional one for a
     store at AWS. No other STS is guessed, because it receives the token. Raises InvalidSpec, OSError."""
-    endpoint = sts_endpoint or _usual_sts(store, region)
+    endpoint = sts_endpoint or _default_sts_endpoint(store, region)
     if not endpoint:
         raise InvalidSpec(
             "web identity: no STS is configured; set AWS_ENDPOINT_URL_STS, or webIdentity.stsEndpoint of the bank"
             " configuration file. For MinIO and Ceph it is the endpoint of the store",
             reason="CredentialsMissing",
         )
-    session = variable("AWS_ROLE_SESSION_NAME") or "cinderbank"
+    session = env_value("AWS_ROLE_SESSION_NAME") or "cinderbank"
     return WebIdentity(role_arn, str(token_file.absolute()), endpoint, session, _host(endpoint) == _host(store))
 
 
-def _usual_sts(store: str, region: str) -> str:
+def _default_sts_endpoint(store: str, region: str) -> str:
     profile = Profile.read()
     # A profile that describes another store must not get the token.
     is_same_store = _host(profile.settings.get("endpoint_url", "")) == _host(store)
     if configured := profile.endpoint("sts", takes_general=is_same_store):
         return configured
-    if (aws := s3_host(_host(store))) is None:
+    if (aws := parse_s3_host(_host(store))) is None:
         return ""
     if not re.fullmatch(REGION, region := aws.region or region or _region(profile)):
         return AWS_STS
@@ -131,7 +131,7 @@ def _usual_sts(store: str, region: str) -> str:
 
 
 def _region(profile: Profile) -> str:
-    return variable("AWS_REGION", "AWS_DEFAULT_REGION") or profile.settings.get("region", "")
+    return env_value("AWS_REGION", "AWS_DEFAULT_REGION") or profile.settings.get("region", "")
 
 
 def _host(url: str) -> str:
@@ -142,7 +142,7 @@ def _host(url: str) -> str:
 
 def key_in_file(content: bytes, where: str) -> str:
     """Return the one key that a file holds. Raises InvalidSpec, which shows none of the content."""
-    key = text_of(content, where).strip()
+    key = decode_text(content, where).strip()
     if "\n" in key or key.startswith("aws_"):
         is_aws_file = "aws_access_key_id" in key.lower()
         remedy = "name it in AWS_SHARED_CREDENTIALS_FILE instead" if is_aws_file else "it must have only the key"
@@ -151,7 +151,7 @@ def key_in_file(content: bytes, where: str) -> str:
     return key
 
 
-class Store(NamedTuple):
+class StoreSettings(NamedTuple):
     """The S3 settings in the user's environment and AWS profile. A field is empty if it is not set."""
 
     endpoint: str
@@ -159,11 +159,11 @@ class Store(NamedTuple):
     ca_file: str
 
 
-def usual_store() -> Store:
+def find_store_settings() -> StoreSettings:
     """Read the settings from the environment and the AWS profile. Raises InvalidSpec, OSError."""
     profile = Profile.read()
-    ca_file = variable("AWS_CA_BUNDLE") or profile.settings.get("ca_bundle", "")
-    return Store(profile.endpoint("s3"), _region(profile), ca_file)
+    ca_file = env_value("AWS_CA_BUNDLE") or profile.settings.get("ca_bundle", "")
+    return StoreSettings(profile.endpoint("s3"), _region(profile), ca_file)
 
 
 def aws_endpoint(region: str) -> str:
@@ -181,7 +181,7 @@ def split_url(url: str) -> tuple[str, str, list[tuple[str, str]]]:
     path, _, query = url[len(SCHEME) :].partition("?")
     bucket, _, prefix = path.partition("/")
     if "@" in bucket or (":" in bucket and "@" in prefix):
-        raise InvalidSpec(f"an s3:// URL must not contain credentials; {PLACES}")
+        raise InvalidSpec(f"an s3:// URL must not contain credentials; {CREDENTIALS_HINT}")
     if not bucket:
         raise InvalidSpec("the s3:// URL has no bucket; write s3://BUCKET/PREFIX")
     return bucket, prefix.strip("/"), parse_qsl(query, keep_blank_values=True)

@@ -22,8 +22,8 @@ from minio.credentials.providers import WebIdentityProvider
 
 from cinderbank.config import ENDPOINT_PATTERN, ROLE_PATTERN
 from cinderbank.errors import AuthRefused, CinderbankError, InvalidSpec
-from cinderbank.stores.s3.errors import S3Problem, problem_of_answer, problem_of_exception
-from cinderbank.stores.s3.signed_http import S3Credentials, S3Location, connections
+from cinderbank.stores.s3.errors import S3Problem, problem_of_exception, problem_of_response
+from cinderbank.stores.s3.signed_http import S3Credentials, S3Location, create_pool
 from cinderbank.text_files import read_text
 
 log = logging.getLogger(__name__)
@@ -32,9 +32,9 @@ SESSION_SECONDS = 3600
 """The longest session that every role of AWS allows."""
 RETRY_SECONDS = 30.0
 """The least time between two renewals of keys that still work."""
-MOST_BYTES = 64 << 10
+MAX_READ_BYTES = 64 << 10
 """For a token file, and for a response of the STS."""
-_PASSING = ("IDPCommunicationError",)
+_TRANSIENT_CODES = ("IDPCommunicationError",)
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,22 +74,22 @@ class AssumedKeys:
         sts = S3Location(identity.sts_endpoint, "")
         if identity.trusts_as_store:
             sts = replace(sts, ca_file=store.ca_file, insecure_skip_tls_verify=store.insecure_skip_tls_verify)
-        self._pool = connections(sts)
+        self._pool = create_pool(sts)
         self._lock = threading.Lock()
         self._keys: S3Credentials | None = None
-        self._worked: S3Credentials | None = None
+        self._accepted_keys: S3Credentials | None = None
         self._renews_at = self._expires_at = 0.0
 
     def current(self) -> S3Credentials:
-        keys = self._valid()
+        keys = self._unexpired_keys()
         if keys is None:
             with self._lock:
-                return self._valid() or self._exchange()
+                return self._unexpired_keys() or self._exchange_token()
         # One thread renews; the others go on with the keys that they have.
         if self._clock() >= self._renews_at and self._lock.acquire(blocking=False):
             try:
                 self._renews_at = self._clock() + RETRY_SECONDS
-                return self._exchange()
+                return self._exchange_token()
             except (S3Problem, CinderbankError) as error:
                 reason = error.text if isinstance(error, S3Problem) else error.message
                 log.warning("the credentials of %s are not renewed yet: %s", self._identity.source, reason)
@@ -97,25 +97,25 @@ class AssumedKeys:
                 self._lock.release()
         return keys
 
-    def _valid(self) -> S3Credentials | None:
+    def _unexpired_keys(self) -> S3Credentials | None:
         return self._keys if self._clock() < self._expires_at else None
 
     def worked(self, keys: S3Credentials) -> None:
         if keys is self._keys:
-            self._worked = keys
+            self._accepted_keys = keys
 
     def renew(self, refused: S3Credentials, *, is_certain: bool) -> bool:
         with self._lock:
             # If the store has never accepted them, it will not accept the next ones of the same STS.
-            if is_certain and refused is self._keys and refused is self._worked:
+            if is_certain and refused is self._keys and refused is self._accepted_keys:
                 self._keys = None
-            return self._valid() is not refused
+            return self._unexpired_keys() is not refused
 
     def close(self) -> None:
         self._pool.clear()
 
-    def _exchange(self) -> S3Credentials:
-        identity, token = self._identity, self._token()
+    def _exchange_token(self) -> S3Credentials:
+        identity, token = self._identity, self._read_token()
         # Use a new provider each time, because a provider caches its keys until 10 seconds before they expire.
         provider = WebIdentityProvider(
             jwt_provider_func=lambda: {"access_token": token},
@@ -123,7 +123,7 @@ class AssumedKeys:
             duration_seconds=SESSION_SECONDS,
             role_arn=identity.role_arn,
             role_session_name=identity.session_name,
-            http_client=_AsForm(self._pool, identity),
+            http_client=_FormPostClient(self._pool, identity),
         )
         try:
             found = provider.retrieve()
@@ -137,10 +137,10 @@ class AssumedKeys:
         self._keys, self._renews_at, self._expires_at = keys, now + lifetime / 2, now + lifetime
         return keys
 
-    def _token(self) -> str:
+    def _read_token(self) -> str:
         path = self._identity.token_file
         try:
-            token = read_text(Path(path), MOST_BYTES).strip()
+            token = read_text(Path(path), MAX_READ_BYTES).strip()
         except OSError as error:
             reason = f"cannot be read: {error.strerror}"
         except InvalidSpec:
@@ -149,10 +149,10 @@ class AssumedKeys:
             if token and not re.search(r"\s", token):
                 return token
             reason = "must have one token, and nothing else"
-        raise _refused(f"the token file {path} for {self._identity.source} {reason}")
+        raise _credentials_error(f"the token file {path} for {self._identity.source} {reason}")
 
 
-class _AsForm(urllib3.PoolManager):
+class _FormPostClient(urllib3.PoolManager):
     """Sends the query of minio's provider as a form body. Raises S3Problem or AuthRefused for an error response."""
 
     def __init__(self, pool: urllib3.PoolManager, identity: WebIdentity) -> None:
@@ -167,7 +167,7 @@ class _AsForm(urllib3.PoolManager):
             with self._pool.urlopen(
                 method, endpoint, body=form, headers=headers, redirect=False, preload_content=False
             ) as response:
-                status, body = response.status, response.read(MOST_BYTES)
+                status, body = response.status, response.read(MAX_READ_BYTES)
         except (urllib3.exceptions.HTTPError, OSError) as error:
             problem = problem_of_exception(error)
             assert problem is not None
@@ -175,15 +175,15 @@ class _AsForm(urllib3.PoolManager):
             raise problem from None
         if status == 200:
             return urllib3.HTTPResponse(body, status=status)
-        problem = problem_of_answer(status, body)
+        problem = problem_of_response(status, body)
         detail = f"{problem.code}, HTTP {status}" if problem.code else f"HTTP {status}"
-        if problem.try_again or problem.code in _PASSING:
+        if problem.try_again or problem.code in _TRANSIENT_CODES:
             raise S3Problem.retryable(f"{sts} returned no credentials ({detail})")
-        raise _refused(
+        raise _credentials_error(
             f"{sts} refused {self._identity.source} ({detail}); the role must exist, and trust the issuer, the audience"
             f" and the subject of the token in {self._identity.token_file}"
         )
 
 
-def _refused(message: str) -> AuthRefused:
+def _credentials_error(message: str) -> AuthRefused:
     return AuthRefused(message, reason="BankCredentialsRefused")

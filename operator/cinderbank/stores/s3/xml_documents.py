@@ -14,30 +14,30 @@ from xml.parsers import expat
 import urllib3
 from minio.time import to_iso8601utc
 
-from cinderbank.bank.store.interface import Listed
-from cinderbank.bank.store.versions import BucketLock, LockMode, Retention, Version
+from cinderbank.bank.store.interface import ListingRow
+from cinderbank.bank.store.versions import BucketLock, LockMode, LockRetention, Version
 from cinderbank.stores.s3.errors import NO_FEATURE, S3Problem
 
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
-MOST_TAGS = 200_000
+MAX_TAGS = 200_000
 """The maximum number of tags and attributes in a response: 8 MiB of the shortest ones would become more than 100 MiB of
 objects; a page of 1000 keys has some 25,000."""
 
 
-def page_of(body: bytes) -> tuple[list[Listed], dict[str, str]]:
+def parse_page(body: bytes) -> tuple[list[ListingRow], dict[str, str]]:
     """Return a listing page's rows, whose keys include the bank's prefix, and the query for the next page (empty at the
     end). Anything but a complete ListBucketResult raises S3Problem, so that it cannot look like the end."""
-    root = root_of(body, "ListBucketResult")
-    key_of, rows = _names_in(root), []
+    root = parse_root(body, "ListBucketResult")
+    key_of, rows = _key_reader(root), []
     for each in root.iterfind("{*}Contents"):
-        key, moment = key_of(each, "Key"), _moment(each, "LastModified")
+        key, moment = key_of(each, "Key"), _parse_time(each, "LastModified")
         is_folder = key.endswith("/")  # some tools store such an object for an empty folder
-        rows.append(Listed(key, _size_bytes(each), is_folder, moment, text_of(each, "StorageClass").upper()))
+        rows.append(ListingRow(key, _size_bytes(each), is_folder, moment, child_text(each, "StorageClass").upper()))
     for each in root.iterfind("{*}CommonPrefixes"):
-        rows.append(Listed(key_of(each, "Prefix"), is_prefix=True))
+        rows.append(ListingRow(key_of(each, "Prefix"), is_prefix=True))
     if not _is_truncated(root):
         return rows, {}
-    token = text_of(root, "NextContinuationToken")
+    token = child_text(root, "NextContinuationToken")
     if not token and rows and root.find("{*}Marker") is not None:
         # The store knows only version 1 of this request.
         return rows, {"marker": key_of(root, "NextMarker") or max(row.key for row in rows)}
@@ -46,28 +46,32 @@ def page_of(body: bytes) -> tuple[list[Listed], dict[str, str]]:
     return rows, {"continuation-token": token}
 
 
-def versions_page_of(body: bytes, moves_times: bool = False) -> tuple[list[Version], dict[str, str]]:
+def parse_versions_page(body: bytes, moves_times: bool = False) -> tuple[list[Version], dict[str, str]]:
     """Parse a page of versions like `parse_page`. Rows are ordered by key, then newest first. `moves_times` means that
     the store changes the time of a version when it extends its lock."""
-    root = root_of(body, "ListVersionsResult")
-    key_of, rows, latest = _names_in(root), [], set()
+    root = parse_root(body, "ListVersionsResult")
+    key_of, rows, latest = _key_reader(root), [], set()
     for each in root:
         if (kind := each.tag.rpartition("}")[2]) not in ("Version", "DeleteMarker"):
             continue
-        key, version_id, time = key_of(each, "Key"), text_of(each, "VersionId") or "null", _moment(each, "LastModified")
+        key, version_id, time = (
+            key_of(each, "Key"),
+            child_text(each, "VersionId") or "null",
+            _parse_time(each, "LastModified"),
+        )
         if time is None:
             raise S3Problem.retryable("the listing has a version without a time")
         if kind == "DeleteMarker":
             rows.append(Version(key, version_id, time, is_marker=True))
         else:
-            etag, storage_class = text_of(each, "ETag"), text_of(each, "StorageClass").upper()
+            etag, storage_class = child_text(each, "ETag"), child_text(each, "StorageClass").upper()
             rows.append(Version(key, version_id, time, False, _size_bytes(each), etag, storage_class))
-        if text_of(each, "IsLatest").lower() == "true":
+        if child_text(each, "IsLatest").lower() == "true":
             latest.add(rows[-1])
     rows = _newest_first(rows, latest, moves_times)
     if not _is_truncated(root):
         return rows, {}
-    key, version_id = key_of(root, "NextKeyMarker"), text_of(root, "NextVersionIdMarker")
+    key, version_id = key_of(root, "NextKeyMarker"), child_text(root, "NextVersionIdMarker")
     if not key:
         raise S3Problem.retryable("the listing is not complete and does not say where it continues")
     return rows, {"key-marker": key, **({"version-id-marker": version_id} if version_id else {})}
@@ -94,50 +98,50 @@ def _newest_first(rows: list[Version], latest: set[Version], moves_times: bool) 
     return sorted(rows, key=rank)
 
 
-def retention_of(body: bytes) -> Retention | None:
-    root = root_of(body, "Retention")
-    mode, until = text_of(root, "Mode").capitalize(), _moment(root, "RetainUntilDate")
-    return Retention(LockMode(mode), until) if until and mode in tuple(LockMode) else None
+def parse_retention(body: bytes) -> LockRetention | None:
+    root = parse_root(body, "Retention")
+    mode, until = child_text(root, "Mode").capitalize(), _parse_time(root, "RetainUntilDate")
+    return LockRetention(LockMode(mode), until) if until and mode in tuple(LockMode) else None
 
 
-def retention_document(retention: Retention) -> bytes:
+def retention_document(retention: LockRetention) -> bytes:
     fields = f"<Mode>{retention.mode.upper()}</Mode><RetainUntilDate>{to_iso8601utc(retention.until)}</RetainUntilDate>"
     return f'<Retention xmlns="{NAMESPACE}">{fields}</Retention>'.encode()
 
 
-def bucket_lock_of(body: bytes) -> BucketLock:
-    root = root_of(body, "ObjectLockConfiguration")
+def parse_bucket_lock(body: bytes) -> BucketLock:
+    root = parse_root(body, "ObjectLockConfiguration")
     days, years = ((root.findtext(f".//{{*}}{unit}") or "")[:6] for unit in ("Days", "Years"))
     default_days = int(days) if days.isdecimal() else 0
     default_days = default_days or (365 * int(years) if years.isdecimal() else 0)
-    return BucketLock(text_of(root, "ObjectLockEnabled") == "Enabled", default_days)
+    return BucketLock(child_text(root, "ObjectLockEnabled") == "Enabled", default_days)
 
 
 def was_never_versioned(body: bytes) -> bool:
-    return not text_of(root_of(body, "VersioningConfiguration"), "Status")
+    return not child_text(parse_root(body, "VersioningConfiguration"), "Status")
 
 
-def _names_in(root: ElementTree.Element) -> Callable[[ElementTree.Element, str], str]:
+def _key_reader(root: ElementTree.Element) -> Callable[[ElementTree.Element, str], str]:
     """Return the function that reads a key in this listing."""
-    is_encoded = text_of(root, "EncodingType").lower() == "url"
-    return lambda element, tag: unquote_plus(text_of(element, tag)) if is_encoded else text_of(element, tag)
+    is_encoded = child_text(root, "EncodingType").lower() == "url"
+    return lambda element, tag: unquote_plus(child_text(element, tag)) if is_encoded else child_text(element, tag)
 
 
 def _size_bytes(element: ElementTree.Element) -> int:
-    if not (size := text_of(element, "Size")).isdecimal():
+    if not (size := child_text(element, "Size")).isdecimal():
         raise S3Problem.retryable("the listing has an object without a size")
     return int(size)
 
 
-def _moment(element: ElementTree.Element, tag: str) -> datetime | None:
+def _parse_time(element: ElementTree.Element, tag: str) -> datetime | None:
     with suppress(ValueError):
-        moment = datetime.fromisoformat(text_of(element, tag))
+        moment = datetime.fromisoformat(child_text(element, tag))
         return moment if moment.tzinfo else None
     return None
 
 
 def _is_truncated(root: ElementTree.Element) -> bool:
-    if (value := text_of(root, "IsTruncated").lower()) not in ("true", "false"):
+    if (value := child_text(root, "IsTruncated").lower()) not in ("true", "false"):
         raise S3Problem.retryable("the listing does not say whether it is complete")
     return value == "true"
 
@@ -145,9 +149,9 @@ def _is_truncated(root: ElementTree.Element) -> bool:
 OUT_OF_MEMORY = expat.errors.codes[expat.errors.XML_ERROR_NO_MEMORY]
 
 
-def root_of(body: bytes, name: str) -> ElementTree.Element:
-    if body.count(b"<") + body.count(b"=") > MOST_TAGS:
-        raise S3Problem.final(f"the response has more than {MOST_TAGS} tags and attributes")
+def parse_root(body: bytes, name: str) -> ElementTree.Element:
+    if body.count(b"<") + body.count(b"=") > MAX_TAGS:
+        raise S3Problem.final(f"the response has more than {MAX_TAGS} tags and attributes")
     try:
         # An entity could grow without bound; S3 has none.
         root = None if b"<!DOCTYPE" in body else ElementTree.fromstring(body.strip())  # noqa: S314
@@ -163,17 +167,17 @@ def root_of(body: bytes, name: str) -> ElementTree.Element:
     return root
 
 
-def text_of(element: ElementTree.Element, tag: str) -> str:
+def child_text(element: ElementTree.Element, tag: str) -> str:
     return element.findtext(f"{{*}}{tag}") or ""
 
 
-ANSWER_BYTES = 8 << 20
+MAX_DOCUMENT_BYTES = 8 << 20
 """The maximum size of a response other than an object: a page of 1000 keys of 1 KiB takes some 4 MiB. Users choose the
 endpoint, and an endless response would use up the memory of the operator."""
 
 
-def whole(answer: urllib3.BaseHTTPResponse) -> bytes:
-    body = answer.read(ANSWER_BYTES + 1)
-    if len(body) > ANSWER_BYTES:
-        raise S3Problem.final(f"the response is longer than {ANSWER_BYTES} bytes")
+def read_document(answer: urllib3.BaseHTTPResponse) -> bytes:
+    body = answer.read(MAX_DOCUMENT_BYTES + 1)
+    if len(body) > MAX_DOCUMENT_BYTES:
+        raise S3Problem.final(f"the response is longer than {MAX_DOCUMENT_BYTES} bytes")
     return body

@@ -9,22 +9,22 @@ from functools import partial
 from uuid import UUID, uuid5
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.data.heartbeats import heartbeats
+from cinderbank.bank.data.heartbeats import send_heartbeats
 from cinderbank.bank.data.patching import geometry_for
-from cinderbank.bank.data.writer import sweep_journal
+from cinderbank.bank.data.writer import delete_journal
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import Manifest, SourceHash
-from cinderbank.bank.layout import SealKey
+from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.lineage import IMPORTER_TAG
 from cinderbank.ports.bank import BackupDescription
-from cinderbank.transfer.content_format import keep_first
-from cinderbank.transfer.disk_import.image_formats import format_of_content
+from cinderbank.transfer.content_format import capture_first_bytes
+from cinderbank.transfer.disk_import.image_formats import detect_format
 from cinderbank.transfer.disk_import.local_disk import LocalDisk
-from cinderbank.transfer.image_reader import cut
-from cinderbank.transfer.pipeline import Attempt
+from cinderbank.transfer.image_reader import split_into_chunks
+from cinderbank.transfer.pipeline import BackupAttempt
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.transport.device import device_limits
 
@@ -35,7 +35,7 @@ _NAMESPACE = UUID("b1f0c7a4-52d3-4e8b-9a66-0d7c3e5f2a19")
 
 
 @dataclass(frozen=True, slots=True)
-class Import:
+class ImportSpec:
     owner: str
     name: str
     description: str = ""
@@ -50,15 +50,17 @@ class Import:
         return VolumeId(str(uuid5(uuid5(_NAMESPACE, self.owner), self.name)))
 
 
-def run_import(spec: Import, disk: LocalDisk, bank: StoredBank, backup_id: BackupId, meter: ProgressMeter) -> Manifest:
+def run_import(
+    spec: ImportSpec, disk: LocalDisk, bank: StoredBank, backup_id: BackupId, meter: ProgressMeter
+) -> Manifest:
     """Write and commit the backup, and return its manifest. After any failure or interruption before the commit, what
     was written is discarded. Raises what the disk and the bank raise."""
-    key = SealKey(bank.site, backup_id, spec.volume_id)
+    key = CommitKey(bank.site, backup_id, spec.volume_id)
     try:
         bank.open_session(*key, incremental=spec.is_incremental)
-        with heartbeats(partial(bank.heartbeat, backup_id)):
-            manifest = _write(_description(spec, disk.size_bytes, key, bank), disk, bank, meter)
-        sweep_journal(bank.store, key.session)
+        with send_heartbeats(partial(bank.heartbeat, backup_id)):
+            manifest = _write_backup(_describe_backup(spec, disk.size_bytes, key, bank), disk, bank, meter)
+        delete_journal(bank.store, key.session)
         bank.seal(*key)
     except BaseException:
         _close_session(bank, key)
@@ -66,20 +68,20 @@ def run_import(spec: Import, disk: LocalDisk, bank: StoredBank, backup_id: Backu
     return manifest
 
 
-def _write(backup: BackupDescription, disk: LocalDisk, bank: StoredBank, meter: ProgressMeter) -> Manifest:
+def _write_backup(backup: BackupDescription, disk: LocalDisk, bank: StoredBank, meter: ProgressMeter) -> Manifest:
     geometry = geometry_for(Geometry(backup.size_bytes), has_patches=bank.has_patches)
     intent = state.read_intent(bank.store, backup.site, backup.backup_id)
     source, limits = (backup.volume_id, None, None), device_limits(geometry.chunk_bytes)
-    attempt = Attempt(bank, backup, source, 1, intent, geometry, bank.writing_keys(), meter, limits, None)
+    attempt = BackupAttempt(bank, backup, source, 1, intent, geometry, bank.writing_keys(), meter, limits, None)
     head = bytearray()
-    attempt.store(cut(keep_first(disk.extents, head), geometry))
-    return attempt.finish(SourceHash(), None, None, format_of_content(head))
+    attempt.store(split_into_chunks(capture_first_bytes(disk.extents, head), geometry))
+    return attempt.finish(SourceHash(), None, None, detect_format(head))
 
 
-def _close_session(bank: StoredBank, key: SealKey) -> None:
+def _close_session(bank: StoredBank, key: CommitKey) -> None:
     """Discard the session, or complete its commit if it already has a commit record. Bank errors are only logged."""
     try:
-        if state.is_sealed_ok(bank.store, key):
+        if state.has_ok_commit(bank.store, key):
             bank.seal(*key)
             log.warning("backup %s was already committed", key.backup_id)
             return
@@ -89,7 +91,7 @@ def _close_session(bank: StoredBank, key: SealKey) -> None:
         log.warning("session %s is left to `cinderbank bank gc --run`: %s", key.backup_id, error.message)
 
 
-def _description(spec: Import, size_bytes: int, key: SealKey, bank: StoredBank) -> BackupDescription:
+def _describe_backup(spec: ImportSpec, size_bytes: int, key: CommitKey, bank: StoredBank) -> BackupDescription:
     return BackupDescription(
         backup_id=key.backup_id,
         volume_id=key.volume_id,

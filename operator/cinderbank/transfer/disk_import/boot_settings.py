@@ -5,28 +5,28 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.catalog.listing import Filter, sealed_keys
+from cinderbank.bank.catalog.listing import BackupFilter, list_backup_keys
 from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.facts import VolumeId
-from cinderbank.ports.bank import BackupDescription, Described, Unreadable
-from cinderbank.transfer.disk_import.backup import Import
+from cinderbank.ports.bank import BackupDescription, ReadableBackup, UnreadableBackup
+from cinderbank.transfer.disk_import.backup import ImportSpec
 from cinderbank.transfer.disk_import.local_disk import LocalDisk
 
 
-def last_import(bank: StoredBank, volume_id: VolumeId) -> Described | Unreadable | None:
+def last_import(bank: StoredBank, volume_id: VolumeId) -> ReadableBackup | UnreadableBackup | None:
     """Describe this site's newest backup of the volume. Unlike `bank.previous`, it reports one that cannot be read."""
-    keys = list(sealed_keys(bank.store, Filter(bank.site, volume_id)))
+    keys = list(list_backup_keys(bank.store, BackupFilter(bank.site, volume_id)))
     catalog = StoredCatalog(bank)
     return next((found for key in reversed(keys) if (found := catalog.look(key)) is not None), None)
 
 
-def inherit_boot_settings(spec: Import, last: BackupDescription) -> Import:
+def inherit_boot_settings(spec: ImportSpec, last: BackupDescription) -> ImportSpec:
     """Return `spec` with the bootable flag and image properties of `last` as defaults."""
     properties = {**last.image_metadata, **spec.image_properties}
     return replace(spec, bootable=spec.bootable or last.bootable, image_properties=properties)
 
 
-def boot_warnings(spec: Import, disk: LocalDisk) -> list[str]:
+def boot_warnings(spec: ImportSpec, disk: LocalDisk) -> list[str]:
     """Return the reasons why a server may not boot from the restored volume."""
     warnings = []
     if disk.may_need_uefi and not spec.image_properties.get("hw_firmware_type"):

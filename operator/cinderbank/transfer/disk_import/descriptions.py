@@ -22,7 +22,7 @@ _BY_LINE = {
 }
 
 
-def as_text(head: bytes) -> str:
+def decode_if_text(head: bytes) -> str:
     """Decode the start of a file, or return an empty string if it is binary. A disk has zeros in its first sectors."""
     if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         encoding = "utf-16"
@@ -34,7 +34,7 @@ def as_text(head: bytes) -> str:
 
 def description_kind(head: bytes) -> str | None:
     """Return a phrase such as "an OVF description" for a file that starts with these bytes, or None."""
-    text = as_text(head)
+    text = decode_if_text(head)
     if root := _XML_ROOT.match(text):
         return _BY_XML_ROOT.get(root[1])
     return next((kind for line, kind in _BY_LINE.items() if re.search(rf"(?im)^[ \t]*{line}", text)), None)

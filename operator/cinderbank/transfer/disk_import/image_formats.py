@@ -19,7 +19,7 @@ HEAD_BYTES = 64 << 10
 """All signatures are within this many bytes of the start, except that of a fixed VHD."""
 VHD_FOOTER_BYTES = 512
 
-Read = Callable[[int, int], bytes]
+ReadAt = Callable[[int, int], bytes]
 """Returns bytes of the file, given offset and length; fewer at its end."""
 
 _CONTAINERS = {
@@ -34,7 +34,7 @@ FORMATS = (RAW, *_CONTAINERS)
 _QED = rb"QED\0"
 _DECOMPRESS = "decompress it first, or pipe it into the command with - and --size"
 _CONVERT = "convert it with `qemu-img convert -O raw`"
-_UNREADABLE = (
+_UNSUPPORTED = (
     (rb"\x1f\x8b\x08", "a gzip file", _DECOMPRESS),
     (rb"\xfd7zXZ\0", "an xz file", _DECOMPRESS),
     (rb"\x28\xb5\x2f\xfd|\x50\x2a\x4d\x18\x04\0\0\0", "a zstd file", _DECOMPRESS),
@@ -49,7 +49,7 @@ _UNREADABLE = (
 )
 
 
-def format_of_content(head: bytes | bytearray) -> str | None:
+def detect_format(head: bytes | bytearray) -> str | None:
     """Return `BackupDescription.content_format` for a disk that starts with these bytes. Unlike the inspectors of
     oslo.utils, whose names it uses, it does not slow down the command's startup."""
     signatures = {**_CONTAINERS, "qed": _QED, "luks": rb"LUKS\xba\xbe"}
@@ -76,7 +76,7 @@ def require_format(
         return
     save_first = "save it as a file, and " if is_stream else ""
     matches = [(f"a {each} image", f"{save_first}give --format {each} to import the disk in it") for each in found]
-    matches += [(label, remedy) for signature, label, remedy in _UNREADABLE if re.match(signature, head, re.DOTALL)]
+    matches += [(label, remedy) for signature, label, remedy in _UNSUPPORTED if re.match(signature, head, re.DOTALL)]
     if kind := description_kind(head):
         matches.append((kind, "it is not a disk, so import each disk image that it names"))
     if matches or stated:
@@ -91,10 +91,12 @@ def require_format(
         raise InvalidSpec(message, reason="ImageFormatUnclear")
 
 
-def require_self_contained(name: str, disk_format: str, read: Read, warnings: Sequence[str] = ()) -> None:
+def require_self_contained(name: str, disk_format: str, read: ReadAt, warnings: Sequence[str] = ()) -> None:
     """Raise InvalidSpec (ImageNotSelfContained) if the disk in this container cannot be read from it alone. `warnings`
     replace the usual remedy, which assumes that the file represents the whole, current disk."""
-    check = {"qcow2": _qcow2, "vmdk": _vmdk, "vhdx": _vhdx, "vhd": _vhd, "vdi": _vdi}[disk_format]
+    check = {"qcow2": _check_qcow2, "vmdk": _check_vmdk, "vhdx": _check_vhdx, "vhd": _check_vhd, "vdi": _check_vdi}[
+        disk_format
+    ]
     if refusal := check(read):
         problem, remedy = refusal
         raise InvalidSpec(f"{name} {problem}. {'. '.join(warnings) or remedy}", reason="ImageNotSelfContained")
@@ -106,14 +108,17 @@ _FLATTEN = (
     "If you trust the image, make a single file with `qemu-img convert -O raw`, from the image or descriptor that the"
     " virtual machine currently uses, so that it includes all snapshots"
 )
-_MERGE = "is a differencing image, which needs its parent", "Merge it in the hypervisor, or export the virtual machine"
+_NEEDS_PARENT = (
+    "is a differencing image, which needs its parent",
+    "Merge it in the hypervisor, or export the virtual machine",
+)
 
 
-def _little(data: bytes) -> int:
+def _uint_le(data: bytes) -> int:
     return int.from_bytes(data, "little")
 
 
-def _qcow2(read: Read) -> _Refusal:
+def _check_qcow2(read: ReadAt) -> _Refusal:
     has_feature_bits = int.from_bytes(read(4, 4)) >= 3
     if any(read(8, 8)):
         return "names a backing file", _FLATTEN
@@ -148,7 +153,7 @@ def vmdk_extents(descriptor: str) -> list[VmdkExtent]:
     ]
 
 
-def _vmdk(read: Read) -> _Refusal:
+def _check_vmdk(read: ReadAt) -> _Refusal:
     def text_at(offset: int) -> str:
         return read(offset, HEAD_BYTES).partition(b"\0")[0].decode(errors="replace")
 
@@ -156,9 +161,9 @@ def _vmdk(read: Read) -> _Refusal:
     if magic in (b"COWD", b"\xbe\xba\xfe\xca"):
         return _VMDK_SNAPSHOT
     if magic != b"KDMV":
-        return _vmdk_descriptor(text_at(0))
+        return _check_vmdk_descriptor(text_at(0))
     # qemu looks for a parent in the second sector, wherever the header says that the descriptor is.
-    descriptor = text_at(512 * _little(read(28, 8)))
+    descriptor = text_at(512 * _uint_le(read(28, 8)))
     if _VMDK_PARENT.search(descriptor) or _VMDK_PARENT.search(text_at(512)):
         return _VMDK_SNAPSHOT
     # Without a capacity, qemu opens the extents that the descriptor names.
@@ -169,7 +174,7 @@ def _vmdk(read: Read) -> _Refusal:
     return None
 
 
-def _vmdk_descriptor(text: str) -> _Refusal:
+def _check_vmdk_descriptor(text: str) -> _Refusal:
     if _VMDK_PARENT.search(text):
         return _VMDK_SNAPSHOT
     match vmdk_extents(text):
@@ -184,7 +189,7 @@ _VHDX_METADATA = UUID("8b7ca206-4790-4b9a-b8fe-575f050f886e").bytes_le
 _VHDX_FILE_PARAMETERS = UUID("caa16737-fa36-4d43-b3b6-33f0aa44e76b").bytes_le
 
 
-def _vhdx(read: Read) -> _Refusal:
+def _check_vhdx(read: ReadAt) -> _Refusal:
     """Refuse a differencing VHDX. qemu would too, but without saying why. qemu itself reports damaged tables."""
 
     def find_entries(table_at: int, header_bytes: int, guid: bytes) -> list[bytes]:
@@ -192,18 +197,18 @@ def _vhdx(read: Read) -> _Refusal:
         return [table[at + 16 : at + 32] for at in range(header_bytes, len(table), 32) if table[at : at + 16] == guid]
 
     for region in find_entries(192 << 10, 16, _VHDX_METADATA)[:1]:
-        metadata_at = _little(region[:8])
+        metadata_at = _uint_le(region[:8])
         for item in find_entries(metadata_at, 32, _VHDX_FILE_PARAMETERS):
-            if _little(read(metadata_at + _little(item[:4]) + 4, 4)) & 0b10:
-                return _MERGE
+            if _uint_le(read(metadata_at + _uint_le(item[:4]) + 4, 4)) & 0b10:
+                return _NEEDS_PARENT
     return None
 
 
-def _vhd(read: Read) -> _Refusal:
+def _check_vhd(read: ReadAt) -> _Refusal:
     """Refuse a differencing VHD, which qemu would read as a dynamic one, with zeros in place of the parent's data."""
-    return _MERGE if read(0, 8) == b"conectix" and int.from_bytes(read(60, 4)) not in (2, 3) else None
+    return _NEEDS_PARENT if read(0, 8) == b"conectix" and int.from_bytes(read(60, 4)) not in (2, 3) else None
 
 
-def _vdi(read: Read) -> _Refusal:
+def _check_vdi(read: ReadAt) -> _Refusal:
     """Refuse a VDI that is neither dynamic (type 1) nor fixed (type 2), because it needs a parent."""
-    return _MERGE if _little(read(76, 4)) not in (1, 2) else None
+    return _NEEDS_PARENT if _uint_le(read(76, 4)) not in (1, 2) else None

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from cinderbank.errors import InvalidSpec
-from cinderbank.transfer.disk_import.descriptions import as_text, description_kind
-from cinderbank.transfer.disk_import.image_formats import HEAD_BYTES, Read
+from cinderbank.transfer.disk_import.descriptions import decode_if_text, description_kind
+from cinderbank.transfer.disk_import.image_formats import HEAD_BYTES, ReadAt
 from cinderbank.transfer.disk_import.partition_table import (
     DEFAULT_SECTOR_BYTES,
     PartitionTable,
@@ -22,12 +22,14 @@ _USE_WHOLE_DISK = (
 )
 
 
-class Inspection(NamedTuple):
+class DiskInspection(NamedTuple):
     warnings: tuple[str, ...]
     may_need_uefi: bool
 
 
-def inspect_disk(name: str, size_bytes: int, read: Read, sector_bytes: int, *, is_format_stated: bool) -> Inspection:
+def inspect_disk(
+    name: str, size_bytes: int, read: ReadAt, sector_bytes: int, *, is_format_stated: bool
+) -> DiskInspection:
     """Return warnings about a disk, and whether it may need UEFI. Raises InvalidSpec if it is empty or too large, or if
     the user has stated no format and an intact GPT proves that the disk is incomplete (ImageIncomplete)."""
     if not size_bytes:
@@ -45,10 +47,10 @@ def inspect_disk(name: str, size_bytes: int, read: Read, sector_bytes: int, *, i
                 f" be only the last part. {_USE_WHOLE_DISK}"
             )
         # Unlike most text files, a disk consists of whole sectors.
-        if (kind := description_kind(head)) or (size_bytes % DEFAULT_SECTOR_BYTES and _is_document(head)):
+        if (kind := description_kind(head)) or (size_bytes % DEFAULT_SECTOR_BYTES and _is_text_document(head)):
             warnings.append(f"{name} looks like {kind or 'a text file'}, not like a disk. Check the file name")
     elif table.disk_bytes > size_bytes:
-        problem = _too_short(name, size_bytes, table)
+        problem = _too_short_message(name, size_bytes, table)
         if table.kind == "GPT" and not table.is_damaged and not is_format_stated:
             message = f"{problem}. With --format raw its bytes are imported as they are"
             raise InvalidSpec(message, reason="ImageIncomplete")
@@ -70,15 +72,15 @@ def inspect_disk(name: str, size_bytes: int, read: Read, sector_bytes: int, *, i
             " partition table"
         )
     is_hybrid_iso = head.startswith(b"CD001", _ISO_SIGNATURE_OFFSET)  # boots with either firmware
-    return Inspection(tuple(warnings), table is not None and table.has_efi_partition and not is_hybrid_iso)
+    return DiskInspection(tuple(warnings), table is not None and table.has_efi_partition and not is_hybrid_iso)
 
 
-def _is_document(head: bytes) -> bool:
-    text = as_text(head).strip()
+def _is_text_document(head: bytes) -> bool:
+    text = decode_if_text(head).strip()
     return "\ufffd" not in text and ("\n" in text or text.startswith(("<", "{")))
 
 
-def _too_short(name: str, size_bytes: int, table: PartitionTable) -> str:
+def _too_short_message(name: str, size_bytes: int, table: PartitionTable) -> str:
     sizes = f"{name} has {size_bytes} bytes, but its {table.kind} partition table needs {table.disk_bytes} bytes"
     if table.partitions_end is not None and table.partitions_end <= size_bytes:
         return (

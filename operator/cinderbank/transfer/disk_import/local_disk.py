@@ -21,7 +21,7 @@ from cinderbank.transfer.disk_import.image_formats import (
     HEAD_BYTES,
     RAW,
     VHD_FOOTER_BYTES,
-    Read,
+    ReadAt,
     require_format,
     require_self_contained,
 )
@@ -29,7 +29,7 @@ from cinderbank.transfer.disk_import.inspection import inspect_disk
 from cinderbank.transfer.disk_import.partition_table import DEFAULT_SECTOR_BYTES
 from cinderbank.transfer.disk_import.qemu import open_container
 from cinderbank.transfer.disk_import.related_files import related_file_warnings
-from cinderbank.transfer.image_reader import Extent
+from cinderbank.transfer.image_reader import DataExtent
 
 STDIN = "-"
 READ_BYTES = DEFAULT_CHUNK_BYTES
@@ -39,7 +39,7 @@ _BLKSSZGET = 0x1268
 
 class LocalDisk(NamedTuple):
     size_bytes: int
-    extents: Iterator[Extent]
+    extents: Iterator[DataExtent]
     """Raises OSError, DataCorrupt (ImageUnreadable, InputSizeMismatch) or Conflict (InputChanged), even at its end."""
     is_in_use: bool = False
     """True for a block device that is mounted, or that the kernel or a program holds exclusively."""
@@ -56,15 +56,15 @@ def open_disk(path: str, stated_format: str | None, stated_bytes: int | None) ->
     with ExitStack() as stack:
         descriptor = os.dup(0) if path == STDIN else os.open(path, os.O_RDONLY | os.O_NOCTTY)
         stack.callback(os.close, descriptor)
-        file = _File(name, descriptor)
+        file = _InputFile(name, descriptor)
         if stat.S_ISDIR(file.mode) or os.isatty(descriptor):
             what = "a directory" if stat.S_ISDIR(file.mode) else "a terminal"
             raise InvalidSpec(f"{name} is {what}; give a disk image, a block device, or a pipe")
         if path == STDIN or not (stat.S_ISREG(file.mode) or stat.S_ISBLK(file.mode)):
-            yield _stream(file, stated_format, stated_bytes)
+            yield _open_stream(file, stated_format, stated_bytes)
             return
-        is_in_use = stat.S_ISBLK(file.mode) and not _claim(stack, path)
-        disk = _seekable(stack, file, stated_format)
+        is_in_use = stat.S_ISBLK(file.mode) and not _hold_exclusively(stack, path)
+        disk = _open_seekable(stack, file, stated_format)
         if stated_bytes not in (None, disk.size_bytes):
             raise InvalidSpec(
                 f"--size is {stated_bytes} bytes, but {name} has {disk.size_bytes}; leave it out for a file"
@@ -72,7 +72,7 @@ def open_disk(path: str, stated_format: str | None, stated_bytes: int | None) ->
         yield disk._replace(is_in_use=is_in_use)
 
 
-def _claim(stack: ExitStack, path: str) -> bool:
+def _hold_exclusively(stack: ExitStack, path: str) -> bool:
     """Hold a block device open with O_EXCL, so that it cannot be mounted. Return False if it is already in use."""
     try:
         stack.callback(os.close, os.open(path, os.O_RDONLY | os.O_EXCL))
@@ -83,21 +83,21 @@ def _claim(stack: ExitStack, path: str) -> bool:
     return True
 
 
-class _File:
+class _InputFile:
     def __init__(self, name: str, descriptor: int) -> None:
         self.name, self.descriptor = name, descriptor
         self.mode = os.fstat(descriptor).st_mode
 
     @contextmanager
-    def _named_errors(self) -> Iterator[None]:
+    def _add_name_to_errors(self) -> Iterator[None]:
         try:
             yield
         except OSError as error:
             raise OSError(error.errno, error.strerror, self.name) from error
 
-    def version(self) -> tuple[int, int]:
+    def size_and_mtime(self) -> tuple[int, int]:
         """Return the size in bytes and the modification time in nanoseconds, which is 0 for a block device."""
-        with self._named_errors():
+        with self._add_name_to_errors():
             written_ns = os.fstat(self.descriptor).st_mtime_ns if stat.S_ISREG(self.mode) else 0
             return os.lseek(self.descriptor, 0, os.SEEK_END), written_ns
 
@@ -105,7 +105,7 @@ class _File:
         """Return the logical sector size of a block device, and the default for any other input."""
         if not stat.S_ISBLK(self.mode):
             return DEFAULT_SECTOR_BYTES
-        with self._named_errors():
+        with self._add_name_to_errors():
             return int.from_bytes(fcntl.ioctl(self.descriptor, _BLKSSZGET, bytes(4)), sys.byteorder)
 
     def is_partition(self) -> bool:
@@ -114,7 +114,7 @@ class _File:
             f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/partition"
         )
 
-    def doubts(self, head: bytes, tail: bytes = b"") -> tuple[str, ...]:
+    def related_warnings(self, head: bytes, tail: bytes = b"") -> tuple[str, ...]:
         """Return the `related_file_warnings` of a regular file, even if it was opened through a link or as stdin."""
         if not stat.S_ISREG(self.mode):
             return ()
@@ -124,7 +124,7 @@ class _File:
     def read_at(self, offset: int, length: int) -> bytes:
         """Read `length` bytes at `offset`, or fewer at the end of the file."""
         data = b""
-        with self._named_errors():
+        with self._add_name_to_errors():
             while len(data) < length and (more := os.pread(self.descriptor, length - len(data), offset + len(data))):
                 data += more
         return data
@@ -132,7 +132,7 @@ class _File:
     def read_next(self, length: int) -> memoryview:
         """Read the next `length` bytes, or fewer at the end of the stream."""
         buffer, filled = memoryview(bytearray(length)), 0
-        with self._named_errors():
+        with self._add_name_to_errors():
             while filled < length:
                 try:
                     count = os.readv(self.descriptor, [buffer[filled:]])
@@ -161,12 +161,12 @@ class _File:
             yield start, end
 
 
-def _seekable(stack: ExitStack, file: _File, stated_format: str | None) -> LocalDisk:
-    version = file.version()
+def _open_seekable(stack: ExitStack, file: _InputFile, stated_format: str | None) -> LocalDisk:
+    version = file.size_and_mtime()
     file_bytes = version[0]
-    peek = _bounded(file.read_at, file_bytes)
+    peek = _with_bounds(file.read_at, file_bytes)
 
-    def check_each(extents: Iterable[Extent]) -> Iterator[Extent]:
+    def check_each(extents: Iterable[DataExtent]) -> Iterator[DataExtent]:
         try:
             for extent in extents:
                 require_unchanged()
@@ -177,7 +177,7 @@ def _seekable(stack: ExitStack, file: _File, stated_format: str | None) -> Local
         require_unchanged()
 
     def require_unchanged() -> None:
-        if file.version() != version:
+        if file.size_and_mtime() != version:
             raise Conflict(
                 f"{file.name} has changed while it was read, so no backup was made. Stop what writes to it, or import"
                 " a snapshot",
@@ -186,21 +186,21 @@ def _seekable(stack: ExitStack, file: _File, stated_format: str | None) -> Local
 
     def read(offset: int, length: int) -> bytes:
         if len(data := file.read_at(offset, length)) < length:
-            raise _wrong_size(f"{file.name} ends after {offset + len(data)} bytes, but its size is {file_bytes}")
+            raise _size_error(f"{file.name} ends after {offset + len(data)} bytes, but its size is {file_bytes}")
         return data
 
     head, tail = peek(0, HEAD_BYTES), peek(file_bytes - VHD_FOOTER_BYTES, VHD_FOOTER_BYTES)
-    warnings = file.doubts(head, tail)
-    require_format(file.name, stated_format, head, tail, doubts=warnings)
+    warnings = file.related_warnings(head, tail)
+    require_format(file.name, stated_format, head, tail, warnings=warnings)
     if stated_format is None or stated_format == RAW:
-        size_bytes, extents = file_bytes, _extents(file.data_ranges(file_bytes), read)
+        size_bytes, extents = file_bytes, _read_extents(file.data_ranges(file_bytes), read)
         content, sector_bytes, is_partition = peek, file.sector_bytes(), file.is_partition()
     else:
         require_self_contained(file.name, stated_format, peek, warnings)
         is_device = stat.S_ISBLK(file.mode)
         disk = stack.enter_context(open_container(file.name, file.descriptor, stated_format, is_device=is_device))
-        size_bytes, extents = disk.size_bytes, _extents(disk.data_ranges(), disk.read)
-        content, sector_bytes, is_partition = _bounded(disk.read, size_bytes), DEFAULT_SECTOR_BYTES, False
+        size_bytes, extents = disk.size_bytes, _read_extents(disk.data_ranges(), disk.read)
+        content, sector_bytes, is_partition = _with_bounds(disk.read, size_bytes), DEFAULT_SECTOR_BYTES, False
     found = inspect_disk(file.name, size_bytes, content, sector_bytes, is_format_stated=stated_format is not None)
     if stated_format not in (None, RAW):
         deque(disk.data_ranges(), maxlen=0)  # finds a truncated image before a bank is created
@@ -213,7 +213,7 @@ def _seekable(stack: ExitStack, file: _File, stated_format: str | None) -> Local
     )
 
 
-def _bounded(read: Read, size_bytes: int) -> Read:
+def _with_bounds(read: ReadAt, size_bytes: int) -> ReadAt:
     """Wrap `read` so that it stays within `size_bytes`, which makes offsets from an untrusted header safe."""
 
     def bounded(offset: int, length: int) -> bytes:
@@ -222,16 +222,16 @@ def _bounded(read: Read, size_bytes: int) -> Read:
     return bounded
 
 
-def _extents(ranges: Iterable[tuple[int, int]], read: Callable[[int, int], bytes]) -> Iterator[Extent]:
+def _read_extents(ranges: Iterable[tuple[int, int]], read: Callable[[int, int], bytes]) -> Iterator[DataExtent]:
     for start, end in ranges:
         offset = start
         while offset < end:
             length = min(end - offset, READ_BYTES - offset % READ_BYTES)
-            yield Extent(offset, read(offset, length))
+            yield DataExtent(offset, read(offset, length))
             offset += length
 
 
-def _stream(file: _File, stated_format: str | None, size_bytes: int | None) -> LocalDisk:
+def _open_stream(file: _InputFile, stated_format: str | None, size_bytes: int | None) -> LocalDisk:
     if stated_format not in (None, RAW):
         raise InvalidSpec(
             f"a {stated_format} image cannot be read from a stream ({file.name}); give the name of a file"
@@ -245,11 +245,11 @@ def _stream(file: _File, stated_format: str | None, size_bytes: int | None) -> L
     def peek(offset: int, length: int) -> bytes:
         return bytes(head[offset : offset + length])
 
-    warnings = file.doubts(peek(0, HEAD_BYTES))
-    require_format(file.name, stated_format, peek(0, HEAD_BYTES), is_stream=True, doubts=warnings)
+    warnings = file.related_warnings(peek(0, HEAD_BYTES))
+    require_format(file.name, stated_format, peek(0, HEAD_BYTES), is_stream=True, warnings=warnings)
 
     def early_end_error(count: int) -> DataCorrupt:
-        return _wrong_size(f"{file.name} has ended after {count} of the {size_bytes} bytes of --size")
+        return _size_error(f"{file.name} has ended after {count} of the {size_bytes} bytes of --size")
 
     if len(head) < min(size_bytes, READ_BYTES):  # fail before a bank is created
         raise early_end_error(len(head))
@@ -257,12 +257,12 @@ def _stream(file: _File, stated_format: str | None, size_bytes: int | None) -> L
     name = f"{file.name} (with --size {size_bytes})"
     found = inspect_disk(name, size_bytes, peek, file.sector_bytes(), is_format_stated=stated_format is not None)
 
-    def extents(data: memoryview) -> Iterator[Extent]:
+    def extents(data: memoryview) -> Iterator[DataExtent]:
         offset, tail = 0, b""
         while data:
             if offset + len(data) > size_bytes:
-                raise _wrong_size(f"{file.name} has more than the {size_bytes} bytes of --size")
-            yield Extent(offset, data)
+                raise _size_error(f"{file.name} has more than the {size_bytes} bytes of --size")
+            yield DataExtent(offset, data)
             offset, tail = offset + len(data), (tail + data[-VHD_FOOTER_BYTES:])[-VHD_FOOTER_BYTES:]
             data = file.read_next(READ_BYTES)
         if offset < size_bytes:
@@ -278,5 +278,5 @@ def _stream(file: _File, stated_format: str | None, size_bytes: int | None) -> L
     )
 
 
-def _wrong_size(problem: str) -> DataCorrupt:
+def _size_error(problem: str) -> DataCorrupt:
     return DataCorrupt(f"{problem}, so no backup was made", reason="InputSizeMismatch")

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Literal, NamedTuple
 from uuid import UUID
 
-from cinderbank.transfer.disk_import.image_formats import Read
+from cinderbank.transfer.disk_import.image_formats import ReadAt
 
 DEFAULT_SECTOR_BYTES = 512
 _SECTOR_SIZES = (DEFAULT_SECTOR_BYTES, 4096, 2048, 1024)
@@ -54,7 +54,7 @@ class _GptHeader(NamedTuple):
     entries_checksum: int
 
 
-def read_partition_table(read: Read, sector_bytes: int = DEFAULT_SECTOR_BYTES) -> PartitionTable | None:
+def read_partition_table(read: ReadAt, sector_bytes: int = DEFAULT_SECTOR_BYTES) -> PartitionTable | None:
     """Return the GPT or MBR, or None. An MBR counts in `sector_bytes`; a GPT's position reveals its sector size."""
     first = read(0, DEFAULT_SECTOR_BYTES)
     partitions = _mbr_partitions(first)
@@ -68,18 +68,18 @@ def read_partition_table(read: Read, sector_bytes: int = DEFAULT_SECTOR_BYTES) -
             return PartitionTable("MBR", sector_bytes, end, end, _MBR_EFI in types)
     sectors = {size: read(size, size) for size in (sector_bytes, *_SECTOR_SIZES)}
     for size, sector in sectors.items():
-        if (header := _gpt_header(sector)) and header.own_sector == 1:
-            return _gpt(read, header, size)
+        if (header := _parse_gpt_header(sector)) and header.own_sector == 1:
+            return _read_gpt(read, header, size)
     signed = [size for size, sector in sectors.items() if sector.startswith(_GPT_SIGNATURE)]
     if signed or partitions:
         return PartitionTable("GPT", signed[0] if signed else sector_bytes, is_damaged=True)
     return None
 
 
-def size_by_backup_gpt(read: Read, size_bytes: int) -> int:
+def size_by_backup_gpt(read: ReadAt, size_bytes: int) -> int:
     """Return the size of the disk according to the backup GPT in the last sector, or 0 if there is none."""
     for size in _SECTOR_SIZES:
-        if size <= size_bytes and (header := _gpt_header(read(size_bytes - size, size))):
+        if size <= size_bytes and (header := _parse_gpt_header(read(size_bytes - size, size))):
             return (header.own_sector + 1) * size
     return 0
 
@@ -94,7 +94,7 @@ def _mbr_partitions(sector: bytes) -> list[tuple[int, int]]:
     return [(kind, start + count) for _, kind, start, count in entries if count]
 
 
-def _gpt_header(sector: bytes) -> _GptHeader | None:
+def _parse_gpt_header(sector: bytes) -> _GptHeader | None:
     if len(sector) < _GPT_HEADER.size or not sector.startswith(_GPT_SIGNATURE):
         return None
     header = _GptHeader(*_GPT_HEADER.unpack_from(sector))
@@ -102,7 +102,7 @@ def _gpt_header(sector: bytes) -> _GptHeader | None:
     return header if header.header_bytes >= _GPT_HEADER.size and checksum == header.checksum else None
 
 
-def _gpt(read: Read, header: _GptHeader, sector_bytes: int) -> PartitionTable:
+def _read_gpt(read: ReadAt, header: _GptHeader, sector_bytes: int) -> PartitionTable:
     disk_bytes = (max(header.backup_sector, header.last_usable_sector) + 1) * sector_bytes
     length = header.entries * header.entry_bytes
     if header.entry_bytes < _GPT_ENTRY.size or length > _MAX_ENTRIES_BYTES:
@@ -121,5 +121,5 @@ def _gpt(read: Read, header: _GptHeader, sector_bytes: int) -> PartitionTable:
         max(disk_bytes, end),
         end,
         has_efi_partition=any(kind == _GPT_EFI for kind, _ in entries),
-        lacks_backup_gpt=len(backup) == sector_bytes and not _gpt_header(backup),
+        lacks_backup_gpt=len(backup) == sector_bytes and not _parse_gpt_header(backup),
     )

@@ -55,17 +55,17 @@ class QemuDisk:
         file = {"driver": protocol, "filename": f"/proc/self/fd/{self._descriptor}"}
         # --image-opts cannot express null, and qemu warns about an empty `backing`.
         self._image = "json:" + json.dumps({**_DRIVERS[disk_format], "file": file})
-        self._errors = stack.enter_context(TemporaryFile())  # noqa: SIM115
-        if self._start(["qemu-img", "check", "-q"]).wait() not in _CHECK_PASSED:
-            raise self._unreadable("qemu-img check has failed")
+        self._stderr = stack.enter_context(TemporaryFile())  # noqa: SIM115
+        if self._start_tool(["qemu-img", "check", "-q"]).wait() not in _CHECK_PASSED:
+            raise self._image_error("qemu-img check has failed")
         if is_truncated(disk_format, lambda offset, length: os.pread(descriptor, length, offset), self._file_bytes):
-            raise self._unreadable(_TRUNCATED)
-        self._socket = self._serve()
+            raise self._image_error(_TRUNCATED)
+        self._socket = self._start_nbd_server()
         self._receive(_GREETING.size)
         self._send(_CHOOSE_EXPORT)
         self.size_bytes: int = _EXPORT.unpack(self._receive(_EXPORT.size))[0]
 
-    def _start(
+    def _start_tool(
         self, command: Sequence[str], stdin: int = subprocess.DEVNULL, stdout: int = subprocess.DEVNULL
     ) -> subprocess.Popen[bytes]:
         # In a session of its own, so that Ctrl-C is not mistaken for a fault of the image.
@@ -73,7 +73,7 @@ class QemuDisk:
             [*command, self._image],
             stdin=stdin,
             stdout=stdout,
-            stderr=self._errors,
+            stderr=self._stderr,
             pass_fds=[self._descriptor],
             start_new_session=True,
         )
@@ -81,7 +81,7 @@ class QemuDisk:
         self._stack.callback(child.kill)
         return child
 
-    def _serve(self) -> socket.socket:
+    def _start_nbd_server(self) -> socket.socket:
         """Start qemu-nbd and return a connection to it. The socket is connected and unlinked first, so that nobody else
         can read the disk, and qemu-nbd exits with this process, even after kill -9."""
         client = self._stack.enter_context(socket.socket(socket.AF_UNIX))
@@ -91,14 +91,16 @@ class QemuDisk:
                 listener.listen()
                 client.connect(f"{path}/nbd")
             activation_script = 'export LISTEN_FDS=1 LISTEN_PID=$$; exec "$@" 3<&0 </dev/null'
-            self._start(["/bin/sh", "-c", activation_script, "sh", "qemu-nbd", "--read-only"], stdin=listener.fileno())
+            self._start_tool(
+                ["/bin/sh", "-c", activation_script, "sh", "qemu-nbd", "--read-only"], stdin=listener.fileno()
+            )
         return client
 
     def data_ranges(self) -> Iterator[tuple[int, int]]:
         """Yield start and end of each range that is not known to be zeros, in order."""
-        child, end = self._start(["qemu-img", "map", "--output=json"], stdout=subprocess.PIPE), 0
+        child, end = self._start_tool(["qemu-img", "map", "--output=json"], stdout=subprocess.PIPE), 0
         assert child.stdout is not None
-        for entry in _entries(child.stdout):
+        for entry in _parse_map(child.stdout):
             if entry["start"] != end:
                 break
             end += entry["length"]
@@ -106,23 +108,23 @@ class QemuDisk:
                 continue
             # qemu would return zeros for what lies beyond the end of the file.
             if "offset" in entry and entry["offset"] + entry["length"] > self._file_bytes:
-                raise self._unreadable(_TRUNCATED)
+                raise self._image_error(_TRUNCATED)
             yield entry["start"], end
         if end != self.size_bytes:
-            raise self._unreadable(f"qemu-img map has ended at byte {end} of {self.size_bytes}")
+            raise self._image_error(f"qemu-img map has ended at byte {end} of {self.size_bytes}")
         child.communicate()
 
     def read(self, offset: int, length: int) -> bytes:
         self._send(_REQUEST.pack(_REQUEST_MAGIC, 0, 0, offset, offset, length))
         if _REPLY.unpack(self._receive(_REPLY.size)) != (_REPLY_MAGIC, 0, offset):
-            raise self._unreadable(f"qemu-nbd cannot read {length} bytes at byte {offset} of the disk")
+            raise self._image_error(f"qemu-nbd cannot read {length} bytes at byte {offset} of the disk")
         return self._receive(length)
 
     def _send(self, data: bytes) -> None:
         try:
             self._socket.sendall(data)
         except OSError as error:
-            raise self._unreadable("qemu-nbd has ended") from error
+            raise self._image_error("qemu-nbd has ended") from error
 
     def _receive(self, length: int) -> bytes:
         data = b""
@@ -130,13 +132,13 @@ class QemuDisk:
             while len(data) < length and (more := self._socket.recv(length - len(data), socket.MSG_WAITALL)):
                 data += more
         except OSError as error:
-            raise self._unreadable("qemu-nbd has ended") from error
+            raise self._image_error("qemu-nbd has ended") from error
         if len(data) < length:
-            raise self._unreadable("qemu-nbd has ended")
+            raise self._image_error("qemu-nbd has ended")
         return data
 
-    def _unreadable(self, problem: str) -> DataCorrupt:
-        stderr = os.pread(self._errors.fileno(), 1000, 0).decode(errors="replace")
+    def _image_error(self, problem: str) -> DataCorrupt:
+        stderr = os.pread(self._stderr.fileno(), 1000, 0).decode(errors="replace")
         stderr = stderr.replace(self._image, self._name).replace(f"/proc/self/fd/{self._descriptor}", self._name)
         return DataCorrupt(
             f"{self._name} cannot be read as a {self._format} image: {'; '.join([problem, *stderr.splitlines()[:2]])}."
@@ -145,7 +147,7 @@ class QemuDisk:
         )
 
 
-def _entries(lines: IO[bytes]) -> Iterator[dict[str, int]]:
+def _parse_map(lines: IO[bytes]) -> Iterator[dict[str, int]]:
     """Parse the JSON of `qemu-img map` line by line, because a large disk has millions of entries."""
     for line in lines:
         yield from map(json.loads, re.findall(rb"\{[^{}]*\}", line))

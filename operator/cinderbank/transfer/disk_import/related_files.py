@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path, PureWindowsPath
 
-from cinderbank.transfer.disk_import.image_formats import HEAD_BYTES, VHD_FOOTER_BYTES, format_of_content, vmdk_extents
+from cinderbank.transfer.disk_import.image_formats import HEAD_BYTES, VHD_FOOTER_BYTES, detect_format, vmdk_extents
 
 _IMAGE_SUFFIXES = (".vmdk", ".qcow2", ".qcow", ".img", ".vdi", ".vhd", ".avhd", ".avhdx")
 _VIRTUALBOX_FOLDER = "Snapshots"
@@ -26,10 +26,12 @@ def related_file_warnings(path: Path, size_bytes: int, head: bytes, tail: bytes)
     """Return reasons why the file may not be the complete, current disk. Unreadable neighbors count only by name."""
     others = _read_headers(path)
     extents = {
-        name: vmdk_extents(_descriptor(header)) for name, header in others.items() if not header.startswith(b"KDMV")
+        name: vmdk_extents(_vmdk_descriptor(header))
+        for name, header in others.items()
+        if not header.startswith(b"KDMV")
     }
     descriptor = next((name for name, listed in extents.items() if any(it.file == path.name for it in listed)), None)
-    names, identity = {path.name, descriptor or path.name}, _identity(head, tail)
+    names, identity = {path.name, descriptor or path.name}, _image_uuid(head, tail)
     snapshots = [
         name
         for name, header in others.items()
@@ -40,7 +42,7 @@ def related_file_warnings(path: Path, size_bytes: int, head: bytes, tail: bytes)
         is_part = len(listed) > 1 or (not head.startswith(b"KDMV") and listed[0].sectors * 512 > size_bytes)
     else:
         vmdk = _VMDK_NAME.fullmatch(path.name)
-        is_part = bool(vmdk and vmdk[2]) and not _descriptor(head)  # an extent has no descriptor of its own
+        is_part = bool(vmdk and vmdk[2]) and not _vmdk_descriptor(head)  # an extent has no descriptor of its own
     warnings = []
     if snapshots:
         warnings.append(
@@ -82,28 +84,28 @@ def _read_header(path: Path) -> bytes:
     return b""
 
 
-def _descriptor(header: bytes) -> str:
+def _vmdk_descriptor(header: bytes) -> str:
     """Return the text of a VMDK descriptor, which a sparse VMDK has in its second sector."""
-    if format_of_content(header) != "vmdk":
+    if detect_format(header) != "vmdk":
         return ""
     return os.fsdecode(header[512 if header.startswith(b"KDMV") else 0 :].partition(b"\0")[0])
 
 
-def _identity(head: bytes, tail: bytes) -> bytes | None:
+def _image_uuid(head: bytes, tail: bytes) -> bytes | None:
     """Return the UUID by which a differencing image refers to this VDI or VHD."""
-    if format_of_content(head) == "vdi":
+    if detect_format(head) == "vdi":
         return head[392:408]
     return tail[68:84] if tail.startswith(b"conectix") else None
 
 
 def _is_child(header: bytes, names: set[str], identity: bytes | None) -> bool:
     """Return True if the parent that `header` refers to is one of the files `names`, or has the UUID `identity`."""
-    match format_of_content(header):
+    match detect_format(header):
         case "qcow2":
             offset, length = int.from_bytes(header[8:16]), int.from_bytes(header[16:20])
             return Path(os.fsdecode(header[offset : offset + length])).name in names
         case "vmdk":
-            hint = re.search(r'parentFileNameHint\s*=\s*"([^"\n]*)"', _descriptor(header))
+            hint = re.search(r'parentFileNameHint\s*=\s*"([^"\n]*)"', _vmdk_descriptor(header))
             return hint is not None and PureWindowsPath(hint[1]).name in names
         case "vdi":
             parent = header[424:440]

@@ -10,7 +10,7 @@ import zlib
 
 import zstandard
 
-from cinderbank.transfer.disk_import.image_formats import Read
+from cinderbank.transfer.disk_import.image_formats import ReadAt
 
 _SECTOR_BYTES = 512
 
@@ -21,14 +21,14 @@ _TABLE_OFFSET = (1 << 56) - _SECTOR_BYTES
 _COMPRESSED = 1 << 62
 
 
-def is_truncated(disk_format: str, read: Read, file_bytes: int) -> bool:
+def is_truncated(disk_format: str, read: ReadAt, file_bytes: int) -> bool:
     """Detect a truncated VHDX or qcow2. It must have passed `qemu-img check`, which limits the sizes in its header."""
     if disk_format == "vhdx":  # it consists of whole MiB, and qemu notices a missing sector
         return file_bytes % _SECTOR_BYTES != 0
     return disk_format == "qcow2" and _is_qcow2_truncated(read, file_bytes)
 
 
-def _is_qcow2_truncated(read: Read, file_bytes: int) -> bool:
+def _is_qcow2_truncated(read: ReadAt, file_bytes: int) -> bool:
     """Return True if a table or a compressed cluster is cut off. qemu misses the latter: its map has no offsets for
     compressed clusters, and the zeros that it reads beyond the end are valid input for a decompressor."""
     header = read(0, _QCOW2_HEADER.size).ljust(_QCOW2_HEADER.size, b"\0")
@@ -46,12 +46,14 @@ def _is_qcow2_truncated(read: Read, file_bytes: int) -> bool:
             more_sectors, start = divmod(entry % _COMPRESSED, 1 << offset_bits)
             end = (start // _SECTOR_BYTES + 1 + more_sectors) * _SECTOR_BYTES
             # An intact file may end within the last sector, so only the content can tell.
-            if end > file_bytes and not _yields(read(start, end - start), cluster_bytes, is_zstd=features & _ZSTD != 0):
+            if end > file_bytes and not _inflates_to(
+                read(start, end - start), cluster_bytes, is_zstd=features & _ZSTD != 0
+            ):
                 return True
     return False
 
 
-def _yields(compressed: bytes, length: int, *, is_zstd: bool) -> bool:
+def _inflates_to(compressed: bytes, length: int, *, is_zstd: bool) -> bool:
     try:
         if is_zstd:
             return len(zstandard.ZstdDecompressor().stream_reader(compressed).read(length)) == length

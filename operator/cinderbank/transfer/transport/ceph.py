@@ -15,24 +15,24 @@ from cinderbank.bank.store.interface import Buffer
 from cinderbank.ceph.image import Image, open_image
 from cinderbank.ceph.object_versions import chunk_stamps, image_stamp
 from cinderbank.errors import DataCorrupt, Unsupported
-from cinderbank.facts import ENCRYPTION_TAG, LostRanges, Updated
+from cinderbank.facts import ENCRYPTION_TAG, LostRanges, StandbyUpdateResult
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.ceph import CEPH_UNUSABLE, RbdVolume
 from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer, UpdateTransfer
 from cinderbank.transfer.change_tracking import ChangeTracker
-from cinderbank.transfer.content_format import LOOKED_AT_BYTES, content_format
-from cinderbank.transfer.pipeline import Unread
+from cinderbank.transfer.content_format import INSPECTED_BYTES, detect_format
+from cinderbank.transfer.pipeline import UnreadChunk
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.transport.device import device_limits
 from cinderbank.transfer.transport.disk import compare_disk, part_ranges, write_disk
 from cinderbank.transfer.transport.interface import BeginAttempt, JobTransport
 from cinderbank.transfer.transport.update import DiskUpdate
 
-_RESTORING = "cinderbank.restoring"
+_RESTORING_KEY = "cinderbank.restoring"
 """RBD metadata of an image that was empty when a restore began to write it. Tenants cannot set it."""
-_STANDBY = "cinderbank.standby"
+_STANDBY_KEY = "cinderbank.standby"
 """RBD metadata of an image that was empty when it became a standby volume: its id, and the sequence of its last job."""
-_WATCHER_SECONDS = 45
+_WATCHER_WAIT_SECONDS = 45
 """Ceph forgets the client of an attempt that was killed after 30 seconds (osd_client_watch_timeout)."""
 
 
@@ -63,14 +63,16 @@ class CephTransport(JobTransport):
                 return disk.read(index, geometry.chunk_length(index))
 
             attempt.meter.add_read(0)
-            detected_format = content_format(bytes(image.read(0, min(LOOKED_AT_BYTES, image.size_bytes))))
+            detected_format = detect_format(bytes(image.read(0, min(INSPECTED_BYTES, image.size_bytes))))
             try:
                 if image.layout.is_standard:
                     tracker = ChangeTracker(attempt, geometry, keys, read, reads_everything=volume.reads_everything)
                     stamps = tracker.store(chunk_stamps(image, geometry))
                 else:
                     chunks = range(geometry.chunk_count)
-                    attempt.store(Unread(at, geometry.chunk_length(at), 0, None, partial(read, at)) for at in chunks)
+                    attempt.store(
+                        UnreadChunk(at, geometry.chunk_length(at), 0, None, partial(read, at)) for at in chunks
+                    )
             except DataCorrupt:
                 image.require_unchanged()  # a deleted snapshot is no fault of the stamps
                 raise
@@ -85,18 +87,18 @@ class CephTransport(JobTransport):
         with open_image(self.volume, writes=True) as image:
             self._wait_until_unused(image)
             image.lock()
-            disk, resumes = _RbdDisk(image, reader.geometry.chunk_bytes), image.metadata(_RESTORING) == marker
+            disk, resumes = _RbdDisk(image, reader.geometry.chunk_bytes), image.metadata(_RESTORING_KEY) == marker
             if not resumes and image.has_data():
                 if transfer.attempt > 1 and compare_disk(reader, disk, meter) is None:
                     return None  # an earlier attempt has finished, and its result was lost
                 raise Unsupported(f"{image.name} is not empty, so it is not written", reason=CEPH_UNUSABLE)
-            image.set_metadata(_RESTORING, marker)
+            image.set_metadata(_RESTORING_KEY, marker)
             lost = write_disk(reader, disk, image.size_bytes, meter, salvage=transfer.salvage, resumes=resumes)
             # From now on, not even the delayed job of an earlier attempt writes to the image.
-            image.set_metadata(_RESTORING, None)
+            image.set_metadata(_RESTORING_KEY, None)
         return lost
 
-    def update(self, transfer: UpdateTransfer, update: DiskUpdate) -> Updated:
+    def update(self, transfer: UpdateTransfer, update: DiskUpdate) -> StandbyUpdateResult:
         reader, meter = update.reader, update.meter
         _refuse_encrypted(reader.manifest)
         with open_image(self.volume, writes=True, may_be_copy=partial(_may_be_copy, transfer)) as image:
@@ -105,29 +107,29 @@ class CephTransport(JobTransport):
             disk = _RbdDisk(image, reader.geometry.chunk_bytes)
             if self._mark_as_standby(image, transfer.sequence):
                 write_disk(reader, disk, image.size_bytes, meter, salvage=False, resumes=False)
-                return Updated(compared_all=True, stamp=image_stamp(image))
+                return StandbyUpdateResult(compared_all=True, stamp=image_stamp(image))
             is_untouched = transfer.stamp == image_stamp(image) if transfer.stamp else transfer.is_untouched
             if is_untouched and update.is_empty:
                 meter.add(image.size_bytes, reused=image.size_bytes)
-                return Updated(compared_all=False, stamp=transfer.stamp)
+                return StandbyUpdateResult(compared_all=False, stamp=transfer.stamp)
             result = update.apply(disk, image.size_bytes, is_untouched=is_untouched)
             return replace(result, stamp=image_stamp(image))
 
     def _mark_as_standby(self, image: Image, sequence: int) -> bool:
         """Record this job's sequence on the image, and return True if it is a new standby. Raises Unsupported if the
         image has foreign data, or a later job has written it."""
-        volume_id, _, last = (image.metadata(_STANDBY) or "").partition(" ")
+        volume_id, _, last = (image.metadata(_STANDBY_KEY) or "").partition(" ")
         is_new = volume_id != self.volume.volume_id
         if is_new and image.has_data():
             message = f"{image.name} has data that no standby has written through Ceph, so it is not written"
             raise Unsupported(message, reason=CEPH_UNUSABLE)
         if not is_new and not (last.isdecimal() and int(last) < sequence):
             raise Unsupported(f"a later job has written {image.name}; check the operator's clock", reason=CEPH_UNUSABLE)
-        image.set_metadata(_STANDBY, f"{self.volume.volume_id} {sequence}")
+        image.set_metadata(_STANDBY_KEY, f"{self.volume.volume_id} {sequence}")
         return is_new
 
     def _wait_until_unused(self, image: Image) -> None:
-        for _ in range(_WATCHER_SECONDS):
+        for _ in range(_WATCHER_WAIT_SECONDS):
             if not image.has_other_clients():
                 return
             self.sleep(1)

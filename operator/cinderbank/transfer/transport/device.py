@@ -25,20 +25,20 @@ from cinderbank.bank.format.manifest import Manifest, SourceHash
 from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
 from cinderbank.bank.store.interface import Buffer
-from cinderbank.bank.store.parallel import meanwhile
+from cinderbank.bank.store.parallel import run_in_background
 from cinderbank.errors import DataCorrupt, InvalidSpec, Retryable, Unsupported
-from cinderbank.facts import ENCRYPTION_TAG, MIB, Device, LostRanges, Updated
+from cinderbank.facts import ENCRYPTION_TAG, MIB, Device, LostRanges, StandbyUpdateResult
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer, UpdateTransfer
-from cinderbank.runs.transport.disk_size import is_disk_of
-from cinderbank.transfer.content_format import LOOKED_AT_BYTES, content_format
-from cinderbank.transfer.pipeline import Limits, Unread, limits_for
+from cinderbank.runs.transport.disk_size import is_plausible_size
+from cinderbank.transfer.content_format import INSPECTED_BYTES, detect_format
+from cinderbank.transfer.pipeline import TransferLimits, UnreadChunk, limits_for
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.transport.disk import compare_disk, part_ranges, write_disk
 from cinderbank.transfer.transport.interface import BeginAttempt, JobTransport
 from cinderbank.transfer.transport.update import DiskUpdate
 
-MOST_HEADER_BYTES = 64 * MIB
+MAX_LUKS_HEADER_BYTES = 64 * MIB
 """Some back ends keep the LUKS header inside of the volume's size, so the device is shorter. LUKS2 takes 16 MiB."""
 
 
@@ -48,15 +48,15 @@ class DeviceTransport(JobTransport):
     device: Device
 
     def is_rounded_size(self, disk_bytes: int) -> bool:
-        return is_disk_of(self.device.size_bytes, disk_bytes)
+        return is_plausible_size(self.device.size_bytes, disk_bytes)
 
     def back_up(
         self, backup: BackupDescription, geometry: Geometry, keys: BackupKeys | None, begin: BeginAttempt
     ) -> Manifest:
-        backup, limits = _as_plain_text(backup, self.device, keys), device_limits(geometry.chunk_bytes)
+        backup, limits = _describe_plaintext(backup, self.device, keys), device_limits(geometry.chunk_bytes)
         with (
             open_device(self.device, geometry.chunk_bytes) as disk,
-            meanwhile(lambda: content_format(bytes(disk.read(0, LOOKED_AT_BYTES)))) as format_future,
+            run_in_background(lambda: detect_format(bytes(disk.read(0, INSPECTED_BYTES)))) as format_future,
         ):
             if self.is_rounded_size(disk.size_bytes):
                 geometry = replace(geometry, size_bytes=disk.size_bytes)
@@ -66,11 +66,11 @@ class DeviceTransport(JobTransport):
         return attempt.finish(SourceHash(), None, None, format_future.result())
 
     def restore(self, transfer: RestoreTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
-        _require_its_encryption(self.device, reader)
+        _require_matching_encryption(self.device, reader)
         return write_backup(reader, self.device, meter, salvage=transfer.salvage, resumes=transfer.attempt > 1)
 
-    def update(self, transfer: UpdateTransfer, update: DiskUpdate) -> Updated:
-        _require_its_encryption(self.device, update.reader)
+    def update(self, transfer: UpdateTransfer, update: DiskUpdate) -> StandbyUpdateResult:
+        _require_matching_encryption(self.device, update.reader)
         with open_device(self.device, update.reader.geometry.chunk_bytes, writes=True) as disk:
             size_bytes = max(self.device.size_bytes, disk.size_bytes)
             return update.apply(disk, size_bytes, is_untouched=transfer.is_untouched)
@@ -79,7 +79,7 @@ class DeviceTransport(JobTransport):
         return compare_backup(reader, self.device, meter)
 
 
-def _as_plain_text(backup: BackupDescription, device: Device, keys: BackupKeys | None) -> BackupDescription:
+def _describe_plaintext(backup: BackupDescription, device: Device, keys: BackupKeys | None) -> BackupDescription:
     """Return the description for the decrypted data of a device. Raises InvalidSpec if an encrypted volume would be
     stored in an unencrypted bank."""
     if not device.encrypted:
@@ -90,7 +90,7 @@ def _as_plain_text(backup: BackupDescription, device: Device, keys: BackupKeys |
     return replace(backup, encryption=None, tags={**backup.tags, ENCRYPTION_TAG: str(backup.encryption)})
 
 
-def _require_its_encryption(device: Device, reader: BackupReader) -> None:
+def _require_matching_encryption(device: Device, reader: BackupReader) -> None:
     """Raise DataCorrupt if the backup is ciphertext, or is of an encrypted volume and the device is not encrypted."""
     manifest = reader.manifest
     if manifest.escrow is not None or (ENCRYPTION_TAG in manifest.description.tags and not device.encrypted):
@@ -101,7 +101,7 @@ def _require_its_encryption(device: Device, reader: BackupReader) -> None:
         )
 
 
-def device_limits(chunk_bytes: int, cores: int | None = None) -> Limits:
+def device_limits(chunk_bytes: int, cores: int | None = None) -> TransferLimits:
     """Return the limits for a device. Without the OpenStack SDK, its job has memory for more compute threads than that
     of an image: six with chunks of 4 MiB. Eight took 201 MiB (tests/unit/transfer/test_memory.py)."""
     limits, cores = limits_for(chunk_bytes), cores or len(os.sched_getaffinity(0))
@@ -133,9 +133,9 @@ class BlockDevice:
     def read(self, index: int, length: int | None = None) -> memoryview:
         """Return the first `length` bytes of a chunk, or all."""
         buffer, offset = self.buffer(), index * self._chunk_bytes
-        available = self._within(offset, len(buffer))
-        self._move("read", os.preadv, buffer[:available], offset)
-        _array(buffer[available:]).fill(0)
+        available = self._clip_length(offset, len(buffer))
+        self._transfer_all("read", os.preadv, buffer[:available], offset)
+        _as_array(buffer[available:]).fill(0)
         return buffer[:length]
 
     def write(self, index: int, plain: Buffer, parts: int) -> None:
@@ -144,38 +144,38 @@ class BlockDevice:
         Raises Unsupported (TargetTooSmall) if data would lie beyond the end of the device.
         """
         buffer, offset = self.buffer(), index * self._chunk_bytes
-        _array(buffer)[: len(plain)] = _array(plain)  # numpy copies without the GIL
-        _array(buffer)[len(plain) :] = 0
-        available = self._within(offset, len(buffer))
-        if _array(buffer[available:]).any():
+        _as_array(buffer)[: len(plain)] = _as_array(plain)  # numpy copies without the GIL
+        _as_array(buffer)[len(plain) :] = 0
+        available = self._clip_length(offset, len(buffer))
+        if _as_array(buffer[available:]).any():
             raise Unsupported(
                 f"volume {self._device.volume_id} holds {self.size_bytes} bytes in addition to its encryption header,"
                 " and the backup has data beyond that; add 1 to spec.target.sizeGiB in a new VolumeRestore",
                 reason="TargetTooSmall",
             )
         for first, end in part_ranges(parts, self._chunk_bytes):
-            self._move("write", os.pwritev, buffer[first : min(end, available)], offset + first)
+            self._transfer_all("write", os.pwritev, buffer[first : min(end, available)], offset + first)
 
     def flush(self) -> None:
-        with self._failing("flush"):
+        with self._translate_errors("flush"):
             os.fsync(self._descriptor)
 
-    def unread(self, geometry: Geometry) -> Iterator[Unread]:
+    def unread(self, geometry: Geometry) -> Iterator[UnreadChunk]:
         """Yield every chunk, to be read later. Raises Unsupported (DeviceUnusable) if the device has data beyond the
         last chunk, because it is then too large to be the volume."""
         for offset in range(geometry.size_bytes, self.size_bytes, self._chunk_bytes):
             index, skipped = divmod(offset, self._chunk_bytes)
-            if _array(self.read(index)[skipped:]).any():
-                raise _unusable(self._device, f"has data beyond the {geometry.size_bytes} bytes of the volume")
+            if _as_array(self.read(index)[skipped:]).any():
+                raise _unusable_error(self._device, f"has data beyond the {geometry.size_bytes} bytes of the volume")
         for index in range(geometry.chunk_count):
             length = geometry.chunk_length(index)
-            yield Unread(index, length, 0, None, partial(self.read, index, length))
+            yield UnreadChunk(index, length, 0, None, partial(self.read, index, length))
 
-    def _within(self, offset: int, length: int) -> int:
+    def _clip_length(self, offset: int, length: int) -> int:
         return max(0, min(length, self.size_bytes - offset))
 
-    def _move(self, verb: str, call: Callable[..., int], rest: memoryview, offset: int) -> None:
-        with self._failing(f"{verb} byte {offset} of"):
+    def _transfer_all(self, verb: str, call: Callable[..., int], rest: memoryview, offset: int) -> None:
+        with self._translate_errors(f"{verb} byte {offset} of"):
             while rest:
                 moved = call(self._descriptor, [rest], offset)
                 if not moved:  # the device was detached
@@ -183,7 +183,7 @@ class BlockDevice:
                 rest, offset = rest[moved:], offset + moved
 
     @contextmanager
-    def _failing(self, verb: str) -> Iterator[None]:
+    def _translate_errors(self, verb: str) -> Iterator[None]:
         try:
             yield
         except OSError as error:
@@ -198,11 +198,11 @@ def open_device(device: Device, chunk_bytes: int, *, writes: bool = False) -> It
         descriptor = os.open(device.path, (os.O_RDWR if writes else os.O_RDONLY) | os.O_DIRECT)
     except OSError as error:
         advice = "the Pod needs the group that owns the node's disks (devices.group of the chart)"
-        raise _unusable(device, f"cannot be opened: {error.strerror}; {advice}") from error
+        raise _unusable_error(device, f"cannot be opened: {error.strerror}; {advice}") from error
     try:
         disk = BlockDevice(descriptor, device, chunk_bytes)
-        if disk.size_bytes < device.size_bytes - (MOST_HEADER_BYTES if device.encrypted else 0):
-            raise _unusable(device, f"has {disk.size_bytes} bytes, but the volume has {device.size_bytes}")
+        if disk.size_bytes < device.size_bytes - (MAX_LUKS_HEADER_BYTES if device.encrypted else 0):
+            raise _unusable_error(device, f"has {disk.size_bytes} bytes, but the volume has {device.size_bytes}")
         yield disk
     finally:
         os.close(descriptor)
@@ -223,9 +223,9 @@ def compare_backup(reader: BackupReader, device: Device, meter: ProgressMeter) -
         return compare_disk(reader, disk, meter)
 
 
-def _array(data: Buffer) -> np.typing.NDArray[np.uint8]:
+def _as_array(data: Buffer) -> np.typing.NDArray[np.uint8]:
     return np.frombuffer(data, np.uint8)
 
 
-def _unusable(device: Device, problem: str) -> Unsupported:
+def _unusable_error(device: Device, problem: str) -> Unsupported:
     return Unsupported(f"the device of volume {device.volume_id} {problem}", reason="DeviceUnusable")

@@ -14,7 +14,7 @@ import numpy as np
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import ALLOCATION_BITS, Entry, allocation_map
 from cinderbank.bank.store.interface import Buffer
-from cinderbank.bank.store.parallel import MOST_WAITING
+from cinderbank.bank.store.parallel import MAX_PENDING_RESULTS
 from cinderbank.errors import DataCorrupt
 from cinderbank.facts import LostRanges
 from cinderbank.transfer.image_writer import RangeCollector
@@ -24,7 +24,7 @@ from cinderbank.transfer.progress import ProgressMeter
 ALL_ALLOCATED = (1 << ALLOCATION_BITS) - 1
 
 
-class Disk(Protocol):
+class ChunkDisk(Protocol):
     """An open volume, accessed by chunks from several threads."""
 
     @property
@@ -48,7 +48,7 @@ def part_ranges(parts: int, chunk_bytes: int) -> Iterator[tuple[int, int]]:
 
 
 def write_disk(
-    reader: BackupReader, disk: Disk, size_bytes: int, meter: ProgressMeter, *, salvage: bool, resumes: bool
+    reader: BackupReader, disk: ChunkDisk, size_bytes: int, meter: ProgressMeter, *, salvage: bool, resumes: bool
 ) -> LostRanges | None:
     """Write the backup, and zeros after it up to the end of the volume; then flush. Idempotent.
 
@@ -82,15 +82,15 @@ def write_disk(
         return is_lost
 
     entries = reader.entries_left() if salvage else reader.entries()
-    lost = _each_chunk(write, entries, reader, meter, skips_holes=disk.starts_as_zeros)
+    lost = _collect_ranges(write, entries, reader, meter, skips_holes=disk.starts_as_zeros)
     tail = range(geometry.chunk_count, -(-size_bytes // geometry.chunk_bytes))
-    for _ in tail if disk.starts_as_zeros else in_order(write, ((index, None) for index in tail), reader):
+    for _ in tail if disk.starts_as_zeros else map_chunks(write, ((index, None) for index in tail), reader):
         meter.add(geometry.chunk_bytes, zero=geometry.chunk_bytes)
     disk.flush()
     return lost
 
 
-def compare_disk(reader: BackupReader, disk: Disk, meter: ProgressMeter) -> LostRanges | None:
+def compare_disk(reader: BackupReader, disk: ChunkDisk, meter: ProgressMeter) -> LostRanges | None:
     """Return the chunks of the disk that differ from the backup's index. Raises what the disk and the reader raise."""
     geometry, digest = reader.geometry, reader.envelope().digest
 
@@ -102,14 +102,14 @@ def compare_disk(reader: BackupReader, disk: Disk, meter: ProgressMeter) -> Lost
             else digest(on_disk) != entry.hash
         )
 
-    return _each_chunk(differs, reader.entries(), reader, meter)
+    return _collect_ranges(differs, reader.entries(), reader, meter)
 
 
-Work = Callable[[int, Entry | None], bool]
+ChunkTask = Callable[[int, Entry | None], bool]
 
 
-def _each_chunk(
-    work: Work,
+def _collect_ranges(
+    work: ChunkTask,
     entries: Iterable[Entry | None],
     reader: BackupReader,
     meter: ProgressMeter,
@@ -118,15 +118,15 @@ def _each_chunk(
 ) -> LostRanges | None:
     """Run `work` on every chunk, report progress, and return the byte ranges for which it returned True."""
     ranges = RangeCollector()
-    for index, (entry, is_marked) in enumerate(in_order(work, enumerate(entries), reader, skips_holes=skips_holes)):
+    for index, (entry, is_marked) in enumerate(map_chunks(work, enumerate(entries), reader, skips_holes=skips_holes)):
         length = reader.geometry.chunk_length(index)
         meter.add(length, zero=length if entry is None or entry.is_hole else 0)
         ranges.add(length, is_marked)
     return ranges.lost()
 
 
-def in_order(
-    work: Work, chunks: Iterable[tuple[int, Entry | None]], reader: BackupReader, *, skips_holes: bool = False
+def map_chunks(
+    work: ChunkTask, chunks: Iterable[tuple[int, Entry | None]], reader: BackupReader, *, skips_holes: bool = False
 ) -> Iterator[tuple[Entry | None, bool]]:
     """Run `work` on the chunks in parallel, and yield each entry and result in order. No thread outlives an error."""
     chunk_bytes, waiting = reader.geometry.chunk_bytes, deque[tuple[Entry | None, Future[bool]]]()
@@ -138,7 +138,7 @@ def in_order(
             is_skipped = skips_holes and entry is not None and entry.is_hole
             waiting.append((entry, skipped if is_skipped else pool.submit(work, index, entry)))
             # One slow chunk does not stop the others, but one that has failed does.
-            while waiting and (pool.has_failed or waiting[0][1].done() or len(waiting) > MOST_WAITING):
+            while waiting and (pool.has_failed or waiting[0][1].done() or len(waiting) > MAX_PENDING_RESULTS):
                 oldest, result = waiting.popleft()
                 yield oldest, result.result()
         yield from ((entry, result.result()) for entry, result in waiting)

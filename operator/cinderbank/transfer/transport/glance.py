@@ -20,8 +20,8 @@ from cinderbank.facts import ImageFacts, ImageId, LostRanges, VolumeEncryption
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.cloud import ImageData, KeyManager
 from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer
-from cinderbank.transfer.content_format import content_format, keep_first
-from cinderbank.transfer.image_reader import Chunk, Extent, ImageSource, cut
+from cinderbank.transfer.content_format import capture_first_bytes, detect_format
+from cinderbank.transfer.image_reader import DataExtent, ImageSource, PlainChunk, split_into_chunks
 from cinderbank.transfer.image_writer import Qcow2Body, RangeCollector, RawBody
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.transport.interface import BeginAttempt, JobTransport
@@ -56,15 +56,15 @@ class GlanceTransport(JobTransport):
         attempt = begin(backup, (image.id, image.hash_algo, image.hash_value), geometry, None)
         first = bytearray()
         with source.extents(geometry.chunk_bytes) as extents:
-            attempt.store(cut(keep_first(extents, first), geometry))
+            attempt.store(split_into_chunks(capture_first_bytes(extents, first), geometry))
         source_hash = source.hash.compare()
-        detected_format = content_format(first)
+        detected_format = detect_format(first)
         if escrow is not None:
             require_luks(detected_format, image)
         return attempt.finish(source_hash, escrow, source.transport, detected_format)
 
     def restore(self, transfer: RestoreTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
-        image = _settled(self._glance, self.image_id, self.sleep)
+        image = _wait_for_image(self._glance, self.image_id, self.sleep)
         return _upload(reader, self._glance, image, meter, transfer.salvage)
 
     def compare(self, transfer: CompareTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
@@ -78,7 +78,7 @@ class GlanceTransport(JobTransport):
             )
         source = ImageSource(self._glance, image, transfer.volume_bytes)
         with source.extents(reader.geometry.chunk_bytes) as extents:
-            different = _different(reader, _clipped(extents, reader.geometry.size_bytes), meter)
+            different = _differing_ranges(reader, _clip_extents(extents, reader.geometry.size_bytes), meter)
         source.hash.compare()
         return different
 
@@ -130,7 +130,7 @@ def require_luks(content_format: str | None, image: ImageFacts) -> None:
 def _upload(
     reader: BackupReader, glance: ImageData, image: ImageFacts, meter: ProgressMeter, salvage: bool
 ) -> LostRanges | None:
-    _require_its_key(image, is_encrypted=reader.manifest.escrow is not None)
+    _require_matching_key(image, is_encrypted=reader.manifest.escrow is not None)
     body_class = {"raw": RawBody, "qcow2": Qcow2Body}.get(image.disk_format)
     if body_class is None:
         raise Unsupported(f"image {image.id} is {image.disk_format or 'of no format'}, neither raw nor qcow2")
@@ -147,11 +147,11 @@ def _upload(
     else:
         # An earlier attempt has uploaded it; the expected hash is computed by building the image again.
         deque(body, maxlen=0)
-    prove(glance, image, len(body), body.sha512)
+    verify_upload(glance, image, len(body), body.sha512)
     return None if body.salvaged is None else body.salvaged.lost()
 
 
-def _require_its_key(image: ImageFacts, *, is_encrypted: bool) -> None:
+def _require_matching_key(image: ImageFacts, *, is_encrypted: bool) -> None:
     """Raise DataCorrupt unless encrypted content has a key and plain content has none. Cinder would create a volume of
     ciphertext without its key that nobody can read, with status available."""
     if (image.encryption_key_id is not None) == is_encrypted:
@@ -165,7 +165,7 @@ def _require_its_key(image: ImageFacts, *, is_encrypted: bool) -> None:
     )
 
 
-def _settled(glance: ImageData, image_id: ImageId, sleep: Callable[[float], None]) -> ImageFacts:
+def _wait_for_image(glance: ImageData, image_id: ImageId, sleep: Callable[[float], None]) -> ImageFacts:
     """Return the image once it is queued or active: Glance needs some time to notice that an upload was interrupted."""
     image = glance.show(image_id)
     waited = 0.0
@@ -184,7 +184,7 @@ def _settled(glance: ImageData, image_id: ImageId, sleep: Callable[[float], None
     return image
 
 
-def prove(glance: ImageData, image: ImageFacts, size_bytes: int, sha512: str) -> None:
+def verify_upload(glance: ImageData, image: ImageFacts, size_bytes: int, sha512: str) -> None:
     """Raise unless the image is active and has this size and SHA-512. Download it if Glance states no SHA-512."""
     if image.status != "active":
         raise Conflict(f"image {image.id} is {image.status} after the upload", reason="ImageBusy")
@@ -192,14 +192,14 @@ def prove(glance: ImageData, image: ImageFacts, size_bytes: int, sha512: str) ->
         raise DataCorrupt(f"image {image.id} has {image.size_bytes} bytes, expected {size_bytes}")
     found = image.hash_value
     if found is None or (image.hash_algo or "").lower() != "sha512":
-        found = _read_back(glance, image, size_bytes)
+        found = _download_sha512(glance, image, size_bytes)
     if found.lower() != sha512:
         raise DataCorrupt(
             f"image {image.id}: SHA-512 is {found[:16]}..., expected {sha512[:16]}...; no volume is created from it"
         )
 
 
-def _read_back(glance: ImageData, image: ImageFacts, size_bytes: int) -> str:
+def _download_sha512(glance: ImageData, image: ImageFacts, size_bytes: int) -> str:
     digest, total = hashlib.sha512(), 0
     with glance.download(image.id, size_bytes) as blocks:
         for block in blocks:
@@ -210,20 +210,20 @@ def _read_back(glance: ImageData, image: ImageFacts, size_bytes: int) -> str:
     return digest.hexdigest()
 
 
-def _clipped(extents: Iterable[Extent], size_bytes: int) -> Iterator[Extent]:
+def _clip_extents(extents: Iterable[DataExtent], size_bytes: int) -> Iterator[DataExtent]:
     """Cut extents at the end of the backup. All extents are consumed, so that the whole image is hashed."""
     for offset, data in extents:
         if offset + len(data) <= size_bytes:
-            yield Extent(offset, data)
+            yield DataExtent(offset, data)
         elif offset < size_bytes:
-            yield Extent(offset, memoryview(data)[: size_bytes - offset])
+            yield DataExtent(offset, memoryview(data)[: size_bytes - offset])
 
 
-def _different(reader: BackupReader, extents: Iterable[Extent], meter: ProgressMeter) -> LostRanges | None:
+def _differing_ranges(reader: BackupReader, extents: Iterable[DataExtent], meter: ProgressMeter) -> LostRanges | None:
     """Return the ranges whose chunks differ from their hashes in the backup's index. The manifest authenticates the
     index, so no chunk is fetched. Extents and index are read to their ends, where both are verified."""
     geometry, envelope, ranges = reader.geometry, reader.envelope(), RangeCollector()
-    for entry, plain in zip(reader.entries(), _chunks(extents, geometry), strict=True):
+    for entry, plain in zip(reader.entries(), _chunk_contents(extents, geometry), strict=True):
         length = geometry.chunk_length(entry.index)
         if plain is None:
             same = entry.is_hole
@@ -236,10 +236,10 @@ def _different(reader: BackupReader, extents: Iterable[Extent], meter: ProgressM
     return ranges.lost()
 
 
-def _chunks(extents: Iterable[Extent], geometry: Geometry) -> Iterator[Buffer | None]:
+def _chunk_contents(extents: Iterable[DataExtent], geometry: Geometry) -> Iterator[Buffer | None]:
     """Yield the bytes of each chunk of the volume; None for a hole."""
-    for piece in cut(extents, geometry):
-        if isinstance(piece, Chunk):
+    for piece in split_into_chunks(extents, geometry):
+        if isinstance(piece, PlainChunk):
             yield piece.plain
         else:
             yield from repeat(None, piece.count)

@@ -12,10 +12,12 @@ from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.facts import LostRanges
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer
-from cinderbank.transfer.pipeline import Attempt, Limits
+from cinderbank.transfer.pipeline import BackupAttempt, TransferLimits
 from cinderbank.transfer.progress import ProgressMeter
 
-BeginAttempt = Callable[[BackupDescription, tuple[str, str | None, str | None], Geometry, Limits | None], Attempt]
+BeginAttempt = Callable[
+    [BackupDescription, tuple[str, str | None, str | None], Geometry, TransferLimits | None], BackupAttempt
+]
 """Takes `about`, `image` and `geometry` of a `BackupAttempt`, and the transport's default limits."""
 
 

@@ -11,15 +11,15 @@ import numpy as np
 
 from cinderbank.bank.data.difference import are_comparable
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.format.index import Entry, allocation_map, hole
-from cinderbank.bank.format.patch import patched
+from cinderbank.bank.format.index import Entry, allocation_map, hole_entry
+from cinderbank.bank.format.patch import apply_patches
 from cinderbank.bank.store.interface import Buffer
 from cinderbank.errors import DataCorrupt
-from cinderbank.facts import Updated
+from cinderbank.facts import StandbyUpdateResult
 from cinderbank.transfer.progress import ProgressMeter
-from cinderbank.transfer.transport.disk import Disk, in_order
+from cinderbank.transfer.transport.disk import ChunkDisk, map_chunks
 
-SAMPLES = 31
+SAMPLE_STRIDE = 31
 """Each update also compares every 31st unchanged chunk. It is a prime, so samples at any fixed distance cover them all."""
 _COMPUTING_BYTES = 8 << 20
 """The total size of the chunks that are read, patched or written at once. Each needs up to three more buffers."""
@@ -34,7 +34,7 @@ class DiskUpdate:
         self.reader, self.meter = reader, meter
         self._base, self._sample = base if base and are_comparable(reader, base) else None, sample
         self._digest = reader.envelope().digest
-        self._turns = threading.Semaphore(max(1, _COMPUTING_BYTES // reader.geometry.chunk_bytes))
+        self._slots = threading.Semaphore(max(1, _COMPUTING_BYTES // reader.geometry.chunk_bytes))
 
     @property
     def is_empty(self) -> bool:
@@ -42,27 +42,29 @@ class DiskUpdate:
         base = self._base
         return self._sample is None and base is not None and base.manifest == self.reader.manifest
 
-    def apply(self, disk: Disk, size_bytes: int, *, is_untouched: bool) -> Updated:
+    def apply(self, disk: ChunkDisk, size_bytes: int, *, is_untouched: bool) -> StandbyUpdateResult:
         """Make the disk equal to the backup, followed by zeros; then flush. Idempotent.
 
         Every chunk is compared, unless the disk `is_untouched` since the base was written and no chunk contradicts that.
         Raises what the disk and the reader raise.
         """
         compares_all = not is_untouched or self._base is None
-        foreign_chunks = self._pass(disk, size_bytes, compares_all=compares_all)
+        foreign_chunks = self._run_pass(disk, size_bytes, compares_all=compares_all)
         if foreign_chunks and not compares_all:
             compares_all = True
-            foreign_chunks += self._pass(disk, size_bytes, compares_all=True)
+            foreign_chunks += self._run_pass(disk, size_bytes, compares_all=True)
         disk.flush()
-        return Updated(compares_all, foreign_chunks * self.reader.geometry.chunk_bytes)
+        return StandbyUpdateResult(compares_all, foreign_chunks * self.reader.geometry.chunk_bytes)
 
-    def _pass(self, disk: Disk, size_bytes: int, *, compares_all: bool) -> int:
+    def _run_pass(self, disk: ChunkDisk, size_bytes: int, *, compares_all: bool) -> int:
         """Update the changed and sampled chunks, or all. Return how many of them somebody else had written."""
         chunk_bytes, old_entries = self.reader.geometry.chunk_bytes, dict[int, Entry | None]()
 
         def to_compare() -> Iterator[tuple[int, Entry]]:
-            for index, new, old in zip(range(-(-size_bytes // chunk_bytes)), self._new(), self._old(), strict=False):
-                is_sampled = self._sample is not None and (index - self._sample) % SAMPLES == 0
+            for index, new, old in zip(
+                range(-(-size_bytes // chunk_bytes)), self._new_entries(), self._base_entries(), strict=False
+            ):
+                is_sampled = self._sample is not None and (index - self._sample) % SAMPLE_STRIDE == 0
                 if compares_all or is_sampled or old is None or old.hash != new.hash:
                     old_entries[index] = old
                     yield index, new
@@ -70,37 +72,37 @@ class DiskUpdate:
                     self.meter.add(chunk_bytes, reused=chunk_bytes)
 
         def work(index: int, new: Entry | None) -> bool:
-            is_foreign = self._update(disk, new or hole(index), old_entries.pop(index))
+            is_foreign = self._update_chunk(disk, new or hole_entry(index), old_entries.pop(index))
             self.meter.add(chunk_bytes)
             return is_foreign
 
-        return sum(is_foreign for _, is_foreign in in_order(work, to_compare(), self.reader))
+        return sum(is_foreign for _, is_foreign in map_chunks(work, to_compare(), self.reader))
 
-    def _new(self) -> Iterator[Entry]:
+    def _new_entries(self) -> Iterator[Entry]:
         yield from self.reader.entries()
-        yield from map(hole, count(self.reader.geometry.chunk_count))
+        yield from map(hole_entry, count(self.reader.geometry.chunk_count))
 
-    def _old(self) -> Iterator[Entry | None]:
+    def _base_entries(self) -> Iterator[Entry | None]:
         """Yield the base's entries endlessly, with None where unknown. Retention may delete the base at any time."""
         if self._base is not None:
             yield from self._base.entries_left()
         yield from repeat(None)
 
-    def _update(self, disk: Disk, new: Entry, old: Entry | None) -> bool:
+    def _update_chunk(self, disk: ChunkDisk, new: Entry, old: Entry | None) -> bool:
         """Make one chunk of the disk match `new`. Return True if `old` is known and the chunk matched neither."""
-        with self._turns:
+        with self._slots:
             on_disk = disk.read(new.index)
             if self._matches(on_disk, new, self.reader):
                 return False
             is_old = old is not None and self._base is not None and self._matches(on_disk, old, self._base)
             parts = allocation_map(on_disk)
-            plain = self._patched(on_disk, new, old if is_old else None) if parts and new.packs else None
+            plain = self._try_patch(on_disk, new, old if is_old else None) if parts and new.packs else None
             if plain is not None:
                 disk.write(new.index, plain, _differing_parts(on_disk, plain))
             del on_disk
         if plain is None:
             plain = b"" if new.is_hole else self.reader.read_chunk(new)
-            with self._turns:
+            with self._slots:
                 disk.write(new.index, plain, parts | new.allocation)
         return old is not None and not is_old
 
@@ -110,7 +112,7 @@ class DiskUpdate:
             return False
         return entry.is_hole or self._digest(on_disk[:length]) == entry.hash
 
-    def _patched(self, on_disk: memoryview, new: Entry, old: Entry | None) -> Buffer | None:
+    def _try_patch(self, on_disk: memoryview, new: Entry, old: Entry | None) -> Buffer | None:
         """Return `on_disk` with its missing patches if that matches `new`, else None. Patches are idempotent."""
         reader = self.reader
         full, *packs = reader.manifest.objects(new)
@@ -119,7 +121,7 @@ class DiskUpdate:
             packs = [each for each in packs if each not in applied] if applied[0] == full else []
         with suppress(DataCorrupt):  # the fallback, which reads the full chunk, reports the damage
             if patches := reader.read_patches(new, packs):
-                plain = patched(
+                plain = apply_patches(
                     reader.envelope(), on_disk[: reader.geometry.chunk_length(new.index)], patches, full.key
                 )
                 return plain if self._digest(plain) == new.hash else None

@@ -11,7 +11,7 @@ from cinderbank import lineage
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import absence, volume_listing
-from cinderbank.bank.format.records import Intent
+from cinderbank.bank.format.records import SessionIntent
 from cinderbank.errors import Unavailable
 from cinderbank.facts import PointKey, VolumeId
 from tests.fakes.backups import NOW, SITE
@@ -29,7 +29,7 @@ class World:
 
     def add(self, number: int, claim: str, volume: int = 1, site: str = SITE, **about: Any) -> PointKey:
         key = numbered(number, site, VolumeId(f"{volume:x}0000000-2222-4333-8444-555555555555"))
-        tags = {lineage.CLAIM_NAMESPACE_TAG: "shop", lineage.CLAIM_NAME_TAG: claim}
+        tags = {lineage.PVC_NAMESPACE_TAG: "shop", lineage.PVC_NAME_TAG: claim}
         seal_one(self.store, key, tags=tags, **about)
         return key
 
@@ -66,7 +66,7 @@ def test_a_backup_of_any_site_and_time_counts(world: World, claims: str) -> None
 
 
 def test_a_volume_that_was_created_for_the_claim_counts(world: World) -> None:
-    world.add(10, "moved", volume_metadata={lineage.CSI_CLAIM_NAMESPACE: "shop", lineage.CSI_CLAIM_NAME: "data"})
+    world.add(10, "moved", volume_metadata={lineage.CSI_PVC_NAMESPACE: "shop", lineage.CSI_PVC_NAME: "data"})
     assert "once belonged to PVC shop/data" in world.doubt()
 
 
@@ -74,19 +74,19 @@ def test_an_unreadable_backup_counts_until_it_is_deleted(world: World) -> None:
     key = world.add(10, "other")
     world.store.put(layout.manifest(*key), b"{}")
     assert "cannot be read" in world.doubt()
-    world.store.put(layout.tomb(*key[:2]), b"")
+    world.store.put(layout.tombstone(*key[:2]), b"")
     assert world.doubt() == ""
 
 
 @pytest.mark.parametrize("left", ["manifest", "second manifest", "index", "seal"])
 def test_what_is_left_of_a_backup_counts(world: World, left: str) -> None:
     key = world.add(10, "data")
-    manifest, seal = (world.store.objects.pop(name(*key)) for name in (layout.manifest, layout.seal))
+    manifest, seal = (world.store.objects.pop(name(*key)) for name in (layout.manifest, layout.commit_record))
     name, body = {
         "manifest": (layout.manifest(*key), manifest),
-        "second manifest": (layout.second(layout.manifest(*key)), manifest),
+        "second manifest": (layout.second_copy(layout.manifest(*key)), manifest),
         "index": (layout.index_part(*key, 1, 0), b"x"),
-        "seal": (layout.seal(*key), seal),
+        "seal": (layout.commit_record(*key), seal),
     }[left]
     world.store.put(name, body)
     assert key.backup_id in world.doubt()
@@ -94,8 +94,8 @@ def test_what_is_left_of_a_backup_counts(world: World, left: str) -> None:
 
 def test_a_running_backup_counts_once_its_manifest_names_the_claim(world: World) -> None:
     def run(key: PointKey) -> None:
-        world.store.objects.pop(layout.seal(*key), None)
-        world.store.put(layout.intent(*key[:2]), Intent(key.volume_id, ()).dump())
+        world.store.objects.pop(layout.commit_record(*key), None)
+        world.store.put(layout.intent(*key[:2]), SessionIntent(key.volume_id, ()).dump())
         world.store.put(layout.index_part(*key, 1, 0), b"x")
 
     run(numbered(9))
@@ -106,8 +106,8 @@ def test_a_running_backup_counts_once_its_manifest_names_the_claim(world: World)
 
 
 def test_a_large_bank_costs_two_manifests_for_each_steady_volume(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(absence, "MOST_BETWEEN", 5)
-    monkeypatch.setattr(volume_listing, "FEW_BACKUPS", 5)
+    monkeypatch.setattr(absence, "MAX_MIDDLE_MANIFESTS", 5)
+    monkeypatch.setattr(volume_listing, "SMALL_SITE_BACKUPS", 5)
     for number in range(10, 50):
         world.add(number, "steady")
     world.store.now = NOW + timedelta(seconds=60)
@@ -117,7 +117,7 @@ def test_a_large_bank_costs_two_manifests_for_each_steady_volume(world: World, m
     for number, claim in enumerate(["a", "data", "b"]):
         world.add(50 + number, claim, volume=2)
     assert "belongs to PVC shop/data" in world.doubt()
-    monkeypatch.setattr(absence, "MOST_OF_MOVED", 0)
+    monkeypatch.setattr(absence, "MAX_MOVED_MANIFESTS", 0)
     assert "at most 0 are read" in world.doubt()
 
 
@@ -126,7 +126,7 @@ def test_a_limit_is_a_doubt_and_an_outage_an_error(world: World, monkeypatch: py
     with pytest.raises(Unavailable):
         world.doubt()
     with monkeypatch.context() as patch:
-        patch.setattr(volume_listing, "MOST_VOLUMES", 0)
+        patch.setattr(volume_listing, "MAX_SITE_VOLUMES", 0)
         assert "more than 0 volumes" in world.doubt()
     world.store.after_request = lambda *_: setattr(world.store, "now", world.store.now + timedelta(seconds=5))
     assert "not searched completely" in world.doubt()

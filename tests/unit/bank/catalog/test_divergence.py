@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from cinderbank import lineage
-from cinderbank.backup.server_metadata import AttachedVolume, Server
+from cinderbank.backup.server_metadata import AttachedVolume, ServerDescription
 from cinderbank.bank.catalog import selector
 from cinderbank.client.catalog import from_bank
 from cinderbank.client.restore import servers
@@ -23,7 +23,9 @@ def at(place, volume, contents, marks=(), name="db", tags=TAGS):
     """`contents` has a digit for the data at each minute. The volume is also the only one of a server `db`."""
 
     def about(number):
-        server = Server(id=volume, name=name, set_id=f"s{number}", volumes=(AttachedVolume(volume_id=volume),))
+        server = ServerDescription(
+            id=volume, name=name, set_id=f"s{number}", volumes=(AttachedVolume(volume_id=volume),)
+        )
         return {"site": place, "tags": tags, "content_hash": str(contents[number]) * 64, "server": server.to_text()}
 
     return [each for number in contents for each in of(volume, [number], dict(marks), name, **about(number))]
@@ -31,7 +33,7 @@ def at(place, volume, contents, marks=(), name="db", tags=TAGS):
 
 def server_in(store, **wanted):
     members = servers.members_in_bank(bank_on(store, now=lambda: LATER))
-    return servers.choose(members, "db", BackupSelector(**wanted))[0].members[0].backup_id
+    return servers.choose_server_set(members, "db", BackupSelector(**wanted))[0].members[0].backup_id
 
 
 def refusals(store):
@@ -39,7 +41,9 @@ def refusals(store):
         server_in(store)
     found = [none(store, each) for each in (BY_NAME, BY_CLAIM)]
     assert {each.reason for each in found} == {"SelectorAmbiguous"}
-    [warned] = {*selector.diverged(from_bank.history_in_bank(bank_on(store, now=lambda: LATER), None)).values()}
+    [warned] = {
+        *selector.divergence_warnings(from_bank.history_in_bank(bank_on(store, now=lambda: LATER), None)).values()
+    }
     assert all("--site a or --site b" in each.message for each in (raised.value, *found))
     return [each.message for each in (raised.value, warned, *found)]
 

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
-from cinderbank.bank.catalog.listing import Filter
-from cinderbank.bank.format.records import Seal, Tombstone
+from cinderbank.bank.catalog.listing import BackupFilter
+from cinderbank.bank.format.records import CommitRecord, Tombstone
 from cinderbank.errors import Unavailable
 from cinderbank.facts import BackupId, VolumeId
 from tests.fakes.backups import BACKUP, NOW, VOLUME, back_up, sample
@@ -20,7 +20,7 @@ from tests.fakes.object_store import MemoryStore
 
 DIGEST = f"sha256:{'0' * 64}"
 OTHER_VOLUME = VolumeId("21111111-2222-4333-8444-555555555555")
-SEALED = Seal("OK", DIGEST, 4096, 100)
+SEALED = CommitRecord("OK", DIGEST, 4096, 100)
 
 
 def backup_id(number: int) -> BackupId:
@@ -36,13 +36,13 @@ def bank_of(numbers: list[int], site: str = "site-a", **tombs: list[int]) -> Mem
     return store
 
 
-def add(store: MemoryStore, site: str, number: int, seal: Seal = SEALED) -> None:
+def add(store: MemoryStore, site: str, number: int, seal: CommitRecord = SEALED) -> None:
     volume = VOLUME if number % 2 else OTHER_VOLUME
-    store.put(layout.seal(site, backup_id(number), volume), seal.dump())
+    store.put(layout.commit_record(site, backup_id(number), volume), seal.dump())
 
 
 def tomb(store: MemoryStore, site: str, number: int) -> None:
-    store.put(layout.tomb(site, backup_id(number)), Tombstone(VOLUME).dump())
+    store.put(layout.tombstone(site, backup_id(number)), Tombstone(VOLUME).dump())
 
 
 @given(
@@ -59,13 +59,13 @@ def test_seals_minus_tombs_within_times(
         add(store, site, number)
     for site, number in tombs:
         tomb(store, site, number)
-    wanted = Filter(since=NOW + timedelta(seconds=since), until=NOW + timedelta(seconds=until))
-    found = [(e.site, e.backup_id) for e in listing.oldest_first(store, wanted)]
+    wanted = BackupFilter(since=NOW + timedelta(seconds=since), until=NOW + timedelta(seconds=until))
+    found = [(e.site, e.backup_id) for e in listing.list_oldest_first(store, wanted)]
     expected = {(site, backup_id(number)) for site, number in set(seals) - set(tombs) if since <= number < until}
     assert set(found) == expected
     assert len(found) == len(expected)
     assert [i for _, i in found] == sorted(i for _, i in found)
-    newest, more = listing.newest_first(store, 3, wanted)
+    newest, more = listing.list_newest_first(store, 3, wanted)
     assert [e.backup_id for e in newest] == [i for _, i in reversed(found)][:3]
     assert more == (len(found) > 3)
 
@@ -73,16 +73,16 @@ def test_seals_minus_tombs_within_times(
 def test_by_site_and_volume() -> None:
     store = bank_of([1, 2, 3])
     add(store, "site-b", 5)
-    of_volume = listing.oldest_first(store, Filter(volume_id=VOLUME))
+    of_volume = listing.list_oldest_first(store, BackupFilter(volume_id=VOLUME))
     assert [e.backup_id for e in of_volume] == [backup_id(n) for n in (1, 3, 5)]
-    assert [e.site for e in listing.oldest_first(store, Filter(site="site-b"))] == ["site-b"]
-    assert list(listing.oldest_first(store, Filter(site="nowhere"))) == []
+    assert [e.site for e in listing.list_oldest_first(store, BackupFilter(site="site-b"))] == ["site-b"]
+    assert list(listing.list_oldest_first(store, BackupFilter(site="nowhere"))) == []
 
 
 def test_an_entry_says_when_and_how_much() -> None:
     store = MemoryStore()
     back_up(store, sample("tz"))
-    [found] = listing.oldest_first(store)
+    [found] = listing.list_oldest_first(store)
     assert (found.backup_id, found.volume_id, found.size_bytes) == (BACKUP, VOLUME, 8192)
     assert found.begun.year == 2025
     assert listing.begun_at("7ZZZZZZZZZ").year == 9999
@@ -91,12 +91,12 @@ def test_an_entry_says_when_and_how_much() -> None:
 
 def test_void_and_unreadable_seals_hide_nothing() -> None:
     store = bank_of([1])
-    add(store, "site-a", 2, Seal("VOID", DIGEST, 0, 0))
-    store.put(layout.seal("site-a", backup_id(3), VOLUME), b"{")
+    add(store, "site-a", 2, CommitRecord("VOID", DIGEST, 0, 0))
+    store.put(layout.commit_record("site-a", backup_id(3), VOLUME), b"{")
     store.put("sites/site-a/seals/readme", b"?")
     store.put("sites/site-a/tombs/readme", b"?")
     add(store, "site-a", 4)
-    one, broken, four = listing.oldest_first(store)
+    one, broken, four = listing.list_oldest_first(store)
     assert (one.problem, four.problem) == (None, None)
     assert broken.backup_id == backup_id(3)
     assert broken.problem is not None
@@ -107,11 +107,11 @@ def test_a_store_that_fails_is_no_damage() -> None:
     store = bank_of([1])
     store.fail_next("GET")
     with pytest.raises(Unavailable):
-        list(listing.oldest_first(store))
+        list(listing.list_oldest_first(store))
 
 
 def test_the_first_rows_cost_no_more_than_they_need() -> None:
     store = bank_of(list(range(500)))
     before = len(store.requests)
-    assert len(list(islice(listing.oldest_first(store), 3))) == 3
+    assert len(list(islice(listing.list_oldest_first(store), 3))) == 3
     assert len(store.requests) - before <= 7

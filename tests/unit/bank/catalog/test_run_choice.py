@@ -9,9 +9,9 @@ import pytest
 from cinderbank import lineage
 from cinderbank.api.volume_standby import VolumeStandbySpec
 from cinderbank.bank import layout
-from cinderbank.bank.catalog.run_choice import Mode, choose_backups
+from cinderbank.bank.catalog.run_choice import RunChoiceMode, choose_backups
 from cinderbank.controllers.standby.bank_scan import BankScanner
-from cinderbank.facts import BackupSelector, Chosen
+from cinderbank.facts import BackupSelector, SelectedBackup
 from tests.fakes.backups import NOW, bank_on
 from tests.fakes.object_store import MemoryStore
 from tests.unit.bank.catalog.test_search import add, backup_id, minute
@@ -76,12 +76,12 @@ class Bank:
             number = self.minutes[name, day] = round(day * 1440) + ord(name) % 32
             self.days[add(self.store, number, volume_id(name), **{"volume_name": name, **about})] = day
 
-    def choose(self, names, mode=Mode.GROUPS, **wanted):
+    def choose(self, names, mode=RunChoiceMode.GROUPS, **wanted):
         return choose_backups(self.histories(names, **wanted), mode)
 
     def histories(self, names, **wanted):
         found = {it: self.bank.select(BackupSelector(volume_name=it, with_history=True, **wanted)) for it in names}
-        return {name: each.history for name, each in found.items() if isinstance(each, Chosen)}
+        return {name: each.history for name, each in found.items() if isinstance(each, SelectedBackup)}
 
     def shown(self, choice):
         """The day of each volume's backup, and a question mark if the user has to choose."""
@@ -163,9 +163,9 @@ def test_restores_and_standbys_choose_alike(case):
     bank, names = Bank(made), [each[0] for each in expected[0].split()]
     for order in (names, names[::-1]):
         assert bank.shown(bank.choose(order)) == expected[0]
-        assert bank.shown(bank.choose(order, Mode.SAME_RUN)) == expected[-1]
+        assert bank.shown(bank.choose(order, RunChoiceMode.SAME_RUN)) == expected[-1]
     newest = " ".join(f"{it}{max(day for day, name, _ in made if name == it)}" for it in names)
-    assert bank.shown(bank.choose(names, Mode.MIXED)) == newest
+    assert bank.shown(bank.choose(names, RunChoiceMode.MIXED)) == newest
     targets = {each.volume_name: each.backup_id for each in bank.scan(names).targets.values()}
     assert targets == {name: each.backup_id for name, each in bank.choose(names).backups.items()}
 
@@ -193,7 +193,7 @@ def test_a_run_that_completes_between_two_dry_runs_does_not_split_a_group():
 
 
 def test_half_a_run_after_a_failover_goes_back_to_the_site_that_the_data_came_from():
-    marks = lineage.marks_of_restored(volume_id("a"), {}, NOW + timedelta(days=2))
+    marks = lineage.restored_volume_metadata(volume_id("a"), {}, NOW + timedelta(days=2))
     bank = Bank(hooks(1, "ab") + hooks(3, "x", site="site-b", volume_name="a", volume_metadata=marks))
     assert bank.shown(bank.choose("ab")) == "a1 b1"
     assert bank.shown(bank.choose("ab", site="site-b")) == "a?"

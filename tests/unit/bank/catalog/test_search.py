@@ -16,12 +16,12 @@ from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import Manifest, PartRef
-from cinderbank.bank.format.records import Seal, Tombstone
+from cinderbank.bank.format.records import CommitRecord, Tombstone
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.damage_reports import Damage, Report
+from cinderbank.bank.metadata.damage_reports import Damage, DamageReport
 from cinderbank.errors import InvalidSpec, Unavailable
-from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen, Selection, VolumeId
+from cinderbank.facts import BackupId, BackupSelector, SelectedBackup, Selection, SelectionFailure, VolumeId
 from tests.fakes.backups import BACKUP, CHUNK, NOW, VOLUME, back_up, bank_on, describe, sample
 from tests.fakes.clock import FakeClock
 from tests.fakes.object_store import MemoryStore
@@ -56,8 +56,8 @@ def add(store: MemoryStore, number: int, volume: VolumeId = VOLUME, site: str = 
     )
     body = manifests.dump(manifest)
     store.put(layout.manifest(site, found, volume), body)
-    seal = Seal("OK", manifests.object_digest(body), CHUNK, 0)
-    store.put(layout.seal(site, found, volume), seal.dump())
+    seal = CommitRecord("OK", manifests.object_digest(body), CHUNK, 0)
+    store.put(layout.commit_record(site, found, volume), seal.dump())
     return found
 
 
@@ -65,15 +65,15 @@ def select(store: MemoryStore, selector: BackupSelector, **options: Any) -> Sele
     return bank_on(store, **{"now": lambda: LATER, **options}).select(selector)
 
 
-def chosen(store: MemoryStore, selector: BackupSelector) -> Chosen:
+def chosen(store: MemoryStore, selector: BackupSelector) -> SelectedBackup:
     found = select(store, selector)
-    assert isinstance(found, Chosen), found
+    assert isinstance(found, SelectedBackup), found
     return found
 
 
-def none(store: MemoryStore, selector: BackupSelector, **options: Any) -> NoneChosen:
+def none(store: MemoryStore, selector: BackupSelector, **options: Any) -> SelectionFailure:
     found = select(store, selector, **options)
-    assert isinstance(found, NoneChosen), found
+    assert isinstance(found, SelectionFailure), found
     return found
 
 
@@ -189,12 +189,12 @@ def test_a_slow_bank_ends_the_search_in_time(store: MemoryStore) -> None:
 
     store.after_request = later
     found = bank.select(BackupSelector(tags={"kind": "none"}))
-    assert isinstance(found, NoneChosen)
+    assert isinstance(found, SelectionFailure)
     assert found.reason == "SelectorTooWide"
     assert "3 of 5 backups were read" in found.message
     assert "within 60 s" in found.message
     found = bank.select(replace(BY_ID, site="site-a"))
-    assert isinstance(found, Chosen), "what is certain is answered all the same"
+    assert isinstance(found, SelectedBackup), "what is certain is answered all the same"
 
 
 def test_a_slow_bank_is_not_verified_for_ever() -> None:
@@ -206,7 +206,7 @@ def test_a_slow_bank_is_not_verified_for_ever() -> None:
     store.requests.clear()
     store.after_request = lambda count, verb, key: clock.advance(70 if "/index/" in key else 0)
     found = bank.select(VERIFIED)
-    assert isinstance(found, NoneChosen)
+    assert isinstance(found, SelectionFailure)
     assert found.reason == "SelectorTooWide"
     assert ": 3 of 4 chunks" in found.message, "only those of the first index part were checked"
     assert len([key for _, key in store.requests if "/index/" in key and backup_id(1) in key]) == 0
@@ -216,8 +216,8 @@ def test_a_manifest_that_no_honest_writer_makes_is_not_read(store: MemoryStore) 
     key = layout.manifest("site-a", backup_id(5), VOLUME)
     body = store.objects[key] + b" " * state.MAX_CATALOG_MANIFEST_BYTES
     store.objects[key] = body
-    seal = Seal("OK", manifests.object_digest(body), CHUNK, 0)
-    store.objects[layout.seal("site-a", backup_id(5), VOLUME)] = seal.dump()
+    seal = CommitRecord("OK", manifests.object_digest(body), CHUNK, 0)
+    store.objects[layout.commit_record("site-a", backup_id(5), VOLUME)] = seal.dump()
     assert chosen(store, BY_ID).backup_id == backup_id(3)
 
 
@@ -234,7 +234,7 @@ def test_a_volume_has_the_name_of_its_newest_backup(store: MemoryStore) -> None:
 
 def damaged(store: MemoryStore, found: BackupId, volume: VolumeId = VOLUME) -> None:
     damage = Damage(backups={SessionRef("site-a", found): volume})
-    report = Report(NOW, "full", damage).dump()
+    report = DamageReport(NOW, "full", damage).dump()
     store.put(layout.scrub("site-a", "01KAPZ5J3VQ6Z0C4M8T2R7W9ZZ"), report)
 
 
@@ -242,7 +242,7 @@ def test_one_that_a_check_found_damaged_is_not_good(store: MemoryStore) -> None:
     damaged(store, backup_id(5))
     assert chosen(store, BY_ID).backup_id == backup_id(3)
     for number in (1, 3):
-        store.put(layout.tomb("site-a", backup_id(number)), Tombstone(VOLUME).dump())
+        store.put(layout.tombstone("site-a", backup_id(number)), Tombstone(VOLUME).dump())
     assert DAMAGED in none(store, BY_ID).message
 
 
@@ -253,9 +253,9 @@ def test_a_report_of_damage_that_can_not_be_read_hides_no_other(store: MemorySto
 
 
 def test_what_is_deleted_void_or_gone_is_none(store: MemoryStore) -> None:
-    store.put(layout.tomb("site-a", backup_id(5)), Tombstone(VOLUME).dump())
-    void = Seal("VOID", "sha256:" + "0" * 64, 0, 0)
-    store.put(layout.seal("site-a", backup_id(3), VOLUME), void.dump())
+    store.put(layout.tombstone("site-a", backup_id(5)), Tombstone(VOLUME).dump())
+    void = CommitRecord("VOID", "sha256:" + "0" * 64, 0, 0)
+    store.put(layout.commit_record("site-a", backup_id(3), VOLUME), void.dump())
     assert chosen(store, BY_ID).backup_id == backup_id(1)
 
 
@@ -308,7 +308,7 @@ def test_a_key_that_is_missing_is_told_when_nothing_else_fits() -> None:
     with pytest.raises(InvalidSpec) as refused:
         bank_on(encrypted).select(BY_ID)
     assert refused.value.reason == "BankKeyMissing"
-    assert isinstance(bank_on(encrypted, keks=(KEK,)).select(BY_ID), Chosen)
+    assert isinstance(bank_on(encrypted, keks=(KEK,)).select(BY_ID), SelectedBackup)
 
 
 VERIFIED = replace(BY_ID, require_verified=True)
@@ -323,7 +323,7 @@ def test_a_planted_plain_manifest_renames_no_volume() -> None:
     assert planted > made.backup_id
     bank = bank_on(encrypted, keks=(KEK,))
     found = bank.select(BY_NAME)
-    assert isinstance(found, Chosen)
+    assert isinstance(found, SelectedBackup)
     assert (found.backup_id, made.volume_name) == (made.backup_id, BY_NAME.volume_name)
     with pytest.raises(InvalidSpec) as raised:
         bank.select(BackupSelector(volume_name="renamed"))
@@ -358,7 +358,7 @@ def test_so_many_are_verified_and_no_more(store: MemoryStore, monkeypatch: pytes
     monkeypatch.setattr(search, "MAX_VERIFIED", 2)
     found = none(store, VERIFIED)  # none of them has an index
     assert found.reason == "SelectorTooWide"
-    indexes = {layout.first(key) for verb, key in store.requests if "/index/" in key}
+    indexes = {layout.first_copy(key) for verb, key in store.requests if "/index/" in key}
     assert len(indexes) == 2
 
 
@@ -396,7 +396,7 @@ def test_what_it_costs_in_a_bank_of_10000(selector: BackupSelector, manifests_re
     others = [key for verb, key in big.requests if verb == "GET" and not key.endswith("/manifest")]
     assert len(others) <= 3, others  # both copies of bank.json and the seal of the one that was chosen
     # Sites, reports, intents twice; and seals in both copies and tombs: of a first look, and of each range.
-    assert len([key for verb, key in big.requests if verb == "LIST"]) <= 4 + 3 * (2 + volume_listing.RANGES)
+    assert len([key for verb, key in big.requests if verb == "LIST"]) <= 4 + 3 * (2 + volume_listing.PARALLEL_RANGES)
 
 
 @pytest.fixture(scope="module")
@@ -420,5 +420,5 @@ def test_a_match_does_not_count_while_another_volume_may_match(store: MemoryStor
         add(store, number, OTHER, tags={})
     store.after_request = lambda count, verb, key: clock.advance(70 if backup_id(7) in key else 0)
     found = bank.select(BackupSelector(tags={"kind": "full"}))
-    assert isinstance(found, NoneChosen)
+    assert isinstance(found, SelectionFailure)
     assert f"add volumeID: {VOLUME}" in found.message

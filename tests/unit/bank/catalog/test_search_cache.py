@@ -12,15 +12,15 @@ from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing, search, search_cache, volume_listing
 from cinderbank.bank.catalog import selector as catalog_selector
-from cinderbank.bank.format.records import Intent
+from cinderbank.bank.format.records import SessionIntent
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.metadata.damage_reports import Damage, Report
+from cinderbank.bank.metadata.damage_reports import Damage, DamageReport
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.client.catalog import from_cluster
 from cinderbank.errors import Unavailable
-from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen, PointKey
-from cinderbank.ports.bank import Choice
+from cinderbank.facts import BackupId, BackupSelector, PointKey, SelectedBackup, SelectionFailure
+from cinderbank.ports.bank import CatalogFilter
 from tests.fakes.backups import NOW, SITE
 from tests.fakes.large_bank import RUN, LargeBank, claim_tags, volume_id
 from tests.fakes.many_backups import BANK_ID, seal_one
@@ -41,15 +41,15 @@ class World:
         self.bank = StoredBank(self.store, SITE, read_only=True, now=lambda: self.store.now)
         self.bank.open()
 
-    def chosen(self, selector: BackupSelector) -> Chosen:
+    def chosen(self, selector: BackupSelector) -> SelectedBackup:
         self.store.requests.clear()
         found = self.bank.select(selector)
-        assert isinstance(found, Chosen), found
+        assert isinstance(found, SelectedBackup), found
         return found
 
     def refusal(self, selector: BackupSelector) -> str:
         found = self.bank.select(selector)
-        assert isinstance(found, NoneChosen), found
+        assert isinstance(found, SelectionFailure), found
         return found.reason
 
     def add(self, volume: int, begun_before: timedelta, named: int = 7, **about: Any) -> PointKey:
@@ -61,8 +61,8 @@ class World:
 @pytest.fixture
 def world(monkeypatch: pytest.MonkeyPatch) -> World:
     """A bank that counts as large, and that was searched a moment ago."""
-    monkeypatch.setattr(volume_listing, "FEW_BACKUPS", 20)
-    monkeypatch.setattr(volume_listing, "RANGE_BACKUPS", 30)
+    monkeypatch.setattr(volume_listing, "SMALL_SITE_BACKUPS", 20)
+    monkeypatch.setattr(volume_listing, "MAX_RANGE_BACKUPS", 30)
     found = World()
     found.chosen(BY_NAME)
     return found
@@ -90,13 +90,15 @@ def test_a_bank_of_100000_backups_costs_a_few_requests_for_each_volume(volumes: 
 def test_ranges_list_each_backup_once(world: World) -> None:
     deleted = [world.store.key(number) for number in (0, 19, 20, 49, 50, 399)]
     for key in deleted:
-        world.store.put(layout.tomb(*key[:2]), b"")
-    world.store.delete_many([layout.seal(*world.store.key(100)), layout.second(layout.seal(*world.store.key(101)))])
+        world.store.put(layout.tombstone(*key[:2]), b"")
+    world.store.delete_many(
+        [layout.commit_record(*world.store.key(100)), layout.second_copy(layout.commit_record(*world.store.key(101)))]
+    )
     world.add(7, -timedelta(days=400))
     for since in (None, NOW + 3 * RUN):
-        expected = list(listing.sealed_keys(world.store, listing.Filter(since=since)))
-        assert sorted(volume_listing.keys(world.store, SITE, world.store.now, since)) == expected
-    found = volume_listing.of_site(world.store, SITE, world.store.now)
+        expected = list(listing.list_backup_keys(world.store, listing.BackupFilter(since=since)))
+        assert sorted(volume_listing.list_site_keys(world.store, SITE, world.store.now, since)) == expected
+    found = volume_listing.list_site(world.store, SITE, world.store.now)
     assert list(found.deleted) == [key.backup_id for key in deleted]
     assert sum(len(each.ids) for each in found.volumes.values()) == 395
 
@@ -110,7 +112,7 @@ def test_a_further_search_costs_the_same_few_requests_for_any_volume(world: Worl
 @every_selector
 def test_a_new_backup_is_found_even_if_its_id_is_not_the_latest(world: World, selector: BackupSelector) -> None:
     world.add(8, timedelta(minutes=1), named=8)
-    world.store.now += search_cache.LISTING_AGE * 2
+    world.store.now += search_cache.MAX_LISTING_AGE * 2
     world.chosen(BY_NAME)
     key = world.add(7, timedelta(minutes=30))
     assert world.chosen(selector).backup_id == key.backup_id
@@ -121,9 +123,9 @@ def test_a_new_backup_is_found_even_if_its_id_is_not_the_latest(world: World, se
 def test_a_deleted_backup_is_not_chosen(world: World, selector: BackupSelector, how: str) -> None:
     key = world.store.newest(7)
     if how == "tombstone":
-        world.store.put(layout.tomb(*key[:2]), b"")
+        world.store.put(layout.tombstone(*key[:2]), b"")
     else:
-        redundancy.delete(world.store, [layout.seal(*key)])
+        redundancy.delete(world.store, [layout.commit_record(*key)])
     found = world.chosen(selector)
     assert (found.backup_id, found.warnings) == (world.store.key(307).backup_id, ())
 
@@ -137,12 +139,12 @@ def test_a_damaged_backup_is_passed_over_with_a_warning(world: World, selector: 
     elif how == "lost":
         redundancy.delete(world.store, [layout.manifest(*key), layout.index_part(*key, 1, 0)])
     else:
-        report = Report(NOW, "full", Damage(backups={SessionRef(*key[:2]): key.volume_id}))
+        report = DamageReport(NOW, "full", Damage(backups={SessionRef(*key[:2]): key.volume_id}))
         world.store.put(layout.scrub(SITE, key.backup_id), report.dump())
     found = world.chosen(selector)
     assert found.backup_id == world.store.key(307).backup_id
     assert [(each.reason, key.backup_id in each.message) for each in found.warnings] == [
-        (catalog_selector.PASSED_OVER, True)
+        (catalog_selector.NEWER_SKIPPED, True)
     ]
 
 
@@ -152,12 +154,12 @@ def test_another_volume_that_takes_the_name_is_noticed(world: World, selector: B
     age = timedelta(minutes=1) if seen_by == "its id" else 3.5 * RUN
     intent = layout.intent(SITE, listing.first_id(world.store.now - age))
     if seen_by == "its intent":
-        world.store.put(intent, Intent(volume_id(99), ()).dump())
+        world.store.put(intent, SessionIntent(volume_id(99), ()).dump())
     assert "other volumes as listed at" in world.chosen(selector).message
     world.add(99, age)
     world.store.delete_many([intent])
     if seen_by == "a new listing":
-        world.store.now += search_cache.LOOK_GAP * 2
+        world.store.now += search_cache.MAX_POLL_GAP * 2
     assert world.refusal(selector) == "SelectorAmbiguous"
 
 
@@ -175,7 +177,7 @@ def test_a_search_that_runs_out_of_time_goes_on_at_the_next_try() -> None:
         bank.select(BY_NAME)
     assert late.value.reason == "BankTooSlow"
     found = bank.select(BY_NAME)
-    assert isinstance(found, Chosen) and found.backup_id == store.newest(7).backup_id
+    assert isinstance(found, SelectedBackup) and found.backup_id == store.newest(7).backup_id
 
 
 def test_a_volume_that_has_lost_its_name_is_noticed(world: World) -> None:
@@ -202,7 +204,7 @@ def test_a_volume_that_has_left_the_claim_is_found_among_too_many(
 
 
 def test_a_bank_beyond_the_limits_is_still_searched_by_volume_id(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(volume_listing, "MOST_BACKUPS", 100)
+    monkeypatch.setattr(volume_listing, "MAX_SITE_BACKUPS", 100)
     world.reopen()
     assert world.refusal(BY_NAME) == "SelectorTooWide"
     assert world.chosen(BY_ID).backup_id == world.store.newest(7).backup_id
@@ -212,5 +214,5 @@ def test_all_volumes_are_listed_with_their_newest_backups(world: World) -> None:
     assert from_cluster.volumes_in_bank(world.bank, None) == sorted((SITE, volume_id(each)) for each in range(50))
     history = [each.key for each in from_cluster.history_in_bank(world.bank, NOW + 4.5 * RUN)]
     assert sorted(history) == [world.store.key(each) for each in (*range(50), *range(150, 250))]
-    newest = StoredCatalog(world.bank).newest(Choice(1), frozenset(), world.store.now)
+    newest = StoredCatalog(world.bank).newest(CatalogFilter(1), frozenset(), world.store.now)
     assert {own[0] for own in newest.of_volumes} == set(map(world.store.newest, range(50)))

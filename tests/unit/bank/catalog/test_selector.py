@@ -5,16 +5,16 @@ from dataclasses import replace
 import pytest
 
 from cinderbank import lineage
-from cinderbank.api.recovery_point import PointState, status_of
+from cinderbank.api.recovery_point import PointState, point_status
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import search, selector
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.format.records import Seal
+from cinderbank.bank.format.records import CommitRecord
 from cinderbank.client.catalog import from_cluster
-from cinderbank.controllers.bank.recovery_points import present_of
+from cinderbank.controllers.bank.recovery_points import parse_recovery_point
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupSelector
-from cinderbank.ports.bank import Described
+from cinderbank.ports.bank import ReadableBackup
 from tests.fakes.backups import READER, VOLUME, back_up, bank_on, sample
 from tests.fakes.object_store import MemoryStore
 from tests.unit.bank.catalog.test_search import (
@@ -34,15 +34,15 @@ from tests.unit.bank.catalog.test_search import (
 
 A, B, C = VOLUME, volume_of(2), volume_of(3)
 DAY = 24 * 60
-TAGS = {lineage.CLAIM_NAMESPACE_TAG: "shop", lineage.CLAIM_NAME_TAG: "data"}
-CSI = {lineage.CSI_CLAIM_NAMESPACE: "shop", lineage.CSI_CLAIM_NAME: "data"}
+TAGS = {lineage.PVC_NAMESPACE_TAG: "shop", lineage.PVC_NAME_TAG: "data"}
+CSI = {lineage.CSI_PVC_NAMESPACE: "shop", lineage.CSI_PVC_NAME: "data"}
 UNBOUND = {lineage.UNBOUND_TAG: "true"}
 ONLY_UID = {lineage.RESTORE_UID: READER}
 BY_CLAIM = BackupSelector(tags=TAGS)
 
 
 def restored(at, source=A, origin=A):
-    return ONLY_UID | lineage.marks_of_restored(source, {lineage.ORIGIN: origin}, minute(at))
+    return ONLY_UID | lineage.restored_volume_metadata(source, {lineage.ORIGIN: origin}, minute(at))
 
 
 def of(volume, minutes, metadata=(), name="db", **about):
@@ -58,9 +58,9 @@ def bank_with(*volumes):
     return store
 
 
-F, P, S = selector.FOLLOWED, selector.PASSED_OVER, selector.VOLUME_SUPERSEDED
+F, P, S = selector.RESTORED_FOLLOWED, selector.NEWER_SKIPPED, selector.VOLUME_SUPERSEDED
 INTO_CLAIM = of(B, [30], CSI | restored(20), "restored-b", tags=TAGS)
-TRIAL = CSI | {lineage.CSI_CLAIM_NAME: "trial"} | restored(20)
+TRIAL = CSI | {lineage.CSI_PVC_NAME: "trial"} | restored(20)
 HISTORIES = {
     "claim only in the metadata": (BY_CLAIM, 20, [], of(A, [10], CSI, tags=TAGS), of(A, [20], CSI)),
     "claim restored": (BY_CLAIM, 30, [], of(A, [10], CSI), INTO_CLAIM),
@@ -112,7 +112,7 @@ def test_what_a_selector_means(history):
 
 
 def test_a_claim_is_found_after_months_of_backups_of_many():
-    others = [{}, *(CSI | {lineage.CSI_CLAIM_NAME: f"other-{number}"} for number in range(28))]
+    others = [{}, *(CSI | {lineage.CSI_PVC_NAME: f"other-{number}"} for number in range(28))]
     store = bank_with(*(of(volume_of(n), range(n, 2700, 30), each) for n, each in enumerate([CSI, *others])))
     store.requests.clear()
     found = chosen(store, BY_CLAIM)
@@ -125,7 +125,7 @@ def test_each_newer_backup_is_named_with_its_reason():
     damaged(store, backup_id(30), B)
     for number, volume in ((5, A), (40, B), (50, B)):
         store.objects[layout.manifest("site-a", backup_id(number), volume)] = b"{"
-    store.put(layout.seal("site-a", backup_id(50), B), Seal("VOID", "sha256:" + "0" * 64, 0, 0).dump())
+    store.put(layout.commit_record("site-a", backup_id(50), B), CommitRecord("VOID", "sha256:" + "0" * 64, 0, 0).dump())
     found = chosen(store, BY_CLAIM)
     unreadable, spoiled = (each.message for each in found.warnings)
     assert found.backup_id == backup_id(10)
@@ -205,15 +205,17 @@ def test_a_plain_backup_in_an_encrypted_bank_is_named():
 
 def test_only_replaced_volumes_count_as_superseded():
     store = bank_with(of(A, [10], CSI), INTO_CLAIM, of(C, [40]))
-    found = selector.superseded(each.point for each in from_cluster.in_bank(bank_on(store, now=lambda: LATER), 9))
+    found = selector.superseded_warnings(
+        each.point for each in from_cluster.in_bank(bank_on(store, now=lambda: LATER), 9)
+    )
     assert list(found) == [("site-a", A)]
     assert backup_id(30) in found["site-a", A].message
 
 
 def test_a_recovery_point_shows_its_claim_and_one_of_a_release_is_read_again():
     about = bank_on(bank_with(of(A, [10], CSI))).find(backup_id(10))
-    status = status_of(Described(about, False), False, None, 1, LATER)
+    status = point_status(ReadableBackup(about, False), False, None, 1, LATER)
     raw = {"metadata": {"name": "p", "uid": "u"}, "status": status}
-    assert (status["claim"], present_of(raw, "", {}).state) == ("shop/data", PointState.READABLE)
+    assert (status["claim"], parse_recovery_point(raw, "", {}).state) == ("shop/data", PointState.READABLE)
     del status["claim"], status["lineage"]
-    assert present_of(raw, "", {}).state is PointState.UNSEEN
+    assert parse_recovery_point(raw, "", {}).state is PointState.UNSEEN

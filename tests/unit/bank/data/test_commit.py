@@ -11,10 +11,10 @@ from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES
-from cinderbank.bank.format.records import VOID, Cause, Tombstone
+from cinderbank.bank.format.records import VOID_RECORD, Tombstone, TombstoneCause
 from cinderbank.bank.maintenance.gc import collect
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import Listed
+from cinderbank.bank.store.interface import ListingRow
 from cinderbank.errors import (
     BrokenInvariant,
     CinderbankError,
@@ -112,7 +112,7 @@ def test_a_deletion_that_crashes_anywhere_is_finished_by_the_next_call() -> None
     )
     for store in crashed:
         bank = bank_on(store)
-        if layout.tomb(SITE, BACKUP) in store.objects:
+        if layout.tombstone(SITE, BACKUP) in store.objects:
             assert bank.find(BACKUP) is None
         assert bank.delete(SITE, BACKUP)
         _assert_free(store)
@@ -128,7 +128,7 @@ def test_a_discard_that_crashes_anywhere_is_finished_by_the_next_call() -> None:
 def _assert_free(store: MemoryStore) -> None:
     """But for a roll, which the next collection takes away."""
     left = {key for key in store.objects if "/rolls/" not in key}
-    assert left == {*redundancy.both(layout.BANK), layout.tomb(SITE, BACKUP)}
+    assert left == {*redundancy.both_keys(layout.BANK), layout.tombstone(SITE, BACKUP)}
     collect(store, SITE)
     assert set(store.objects) == left
 
@@ -136,7 +136,7 @@ def _assert_free(store: MemoryStore) -> None:
 def test_a_discard_of_any_half_backup_leaves_nothing() -> None:
     for store in _every_crash(lambda store: None, lambda store: _write(store, 1)):
         assert bank_on(store).discard(SITE, BACKUP)
-        assert not {key for key in store.objects if BACKUP in key} - {layout.tomb(SITE, BACKUP)}
+        assert not {key for key in store.objects if BACKUP in key} - {layout.tombstone(SITE, BACKUP)}
 
 
 @pytest.mark.parametrize("verb", ["GET", "PUT", "DELETE"])
@@ -163,7 +163,7 @@ def test_a_broken_session_is_never_sealed() -> None:
 def test_a_seal_that_sleeps_while_the_session_is_discarded_fails() -> None:
     store = MemoryStore()
     _write(store, 1)
-    seal = layout.seal(SITE, BACKUP, VOLUME)
+    seal = layout.commit_record(SITE, BACKUP, VOLUME)
 
     def discard_meanwhile(count: int, verb: str, key: str) -> None:
         if (verb, key) == ("PUT", seal):
@@ -182,10 +182,10 @@ def test_a_session_that_is_being_discarded_gets_no_seal() -> None:
     """The discard has looked for a manifest too early, and sleeps before it deletes the intent."""
     store = MemoryStore()
     _write(store, 1)
-    store.put(layout.tomb(SITE, BACKUP), Tombstone(VOLUME, Cause.DISCARDED).dump())
+    store.put(layout.tombstone(SITE, BACKUP), Tombstone(VOLUME, TombstoneCause.DISCARDED).dump())
     with pytest.raises(SourceGone):
         bank_on(store).seal(SITE, BACKUP, VOLUME)
-    assert layout.seal(SITE, BACKUP, VOLUME) not in store.objects
+    assert layout.commit_record(SITE, BACKUP, VOLUME) not in store.objects
 
 
 def test_a_closed_session_is_not_opened_again() -> None:
@@ -227,8 +227,8 @@ def test_a_manifest_of_another_backup_is_corrupt() -> None:
 def test_a_voided_session_is_broken_and_its_seal_stays() -> None:
     store = MemoryStore()
     _write(store, 1)
-    seal = layout.seal(SITE, BACKUP, VOLUME)
-    store.put(seal, VOID.dump())
+    seal = layout.commit_record(SITE, BACKUP, VOLUME)
+    store.put(seal, VOID_RECORD.dump())
     with pytest.raises(SourceGone, match=f"{BACKUP}.*garbage collection") as broken:
         bank_on(store).seal(SITE, BACKUP, VOLUME)
     assert broken.value.reason == "SessionBroken"
@@ -246,7 +246,7 @@ def test_sealed_ones_are_not_discarded_and_unknown_ones_are_gone() -> None:
 
 
 def test_deletion_takes_bounded_steps_and_spares_foreign_keys(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cinderbank.bank.maintenance.deletion.BATCH_KEYS", 1)
+    monkeypatch.setattr("cinderbank.bank.maintenance.deletion.MAX_DELETE_KEYS", 1)
     monkeypatch.setattr("cinderbank.bank.maintenance.deletion.BATCHES_PER_CALL", 1)
     store = MemoryStore()
     bank = back_up(store, sample("trsrt"))
@@ -266,9 +266,9 @@ def test_a_pinned_backup_is_tombed_and_its_data_left_alone() -> None:
     bank_on(store, "site-b").pin(SITE, BACKUP, READER)
     before = set(store.objects)
     assert bank.delete(SITE, BACKUP)
-    roll, seal = layout.roll(SITE, BACKUP, VOLUME), layout.seal(SITE, BACKUP, VOLUME)
-    assert set(store.objects) - before == {layout.tomb(SITE, BACKUP), *redundancy.both(roll)}
-    assert before - set(store.objects) == set(redundancy.both(seal))
+    roll, seal = layout.deletion_record(SITE, BACKUP, VOLUME), layout.commit_record(SITE, BACKUP, VOLUME)
+    assert set(store.objects) - before == {layout.tombstone(SITE, BACKUP), *redundancy.both_keys(roll)}
+    assert before - set(store.objects) == set(redundancy.both_keys(seal))
     assert bank.find(BACKUP) is None
     bank_on(store, "site-b").unpin(READER)
     assert bank.delete(SITE, BACKUP)
@@ -281,7 +281,7 @@ def test_a_pin_that_can_not_be_read_pins_everything() -> None:
     store.objects[layout.intent("site-b", READER)] = b"{}"
     before = set(store.objects)
     assert bank.delete(SITE, BACKUP)
-    assert before - set(store.objects) == set(redundancy.both(layout.seal(SITE, BACKUP, VOLUME)))
+    assert before - set(store.objects) == set(redundancy.both_keys(layout.commit_record(SITE, BACKUP, VOLUME)))
 
 
 def test_a_pin_that_comes_too_late_is_taken_back() -> None:
@@ -374,7 +374,7 @@ def test_foreign_keys_in_listings_are_passed_over() -> None:
         store.objects[key] = b"?"
     found = bank.find(BACKUP)
     assert found is not None
-    assert list(listing.sealed_keys(store)) == [layout.SealKey(SITE, BACKUP, VOLUME)]
+    assert list(listing.list_backup_keys(store)) == [layout.CommitKey(SITE, BACKUP, VOLUME)]
 
 
 def test_a_damaged_manifest_without_a_seal_can_still_be_discarded() -> None:
@@ -426,13 +426,13 @@ def test_a_listing_without_an_end_holds_nobody(monkeypatch: pytest.MonkeyPatch) 
     bank = bank_on(store)
     bank.open()
 
-    def endless(prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[Listed]:
+    def endless(prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
         for number in count():
             name = f"{number:012x}"
             if delimiter:
-                yield Listed(f"{prefix}site-{name}/", 0, True)
+                yield ListingRow(f"{prefix}site-{name}/", 0, True)
             else:
-                yield Listed(f"{prefix}00000000-0000-4000-8000-{name}", 0, False)
+                yield ListingRow(f"{prefix}00000000-0000-4000-8000-{name}", 0, False)
 
     monkeypatch.setattr(store, "list_keys", endless)
     for look in (lambda: bank.observe(SITE, BACKUP), lambda: bank.find(BACKUP)):

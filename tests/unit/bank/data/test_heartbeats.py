@@ -2,7 +2,7 @@
 
 import threading
 
-from cinderbank.bank.data.heartbeats import heartbeats
+from cinderbank.bank.data.heartbeats import send_heartbeats
 from cinderbank.errors import Unavailable
 
 
@@ -15,7 +15,7 @@ def test_they_go_on_after_a_failure_and_end_with_the_block(caplog):
             raise Unavailable("the store is away")
         twice.set()
 
-    with heartbeats(write, every_seconds=0.001):
+    with send_heartbeats(write, every_seconds=0.001):
         assert twice.wait(60)
     assert not calls[0].is_alive()
     assert "the store is away" in caplog.text

@@ -13,11 +13,11 @@ from cinderbank.bank import layout
 from cinderbank.bank.data import writer
 from cinderbank.bank.data.incremental import choose_base
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.format.records import BaseRef, Intent, Seal
+from cinderbank.bank.format.records import BaseRef, CommitRecord, SessionIntent
 from cinderbank.bank.layout import AttemptRef, SessionRef
-from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.damage_reports import Damage, Report
+from cinderbank.bank.metadata.damage_reports import Damage, DamageReport
 from cinderbank.errors import DataCorrupt, SourceGone, Unavailable
 from tests.fakes.backups import CHUNK, NOW, SITE, VOLUME, bank_on, reseal, sample
 from tests.fakes.object_store import MemoryStore
@@ -158,7 +158,7 @@ def test_the_intent_pins_the_newest_backup_with_its_volume() -> None:
     volume.back_up(1)
     bank_on(volume.store).open_session(SITE, BACKUPS[2], VOLUME)
     intent = state.read_intent(volume.store, SITE, BACKUPS[2])
-    assert intent == Intent(VOLUME, (BaseRef(SITE, BACKUPS[1], VOLUME),))
+    assert intent == SessionIntent(VOLUME, (BaseRef(SITE, BACKUPS[1], VOLUME),))
     # What a session has pinned stays, whatever is sealed meanwhile.
     volume.back_up(3)
     bank_on(volume.store).open_session(SITE, BACKUPS[2], VOLUME)
@@ -168,7 +168,7 @@ def test_the_intent_pins_the_newest_backup_with_its_volume() -> None:
 def test_a_full_backup_pins_and_reuses_nothing() -> None:
     volume = backed_up()
     bank_on(volume.store).open_session(SITE, BACKUPS[1], VOLUME, incremental=False)
-    assert state.read_intent(volume.store, SITE, BACKUPS[1]) == Intent(VOLUME)
+    assert state.read_intent(volume.store, SITE, BACKUPS[1]) == SessionIntent(VOLUME)
     assert volume.back_up(1).bytes_reused == 0
     assert len(volume.chunk_puts()) == 19
     assert BackupReader.open(volume.store, SITE, BACKUPS[1]).manifest.description.base_id is None
@@ -180,22 +180,22 @@ def test_a_base_that_is_deleted_unsealed_void_or_foreign_is_passed_over() -> Non
         volume.back_up(number)
     store = volume.store
     bank_on(store).delete(SITE, BACKUPS[4])
-    store.lose(layout.seal(SITE, BACKUPS[3], VOLUME))
-    void = Seal("VOID", "sha256:" + "0" * 64, 1, 1)
-    store.spoil(layout.seal(SITE, BACKUPS[2], VOLUME), void.dump())
+    store.lose(layout.commit_record(SITE, BACKUPS[3], VOLUME))
+    void = CommitRecord("VOID", "sha256:" + "0" * 64, 1, 1)
+    store.spoil(layout.commit_record(SITE, BACKUPS[2], VOLUME), void.dump())
     store.lose(layout.manifest(SITE, BACKUPS[1], VOLUME))
     store.objects[layout.backups_prefix(SITE, VOLUME) + "zzz/manifest"] = b"foreign"
     assert choose_base(store, SITE, VOLUME) == (BaseRef(SITE, BACKUPS[0], VOLUME),)
-    store.spoil(layout.seal(SITE, BACKUPS[0], VOLUME), b"damaged")
+    store.spoil(layout.commit_record(SITE, BACKUPS[0], VOLUME), b"damaged")
     assert choose_base(store, SITE, VOLUME) == ()
 
 
-@pytest.mark.parametrize("place", [lambda key: key, layout.second], ids=["first", "second"])
+@pytest.mark.parametrize("place", [lambda key: key, layout.second_copy], ids=["first", "second"])
 @pytest.mark.parametrize("damaged", [False, True])
 def test_a_base_that_lost_one_copy_of_anything_is_as_good(place: Callable[[str], str], damaged: bool) -> None:
     volume = backed_up()
     for key in (
-        layout.seal(SITE, BACKUPS[0], VOLUME),
+        layout.commit_record(SITE, BACKUPS[0], VOLUME),
         layout.manifest(SITE, BACKUPS[0], VOLUME),
         layout.index_part(SITE, BACKUPS[0], VOLUME, 1, 0),
     ):
@@ -219,7 +219,7 @@ def _tombed(store: MemoryStore) -> None:
 
 
 def _no_seal(store: MemoryStore) -> None:
-    store.lose(layout.seal(SITE, BACKUPS[0], VOLUME))
+    store.lose(layout.commit_record(SITE, BACKUPS[0], VOLUME))
 
 
 def _no_manifest(store: MemoryStore) -> None:
@@ -253,7 +253,7 @@ def test_the_pin_is_there_before_the_base_is_looked_at_for_lending() -> None:
     volume.back_up(1)
     order = volume.store.requests
     pinned = order.index(("PUT", layout.intent(SITE, BACKUPS[1])))
-    looked = len(order) - 1 - order[::-1].index(("GET", layout.tomb(SITE, BACKUPS[0])))
+    looked = len(order) - 1 - order[::-1].index(("GET", layout.tombstone(SITE, BACKUPS[0])))
     assert pinned < looked
 
 
@@ -286,7 +286,7 @@ def test_any_backup_goes_in_any_order_with_a_collection_after_each(order: tuple[
         left.remove(number)
         with pytest.raises(SourceGone):
             volume.read(number)
-        report = collect(store, SITE, rules=CollectRules(max_delete_percent=100))
+        report = collect(store, SITE, rules=GcRules(max_delete_percent=100))
         assert report.refusal is None
         for other in left:
             assert volume.read(other) == volume.contents[other]
@@ -314,7 +314,7 @@ def test_a_chunk_that_a_check_found_damaged_is_stored_anew_and_heals_the_chain()
     volume.store.flip(layout.chunk(SITE, BACKUPS[0], 1, 5), 8 * 45)
     damage = Damage()
     damage.add_chunk(AttemptRef(SITE, BACKUPS[0], 1), 5)
-    report = Report(checked=NOW, level="full", damage=damage)
+    report = DamageReport(checked=NOW, level="full", damage=damage)
     volume.store.objects[layout.scrub(SITE, BACKUPS[30])] = report.dump()
     volume.store.requests.clear()
     volume.back_up(2)

@@ -12,13 +12,13 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.data.patching import geometry_for
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.format.chunk import Header, Holds
-from cinderbank.bank.format.index import MOST_PATCHES, Geometry
+from cinderbank.bank.format.chunk import EnvelopeKind, Header
+from cinderbank.bank.format.index import MAX_PATCHES, Geometry
 from cinderbank.bank.format.records import BankHeader
-from cinderbank.bank.maintenance.gc import CollectRules, collect
-from cinderbank.bank.verify.check import Level, Outcome, Plan
+from cinderbank.bank.maintenance.gc import GcRules, collect
+from cinderbank.bank.verify.check import CheckOutcome, CheckPlan, Level
 from cinderbank.client.diagnostics.doctor import examine_objects
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import DataCorrupt, Unavailable
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy import run_copy
@@ -57,13 +57,15 @@ def gets(volume):
 @either
 def test_a_night_stores_its_blocks_and_fetches_no_old_data(is_encrypted):
     volume, rng = nights(1, is_encrypted=is_encrypted)
-    before, fulls = stored(volume), stored(volume, Holds.BY_KEY)
+    before, fulls = stored(volume), stored(volume, EnvelopeKind.BY_KEY)
     volume.scatter(rng, 40)
     volume.store.requests.clear()
     progress = volume.back_up(1)
-    assert stored(volume, Holds.BY_KEY) == fulls
-    assert len(set(gets(volume)) - stored(volume, Holds.BLOCK_HASHES)) == is_encrypted, "one header names the key"
-    assert sum(len(volume.store.objects[key]) for key in stored(volume, Holds.PATCHES)) < 40 * 4 * 64
+    assert stored(volume, EnvelopeKind.BY_KEY) == fulls
+    assert len(set(gets(volume)) - stored(volume, EnvelopeKind.BLOCK_HASHES)) == is_encrypted, (
+        "one header names the key"
+    )
+    assert sum(len(volume.store.objects[key]) for key in stored(volume, EnvelopeKind.PATCHES)) < 40 * 4 * 64
     assert progress.bytes_stored == sum(len(volume.store.objects[key]) for key in stored(volume) - before)
     assert (progress.bytes_processed, progress.bytes_reused) == (len(volume.content), len(volume.content) - 40 * 64)
     assert [volume.read(each) for each in (0, 1)] == [volume.contents[0], volume.content]
@@ -82,13 +84,13 @@ def test_any_history_is_restored_and_deleted_in_any_order(seed):
         kept.append(number)
         if rng.random() < 0.4 and len(kept) > 1:
             volume.bank().delete(SITE, BACKUPS[kept.pop(rng.randrange(len(kept)))])
-    assert stored(volume, Holds.PATCHES)
+    assert stored(volume, EnvelopeKind.PATCHES)
     while kept:
-        collect(volume.store, SITE, volume.bank().keys, CollectRules(max_delete_percent=100))
-        assert stored(volume) - stored(volume, Holds.BLOCK_HASHES) == needed(volume, *kept)
+        collect(volume.store, SITE, volume.bank().keys, GcRules(max_delete_percent=100))
+        assert stored(volume) - stored(volume, EnvelopeKind.BLOCK_HASHES) == needed(volume, *kept)
         assert all(volume.read(each) == volume.contents[each] for each in kept[:1] + kept[-1:])
         volume.bank().delete(SITE, BACKUPS[kept.pop(rng.randrange(len(kept)))])
-    collect(volume.store, SITE, volume.bank().keys, CollectRules(max_delete_percent=100))
+    collect(volume.store, SITE, volume.bank().keys, GcRules(max_delete_percent=100))
     assert not stored(volume)
 
 
@@ -98,10 +100,10 @@ def test_the_layers_of_a_group_are_limited_and_come_to_rest():
         volume.scatter(rng, 6)
         volume.back_up(number)
         layers = {each.ref for objects in volume.objects(number) for each in objects[1:]}
-        assert len(layers) <= MOST_PATCHES
-        if number > 20 and len(layers) == MOST_PATCHES:
+        assert len(layers) <= MAX_PATCHES
+        if number > 20 and len(layers) == MAX_PATCHES:
             break
-    assert len(layers) == MOST_PATCHES and volume.back_up(40).bytes_stored > 0
+    assert len(layers) == MAX_PATCHES and volume.back_up(40).bytes_stored > 0
     volume.store.requests.clear()
     assert volume.back_up(41).bytes_stored == 0 and not gets(volume)
     assert volume.read(41) == volume.content and len(gets(volume)) == len(needed(volume, 41))
@@ -113,16 +115,16 @@ def test_deletions_and_collections_keep_the_hashes_that_the_next_night_needs():
         volume.bank().delete(SITE, BACKUPS[number])
     volume.store.now += timedelta(days=40)
     collect(volume.store, SITE)
-    fulls = stored(volume, Holds.BY_KEY)
+    fulls = stored(volume, EnvelopeKind.BY_KEY)
     volume.scatter(rng, 100)
     volume.back_up(12)
-    assert stored(volume, Holds.BY_KEY) == fulls and volume.read(12) == volume.content
+    assert stored(volume, EnvelopeKind.BY_KEY) == fulls and volume.read(12) == volume.content
 
 
 @pytest.mark.parametrize("harm", ["lose", "flip", "archive", "swap"])
 def test_lost_hashes_cost_full_chunks_and_nothing_else(harm):
     volume, rng = nights(3)
-    keys = sorted(stored(volume, Holds.BLOCK_HASHES))
+    keys = sorted(stored(volume, EnvelopeKind.BLOCK_HASHES))
     for key in keys:
         if harm == "flip":
             volume.store.flip(key, 8 * len(volume.store.objects[key]) - 300)
@@ -130,24 +132,26 @@ def test_lost_hashes_cost_full_chunks_and_nothing_else(harm):
             volume.store.objects[key] = volume.store.objects[keys[0]]
         else:
             {"lose": volume.store.objects.pop, "archive": volume.store.archive}[harm](key)
-    assert {each.outcome for each in check_with(volume.bank(), Plan(Level.FULL)).verdicts.values()} == {Outcome.OK}
+    assert {each.outcome for each in check_with(volume.bank(), CheckPlan(Level.FULL)).verdicts.values()} == {
+        CheckOutcome.OK
+    }
     for number in (3, 4, 5):
         volume.scatter(rng, 200)
-        before = stored(volume, Holds.PATCHES)
+        before = stored(volume, EnvelopeKind.PATCHES)
         volume.back_up(number)
         assert volume.read(number) == volume.content
-    assert stored(volume, Holds.PATCHES) > before
+    assert stored(volume, EnvelopeKind.PATCHES) > before
 
 
 @pytest.mark.parametrize(
     ("holds", "harm", "is_encrypted"),
-    sampled(product((Holds.BY_KEY, Holds.PATCHES), ("lose", "flip"), (False, True)), 3, unpack=True),
+    sampled(product((EnvelopeKind.BY_KEY, EnvelopeKind.PATCHES), ("lose", "flip"), (False, True)), 3, unpack=True),
 )
 def test_a_check_names_each_chunk_that_a_lost_object_harms_and_the_next_backup_is_whole(is_encrypted, harm, holds):
     volume, rng = nights(4, is_encrypted=is_encrypted)
     key = min(stored(volume, holds) & needed(volume, 1) & needed(volume, 3))
     volume.store.objects.pop(key) if harm == "lose" else volume.store.flip(key, 8 * 700)
-    result = check_with(volume.bank(), Plan(Level.FULL))
+    result = check_with(volume.bank(), CheckPlan(Level.FULL))
     for number in range(4):
         harmed = [objects[0].number for objects in volume.objects(number) if key in {each.key for each in objects}]
         verdict = result[BACKUPS[number]]
@@ -161,7 +165,7 @@ def test_a_check_names_each_chunk_that_a_lost_object_harms_and_the_next_backup_i
 
 
 @pytest.mark.parametrize("oldest", [0, 1])
-@pytest.mark.parametrize("holds", [Holds.BY_KEY, Holds.PATCHES])
+@pytest.mark.parametrize("holds", [EnvelopeKind.BY_KEY, EnvelopeKind.PATCHES])
 def test_a_sample_that_finds_damage_names_every_backup_that_it_harms(holds, oldest):
     volume, _ = nights(4)
     key = min(stored(volume, holds) & needed(volume, 1) & needed(volume, 3))
@@ -171,8 +175,8 @@ def test_a_sample_that_finds_damage_names_every_backup_that_it_harms(holds, olde
         volume.bank().delete(SITE, BACKUPS[0])
     before, found = dict(volume.store.objects), []
     for seed in range(10):
-        verdicts = check_with(volume.bank(), Plan(Level.SAMPLE, sample_percent=10, seed=seed)).verdicts
-        found.append({backup for backup, verdict in verdicts.items() if verdict.outcome is Outcome.DAMAGED})
+        verdicts = check_with(volume.bank(), CheckPlan(Level.SAMPLE, sample_percent=10, seed=seed)).verdicts
+        found.append({backup for backup, verdict in verdicts.items() if verdict.outcome is CheckOutcome.DAMAGED})
         for report in volume.store.objects.keys() - before:
             del volume.store.objects[report]
     assert harmed in found and all(each in (harmed, set()) for each in found)
@@ -181,7 +185,7 @@ def test_a_sample_that_finds_damage_names_every_backup_that_it_harms(holds, olde
 def test_a_full_check_reads_each_object_once_and_the_newest_backup_once_more():
     volume, _ = nights(12)
     volume.store.requests.clear()
-    tally = check_with(volume.bank(), Plan(Level.FULL)).tally
+    tally = check_with(volume.bank(), CheckPlan(Level.FULL)).tally
     read, every = gets(volume), needed(volume, *range(12))
     assert set(read) == every and len(read) <= len(every) + len(needed(volume, 11))
     assert (tally.ok, tally.chunks, tally.chunks_read) == (12, len(every), len(every))
@@ -201,15 +205,15 @@ def test_a_full_chunk_below_a_lost_pack_is_checked_by_a_later_backup():
     volume.back_up(10)
     volume.store.flip(earlier[-1].key, 8 * 100)
     volume.store.objects[later[0].key] = volume.store.objects[later[0].key][:40] + bytes(CHUNK)
-    assert check_with(volume.bank(), Plan(Level.FULL))[BACKUPS[9]].outcome is Outcome.DAMAGED
+    assert check_with(volume.bank(), CheckPlan(Level.FULL))[BACKUPS[9]].outcome is CheckOutcome.DAMAGED
 
 
 @pytest.mark.parametrize("level", [Level.EXISTENCE, Level.FULL])
 def test_a_pack_in_an_archive_is_no_damage_and_is_not_borrowed(level):
     volume, _ = nights(3)
-    volume.store.archive(key := min(stored(volume, Holds.PATCHES)))
-    outcomes = [each.outcome for each in check_with(volume.bank(), Plan(level)).verdicts.values()]
-    assert outcomes == [Outcome.OK, Outcome.UNCHECKED, Outcome.UNCHECKED]
+    volume.store.archive(key := min(stored(volume, EnvelopeKind.PATCHES)))
+    outcomes = [each.outcome for each in check_with(volume.bank(), CheckPlan(level)).verdicts.values()]
+    assert outcomes == [CheckOutcome.OK, CheckOutcome.UNCHECKED, CheckOutcome.UNCHECKED]
     volume.back_up(3)
     assert key not in needed(volume, 3)
 
@@ -231,10 +235,10 @@ def test_a_second_attempt_stores_no_patch_again_whichever_request_has_failed(is_
         with pytest.raises(Unavailable):
             volume.transfer(1)
         volume.store.before_request = lambda *_: None
-        first = {key for key in stored(volume) - stored(volume, Holds.BLOCK_HASHES) if BACKUPS[1] in key}
+        first = {key for key in stored(volume) - stored(volume, EnvelopeKind.BLOCK_HASHES) if BACKUPS[1] in key}
         progress = volume.back_up(1, attempt=2)
         assert first and first <= needed(volume, 1) and volume.read(1) == volume.content
-        own = {key for key in needed(volume, 1) | stored(volume, Holds.BLOCK_HASHES) if BACKUPS[1] in key}
+        own = {key for key in needed(volume, 1) | stored(volume, EnvelopeKind.BLOCK_HASHES) if BACKUPS[1] in key}
         assert progress.bytes_stored == sum(
             len(volume.store.objects[it]) for it in own if it in first or "/0002/" in it
         )
@@ -271,8 +275,8 @@ def test_copies_have_patches_of_their_own_in_whatever_order_they_are_made(is_enc
         transfer = CopyTransfer(SITE, BACKUPS[number], BACKUPS[number], len(volume.content))
         run_copy(transfer, volume.bank(), other.bank(), ProgressMeter(len(volume.content), lambda _: None))
     assert all(other.read(number) == content for number, content in volume.contents.items())
-    assert bool(stored(other, Holds.PATCHES)) == (patches is None)
-    assert check_with(other.bank(), Plan(Level.FULL)).tally.ok == 14
+    assert bool(stored(other, EnvelopeKind.PATCHES)) == (patches is None)
+    assert check_with(other.bank(), CheckPlan(Level.FULL)).tally.ok == 14
 
 
 def test_a_trimmed_chunk_does_not_keep_its_old_data():
@@ -285,7 +289,7 @@ def test_a_trimmed_chunk_does_not_keep_its_old_data():
 
 def test_a_lost_pack_keeps_no_chunk_in_memory():
     volume, _ = nights(2, blocks=200)
-    for key in stored(volume, Holds.PATCHES):
+    for key in stored(volume, EnvelopeKind.PATCHES):
         del volume.store.objects[key]
     reader = BackupReader.open(volume.store, SITE, BACKUPS[1])
     patched = [each for each in reader.entries() if each.packs]
@@ -324,7 +328,7 @@ def test_every_chunk_size_of_a_bank_has_blocks_of_8_kib(chunk_mib):
     ],
 )
 def test_the_doctor_suggests_them_to_whoever_writes_to_an_older_bank(has_them, spec, is_suggested):
-    findings = examine_objects([merged(samples.bank(patches=has_them), {"spec": spec})])
+    findings = examine_objects([deep_merge(samples.bank(patches=has_them), {"spec": spec})])
     assert [each.level for each in findings] == ["ok"] + ["note"] * is_suggested
 
 
@@ -345,4 +349,4 @@ def test_a_full_check_finds_damage_that_the_patch_of_another_backup_hides():
     with pytest.raises(DataCorrupt):
         volume.read(2)
     for level in (Level.FULL, Level.FULL, Level.EXISTENCE):
-        assert check_with(volume.bank(), Plan(level))[BACKUPS[2]].outcome is Outcome.DAMAGED
+        assert check_with(volume.bank(), CheckPlan(level))[BACKUPS[2]].outcome is CheckOutcome.DAMAGED

@@ -11,7 +11,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.metadata import state
-from cinderbank.bank.store.interface import Body, joined
+from cinderbank.bank.store.interface import Body, join_body
 from cinderbank.errors import CinderbankError, Unavailable
 from tests.fakes.backups import CHUNK, SITE, VOLUME, bank_on, sample
 from tests.fakes.object_store import MemoryStore
@@ -62,9 +62,9 @@ def check_p11(store: MemoryStore) -> int:
     whole = 0
     quiet = MemoryStore()
     quiet.objects = store.objects
-    for key in listing.sealed_keys(quiet):
-        sealed = state.read_seal(quiet, *key.session)
-        if sealed is None or not sealed.is_ok or state.read_tomb(quiet, *key.session):
+    for key in listing.list_backup_keys(quiet):
+        sealed = state.read_commit(quiet, *key.session)
+        if sealed is None or not sealed.is_ok or state.read_tombstone(quiet, *key.session):
             continue
         reader = BackupReader.open(quiet, *key.session)
         for entry in reader.entries():
@@ -113,7 +113,7 @@ class AstrayStore(MemoryStore):
         if not mine:
             return super().put(key, body, if_absent)
         if self.fault == LATE:
-            self.late.append((key, joined(body), if_absent))
+            self.late.append((key, join_body(body), if_absent))
             raise Unavailable(f"PUT {key}: no answer")
         answer = super().put(key, body, if_absent)
         if self.fault == TWICE:

@@ -11,10 +11,10 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.data.writer import JOURNAL_BYTES, OPEN_AT_MOST, Journal, Resumption, SourceIdentity
+from cinderbank.bank.data.writer import JOURNAL_BYTES, MAX_OPEN_JOURNAL_OBJECTS, Journal, JournalReader, SourceIdentity
 from cinderbank.bank.format.index import Entry, Geometry
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.errors import BrokenInvariant, DataCorrupt, Unavailable
 from tests.fakes.backups import BACKUP, CHUNK, NOW, SITE, VOLUME, bank_on, sample
 from tests.fakes.object_store import Crash, MemoryStore
@@ -73,7 +73,7 @@ def test_killed_at_every_request_no_half_backup_and_the_next_run_finishes(
             number = 1
         if not killed(volume, number, 1, request, when):
             break
-        listed = [key.backup_id for key in listing.sealed_keys(volume.store)]
+        listed = [key.backup_id for key in listing.list_backup_keys(volume.store)]
         sealed = BACKUPS[number] in listed
         if sealed:
             assert volume.read(number) == volume.content, "what is listed is whole"
@@ -95,7 +95,7 @@ def test_killed_at_every_request_no_half_backup_and_the_next_run_finishes(
         assert set(volume.chunk_puts()) == {key for key in named - before if key.startswith(own)}
         bank_on(volume.store).delete(SITE, BACKUPS[0])
         bank_on(volume.store).delete(SITE, BACKUPS[1])
-        report = collect(volume.store, SITE, rules=CollectRules(max_delete_percent=100))
+        report = collect(volume.store, SITE, rules=GcRules(max_delete_percent=100))
         assert report.refusal is None
         orphans = [key for key in volume.store.objects if ORPHAN.search(key)]
         assert orphans == []
@@ -236,8 +236,8 @@ def journal(store: MemoryStore, attempt: int = 1, most: int = 2, **options: obje
     return Journal(store, SESSION, attempt, SOURCE, most_entries=most, **options)  # type: ignore[arg-type]
 
 
-def resumption(store: MemoryStore, source: SourceIdentity = SOURCE, attempt: int = 9) -> Resumption:
-    return Resumption(store, SESSION, attempt, source, Geometry(40 * CHUNK, CHUNK))
+def resumption(store: MemoryStore, source: SourceIdentity = SOURCE, attempt: int = 9) -> JournalReader:
+    return JournalReader(store, SESSION, attempt, source, Geometry(40 * CHUNK, CHUNK))
 
 
 def known(store: MemoryStore) -> dict[int, list[tuple[int, int]]]:
@@ -286,11 +286,11 @@ def test_attempts_that_overlap_are_all_told() -> None:
 
 def test_objects_that_speak_of_one_place_are_bounded() -> None:
     store = MemoryStore()
-    for attempt in range(1, OPEN_AT_MOST + 20):
+    for attempt in range(1, MAX_OPEN_JOURNAL_OBJECTS + 20):
         noting = journal(store, attempt, most=1)
         noting.note(entry(0, attempt))
-    resumed = Resumption(store, SESSION, 999, SOURCE, Geometry(40 * CHUNK, CHUNK))
-    assert len(resumed.at(0)) == OPEN_AT_MOST
+    resumed = JournalReader(store, SESSION, 999, SOURCE, Geometry(40 * CHUNK, CHUNK))
+    assert len(resumed.at(0)) == MAX_OPEN_JOURNAL_OBJECTS
 
 
 def test_our_own_attempt_and_a_first_one_read_no_journal() -> None:

@@ -93,7 +93,7 @@ def test_an_index_part_that_was_lost_stops_the_manifest() -> None:
     bank_on(store).open_session(SITE, BACKUP, VOLUME)
     part = layout.index_part(SITE, BACKUP, VOLUME, 1, 0)
     store.drop(part)
-    store.drop(layout.second(part))
+    store.drop(layout.second_copy(part))
     with pytest.raises(DataCorrupt, match="missing"):
         write_chunks(store, sample("tr"), bank_id=bank_id)
     assert layout.manifest(SITE, BACKUP, VOLUME) not in store.objects

@@ -7,10 +7,10 @@ from datetime import timedelta
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.bank.maintenance.repair import Repair
 from cinderbank.bank.salvage.backup import BackupSalvage, find_traces
-from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan
+from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, Level
 from cinderbank.cli import main
 from cinderbank.stores.filesystem import FilesystemStore
 from tests.fakes.backups import CHUNK, SITE, VOLUME, bank_on
@@ -32,14 +32,14 @@ def backed_up_twice(**fields):
 def maintain(store):
     for _ in range(4):
         store.now += timedelta(days=31)
-        report = collect(store, SITE, None, CollectRules(max_delete_percent=100))
+        report = collect(store, SITE, None, GcRules(max_delete_percent=100))
     assert (report.refusal, report.kept, report.unknown_sessions) == (None, [], 0)
 
 
 def findings(volume):
     bank, verdicts, flaws = volume.bank(), [], []
-    Checker(bank, Plan(Level.FULL), verdicts.append, flaws.append).run()
-    assert {each.outcome for each in verdicts} == {Outcome.OK}
+    Checker(bank, CheckPlan(Level.FULL), verdicts.append, flaws.append).run()
+    assert {each.outcome for each in verdicts} == {CheckOutcome.OK}
     return flaws + list(Repair(volume.store, bank.keys, bank.now(), mends=True).run())
 
 

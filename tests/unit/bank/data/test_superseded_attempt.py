@@ -12,7 +12,7 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.records import BaseRef
 from cinderbank.bank.maintenance.gc import collect
-from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
+from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
 from cinderbank.errors import DataCorrupt
 from tests.fakes.backups import (
     BACKUP,
@@ -79,7 +79,7 @@ def test_a_store_with_conditions_keeps_the_sealed_manifest() -> None:
 
 def test_without_conditions_the_second_copy_is_still_the_sealed_one() -> None:
     store = a_zombie_after_the_seal(honours_conditions=False)
-    assert store.objects[MANIFEST] != store.objects[layout.second(MANIFEST)]
+    assert store.objects[MANIFEST] != store.objects[layout.second_copy(MANIFEST)]
     assert bank_on(store).find(BACKUP) is not None
     assert content_of(store) == CONTENT
     report = collect(store, SITE)
@@ -99,9 +99,9 @@ def test_the_backup_is_refused_and_never_read_as_something_else() -> None:
         bank_on(store).find(BACKUP)
     with pytest.raises(DataCorrupt, match=f"{BACKUP}.*manifest.*commit record"):
         content_of(store)
-    verdicts: list[Verdict] = []
-    Checker(bank_on(store), Plan(Level.MANIFEST), on_verdict=verdicts.append).run()
-    assert [each.outcome for each in verdicts] == [Outcome.DAMAGED]
+    verdicts: list[CheckVerdict] = []
+    Checker(bank_on(store), CheckPlan(Level.MANIFEST), on_verdict=verdicts.append).run()
+    assert [each.outcome for each in verdicts] == [CheckOutcome.DAMAGED]
 
 
 def test_nothing_is_borrowed_from_it_and_nothing_collected() -> None:
@@ -119,7 +119,7 @@ def test_other_backups_are_as_they_were_and_it_can_be_deleted() -> None:
     assert bank_on(store).find(OTHER_BACKUP) is not None
     assert bank_on(store).delete(SITE, BACKUP)
     left = [key for key in store.objects if BACKUP in key]
-    assert left == [layout.tomb(SITE, BACKUP)]
+    assert left == [layout.tombstone(SITE, BACKUP)]
     found = bank_on(store).find(OTHER_BACKUP)
     assert found is not None
     assert found.content_hash == describe(CONTENT).content_hash
@@ -145,7 +145,7 @@ def test_a_zombie_while_it_is_sealed_is_seen_by_who_seals() -> None:
     late = store.objects[MANIFEST]
     attempt(store, 2)
     assert store.objects[MANIFEST] != late
-    seal = layout.seal(SITE, BACKUP, VOLUME)
+    seal = layout.commit_record(SITE, BACKUP, VOLUME)
     just_before(store, "PUT", seal, lambda: store.objects.__setitem__(MANIFEST, late))
     bank_on(store).seal(SITE, BACKUP, VOLUME)
     assert content_of(store) == CONTENT

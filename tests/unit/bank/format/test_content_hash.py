@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.format.index import Geometry, PartBuilder, hole
-from cinderbank.bank.verify.check import Level, Outcome, Plan
+from cinderbank.bank.format.index import Geometry, PartBuilder, hole_entry
+from cinderbank.bank.verify.check import CheckOutcome, CheckPlan, Level
 from cinderbank.errors import DataCorrupt
 from tests.fakes.backups import BACKUP, CHUNK, SITE, back_up, content_hash_of, data_bytes_of, reseal, sample
 from tests.fakes.object_store import MemoryStore
@@ -47,8 +47,8 @@ def test_an_index_that_is_not_what_the_manifest_says(old: bytes, new: bytes) -> 
     with pytest.raises(DataCorrupt, match="its index has content hash") as caught:
         list(BackupReader.open(store, SITE, BACKUP).entries())
     assert caught.value.reason == "ContentHashMismatch"
-    verdict = check_with(bank, Plan(Level.MANIFEST))[BACKUP]
-    assert verdict.outcome is Outcome.DAMAGED
+    verdict = check_with(bank, CheckPlan(Level.MANIFEST))[BACKUP]
+    assert verdict.outcome is CheckOutcome.DAMAGED
     assert "content hash" in verdict.problem
 
 
@@ -56,7 +56,7 @@ def test_an_index_that_is_not_what_the_manifest_says(old: bytes, new: bytes) -> 
 def test_a_run_of_holes_is_so_many_holes(chunks: int, part_entries: int, chance: random.Random) -> None:
     geometry = Geometry(chunks * CHUNK, CHUNK, part_entries)
     one_by_one, runs = PartBuilder(geometry), PartBuilder(geometry)
-    expected = [made for index in range(chunks) if (made := one_by_one.add(hole(index)))]
+    expected = [made for index in range(chunks) if (made := one_by_one.add(hole_entry(index)))]
     told = []
     first = 0
     while first < chunks:

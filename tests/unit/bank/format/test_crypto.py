@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from cinderbank.bank import layout
 from cinderbank.bank.format import chunk
 from cinderbank.bank.format.chunk import HEADER_BYTES, Envelope
-from cinderbank.bank.format.crypto import DataKey, KeyEncryptionKey, WrappedKey, encoded_kek, parse_kek, unwrap
+from cinderbank.bank.format.crypto import DataKey, KeyEncryptionKey, WrappedKey, encode_kek, parse_kek, unwrap
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 from cinderbank.facts import BackupId
@@ -110,7 +110,7 @@ def test_over_attempts_and_backups_no_two_messages_share_key_and_nonce() -> None
         (header.data_key_id, header.nonce)
         for key, body in store.objects.items()
         # A second copy is the same message.
-        if chunk.is_envelope(body) and layout.first(key) == key
+        if chunk.is_envelope(body) and layout.first_copy(key) == key
         for header in [chunk.Header.parse(body, key)]
     ]
     assert len(seen) == len(set(seen)) > 25
@@ -184,7 +184,7 @@ def test_what_is_a_key_and_what_is_none() -> None:
     secret = os.urandom(32)
     for content in (secret, base64.b64encode(secret), base64.b64encode(secret) + b"\n"):
         assert parse_kek(content, "f").secret == secret
-    assert parse_kek(encoded_kek(KEK), "f") == KEK
+    assert parse_kek(encode_kek(KEK), "f") == KEK
     for content in (
         b"", b"short", secret + b"\n", secret.hex().encode(), bytes(32), b"a" * 32,
         b"correct horse battery staple 123", b"*" * 44, os.urandom(33),

@@ -10,13 +10,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cinderbank.bank.format import chunk
-from cinderbank.bank.format.index import ENTRY, Entry, Geometry, PartBuilder, allocation_map, hole, read_part
+from cinderbank.bank.format.index import ENTRY, Entry, Geometry, PartBuilder, allocation_map, hole_entry, read_part
 from cinderbank.errors import CinderbankError, DataCorrupt
 
 
 def _entry(index: int) -> Entry:
     if index % 3 == 0:
-        return hole(index)
+        return hole_entry(index)
     return Entry(index, chunk.digest(bytes([index % 256])), 1 << index % 64 | 1, 100 + index, 0, 1)
 
 

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import Manifest, PartRef, SourceHash
-from cinderbank.bank.format.records import BankHeader, BaseRef, Intent, Seal, Tombstone
+from cinderbank.bank.format.records import BankHeader, BaseRef, CommitRecord, SessionIntent, Tombstone
 from cinderbank.bank.layout import SessionRef
 from cinderbank.errors import CinderbankError, DataCorrupt, Unsupported
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, describe
@@ -154,7 +154,7 @@ def test_unknown_major_is_refused_and_unknown_fields_are_ignored() -> None:
     ids=str,
 )  # fmt: skip
 def test_what_is_no_document(body: bytes) -> None:
-    for parse in (manifests.parse, Seal.parse, Tombstone.parse, Intent.parse, BankHeader.parse):
+    for parse in (manifests.parse, CommitRecord.parse, Tombstone.parse, SessionIntent.parse, BankHeader.parse):
         with pytest.raises(DataCorrupt, match="k"):
             parse(body, "k")
 
@@ -168,11 +168,11 @@ def test_any_json_in_any_place_raises_only_our_errors(value: Any, name: str) -> 
 
 
 MARKS = [
-    Seal("OK", "sha256:" + "ab" * 32, 10, 5, 3),
+    CommitRecord("OK", "sha256:" + "ab" * 32, 10, 5, 3),
     Tombstone(VOLUME),
-    Intent(VOLUME),
-    Intent(None, (BaseRef(SITE, BACKUP),)),
-    Intent(VOLUME, (BaseRef(SITE, BACKUP, VOLUME),)),
+    SessionIntent(VOLUME),
+    SessionIntent(None, (BaseRef(SITE, BACKUP),)),
+    SessionIntent(VOLUME, (BaseRef(SITE, BACKUP, VOLUME),)),
     BankHeader.new(NOW),
 ]
 

@@ -17,7 +17,7 @@ from cinderbank.bank.catalog import listing
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.chunk import HEADER, MAGIC
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.format.records import Seal
+from cinderbank.bank.format.records import CommitRecord
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import Keyring, add_kek
 from cinderbank.errors import CinderbankError, DataCorrupt, Unsupported
@@ -59,15 +59,15 @@ def test_any_damage_to_any_object_is_detected_or_harmless(bits: int) -> None:
     whole = MemoryStore()
     back_up(whole, CONTENT, part_entries=2, keks=[KEK])
     store = MemoryStore()
-    firsts = {key: body for key, body in whole.objects.items() if layout.first(key) == key}
-    twice_there = {key for key in firsts if layout.second(key) in whole.objects}
+    firsts = {key: body for key, body in whole.objects.items() if layout.first_copy(key) == key}
+    twice_there = {key for key in firsts if layout.second_copy(key) in whole.objects}
     for key, body in firsts.items():
         for bit in range(0, len(body) * 8, max(1, len(body) * 8 // bits)):
             store.objects = dict(whole.objects)
             store.flip(key, bit)
             assert assert_right_or_refused(store) or key not in twice_there
             if key in twice_there:
-                store.flip(layout.second(key), bit)
+                store.flip(layout.second_copy(key), bit)
                 assert_right_or_refused(store)
         for end in {0, 1, len(body) // 2, len(body) - 1}:
             store.objects = {**whole.objects, key: body[:end]}
@@ -83,7 +83,7 @@ def test_any_two_objects_swapped_are_detected() -> None:
     binary = [
         key
         for key in whole
-        if layout.first(key) == key and any(part in key for part in ("/chunks/", "/index/", "manifest"))
+        if layout.first_copy(key) == key and any(part in key for part in ("/chunks/", "/index/", "manifest"))
     ]
     mine = [key for key in binary if BACKUP in key]
     assert len(mine) == 8
@@ -93,8 +93,8 @@ def test_any_two_objects_swapped_are_detected() -> None:
         store.objects = dict(whole)
         for key, body in ((one, whole[other]), (other, whole[one])):
             store.objects[key] = body
-            if layout.second(key) in whole:
-                store.objects[layout.second(key)] = body
+            if layout.second_copy(key) in whole:
+                store.objects[layout.second_copy(key)] = body
         with pytest.raises(DataCorrupt):
             read_all(store, ring(store))
 
@@ -119,7 +119,7 @@ def test_an_old_manifest_at_a_new_backups_key_is_detected(with_seal: bool) -> No
     old, new = (layout.manifest(SITE, backup, VOLUME) for backup in (BACKUP, OTHER_BACKUP))
     store.spoil(new, store.objects[old])
     if with_seal:
-        old, new = (layout.seal(SITE, backup, VOLUME) for backup in (BACKUP, OTHER_BACKUP))
+        old, new = (layout.commit_record(SITE, backup, VOLUME) for backup in (BACKUP, OTHER_BACKUP))
         store.spoil(new, store.objects[old])
     with pytest.raises(DataCorrupt):
         read_all(store, ring(store), backup_id=OTHER_BACKUP)
@@ -200,8 +200,8 @@ def replaced_manifest(body: bytes, *, sealed_anew: bool, keks: list[KeyEncryptio
     store = MemoryStore()
     bank = back_up(store, CONTENT, keks=keks)
     if sealed_anew:
-        key = layout.seal(SITE, BACKUP, VOLUME)
-        seal = Seal.parse(store.objects[key], key)
+        key = layout.commit_record(SITE, BACKUP, VOLUME)
+        seal = CommitRecord.parse(store.objects[key], key)
         digest = manifests.object_digest(body)
         store.spoil(key, replace(seal, manifest_digest=digest).dump())
     store.spoil(layout.manifest(SITE, BACKUP, VOLUME), body)
@@ -276,7 +276,7 @@ def test_a_copy_of_the_objects_and_one_key_is_enough() -> None:
         elsewhere.put(row.key, body)
     copied = len(elsewhere.requests)
     bank = bank_on(elsewhere, "site-z", read_only=True, keks=[other])
-    found = list(listing.sealed_keys(elsewhere))
+    found = list(listing.list_backup_keys(elsewhere))
     assert [key.backup_id for key in found] == [BACKUP, OTHER_BACKUP]
     for key, content in zip(found, (CONTENT, CHANGED), strict=True):
         about = bank.find(key.backup_id)
@@ -293,7 +293,7 @@ def _stamped(store: MemoryStore, key: str, **changes: Any) -> None:
 
 
 def _marks(store: MemoryStore) -> list[str]:
-    return [key for key, body in store.objects.items() if body.startswith(b"{") and layout.first(key) == key]
+    return [key for key, body in store.objects.items() if body.startswith(b"{") and layout.first_copy(key) == key]
 
 
 @pytest.mark.parametrize("changes", [{"required": ["packs"]}, {"major": 2}])
@@ -320,7 +320,7 @@ def test_what_a_newer_writer_says_besides_is_ignored() -> None:
 def test_an_older_reader_is_told_that_it_can_not_decrypt() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[KEK])
-    seal = json.loads(store.objects[layout.seal(SITE, BACKUP, VOLUME)])
+    seal = json.loads(store.objects[layout.commit_record(SITE, BACKUP, VOLUME)])
     assert seal["format"]["required"] == ["encryption"]
     plain = MemoryStore()
     back_up(plain, CONTENT)

@@ -12,13 +12,13 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.format.records import BankHeader, LockClaim, Seal
-from cinderbank.bank.history.losses import Fate, best_time, first_damage
+from cinderbank.bank.format.records import BankHeader, CommitRecord, DeclaredLock
+from cinderbank.bank.history.losses import BackupIntegrity, best_recovery_time, first_damaged_backup
 from cinderbank.bank.history.point_in_time import PointInTimeStore
-from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.bank.maintenance.repair import Repair
-from cinderbank.bank.store.versions import Retention, versions_of
-from cinderbank.bank.verify.check import Checker, Level, Plan
+from cinderbank.bank.store.versions import LockRetention, versions_of_keys
+from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.errors import Forbidden, InvalidSpec
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, rotate_kek
 from tests.fakes.locked_site import DAY, KEK, LOCK, LockedSite, lives_of, ravage
@@ -46,14 +46,14 @@ def aged(store, nights=15, keeps=100, **options):
         site.nights(1)
         if len(site.contents) > keeps:
             site.bank().delete(SITE, list(site.contents)[-keeps - 1])
-    collect(store, SITE, site.bank().keys, CollectRules(max_delete_percent=100))
+    collect(store, SITE, site.bank().keys, GcRules(max_delete_percent=100))
     site.bank_id = site.bank().open().bank_id
     store.now += HOUR
     return site
 
 
 def listed(bank):
-    return [key.backup_id for key in listing.sealed_keys(bank.store)]
+    return [key.backup_id for key in listing.list_backup_keys(bank.store)]
 
 
 def test_the_view_is_what_the_store_showed_at_each_time():
@@ -88,7 +88,7 @@ def test_many_versions_cost_few_listings():
     assert all(view.get(key, 200) == key.encode() for key in keys)
     assert [row.key for row in view.list_keys("sites/", "/")] == ["sites/site-a/", "sites/site-b/"]
     wanted = [keys[0], keys[1], keys[3500], layout.chunk(SITE, BACKUP, 1, 5000), layout.chunk(SITE, BACKUP, 2, 0)]
-    assert [len(list(versions)) for _, versions in versions_of(store, wanted)] == [2, 2, 1, 0, 0]
+    assert [len(list(versions)) for _, versions in versions_of_keys(store, wanted)] == [2, 2, 1, 0, 0]
     assert sum(verb == "VERSIONS" for verb, _ in store.requests) <= 12
 
 
@@ -116,7 +116,7 @@ def test_each_earlier_time_shows_its_backups_although_locks_were_extended_since(
     for count, at in list(enumerate(times, 1))[:-1:4]:
         bank, flaws = site.bank(at=at), []
         assert listed(bank) == list(site.contents)[:count]
-        tally = Checker(bank, Plan(Level.FULL), lambda _: None, flaws.append).run()
+        tally = Checker(bank, CheckPlan(Level.FULL), lambda _: None, flaws.append).run()
         assert (tally.ok, flaws) == (count, [])
 
 
@@ -132,8 +132,8 @@ def test_after_the_worst_every_backup_within_its_days_comes_back(store, is_encry
     with pytest.raises(InvalidSpec, match="cinderbank bank history"):
         site.bank().open()
     lives = lives_of(site)
-    at = best_time(lives)
-    assert began < first_damage(lives).hit_at <= store.now and at < first_damage(lives).hit_at
+    at = best_recovery_time(lives)
+    assert began < first_damaged_backup(lives).hit_at <= store.now and at < first_damaged_backup(lives).hit_at
     young = list(site.contents)[-30:]
     assert set(young) <= set(listed(site.bank(at=at)))
     assert all(site.read(each, at=at) == site.contents[each] for each in young)
@@ -150,8 +150,8 @@ def test_what_cinderbank_does_is_no_damage(store, is_encrypted):
     for key in filter(layout.is_chunk, list(store.objects)):  # as a request that is sent twice
         store.put(key, store.objects[key])
     lives = lives_of(site)
-    assert [life.fate for life in lives] == [Fate.DELETED] * 9 + [Fate.WHOLE] * 3
-    assert first_damage(lives) is None
+    assert [life.fate for life in lives] == [BackupIntegrity.DELETED] * 9 + [BackupIntegrity.WHOLE] * 3
+    assert first_damaged_backup(lives) is None
     assert all(site.read(it.key.backup_id, at=it.whole_at) == site.contents[it.key.backup_id] for it in lives[:9])
 
 
@@ -159,47 +159,51 @@ def test_a_thief_who_deletes_as_retention_does_and_then_destroys_the_rest(store)
     site = aged(store, 4)
     for each in site.contents:
         site.bank().delete(SITE, each)
-    assert listed(site.bank(at=best_time(lives_of(site)))) == list(site.contents)
+    assert listed(site.bank(at=best_recovery_time(lives_of(site)))) == list(site.contents)
     store.now += HOUR
     store.delete_many(list(store.objects))
-    assert listed(site.bank(at=best_time(lives_of(site)))) == list(site.contents)
+    assert listed(site.bank(at=best_recovery_time(lives_of(site)))) == list(site.contents)
 
 
 @both_ways
 def test_each_object_that_is_overwritten_is_named_with_its_time(store, is_encrypted):
     site = aged(store, 3, is_encrypted=is_encrypted)
     made = list(site.contents)[-1]
-    for key in sorted({layout.first(each) for each in site.needs(made)}):
-        good = {each: store.objects[each] for each in (key, layout.second(key)) if each in store.objects}
+    for key in sorted({layout.first_copy(each) for each in site.needs(made)}):
+        good = {each: store.objects[each] for each in (key, layout.second_copy(key)) if each in store.objects}
         began = store.now = store.now + HOUR
         for each, body in good.items():
             store.put(each, b"?" * len(body))
         life = lives_of(site)[-1]
-        assert (life.fate, life.object_key, life.hit_at) == (Fate.DAMAGED, key, began + timedelta(milliseconds=10))
+        assert (life.fate, life.object_key, life.hit_at) == (
+            BackupIntegrity.DAMAGED,
+            key,
+            began + timedelta(milliseconds=10),
+        )
         assert site.read(made, at=life.whole_at) == site.content
         for each, body in good.items():
             store.put(each, body)
-    assert {life.fate for life in lives_of(site)} == {Fate.WHOLE}
+    assert {life.fate for life in lives_of(site)} == {BackupIntegrity.WHOLE}
 
 
 def test_a_backup_whose_chunk_has_no_version_is_lost(store):
     site = aged(store, 1, lock=None)
     store.destroy(next(store.list_versions(layout.folder(SITE, "chunks"))))
-    assert [(life.fate, life.whole_at) for life in lives_of(site)] == [(Fate.LOST, None)]
+    assert [(life.fate, life.whole_at) for life in lives_of(site)] == [(BackupIntegrity.LOST, None)]
 
 
 def test_no_backup_can_be_forged_into_the_past_of_a_store_that_keeps_times():
     site = aged(store := VersionedMemoryStore(), 2)
-    at, name = store.now, layout.seal(SITE, list(site.contents)[-1], VOLUME)
-    seal = Seal.parse(store.objects[name], name)
-    forged = replace(seal, lock=LockClaim(seal.lock.retention, at - DAY))
-    store.put(layout.seal(SITE, BACKUP, VOLUME), forged.dump())
+    at, name = store.now, layout.commit_record(SITE, list(site.contents)[-1], VOLUME)
+    seal = CommitRecord.parse(store.objects[name], name)
+    forged = replace(seal, lock=DeclaredLock(seal.lock.retention, at - DAY))
+    store.put(layout.commit_record(SITE, BACKUP, VOLUME), forged.dump())
     assert listed(site.bank(at=at)) == list(site.contents)
 
 
 def assert_all_come_back(site, ids=None):
     site.store.now += HOUR
-    at = best_time(lives_of(site))
+    at = best_recovery_time(lives_of(site))
     for each in ids or site.contents:
         assert site.read(each, at=at) == site.contents[each]
         assert site.bank(at=at).find_chunks(SITE, each).missing == 0
@@ -210,7 +214,7 @@ def test_a_thief_who_moves_the_times_of_a_young_bank_but_not_of_its_header(store
     site = aged(store, 1)
     for key in sorted(key for key in store.objects if part in key):
         lock = (kept := store.kept[key][0]).retention
-        store.retain(kept.version, Retention(lock.mode, lock.until + HOUR))
+        store.retain(kept.version, LockRetention(lock.mode, lock.until + HOUR))
         store.delete_many([key])
         store.now += timedelta(seconds=1)
     assert_all_come_back(site)
@@ -225,7 +229,7 @@ def test_objects_that_are_hit_before_the_seal(store, part, deletes):
     for key in [key for key in store.objects if part in key]:
         store.delete_many([key]) if deletes else store.put(key, b"?" * len(store.objects[key]))
     site.seal(made)
-    assert [life.fate for life in lives_of(site)] == [Fate.DAMAGED] * 3
+    assert [life.fate for life in lives_of(site)] == [BackupIntegrity.DAMAGED] * 3
     assert_all_come_back(site)
 
 
@@ -238,10 +242,10 @@ def test_attacks_that_leave_valid_objects(store, attack):
         store.put(layout.BANK, BankHeader.new(store.now).dump())
     else:
         for each in site.contents:
-            store.put(layout.tomb(SITE, each), b"?")
+            store.put(layout.tombstone(SITE, each), b"?")
         store.now += HOUR
         store.delete_many(list(store.objects))
-    assert Fate.WHOLE not in {life.fate for life in lives_of(site)}
+    assert BackupIntegrity.WHOLE not in {life.fate for life in lives_of(site)}
     assert_all_come_back(site)
 
 
@@ -254,14 +258,14 @@ def test_old_damage_does_not_hold_the_time_back(store):
     store.delete_many(list(store.objects))
     assert_all_come_back(site, later)
     lives = lives_of(site)
-    assert listed(site.bank(at=best_time(lives, first_damage(lives).hit_at))) == [first]
+    assert listed(site.bank(at=best_recovery_time(lives, first_damaged_backup(lives).hit_at))) == [first]
 
 
 def test_a_backup_that_cannot_be_read_does_not_hide_the_others(store):
     site, other = aged(store, 1), aged(VersionedMemoryStore(), 2, is_encrypted=True)
     for key in (key for key in other.store.objects if list(other.contents)[-1] in key):
         store.put(key, other.store.objects[key])
-    assert [life.fate for life in lives_of(site)] == [Fate.WHOLE, Fate.UNREADABLE]
+    assert [life.fate for life in lives_of(site)] == [BackupIntegrity.WHOLE, BackupIntegrity.UNREADABLE]
 
 
 def test_a_backup_whose_seal_was_repaired_is_whole(store):
@@ -269,7 +273,7 @@ def test_a_backup_whose_seal_was_repaired_is_whole(store):
     store.delete_many([key for key in store.objects if "seals/" in key])
     store.now += 12 * DAY
     list(Repair(store, None, store.now, mends=True, lock=LOCK).run())
-    assert [life.fate for life in lives_of(site)] == [Fate.WHOLE]
+    assert [life.fate for life in lives_of(site)] == [BackupIntegrity.WHOLE]
 
 
 @some_stores_and_ways
@@ -277,6 +281,6 @@ def test_a_new_bank_at_the_place_of_an_old_one(store, is_encrypted):
     aged(store, 1, is_encrypted=is_encrypted)
     store.delete_many(list(store.objects))
     site = aged(store, 12, is_encrypted=is_encrypted)
-    assert [life.fate for life in lives_of(site)][1:] == [Fate.WHOLE] * 12
+    assert [life.fate for life in lives_of(site)][1:] == [BackupIntegrity.WHOLE] * 12
     ravage(store, lambda _: None, store.now)
     assert_all_come_back(site)

@@ -11,8 +11,8 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.format import manifest as manifests
-from cinderbank.bank.format.records import BaseRef, Intent, Tombstone
-from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
+from cinderbank.bank.format.records import BaseRef, SessionIntent, Tombstone
+from cinderbank.bank.maintenance.gc import GcReport, GcRules, collect
 from cinderbank.facts import BackupId
 from tests.crash.bank.actors import write
 from tests.fakes.backups import (
@@ -31,11 +31,11 @@ from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import BACKUPS, Volume
 
 CONTENT = sample("trtz", tail=100)
-ALL = CollectRules(max_delete_percent=100)
+ALL = GcRules(max_delete_percent=100)
 MANIFEST = layout.manifest(SITE, BACKUP, VOLUME)
 
 
-def run(store: MemoryStore, rules: CollectRules = ALL) -> CollectReport:
+def run(store: MemoryStore, rules: GcRules = ALL) -> GcReport:
     return collect(store, SITE, rules=rules)
 
 
@@ -45,7 +45,7 @@ def deleted_backup() -> MemoryStore:
     back_up(store, CONTENT)
     back_up(store, CONTENT, backup_id=OTHER_BACKUP)
     store.now += timedelta(days=31)
-    store.put(layout.tomb(SITE, BACKUP), Tombstone(VOLUME).dump())
+    store.put(layout.tombstone(SITE, BACKUP), Tombstone(VOLUME).dump())
     return store
 
 
@@ -55,7 +55,7 @@ def deleted_lender() -> MemoryStore:
     write(store, SITE, BACKUP, sample("trt"))
     write(store, SITE, OTHER_BACKUP, sample("tss"), (BaseRef(SITE, BACKUP, VOLUME),))
     store.now += timedelta(days=31)
-    store.put(layout.tomb(SITE, BACKUP), Tombstone(VOLUME).dump())
+    store.put(layout.tombstone(SITE, BACKUP), Tombstone(VOLUME).dump())
     return store
 
 
@@ -69,7 +69,7 @@ def test_a_deleted_backup_goes_and_the_others_stay() -> None:
     kept = of(store, OTHER_BACKUP)
     report = run(store)
     assert report.refusal is None
-    assert of(store, BACKUP) == {layout.tomb(SITE, BACKUP)}
+    assert of(store, BACKUP) == {layout.tombstone(SITE, BACKUP)}
     assert of(store, OTHER_BACKUP) == kept
     assert [(row.backup_id, row.why) for row in report.sessions] == [(BACKUP, "Deleted")]
     assert report.sessions[0].objects == 4
@@ -117,8 +117,8 @@ def test_what_is_lost_keeps_its_volume(key: str) -> None:
     assert_volume_is_kept(store, OTHER_BACKUP)
 
 
-@pytest.mark.parametrize("key", [*DECISIVE, layout.seal(SITE, OTHER_BACKUP, VOLUME)])
-@pytest.mark.parametrize("place", [layout.first, layout.second])
+@pytest.mark.parametrize("key", [*DECISIVE, layout.commit_record(SITE, OTHER_BACKUP, VOLUME)])
+@pytest.mark.parametrize("place", [layout.first_copy, layout.second_copy])
 def test_what_lost_one_copy_decides_as_before(key: str, place: Callable[[str], str]) -> None:
     for damaged in (False, True):
         store = deleted_backup()
@@ -129,7 +129,7 @@ def test_what_lost_one_copy_decides_as_before(key: str, place: Callable[[str], s
         kept = of(store, OTHER_BACKUP)
         report = run(store)
         assert (report.refusal, report.kept) == (None, [])
-        assert of(store, BACKUP) == {layout.tomb(SITE, BACKUP)}
+        assert of(store, BACKUP) == {layout.tombstone(SITE, BACKUP)}
         # A copy that is lost is put back; one that is only changed is found by a check.
         assert of(store, OTHER_BACKUP) == kept | {place(key)}
 
@@ -150,7 +150,7 @@ def test_a_pin_that_can_not_be_read_may_be_of_any_backup() -> None:
     assert_volume_is_kept(store, READER)
     store.now += timedelta(hours=25)
     assert run(store).broken_readers == 1
-    assert of(store, BACKUP) == {layout.tomb(SITE, BACKUP)}
+    assert of(store, BACKUP) == {layout.tombstone(SITE, BACKUP)}
 
 
 def test_what_a_session_had_pinned_goes_once_it_was_discarded() -> None:
@@ -162,7 +162,7 @@ def test_what_a_session_had_pinned_goes_once_it_was_discarded() -> None:
     assert run(store).freed_objects == 0
     assert bank.discard(SITE, OTHER_BACKUP)
     assert run(store).kept == []
-    assert of(store, BACKUP) == {layout.tomb(SITE, BACKUP)}
+    assert of(store, BACKUP) == {layout.tombstone(SITE, BACKUP)}
 
 
 def test_a_deletion_that_was_interrupted_is_finished_also_when_an_older_roll_waits() -> None:
@@ -172,9 +172,9 @@ def test_a_deletion_that_was_interrupted_is_finished_also_when_an_older_roll_wai
     store = volume.store
     bank_on(store).delete(SITE, BACKUPS[0])
     assert [key for key in store.objects if "/rolls/" in key], "the second one needs its chunks"
-    store.put(layout.tomb(SITE, BACKUPS[1]), Tombstone(VOLUME).dump())
+    store.put(layout.tombstone(SITE, BACKUPS[1]), Tombstone(VOLUME).dump())
     assert run(store).kept == []
-    left = {layout.first(key) for key in store.objects if "/tombs/" not in key}
+    left = {layout.first_copy(key) for key in store.objects if "/tombs/" not in key}
     assert left == {layout.BANK}
 
 
@@ -196,7 +196,7 @@ def test_foreign_keys_stay() -> None:
     report = run(store)
     assert report.refusal is None
     assert foreign <= set(store.objects)
-    assert of(store, BACKUP) - foreign == {layout.tomb(SITE, BACKUP)}
+    assert of(store, BACKUP) - foreign == {layout.tombstone(SITE, BACKUP)}
 
 
 def test_what_an_object_lock_keeps_is_counted_and_the_rest_goes() -> None:
@@ -209,19 +209,19 @@ def test_what_an_object_lock_keeps_is_counted_and_the_rest_goes() -> None:
     assert [key for key in of(store, BACKUP) if "/chunks/" in key] == [locked]
     store.locked.clear()
     assert run(store).refused_deletes == {}
-    assert of(store, BACKUP) == {layout.tomb(SITE, BACKUP)}
+    assert of(store, BACKUP) == {layout.tombstone(SITE, BACKUP)}
 
 
 def test_too_great_a_share_is_refused_unless_forced() -> None:
     store = deleted_backup()
     before = of(store, BACKUP)
-    report = run(store, CollectRules(max_delete_percent=49))
+    report = run(store, GcRules(max_delete_percent=49))
     assert report.refusal is not None
     assert report.refusal.reason == "DeleteShareExceeded"
     assert report.delete_percent == 50.0
     assert of(store, BACKUP) == before
-    assert run(store, CollectRules(max_delete_percent=100)).refusal is None
-    assert of(store, BACKUP) == {layout.tomb(SITE, BACKUP)}
+    assert run(store, GcRules(max_delete_percent=100)).refusal is None
+    assert of(store, BACKUP) == {layout.tombstone(SITE, BACKUP)}
 
 
 def test_a_session_without_a_sign_of_life_is_voided_and_freed_a_month_later() -> None:
@@ -239,7 +239,7 @@ def test_a_session_without_a_sign_of_life_is_voided_and_freed_a_month_later() ->
     assert run(store).freed_objects == 0
     store.now += timedelta(days=2)
     assert [row.why for row in run(store).sessions] == ["Abandoned"]
-    assert of(store, BACKUP) == {layout.seal(SITE, BACKUP, VOLUME)}
+    assert of(store, BACKUP) == {layout.commit_record(SITE, BACKUP, VOLUME)}
 
 
 def test_a_dead_session_with_a_whole_manifest_is_kept_and_told() -> None:
@@ -265,14 +265,14 @@ def test_a_store_that_ignores_conditions_loses_only_that() -> None:
     report = run(store)
     assert report.kept_dead_sessions == 1
     assert report.broken_sessions == 0
-    assert of(store, BACKUP) == {layout.tomb(SITE, BACKUP)}
+    assert of(store, BACKUP) == {layout.tombstone(SITE, BACKUP)}
 
 
 def test_a_pin_keeps_a_deleted_backup_until_its_reader_is_silent() -> None:
     store = deleted_backup()
     before = of(store, BACKUP)
     bank = bank_on(store, "site-b")
-    store.put(layout.intent("site-b", READER), Intent(None, (base_ref(),)).dump())
+    store.put(layout.intent("site-b", READER), SessionIntent(None, (base_ref(),)).dump())
     run(store)
     assert of(store, BACKUP) == before
     store.now += timedelta(hours=25)
@@ -281,7 +281,7 @@ def test_a_pin_keeps_a_deleted_backup_until_its_reader_is_silent() -> None:
     assert of(store, BACKUP) == before
     store.now += timedelta(hours=25)
     assert run(store).broken_readers == 1
-    assert of(store, BACKUP) == {layout.tomb(SITE, BACKUP)}
+    assert of(store, BACKUP) == {layout.tombstone(SITE, BACKUP)}
 
 
 def base_ref():  # type: ignore[no-untyped-def]
@@ -300,14 +300,14 @@ def test_a_pinned_backup_without_any_chunk_goes_when_its_reader_has_ended() -> N
     bank.delete(SITE, OTHER_BACKUP)
     reader.unpin(READER)
     assert run(store).kept == []
-    assert of(store, BACKUP) == {layout.tomb(SITE, BACKUP)}
+    assert of(store, BACKUP) == {layout.tombstone(SITE, BACKUP)}
 
 
 def test_a_tomb_is_kept_for_thirty_days_after_the_last_of_the_data() -> None:
     store = deleted_backup()
     store.now += timedelta(days=40)
     run(store)
-    tomb = layout.tomb(SITE, BACKUP)
+    tomb = layout.tombstone(SITE, BACKUP)
     assert store.modified[tomb] == store.now
     store.now += timedelta(days=29)
     assert run(store).removed_tombs == 0
@@ -333,7 +333,7 @@ def test_leftovers_of_earlier_attempts_go_a_month_after_the_seal() -> None:
 
 @pytest.mark.parametrize("window", [1, 2, 3, 64])
 def test_windows_of_any_size_find_the_same(monkeypatch: pytest.MonkeyPatch, window: int) -> None:
-    monkeypatch.setattr("cinderbank.bank.maintenance.deletion.WINDOW_PLACES", window)
+    monkeypatch.setattr("cinderbank.bank.maintenance.deletion.WINDOW_CHUNKS", window)
     store = deleted_backup()
     for index in range(9):
         store.put(layout.chunk(SITE, OTHER_BACKUP, 3, index), b"x")
@@ -351,13 +351,13 @@ def test_a_plan_is_bounded_and_the_rest_goes_in_the_next_run(monkeypatch: pytest
     assert MANIFEST in store.objects
     while not run(store).complete:
         pass
-    assert of(store, BACKUP) == {layout.tomb(SITE, BACKUP)}
+    assert of(store, BACKUP) == {layout.tombstone(SITE, BACKUP)}
 
 
 def test_memory_is_eight_bytes_for_a_chunk_that_goes(monkeypatch: pytest.MonkeyPatch) -> None:
     """100,000 chunks of a deleted backup: the rows of a listing are not kept."""
     store = MemoryStore()
-    store.put(layout.tomb(SITE, BACKUP), Tombstone(VOLUME).dump())
+    store.put(layout.tombstone(SITE, BACKUP), Tombstone(VOLUME).dump())
     for index in range(100_000):
         key = layout.chunk(SITE, BACKUP, 1, index)
         store.objects[key] = b"x"
@@ -372,7 +372,7 @@ def test_memory_is_eight_bytes_for_a_chunk_that_goes(monkeypatch: pytest.MonkeyP
 
 def _lazily(store: MemoryStore):  # type: ignore[no-untyped-def]
     """The fake makes a whole listing at once; a store streams it."""
-    from cinderbank.bank.store.interface import Listed
+    from cinderbank.bank.store.interface import ListingRow
 
     class Rows(list):  # type: ignore[type-arg]
         def __init__(self, prefix: str, delimiter: str, start_after: str) -> None:
@@ -390,9 +390,9 @@ def _lazily(store: MemoryStore):  # type: ignore[no-untyped-def]
                     common = prefix + rest.split(delimiter)[0] + delimiter
                     if common != last:
                         last = common
-                        yield Listed(common, is_prefix=True)
+                        yield ListingRow(common, is_prefix=True)
                 else:
-                    yield Listed(key, 1)
+                    yield ListingRow(key, 1)
 
     return Rows
 

@@ -13,8 +13,8 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.maintenance.gc import collect
-from cinderbank.bank.metadata.keyring import EPOCH_SECONDS, data_key_rows
-from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
+from cinderbank.bank.metadata.keyring import KEY_ROTATION_SECONDS, data_key_rows
+from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
 from cinderbank.facts import BackupId
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
@@ -56,7 +56,7 @@ def transfer(bank: StoredBank, content: bytes, backup_id: BackupId) -> int:
 
 def later(store: MemoryStore, *keks: KeyEncryptionKey) -> StoredBank:
     """In the next epoch."""
-    then = NOW + timedelta(seconds=EPOCH_SECONDS + 1)
+    then = NOW + timedelta(seconds=KEY_ROTATION_SECONDS + 1)
     return bank_on(store, keks=keks, now=lambda: then)
 
 
@@ -124,7 +124,7 @@ def test_a_lost_data_key_is_no_damage_and_nobody_is_told_to_delete() -> None:
     before = dict(store.objects)
     bank = bank_on(store, keks=[KEK])
     [verdict] = verdicts(bank)
-    assert verdict.outcome is Outcome.UNCHECKED
+    assert verdict.outcome is CheckOutcome.UNCHECKED
     report = collect(store, SITE, bank.keys)
     assert report.freed_objects == 0
     for message in (verdict.problem, *(kept.message for kept in report.kept)):
@@ -132,7 +132,7 @@ def test_a_lost_data_key_is_no_damage_and_nobody_is_told_to_delete() -> None:
         assert "bank delete" not in message
     store.objects.update(lost)
     assert before.keys() <= store.objects.keys()
-    assert [each.outcome for each in verdicts(bank_on(store, keks=[KEK]))] == [Outcome.OK]
+    assert [each.outcome for each in verdicts(bank_on(store, keks=[KEK]))] == [CheckOutcome.OK]
     assert read_all(store, bank_on(store, keks=[KEK]).keys, backup_id=OTHER_BACKUP) == CHANGED
 
 
@@ -143,18 +143,18 @@ def test_a_lost_data_key_of_borrowed_chunks_only_is_no_damage_either() -> None:
     first = {key for key in store.objects if "keys/" in key}
     transfer(later(store, KEK), sample("rztszt", tail=100), OTHER_BACKUP)
     second = {key for key in store.objects if "keys/" in key} - first
-    then = NOW + 2 * timedelta(seconds=EPOCH_SECONDS + 1)
+    then = NOW + 2 * timedelta(seconds=KEY_ROTATION_SECONDS + 1)
     last = bank_on(store, keks=[KEK], now=lambda: then)
     assert transfer(last, sample("rztszs", tail=100), THIRD_BACKUP) > 0
     lost = {key: store.objects.pop(key) for key in second}
     found = verdicts(bank_on(store, keks=[KEK]))
-    assert [each.outcome for each in found] == [Outcome.OK, Outcome.UNCHECKED, Outcome.UNCHECKED]
+    assert [each.outcome for each in found] == [CheckOutcome.OK, CheckOutcome.UNCHECKED, CheckOutcome.UNCHECKED]
     assert all("until then delete nothing" in each.problem for each in found[1:])
     store.objects.update(lost)
-    assert {each.outcome for each in verdicts(bank_on(store, keks=[KEK]))} == {Outcome.OK}
+    assert {each.outcome for each in verdicts(bank_on(store, keks=[KEK]))} == {CheckOutcome.OK}
 
 
-def verdicts(bank: StoredBank) -> list[Verdict]:
-    found: list[Verdict] = []
-    Checker(bank, Plan(Level.FULL), on_verdict=found.append).run()
+def verdicts(bank: StoredBank) -> list[CheckVerdict]:
+    found: list[CheckVerdict] = []
+    Checker(bank, CheckPlan(Level.FULL), on_verdict=found.append).run()
     return found

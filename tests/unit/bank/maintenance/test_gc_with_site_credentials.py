@@ -6,14 +6,14 @@ from datetime import timedelta
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import Tombstone
-from cinderbank.bank.maintenance.gc import CollectReport, CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcReport, GcRules, collect
 from cinderbank.facts import BackupId
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, VOLUME, back_up, bank_on, sample, write_chunks
 from tests.fakes.object_store import MemoryStore, SiteStore
 
 CONTENT = sample("trt")
 OPEN, LOST = (BackupId(f"01KAPZ5J3VQ6Z0C4M8T2R7W9{end}") for end in ("XG", "XH"))
-RULES = CollectRules(max_delete_percent=100)
+RULES = GcRules(max_delete_percent=100)
 
 
 def bank_of_two() -> MemoryStore:
@@ -27,7 +27,7 @@ def bank_of_two() -> MemoryStore:
             bank.open_session(site, dead, VOLUME, incremental=False)
             write_chunks(store, CONTENT, bank_id=bank.open().bank_id, backup_id=dead, site=site)
             del store.objects[layout.manifest(site, dead, VOLUME)]
-        store.put(layout.tomb(site, OTHER_BACKUP), Tombstone(VOLUME).dump())
+        store.put(layout.tombstone(site, OTHER_BACKUP), Tombstone(VOLUME).dump())
     # Its chunks are gone already: what is left is to bury it.
     for key in [key for key in store.objects if f"site-b/chunks/{OTHER_BACKUP}" in key]:
         del store.objects[key]
@@ -39,7 +39,7 @@ def of(store: MemoryStore, site: str) -> dict[str, bytes]:
     return {k: v for k, v in store.objects.items() if k.startswith(layout.site_prefix(site))}
 
 
-def collected(store: MemoryStore, site: str) -> CollectReport:
+def collected(store: MemoryStore, site: str) -> GcReport:
     """The first report of two: what one collection ends, another one frees a month later."""
     reports = []
     for _ in range(2):

@@ -10,10 +10,10 @@ from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.format.records import VOID, BaseRef, Cause, Intent, Tombstone
+from cinderbank.bank.format.records import VOID_RECORD, BaseRef, SessionIntent, Tombstone, TombstoneCause
 from cinderbank.bank.maintenance import repair
 from cinderbank.bank.maintenance.gc import collect
-from cinderbank.bank.maintenance.repair import Defect, Kind
+from cinderbank.bank.maintenance.repair import Defect, DefectKind
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.facts import VolumeId
@@ -22,7 +22,7 @@ from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import BACKUPS, Volume
 
 CONTENT = sample("tzrsrtr", tail=100)
-SEAL = layout.seal(SITE, BACKUP, VOLUME)
+SEAL = layout.commit_record(SITE, BACKUP, VOLUME)
 MANIFEST = layout.manifest(SITE, BACKUP, VOLUME)
 
 
@@ -36,7 +36,7 @@ def store() -> MemoryStore:
     found = MemoryStore()
     back_up(found, CONTENT)
     found.now += timedelta(days=3)
-    repair.mend_copies(found)
+    repair.repair_copies(found)
     return found
 
 
@@ -59,9 +59,9 @@ def test_each_copy_comes_back_byte_for_byte(store: MemoryStore) -> None:
                 del store.objects[key]
             damaged = dict(store.objects)
             [told] = run(store, mends=False)
-            assert (told.kind, told.key, store.objects) == (Kind.COPY, key, damaged)
+            assert (told.kind, told.key, store.objects) == (DefectKind.COPY, key, damaged)
             if harm != "changed":
-                assert repair.mend_copies(store) == 1
+                assert repair.repair_copies(store) == 1
             else:
                 run(store)
             assert store.objects == whole, (key, harm)
@@ -76,18 +76,18 @@ def test_copies_of_a_backup_that_is_deleted_meanwhile_stay_away(store: MemorySto
             bank_on(store).delete(SITE, BACKUP)
 
     store.before_request = delete_meanwhile
-    repair.mend_copies(store)
+    repair.repair_copies(store)
     assert not [key for key in store.objects if "/seals/" in key]
 
 
 def test_a_removed_key_never_comes_back() -> None:
     store, kek = MemoryStore(), KeyEncryptionKey(bytes(range(32)))
     back_up(store, CONTENT, keks=[kek])
-    repair.mend_copies(store)
+    repair.repair_copies(store)
     [wrapped] = [key for key in store.objects if layout.parse_wrapped_key(key)]
     del store.objects[wrapped]
     store.objects[layout.retired_key(kek.id)] = b"{}"
-    repair.mend_copies(store)
+    repair.repair_copies(store)
     assert wrapped not in store.objects
 
 
@@ -99,9 +99,9 @@ def test_a_whole_backup_without_its_seal_is_sealed(store: MemoryStore, how: str)
     else:
         store.lose(SEAL)
     if how == "void":
-        store.objects[SEAL] = VOID.dump()
+        store.objects[SEAL] = VOID_RECORD.dump()
     [told] = run(store, mends=False)
-    assert (told.kind, told.mendable) == (Kind.SEAL, True)
+    assert (told.kind, told.mendable) == (DefectKind.SEAL, True)
     assert "`cinderbank bank repair --run`" in told.problem
     run(store)
     assert store.objects == whole
@@ -112,9 +112,9 @@ def test_a_dead_session_with_its_manifest_becomes_the_backup_that_it_is() -> Non
     bank = bank_on(store)
     bank.open_session(SITE, BACKUP, VOLUME)
     write_chunks(store, CONTENT, bank_id=bank.open().bank_id)
-    assert [flaw for flaw in run(store) if flaw.kind is Kind.SEAL] == [], "somebody works at it"
+    assert [flaw for flaw in run(store) if flaw.kind is DefectKind.SEAL] == [], "somebody works at it"
     store.now += timedelta(days=2)
-    assert [flaw.kind for flaw in run(store) if flaw.kind is not Kind.COPY] == [Kind.SEAL]
+    assert [flaw.kind for flaw in run(store) if flaw.kind is not DefectKind.COPY] == [DefectKind.SEAL]
     assert bank.observe(SITE, BACKUP).sealed
     assert not [key for key in store.objects if "/intents/" in key]
 
@@ -138,14 +138,14 @@ def test_who_borrowed_what_a_collection_may_free_is_not_sealed() -> None:
     late = {key: body for key, body in store.objects.items() if BACKUPS[1] in key}
     for key in late:
         del store.objects[key]
-    store.put(layout.intent(SITE, READER), Intent(None, (BaseRef(SITE, BACKUPS[0], VOLUME),)).dump())
+    store.put(layout.intent(SITE, READER), SessionIntent(None, (BaseRef(SITE, BACKUPS[0], VOLUME),)).dump())
     bank_on(store).delete(SITE, BACKUPS[0])
     store.objects.update({key: body for key, body in late.items() if "/seals/" not in key})
     store.now += timedelta(days=2)
     told = [flaw for flaw in run(store) if flaw.key == manifest]
-    assert [(flaw.kind, flaw.mendable) for flaw in told] == [(Kind.SEAL, False)]
+    assert [(flaw.kind, flaw.mendable) for flaw in told] == [(DefectKind.SEAL, False)]
     assert BACKUPS[0] in told[0].problem
-    assert layout.seal(SITE, BACKUPS[1], VOLUME) not in store.objects
+    assert layout.commit_record(SITE, BACKUPS[1], VOLUME) not in store.objects
 
 
 def test_a_lost_roll_is_made_anew_and_the_space_is_freed() -> None:
@@ -159,11 +159,11 @@ def test_a_lost_roll_is_made_anew_and_the_space_is_freed() -> None:
     assert rolls
     for key in rolls:
         del store.objects[key]
-    told = [flaw for flaw in run(store) if flaw.kind is Kind.ROLL]
+    told = [flaw for flaw in run(store) if flaw.kind is DefectKind.ROLL]
     assert [flaw.mendable for flaw in told] == [True]
     assert [key for key in store.objects if "/rolls/" in key]
     assert volume.read(1) == volume.contents[1]
-    assert [flaw for flaw in run(store) if flaw.kind is Kind.ROLL] == []
+    assert [flaw for flaw in run(store) if flaw.kind is DefectKind.ROLL] == []
 
 
 def test_what_nothing_explains_is_told_and_kept(store: MemoryStore) -> None:
@@ -172,7 +172,7 @@ def test_what_nothing_explains_is_told_and_kept(store: MemoryStore) -> None:
             del store.objects[key]
     before = dict(store.objects)
     [told] = run(store)
-    assert (told.kind, told.mendable) == (Kind.UNKNOWN, False)
+    assert (told.kind, told.mendable) == (DefectKind.UNKNOWN, False)
     assert f"cinderbank bank delete {BACKUP} --site {SITE} --yes" in told.problem
     assert store.objects == before
 
@@ -182,14 +182,14 @@ def test_a_backup_without_a_whole_manifest_is_named(store: MemoryStore, how: str
     store.lose(MANIFEST) if how == "lost" else store.spoil(MANIFEST)
     before = dict(store.objects)
     [told] = run(store)
-    assert (told.kind, told.key, told.mendable) == (Kind.MANIFEST, MANIFEST, False)
+    assert (told.kind, told.key, told.mendable) == (DefectKind.MANIFEST, MANIFEST, False)
     assert f"cinderbank bank export {BACKUP} FILE --site {SITE} --salvage" in told.problem
     assert store.objects == before
 
 
 def test_a_backup_that_is_completed_after_the_listing_has_its_manifest(store: MemoryStore) -> None:
     whole = dict(store.objects)
-    for copy in redundancy.both(MANIFEST):
+    for copy in redundancy.both_keys(MANIFEST):
         del store.objects[copy]
 
     def complete(number: int, verb: str, key: str) -> None:
@@ -201,10 +201,10 @@ def test_a_backup_that_is_completed_after_the_listing_has_its_manifest(store: Me
     assert store.objects == whole
 
 
-@pytest.mark.parametrize("copy", [SEAL, layout.second(SEAL)])
+@pytest.mark.parametrize("copy", [SEAL, layout.second_copy(SEAL)])
 def test_a_backup_is_listed_while_one_copy_of_its_seal_is_there(store: MemoryStore, copy: str) -> None:
     del store.objects[copy]
-    found, _ = listing.newest_first(store, 10)
+    found, _ = listing.list_newest_first(store, 10)
     assert [(entry.backup_id, entry.problem) for entry in found] == [(BACKUP, None)]
 
 
@@ -213,10 +213,10 @@ def test_the_seal_of_another_backup_in_the_place_of_its_own_is_found(store: Memo
     other = BACKUPS[3]
     back_up(store, sample("tt"), backup_id=other)
     whole = dict(store.objects)
-    store.objects[SEAL] = whole[layout.seal(SITE, other, VOLUME)]
+    store.objects[SEAL] = whole[layout.commit_record(SITE, other, VOLUME)]
     assert BackupReader.open(store, SITE, BACKUP).geometry.size_bytes == len(CONTENT)
     [told] = run(store)
-    assert (told.kind, told.key, store.objects) == (Kind.COPY, SEAL, whole)
+    assert (told.kind, told.key, store.objects) == (DefectKind.COPY, SEAL, whole)
 
 
 def test_the_tomb_of_another_backup_does_not_move_a_session_to_its_volume() -> None:
@@ -227,10 +227,10 @@ def test_the_tomb_of_another_backup_does_not_move_a_session_to_its_volume() -> N
         volume.write(number * CHUNK, b"x" * CHUNK)
         volume.back_up(number)
     bank_on(store).delete(SITE, BACKUPS[0])
-    repair.mend_copies(store)
+    repair.repair_copies(store)
     assert run(store) == []
     other = VolumeId(READER)
-    store.put(layout.tomb(SITE, BACKUPS[0]), Tombstone(other, Cause.DELETED).dump())
+    store.put(layout.tombstone(SITE, BACKUPS[0]), Tombstone(other, TombstoneCause.DELETED).dump())
     assert run(store) == []
 
 
@@ -243,13 +243,13 @@ def test_backups_that_have_lost_their_seals_and_a_roll_are_mended_at_once() -> N
         volume.back_up(number)
     bank_on(store).delete(SITE, BACKUPS[0])
     store.now += timedelta(days=3)
-    repair.mend_copies(store)
+    repair.repair_copies(store)
     for key in [key for key in store.objects if "/rolls/" in key or "/seals/" in key]:
         del store.objects[key]
     for mends in (False, True):
         found = run(store, mends=mends)
         assert [(flaw.kind, flaw.mendable) for flaw in found] == [
-            (Kind.ROLL, True), (Kind.SEAL, True), (Kind.SEAL, True),
+            (DefectKind.ROLL, True), (DefectKind.SEAL, True), (DefectKind.SEAL, True),
         ]  # fmt: skip
     assert run(store) == []
 
@@ -263,7 +263,7 @@ def test_an_object_that_is_larger_than_any_of_ours_stops_nothing(part: str) -> N
         volume.write(number * CHUNK, b"x" * CHUNK)
         volume.back_up(number)
     bank_on(store).delete(SITE, BACKUPS[0])
-    repair.mend_copies(store)
+    repair.repair_copies(store)
     whole = dict(store.objects)
     first = next(key for key in sorted(whole) if part in key and "/second/" not in key)
     store.objects[first] = bytes(20 << 20)
@@ -280,8 +280,8 @@ def test_an_object_of_a_newer_version_is_told_and_hides_no_other_flaw(store: Mem
     store.rewrite(SEAL, b'"major":1', b'"major":2')
     back_up(store, sample("tt"), backup_id=BACKUPS[3])
     store.put(
-        layout.tomb(SITE, BACKUP),
+        layout.tombstone(SITE, BACKUP),
         Tombstone(VOLUME).dump().replace(b'"major":1', b'"major":2').rpartition(b',"sum"')[0] + b"}",
     )
-    del store.objects[layout.seal(SITE, BACKUPS[3], VOLUME)]
-    assert [flaw.kind for flaw in run(store)] == [Kind.COPY, Kind.UNCHECKED]
+    del store.objects[layout.commit_record(SITE, BACKUPS[3], VOLUME)]
+    assert [flaw.kind for flaw in run(store)] == [DefectKind.COPY, DefectKind.UNCHECKED]

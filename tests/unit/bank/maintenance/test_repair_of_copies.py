@@ -5,7 +5,7 @@ from itertools import product
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.maintenance.repair import Repair, mend_copies
+from cinderbank.bank.maintenance.repair import Repair, repair_copies
 from tests.crash.bank.whole_bank import DISK, PARIS, WholeBank, copy_of, make, numbered
 from tests.fakes.backups import rotate_kek
 from tests.sweeps import sampled
@@ -13,8 +13,8 @@ from tests.unit.bank.verify.test_unreadable_chunks import KEK
 
 
 def pairs(store):
-    seconds = [key for key in sorted(store.objects) if layout.first(key) != key]
-    return [(layout.first(key), key) for key in seconds]
+    seconds = [key for key in sorted(store.objects) if layout.first_copy(key) != key]
+    return [(layout.first_copy(key), key) for key in seconds]
 
 
 @pytest.mark.parametrize(
@@ -48,7 +48,7 @@ def test_a_lost_copy_of_an_index_part_is_restored_without_a_key():
     store = make(encrypted=True).store
     key = min(key for key in store.objects if "/index/" in key)
     body = store.objects.pop(key)
-    assert (mend_copies(store), store.objects[key]) == (1, body)
+    assert (repair_copies(store), store.objects[key]) == (1, body)
 
 
 def test_a_changed_version_in_one_copy_of_an_index_part_is_damage():
@@ -58,4 +58,4 @@ def test_a_changed_version_in_one_copy_of_an_index_part_is_damage():
     whole.store.flip(key, 4 * 8 + 3)
     flaws = Repair(whole.store, whole.bank(PARIS).keys, whole.store.now, mends=True).run()
     assert [flaw.key for flaw in flaws] == [key]
-    assert whole.store.objects[key] == whole.store.objects[layout.second(key)]
+    assert whole.store.objects[key] == whole.store.objects[layout.second_copy(key)]

@@ -7,7 +7,7 @@ import pytest
 from cinderbank.bank import bank as banks
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.format.records import Seal
+from cinderbank.bank.format.records import CommitRecord
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import VolumeId
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, back_up, bank_on, sample
@@ -56,11 +56,11 @@ def test_what_can_not_be_read_at_one_site_stops_no_other(store: MemoryStore) -> 
     # Who plants it chooses whether it can be read: that decides nothing.
     with pytest.raises(SourceGone, match=EVIL):
         bank_on(store).find(BACKUP)
-    store.spoil(layout.seal(EVIL, BACKUP, VOLUME), b"{")
+    store.spoil(layout.commit_record(EVIL, BACKUP, VOLUME), b"{")
     with pytest.raises(SourceGone, match=EVIL):
         bank_on(store).find(BACKUP)
-    void = Seal("VOID", "sha256:" + "0" * 64, 0, 0)
-    store.spoil(layout.seal(EVIL, BACKUP, VOLUME), void.dump())
+    void = CommitRecord("VOID", "sha256:" + "0" * 64, 0, 0)
+    store.spoil(layout.commit_record(EVIL, BACKUP, VOLUME), void.dump())
     assert bank_on(store).find(BACKUP) is not None
 
 
@@ -101,6 +101,6 @@ def test_so_many_sites_are_asked_within_the_time_and_no_more(store: MemoryStore)
     with pytest.raises(Unavailable) as late:
         bank.find(BACKUP)
     assert late.value.reason == "BankTooSlow"
-    assert len(store.requests) <= banks.LOOK_SECONDS
+    assert len(store.requests) <= banks.MAX_SCAN_SECONDS
     found = bank.find(BACKUP, SITE)
     assert found is not None

@@ -18,7 +18,7 @@ from tests.unit.bank.data.test_round_trip import read_all
 
 CONTENT = sample("tzr", tail=9)
 KEK = KeyEncryptionKey(os.urandom(32))
-SECOND = layout.second(layout.BANK)
+SECOND = layout.second_copy(layout.BANK)
 
 
 def a_bank(*keks: KeyEncryptionKey) -> tuple[MemoryStore, str]:
@@ -136,5 +136,5 @@ def test_two_copies_of_two_banks_the_first_one_counts() -> None:
 def test_a_new_bank_has_both_copies() -> None:
     store = MemoryStore()
     bank_on(store).open()
-    assert set(store.objects) == set(redundancy.both(layout.BANK))
+    assert set(store.objects) == set(redundancy.both_keys(layout.BANK))
     assert store.objects[layout.BANK] == store.objects[SECOND]

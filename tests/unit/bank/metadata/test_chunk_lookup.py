@@ -10,7 +10,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.format.chunk import Envelope
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.chunk_presence import OPEN_LISTINGS, ChunkListing
+from cinderbank.bank.metadata.chunk_presence import MAX_OPEN_LISTINGS, ChunkListing
 from cinderbank.errors import Unavailable
 from tests.fakes.backups import BACKUP, SITE
 from tests.fakes.far_store import FarStore
@@ -57,7 +57,7 @@ def test_a_thousand_sessions_are_listed_once_and_side_by_side() -> None:
         listing.prefetch(ref.session for ref in refs)
         assert all(listing.size_of(refs[number % 1000], number) for number in range(3000))
 
-    assert store.cost(look) == (1000, -(-1000 // OPEN_LISTINGS))
+    assert store.cost(look) == (1000, -(-1000 // MAX_OPEN_LISTINGS))
 
 
 def test_an_outage_is_no_answer() -> None:

@@ -9,9 +9,9 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.data import reader
 from cinderbank.bank.layout import AttemptRef
-from cinderbank.bank.metadata.damage_reports import Damage, Ranges, Report
+from cinderbank.bank.metadata.damage_reports import Damage, DamageReport, RangeSet
 from cinderbank.errors import SourceGone
-from cinderbank.facts import ChunksFound
+from cinderbank.facts import ChunkPresence
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, back_up, bank_on, sample
 from tests.fakes.clock import FakeClock
 from tests.fakes.object_store import MemoryStore
@@ -27,7 +27,7 @@ def store() -> MemoryStore:
     return store
 
 
-def look(store: MemoryStore) -> ChunksFound:
+def look(store: MemoryStore) -> ChunkPresence:
     return bank_on(store).find_chunks(SITE, BACKUP)
 
 
@@ -37,7 +37,7 @@ def chunk(index: int) -> str:
 
 def test_all_are_there(store: MemoryStore) -> None:
     found = look(store)
-    assert found == ChunksFound(total=7, looked=7, missing=0)
+    assert found == ChunkPresence(total=7, looked=7, missing=0)
     assert found.is_whole
     assert [verb for verb, key in store.requests if "/chunks/" in key] == ["LIST"]
 
@@ -46,13 +46,13 @@ def test_what_is_gone_empty_or_too_long_is_missing(store: MemoryStore) -> None:
     del store.objects[chunk(0)]
     store.objects[chunk(2)] = b""
     store.objects[chunk(3)] = bytes(1 << 20)
-    assert look(store) == ChunksFound(total=7, looked=7, missing=3)
+    assert look(store) == ChunkPresence(total=7, looked=7, missing=3)
     assert not look(store).is_whole
 
 
 def test_what_a_check_found_damaged_is_missing(store: MemoryStore) -> None:
-    damage = Damage(chunks={AttemptRef(SITE, BACKUP, 1): Ranges([(4, 4)])})
-    report = Report(NOW, "full", damage).dump()
+    damage = Damage(chunks={AttemptRef(SITE, BACKUP, 1): RangeSet([(4, 4)])})
+    report = DamageReport(NOW, "full", damage).dump()
     store.put(layout.scrub(SITE, "01KAPZ5J3VQ6Z0C4M8T2R7W9ZZ"), report)
     whole = store.objects[chunk(4)]
     store.objects[chunk(4)] = bytes(len(whole))
@@ -65,7 +65,7 @@ def test_an_index_that_does_not_hold_ends_the_look(store: MemoryStore) -> None:
     part = layout.index_part(SITE, BACKUP, VOLUME, 1, 1)
     del store.objects[part]
     assert look(store).is_whole, "its second copy is there"
-    del store.objects[layout.second(part)]
+    del store.objects[layout.second_copy(part)]
     found = look(store)
     assert (found.total, found.looked) == (7, 3)
     assert part in found.problem
@@ -73,8 +73,8 @@ def test_an_index_that_does_not_hold_ends_the_look(store: MemoryStore) -> None:
 
 
 def test_it_is_bounded(store: MemoryStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(reader, "MAX_LOOKED", 5)
-    assert look(store) == ChunksFound(total=7, looked=5, missing=0)
+    monkeypatch.setattr(reader, "MAX_CHECKED_CHUNKS", 5)
+    assert look(store) == ChunkPresence(total=7, looked=5, missing=0)
     assert not look(store).is_whole
 
 
@@ -84,7 +84,7 @@ def test_a_slow_bank_is_looked_at_as_far_as_the_time_goes(store: MemoryStore) ->
     bank.open()
     store.after_request = lambda count, verb, key: clock.advance(35 if "/index/" in key else 0)
     # Two of the three index parts were read; what is in them was looked for.
-    assert bank.find_chunks(SITE, BACKUP) == ChunksFound(total=7, looked=6, missing=0)
+    assert bank.find_chunks(SITE, BACKUP) == ChunkPresence(total=7, looked=6, missing=0)
 
 
 def test_a_folder_full_of_others_is_looked_through_as_far_as_the_time_goes(store: MemoryStore) -> None:
@@ -93,7 +93,7 @@ def test_a_folder_full_of_others_is_looked_through_as_far_as_the_time_goes(store
         store.put(f"{folder}/!{number:03d}", b"")
     ticks = iter(range(10_000))
     found = bank_on(store, now=lambda: NOW + timedelta(seconds=next(ticks))).find_chunks(SITE, BACKUP)
-    assert found == ChunksFound(total=7, looked=0, missing=0)
+    assert found == ChunkPresence(total=7, looked=0, missing=0)
 
 
 def test_a_backup_that_is_not_there() -> None:

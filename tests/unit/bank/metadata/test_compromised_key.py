@@ -18,7 +18,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.format.chunk import HEADER_BYTES, Header, is_envelope
 from cinderbank.bank.format.crypto import RETIRED_NAME, DataKey, KeyEncryptionKey, WrappedKey, list_keys, unwrap
 from cinderbank.bank.format.records import to_json
-from cinderbank.bank.metadata.keyring import EPOCH_SECONDS, Keyring, add_kek, opening, remove_kek
+from cinderbank.bank.metadata.keyring import KEY_ROTATION_SECONDS, Keyring, add_kek, check_keys, remove_kek
 from cinderbank.bank.store import redundancy
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 from tests.fakes.backups import BACKUP, NOW, OTHER_BACKUP, back_up, bank_on, rotate_kek, sample
@@ -81,7 +81,7 @@ class Theft:
         data_key = self.known.get(header.data_key_id)
         if data_key is None:
             return False
-        place = layout.first(key)
+        place = layout.first_copy(key)
         return data_key.decrypt(body[HEADER_BYTES:], body[:HEADER_BYTES], header.nonce, place) is not None
 
     def assert_learns_nothing(self, *operator_has: KeyEncryptionKey, **options: object) -> None:
@@ -183,7 +183,7 @@ def test_what_is_remembered_outside_holds_when_the_bucket_lost_all_marks() -> No
     ring = bank_on(store, keks=[new]).keys
     assert ring is not None
     remove_kek(ring, stolen.id)
-    remembered = opening(store, ring).data_key_id
+    remembered = check_keys(store, ring).data_key_id
     assert remembered == max(list_keys(store).wrapped)
     store.objects = before
     first = max(list_keys(store).wrapped)
@@ -197,7 +197,7 @@ def test_what_is_remembered_outside_holds_when_the_bucket_lost_all_marks() -> No
     again = bank.writing_keys()
     assert again is not None
     assert again.current == written.current, "one new data key, not one for each backup"
-    told = opening(store, bank.keys, remembered)
+    told = check_keys(store, bank.keys, remembered)
     assert told.lost_data_key_id == remembered
     assert told.data_key_id == written.current.id.hex()
 
@@ -245,10 +245,10 @@ def test_a_removed_key_that_was_put_back_is_told_and_goes_again() -> None:
     theft.store.objects.update({key: body for key, body in theft.copies[0].items() if theft.stolen.id in key})
     theft.plant(int(NOW.timestamp() * 1000) + 10_000)
     ring = theft.ring(theft.new)
-    told = opening(theft.store, ring).problems
+    told = check_keys(theft.store, ring).problems
     assert any(theft.stolen.id in problem and "key remove" in problem for problem in told)
     assert remove_kek(ring, theft.stolen.id) == 1
-    assert opening(theft.store, ring).problems == ()
+    assert check_keys(theft.store, ring).problems == ()
     theft.assert_learns_nothing(theft.new)
 
 
@@ -274,7 +274,7 @@ def test_a_data_key_is_renewed_only_where_every_key_that_opens_it_is_at_hand() -
     """Or the recovery key in the safe would silently open nothing of the last months."""
     store, daily, safe = MemoryStore(), *(KeyEncryptionKey(os.urandom(32)) for _ in range(2))
     back_up(store, CONTENT, keks=[daily, safe])
-    later = NOW + timedelta(seconds=EPOCH_SECONDS + 1)
+    later = NOW + timedelta(seconds=KEY_ROTATION_SECONDS + 1)
     back_up(store, CONTENT, backup_id=OTHER_BACKUP, keks=[daily], now=lambda: later)
     for backup_id in (BACKUP, OTHER_BACKUP):
         assert read_all(store, bank_on(store, keks=[safe]).keys, backup_id=backup_id) == CONTENT

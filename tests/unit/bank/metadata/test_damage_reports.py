@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from cinderbank.bank import layout
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.metadata import damage_reports
-from cinderbank.bank.metadata.damage_reports import Damage, Ranges, Report
+from cinderbank.bank.metadata.damage_reports import Damage, DamageReport, RangeSet
 from cinderbank.errors import CinderbankError, DataCorrupt
 from cinderbank.facts import BackupId
 from tests.fakes.backups import BACKUP, NOW, OTHER_BACKUP, SITE, VOLUME, bank_on
@@ -21,14 +21,14 @@ NUMBERS = st.sets(st.integers(0, 60))
 REF = AttemptRef(SITE, BACKUP, 1)
 
 
-def ranges_of(numbers: set[int]) -> Ranges:
-    found = Ranges()
+def ranges_of(numbers: set[int]) -> RangeSet:
+    found = RangeSet()
     for number in numbers:
         found.add(number)
     return found
 
 
-def numbers_of(ranges: Ranges) -> set[int]:
+def numbers_of(ranges: RangeSet) -> set[int]:
     return {number for first, last in ranges for number in range(first, last + 1)}
 
 
@@ -45,7 +45,7 @@ def test_ranges_are_sets(one: set[int], two: set[int]) -> None:
 
 @given(st.lists(st.tuples(st.integers(0, 60), st.integers(0, 9))))
 def test_ranges_of_pairs(pairs: list[tuple[int, int]]) -> None:
-    found = Ranges((first, first + more) for first, more in pairs)
+    found = RangeSet((first, first + more) for first, more in pairs)
     assert numbers_of(found) == {n for f, more in pairs for n in range(f, f + more + 1)}
 
 
@@ -58,15 +58,15 @@ def damage() -> Damage:
 
 
 def test_a_report_comes_back_as_it_was() -> None:
-    report = Report(NOW, "full", damage())
-    assert Report.parse(report.dump(), "x") == report
+    report = DamageReport(NOW, "full", damage())
+    assert DamageReport.parse(report.dump(), "x") == report
 
 
 def test_the_union_of_all_reports_holds() -> None:
     store = MemoryStore()
-    store.put(layout.scrub("site-a", BACKUP), Report(NOW, "full", damage()).dump())
-    other = Damage({REF: Ranges([(10, 10)])}, {SessionRef("site-b", BACKUP): VOLUME})
-    store.put(layout.scrub("site-b", OTHER_BACKUP), Report(NOW, "sample", other).dump())
+    store.put(layout.scrub("site-a", BACKUP), DamageReport(NOW, "full", damage()).dump())
+    other = Damage({REF: RangeSet([(10, 10)])}, {SessionRef("site-b", BACKUP): VOLUME})
+    store.put(layout.scrub("site-b", OTHER_BACKUP), DamageReport(NOW, "sample", other).dump())
     store.put("scrub/site-b/readme.txt", b"?")
     known = damage_reports.known_damage(store)
     assert list(known.chunks[REF]) == [(3, 5), (9, 10)]
@@ -81,8 +81,8 @@ def test_however_many_reports_there_are_memory_holds_what_was_asked_for() -> Non
     store = MemoryStore()
     for number in range(1200):
         other = BackupId(f"01KAPZ5J3VQ6Z0C4M8T2R7{number:04d}")
-        told = Damage({AttemptRef(SITE, other, 1): Ranges([(0, 9)])}, {SessionRef(SITE, other): VOLUME})
-        store.put(layout.scrub("site-b", other), Report(NOW, "full", told).dump())
+        told = Damage({AttemptRef(SITE, other, 1): RangeSet([(0, 9)])}, {SessionRef(SITE, other): VOLUME})
+        store.put(layout.scrub("site-b", other), DamageReport(NOW, "full", told).dump())
     wanted = SessionRef(SITE, other)
     found = damage_reports.known_damage(store, {wanted})
     assert (list(found.chunks), list(found.backups)) == ([AttemptRef(SITE, other, 1)], [wanted])
@@ -93,7 +93,7 @@ def test_however_many_reports_there_are_memory_holds_what_was_asked_for() -> Non
 def test_a_report_that_can_not_be_read_forbids_every_reuse_and_hides_no_other(body: bytes) -> None:
     store = MemoryStore()
     store.put(layout.scrub("site-a", BACKUP), body)
-    store.put(layout.scrub("site-b", BACKUP), Report(NOW, "full", damage()).dump())
+    store.put(layout.scrub("site-b", BACKUP), DamageReport(NOW, "full", damage()).dump())
     with pytest.raises(DataCorrupt):
         damage_reports.known_damage(store)
     kinds = [isinstance(report, CinderbankError) for _, report in damage_reports.read_reports(store)]
@@ -106,12 +106,12 @@ def test_more_damage_than_a_report_holds_is_split_and_each_part_can_be_read() ->
         whole.add_chunk(AttemptRef(SITE, BACKUP, attempt), attempt)
     for index in range(0, 2 * damage_reports.MAX_RANGES + 2, 2):
         whole.add_chunk(AttemptRef("site-b", BACKUP, 1), index)
-    parts = list(damage_reports.split(whole))
-    bodies = [Report(NOW, "full", part).dump() for part in parts]
+    parts = list(damage_reports.split_damage(whole))
+    bodies = [DamageReport(NOW, "full", part).dump() for part in parts]
     assert max(map(len, bodies)) <= damage_reports.MAX_REPORT_BYTES
     union = Damage()
     for body in bodies:
-        union.add_all(Report.parse(body, "x").damage)
+        union.add_all(DamageReport.parse(body, "x").damage)
     assert not whole.minus(union), "too much may be told, never too little"
     assert len(union.chunks) == len(whole.chunks)
 
@@ -127,6 +127,6 @@ def test_the_largest_report_fits() -> None:
         largest.add_chunk(AttemptRef(site, BACKUP, 1), high + 2 * number)
     for number in range(damage_reports.MAX_BACKUPS):
         largest.backups[SessionRef(site, type(BACKUP)(f"{BACKUP[:-4]}{number:04d}"))] = VOLUME
-    body = Report(NOW, "existence", largest).dump()
+    body = DamageReport(NOW, "existence", largest).dump()
     assert len(body) <= damage_reports.MAX_REPORT_BYTES
-    assert Report.parse(body, "x").damage == largest
+    assert DamageReport.parse(body, "x").damage == largest

@@ -14,12 +14,12 @@ from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
 from cinderbank.bank.metadata.keyring import (
-    EPOCH_SECONDS,
+    KEY_ROTATION_SECONDS,
     Keyring,
     add_kek,
+    check_keys,
     data_key_rows,
     generate_kek,
-    opening,
     read_key_file,
     remove_kek,
 )
@@ -153,7 +153,7 @@ def test_a_removed_key_never_comes_back() -> None:
     # Another site has not dropped it from its Secret yet.
     back_up(store, CONTENT, backup_id=OTHER_BACKUP, keks=[A, B])
     assert not reads(store, A, backup_id=OTHER_BACKUP)
-    assert opening(store, ring(store, A, B)).problems
+    assert check_keys(store, ring(store, A, B)).problems
 
 
 def test_a_writer_that_wraps_while_its_key_is_removed_takes_it_back() -> None:
@@ -180,7 +180,7 @@ def test_a_writer_that_wraps_while_its_key_is_removed_takes_it_back() -> None:
 def test_a_key_that_is_added_opens_all_epochs() -> None:
     store = MemoryStore()
     back_up(store, CONTENT, keks=[A])
-    later = NOW + timedelta(seconds=EPOCH_SECONDS + 1)
+    later = NOW + timedelta(seconds=KEY_ROTATION_SECONDS + 1)
     back_up(store, CONTENT, backup_id=OTHER_BACKUP, keks=[A], now=lambda: later)
     assert len(list_keys(store).wrapped) == 2
     assert add_kek(ring(store, A), C) == 2
@@ -232,7 +232,7 @@ def test_without_a_key_nothing_is_read_and_nothing_plain_is_added() -> None:
         lambda: read_all(store),
         lambda: plain.find(BACKUP),
         lambda: plain.open_session("site-a", OTHER_BACKUP, "11111111-2222-4333-8444-555555555555"),
-        lambda: opening(store, None),
+        lambda: check_keys(store, None),
     ):
         with refusal("BankKeyMissing") as raised:
             attempt()
@@ -251,7 +251,7 @@ def test_a_wrong_key_is_told_with_the_right_ones() -> None:
     for attempt in (
         lambda: read_all(store, ring(store, C)),
         lambda: ring(store, C).writing(),
-        lambda: opening(store, ring(store, C)),
+        lambda: check_keys(store, ring(store, C)),
     ):
         with refusal("BankKeyWrong") as raised:
             attempt()

@@ -6,7 +6,7 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
-from cinderbank.bank.metadata.inventory import read_rolls
+from cinderbank.bank.metadata.inventory import read_deletion_records
 from tests.crash.bank.whole_bank import DAY, DISK, PARIS, WholeBank, chunks, numbered
 from tests.sweeps import sampled
 from tests.unit.bank.verify.test_unreadable_chunks import KEK, intact, own_chunks
@@ -27,7 +27,7 @@ def delete_and_undo(whole, backup_id):
     before, content, needs = dict(whole.store.objects), dict(whole.contents), dict(whole.needs)
     whole.delete(PARIS, backup_id)
     whole.store.objects = before | whole.store.objects
-    del whole.store.objects[layout.tomb(PARIS, backup_id)]
+    del whole.store.objects[layout.tombstone(PARIS, backup_id)]
     whole.contents, whole.needs = content, needs
 
 
@@ -35,7 +35,7 @@ def assert_all_agree(whole):
     whole.store.now += 31 * DAY
     report = whole.collect(PARIS)
     assert (report.kept, report.live_backups) == ([], len(whole.contents))
-    assert {(each.site, each.backup_id) for each in listing.oldest_first(whole.store)} == set(whole.contents)
+    assert {(each.site, each.backup_id) for each in listing.list_oldest_first(whole.store)} == set(whole.contents)
     assert {each: whole.restore(*each) for each in whole.contents} == whole.contents
     assert {key for key in whole.store.objects if "/chunks/" in key} == set().union(*whole.needs.values())
     assert intact(whole.bank(PARIS)).status == "True"
@@ -51,13 +51,13 @@ def test_an_undeleted_backup_outlives_its_neighbours_and_can_be_deleted_again(wh
     for backup_id in order:
         whole.delete(PARIS, backup_id)
         assert_all_agree(whole)
-    assert not list(read_rolls(whole.store, PARIS))
+    assert not list(read_deletion_records(whole.store, PARIS))
 
 
 def test_after_a_collection_it_also_outlives_the_loss_of_its_seal(whole):
     delete_and_undo(whole, A)
     whole.collect(PARIS)
-    whole.store.lose(layout.seal(PARIS, A, DISK))
+    whole.store.lose(layout.commit_record(PARIS, A, DISK))
     whole.collect(PARIS)
     assert whole.needs[PARIS, A] <= whole.store.objects.keys()
     assert intact(whole.bank(PARIS)).reason == "RepairNeeded"
@@ -79,9 +79,9 @@ def test_one_that_no_roll_knows_keeps_what_it_borrowed_from_a_deleted_one(whole,
     whole.delete(PARIS, D)
     whole.delete(PARIS, C)
     whole.collect(PARIS)
-    assert not any(D in roll.live | roll.over for _, roll in read_rolls(whole.store, PARIS))
+    assert not any(D in roll.live | roll.over for _, roll in read_deletion_records(whole.store, PARIS))
     whole.store.objects |= of_d
-    del whole.store.objects[layout.tomb(PARIS, D)]
+    del whole.store.objects[layout.tombstone(PARIS, D)]
     whole.store.archive(D + archived)
     whole.bank(PARIS).delete(PARIS, C)
     whole.collect(PARIS)
@@ -98,6 +98,6 @@ def test_a_check_misses_the_backup_that_a_collection_waits_for(whole):
 
 
 def test_a_backup_with_one_copy_of_its_seal_is_counted(whole):
-    del whole.store.objects[layout.seal(PARIS, C, DISK)]
-    counted = listing.count(whole.store, PARIS, listing.SealSizes()).our_site
+    del whole.store.objects[layout.commit_record(PARIS, C, DISK)]
+    counted = listing.count_backups(whole.store, PARIS, listing.BackupSizeCache()).our_site
     assert (counted.backups, counted.newest) == (3, C)

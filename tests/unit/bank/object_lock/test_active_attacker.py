@@ -14,15 +14,15 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
 from cinderbank.bank.format.records import BankHeader
-from cinderbank.bank.history.losses import Fate, History, best_time
-from cinderbank.bank.history.point_in_time import Originals
-from cinderbank.bank.maintenance.repair import Kind
+from cinderbank.bank.history.losses import BackupIntegrity, BankHistory, best_recovery_time
+from cinderbank.bank.history.point_in_time import FirstVersionView
+from cinderbank.bank.maintenance.repair import DefectKind
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.damage_reports import report_drill
-from cinderbank.bank.metadata.keyring import add_kek, opening, replace_kek
+from cinderbank.bank.metadata.keyring import add_kek, check_keys, replace_kek
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.versions import LockMode
-from cinderbank.bank.verify.check import Checker, Level, Plan
+from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec
 from cinderbank.facts import BackupSelector
 from tests.fakes.backups import SITE, VOLUME
@@ -54,7 +54,7 @@ def attack(store, how, part):
 
 
 def left_out(site):
-    return History(Originals(site.store), [KEK]).left_out(lives := lives_of(site), best_time(lives))
+    return BankHistory(FirstVersionView(site.store), [KEK]).left_out(lives := lives_of(site), best_recovery_time(lives))
 
 
 def is_readable(site, backup_id):
@@ -67,13 +67,13 @@ def assert_the_runbook_gives(site, backup_id, weaker_kek_ids=()):
     """After the worst, on the last day of its lock. A check may report the locks of `weaker_kek_ids` only."""
     site.store.now += LOCK.days * DAY
     ravage(site.store, site.store.destroy, site.store.now)
-    bank, flaws = site.bank(at=(at := best_time(lives_of(site)))), []
-    assert opening(bank.store, bank.keys).encrypted
+    bank, flaws = site.bank(at=(at := best_recovery_time(lives_of(site)))), []
+    assert check_keys(bank.store, bank.keys).encrypted
     assert bank.select(BackupSelector(VOLUME, require_verified=True)).backup_id == backup_id
     assert site.read(backup_id, at=at) == site.content
     for level in (Level.EXISTENCE, Level.FULL):
-        assert Checker(bank, Plan(level, backup_id=backup_id), lambda _: None, flaws.append).run().ok == 1
-    assert [flaw for flaw in flaws if flaw.kind is Kind.LOCK and not flaw.key.endswith(weaker_kek_ids)] == []
+        assert Checker(bank, CheckPlan(level, backup_id=backup_id), lambda _: None, flaws.append).run().ok == 1
+    assert [flaw for flaw in flaws if flaw.kind is DefectKind.LOCK and not flaw.key.endswith(weaker_kek_ids)] == []
 
 
 def back_up_under(site, attacks, before_request):
@@ -128,7 +128,7 @@ def test_a_backup_that_completes_comes_back_whenever_the_thief_has_struck(is_cep
         return site
 
     for site, made in completed_under(site_in_a_new_generation, how, part, step):
-        assert (lives_of(site)[-1].fate is Fate.WHOLE) == is_readable(site, made)
+        assert (lives_of(site)[-1].fate is BackupIntegrity.WHOLE) == is_readable(site, made)
         assert_the_runbook_gives(site, made)
 
 
@@ -204,7 +204,7 @@ def test_no_lock_is_claimed_without_each_data_key_that_the_backup_needs(who_lock
     with pytest.raises(DataCorrupt, match=f"keys/{data_key}/ .*overwritten or deleted"):
         site.transfer(made)
         operator.seal(SITE, made, VOLUME)
-    assert state.read_seal(site.store, SITE, made) is None
+    assert state.read_commit(site.store, SITE, made) is None
 
 
 @pytest.mark.parametrize(("before", "after"), [(GOVERNANCE, LOCK), (LOCK, GOVERNANCE)])
@@ -237,7 +237,7 @@ def test_no_lock_is_claimed_for_what_has_no_version_left(part):
         site.store.destroy(version)
     with pytest.raises(DataCorrupt, match="deleted before it could be locked"):
         operator.seal(SITE, made, VOLUME)
-    assert state.read_seal(site.store, SITE, made) is None
+    assert state.read_commit(site.store, SITE, made) is None
 
 
 @both_stores
@@ -247,7 +247,7 @@ def test_one_copy_of_a_key_is_hit_days_before_the_other(is_ceph):
     attack(site.store, "overwrite", "second/keys/")
     *_, made = site.nights(3)
     attack(site.store, "delete", "keys/")
-    assert {life.fate for life in lives_of(site)} == {Fate.DAMAGED}
+    assert {life.fate for life in lives_of(site)} == {BackupIntegrity.DAMAGED}
     assert_the_runbook_gives(site, made)
 
 
@@ -259,7 +259,12 @@ def test_a_lost_data_key_damages_just_the_backups_that_need_it():
         site.nights(1)
     attack(site.store, "delete", sorted(list_keys(site.store).wrapped)[1])
     site.nights(1)
-    assert [life.fate for life in lives_of(site)] == [Fate.WHOLE, Fate.DAMAGED, Fate.DAMAGED, Fate.WHOLE]
+    assert [life.fate for life in lives_of(site)] == [
+        BackupIntegrity.WHOLE,
+        BackupIntegrity.DAMAGED,
+        BackupIntegrity.DAMAGED,
+        BackupIntegrity.WHOLE,
+    ]
 
 
 @both_stores
@@ -281,10 +286,10 @@ def test_a_report_of_damage_that_the_thief_adds_does_not_hide_the_newest_backup(
     site = new_site(is_ceph)
     _, made = site.nights(2)
     site.store.now += HOUR
-    report_drill(site.store, SITE, str(uuid.uuid4()), layout.SealKey(SITE, made, VOLUME), site.store.now)
+    report_drill(site.store, SITE, str(uuid.uuid4()), layout.CommitKey(SITE, made, VOLUME), site.store.now)
     site.store.now += HOUR
     site.store.delete_many(list(site.store.objects))
-    assert site.bank(at=best_time(lives_of(site))).select(BackupSelector(VOLUME)).backup_id == made
+    assert site.bank(at=best_recovery_time(lives_of(site))).select(BackupSelector(VOLUME)).backup_id == made
 
 
 @pytest.mark.parametrize("wipes", [False, True])
@@ -307,7 +312,7 @@ def test_a_data_key_that_was_wrapped_again_is_not_lost():
     add_kek(site.bank().keys, OTHER_KEK)
     attack(site.store, "delete", KEK.id)
     add_kek(site.bank(keks=[OTHER_KEK]).keys, KEK)
-    assert [life.fate for life in lives_of(site)] == [Fate.WHOLE]
+    assert [life.fate for life in lives_of(site)] == [BackupIntegrity.WHOLE]
 
 
 def test_a_volume_whose_seal_was_repaired_after_the_last_backup_is_named():
@@ -334,7 +339,7 @@ def test_the_key_of_a_later_bank_at_the_same_place_does_not_open_the_past():
     site.nights(1)
     bank = site.bank(at=at)
     with pytest.raises(InvalidSpec, match=f"is opened by key.*{KEK.id}"):
-        opening(bank.store, bank.keys)
+        check_keys(bank.store, bank.keys)
 
 
 def test_the_first_backup_of_a_site_whose_clock_is_slow():
@@ -350,6 +355,6 @@ def test_a_key_that_the_thief_adds_to_a_plain_bank_does_not_close_its_past():
     site.bank(keks=[OTHER_KEK]).writing_keys()
     bank = site.bank(at=site.store.now)
     with pytest.raises(InvalidSpec, match=r"never had a key.*configuration file.*--bucket-time") as refused:
-        opening(bank.store, bank.keys)
+        check_keys(bank.store, bank.keys)
     assert refused.value.reason == "BankKeyMissing"
     assert bank.select(BackupSelector(VOLUME)).backup_id == made and site.read(made, at=bank.at) == site.content

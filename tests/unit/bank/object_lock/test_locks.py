@@ -17,14 +17,14 @@ from cinderbank.bank import layout
 from cinderbank.bank.data.commit import HeartbeatWriter
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
-from cinderbank.bank.format.records import Seal, with_sum
-from cinderbank.bank.maintenance.gc import CollectRules, collect
-from cinderbank.bank.maintenance.repair import Kind, Repair
+from cinderbank.bank.format.records import CommitRecord, with_sum
+from cinderbank.bank.maintenance.gc import GcRules, collect
+from cinderbank.bank.maintenance.repair import DefectKind, Repair
 from cinderbank.bank.metadata import state
-from cinderbank.bank.object_lock.locks import Lock, lock_whole
-from cinderbank.bank.store.versions import LockMode, Retention
-from cinderbank.bank.verify.check import Checker, Level, Plan
-from cinderbank.bank.verify.store_check import sign, validate
+from cinderbank.bank.object_lock.locks import LockSetting, lock_entire_backup
+from cinderbank.bank.store.versions import LockMode, LockRetention
+from cinderbank.bank.verify.check import Checker, CheckPlan, Level
+from cinderbank.bank.verify.store_check import register_writer, validate
 from cinderbank.errors import Forbidden, Unsupported
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.copy import run_copy
@@ -36,7 +36,7 @@ from tests.fakes.versioned_store import VersionedMemoryStore
 from tests.sweeps import sample_and_all, sampled
 
 both_ways = pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain", "encrypted"])
-GOVERNANCE = Lock(LockMode.GOVERNANCE, 30)
+GOVERNANCE = LockSetting(LockMode.GOVERNANCE, 30)
 
 
 def new_site(**options):
@@ -75,14 +75,14 @@ def kill_from(store, requests):
 
 def flaws_of(site, level=Level.EXISTENCE, **options):
     flaws = []
-    Checker(site.bank(**options), Plan(level), lambda _: None, flaws.append).run()
+    Checker(site.bank(**options), CheckPlan(level), lambda _: None, flaws.append).run()
     return flaws
 
 
 def test_a_generation_has_one_end_which_is_late_enough():
     rng = random.Random(1)
     for days in (1, 2, 9, 10, 30, 3650):
-        lock, volume = Lock(LockMode.COMPLIANCE, days), str(uuid.UUID(int=rng.getrandbits(128)))
+        lock, volume = LockSetting(LockMode.COMPLIANCE, days), str(uuid.UUID(int=rng.getrandbits(128)))
         hours = [NOW + timedelta(hours=each, microseconds=rng.randrange(10**6)) for each in range(24 * 40)]
         ends = [lock.of_backup(volume, now).until for now in hours]
         assert all(now + days * DAY < end <= lock.of_shared(now).until for now, end in zip(hours, ends, strict=True))
@@ -109,7 +109,7 @@ def test_each_night_is_locked_with_one_request_for_an_object_in_a_generation(is_
         if len(site.contents) > 3:
             site.bank().delete(SITE, oldest := next(iter(site.contents)))
             del site.contents[oldest]
-            collect(site.store, SITE, site.bank().keys, CollectRules(max_delete_percent=100))
+            collect(site.store, SITE, site.bank().keys, GcRules(max_delete_percent=100))
     assert set(asked.values()) == {1}
     assert len({generation for generation, _ in asked}) in (5, 6)
     assert flaws_of(site, Level.FULL) == []
@@ -123,7 +123,7 @@ def test_markers_and_journals_get_no_lock():
     first, _ = site.nights(2)
     site.bank().heartbeat(READER)
     site.bank().delete(SITE, first)
-    locked = {layout.first(key) for key, kept in site.store.kept.items() if any(each.retention for each in kept)}
+    locked = {layout.first_copy(key) for key, kept in site.store.kept.items() if any(each.retention for each in kept)}
     assert {key.split("/")[2] for key in locked - {layout.BANK}} == {"backups", "chunks", "seals"}
 
 
@@ -160,7 +160,7 @@ def test_a_kill_between_any_two_requests_leaves_no_false_claim(is_encrypted, bef
             break
         except Crash:
             kill_from(site.store, math.inf)
-        if state.committed(site.store, SITE, backup_id):
+        if state.read_live_commit(site.store, SITE, backup_id):
             sealed += 1
             assert_locked(site, backup_id)
         else:
@@ -187,7 +187,7 @@ def test_a_copy_is_locked_as_its_own_bank_says_also_after_a_kill(is_encrypted, n
                 break
             except Crash:
                 kill_from(target.store, math.inf)
-                if state.committed(target.store, SITE, made):
+                if state.read_live_commit(target.store, SITE, made):
                     assert_locked(target, made)
         kill_from(target.store, math.inf)
         assert_locked(target, made)
@@ -197,7 +197,7 @@ def test_a_copy_is_locked_as_its_own_bank_says_also_after_a_kill(is_encrypted, n
 LOCKS_IN_TURN = [
     (LOCK, GOVERNANCE, LOCK),
     (None, LOCK, None, LOCK),
-    (Lock(LockMode.COMPLIANCE, 300), Lock(LockMode.COMPLIANCE, 2)),
+    (LockSetting(LockMode.COMPLIANCE, 300), LockSetting(LockMode.COMPLIANCE, 2)),
 ]
 
 
@@ -225,12 +225,12 @@ def test_a_chunk_that_was_overwritten_is_stored_again_and_not_locked_for_ever():
     site.store.put(victim, b"?" * len(site.store.objects[victim]))
     [second] = site.nights(1)
     assert victim not in site.needs(second) and site.read(second) == site.content
-    assert [(flaw.kind, flaw.key) for flaw in flaws_of(site)] == [(Kind.LOCK, victim)]
+    assert [(flaw.kind, flaw.key) for flaw in flaws_of(site)] == [(DefectKind.LOCK, victim)]
 
 
 @pytest.mark.parametrize("setting", [LOCK, GOVERNANCE, None], ids=["fewer days", "other mode", "no lock"])
 def test_a_key_that_replaces_another_lasts_as_long_as_every_backup(setting):
-    site, new = new_site(is_encrypted=True, lock=Lock(LockMode.COMPLIANCE, 300)), KeyEncryptionKey(bytes(32))
+    site, new = new_site(is_encrypted=True, lock=LockSetting(LockMode.COMPLIANCE, 300)), KeyEncryptionKey(bytes(32))
     [made] = site.nights(1)
     site.options["lock"] = setting
     rotate_kek(site.bank().keys, KEK.id, new)
@@ -282,7 +282,7 @@ def test_a_key_that_was_added_without_the_rights_is_locked_by_the_next_backup():
     rotate_kek(site.bank(lock=None).keys, KEK.id, new)
     site.store.before_request = lambda *_: None
     site.options["keks"] = [new]
-    assert [flaw.kind for flaw in flaws_of(site)] == [Kind.LOCK]
+    assert [flaw.kind for flaw in flaws_of(site)] == [DefectKind.LOCK]
     assert_locked(site, site.back_up())
     assert flaws_of(site) == []
 
@@ -295,11 +295,11 @@ def test_the_claims_of_a_bucket_that_was_copied_are_not_believed(is_encrypted):
     site.store.put("other ids than those of the old bucket", b"")
     for key, body in sorted(old.store.objects.items(), reverse=True):
         site.store.put(key, body)
-    assert [(flaw.kind, flaw.backup.backup_id) for flaw in flaws_of(site)] == [(Kind.LOCK, each) for each in made]
+    assert [(flaw.kind, flaw.backup.backup_id) for flaw in flaws_of(site)] == [(DefectKind.LOCK, each) for each in made]
     assert_locked(site, site.back_up())
     for each in made:
         reader = BackupReader.open(site.store, SITE, each, site.bank().keys)
-        lock_whole(site.store, reader.manifest, reader.entries(), reader.lock.retention)
+        lock_entire_backup(site.store, reader.manifest, reader.entries(), reader.lock.retention)
     assert flaws_of(site, Level.FULL) == []
 
 
@@ -307,16 +307,16 @@ def test_the_claims_of_a_bucket_that_was_copied_are_not_believed(is_encrypted):
 def test_a_check_finds_each_object_whose_lock_was_ended(is_encrypted):
     site = new_site(is_encrypted=is_encrypted)
     *_, made = site.nights(3)
-    for key in {layout.first(each) for each in site.needs(made)}:
-        copies = [site.store.kept[each][0] for each in (key, layout.second(key)) if each in site.store.kept]
+    for key in {layout.first_copy(each) for each in site.needs(made)}:
+        copies = [site.store.kept[each][0] for each in (key, layout.second_copy(key)) if each in site.store.kept]
         locks = [each.retention for each in copies]
         for each in copies:
-            each.retention = Retention(LockMode.COMPLIANCE, site.store.now + DAY)
+            each.retention = LockRetention(LockMode.COMPLIANCE, site.store.now + DAY)
         assert (key, made) in [(flaw.key, flaw.backup.backup_id) for flaw in flaws_of(site)]
         assert bool(flaws_of(site, Level.MANIFEST)) is not layout.is_chunk(key)
         for each, lock in zip(copies, locks, strict=True):
             each.retention = lock
-    site.store.kept[layout.seal(SITE, made, VOLUME)][0].retention = None
+    site.store.kept[layout.commit_record(SITE, made, VOLUME)][0].retention = None
     assert flaws_of(site) == [], "one copy is enough"
 
 
@@ -324,7 +324,7 @@ def test_a_check_passes_over_locks_that_have_ended_and_says_if_it_may_not_ask():
     site = new_site()
     site.nights(2)
     site.store.fail_next("GET RETENTION", Forbidden("access denied", reason="BankAccessDenied"))
-    assert [flaw.kind for flaw in flaws_of(site)] == [Kind.UNCHECKED]
+    assert [flaw.kind for flaw in flaws_of(site)] == [DefectKind.UNCHECKED]
     site.store.now += 50 * DAY
     site.store.requests.clear()
     assert flaws_of(site) == [] and not any("RETENTION" in verb for verb, _ in site.store.requests)
@@ -336,7 +336,9 @@ def test_a_repair_claims_only_what_it_locks(lock):
     site.nights(2)
     site.transfer(made := site.new_id())
     site.store.now += 20 * DAY
-    assert [flaw.kind for flaw in Repair(site.store, None, site.store.now, mends=True, lock=lock).run()] == [Kind.SEAL]
+    assert [flaw.kind for flaw in Repair(site.store, None, site.store.now, mends=True, lock=lock).run()] == [
+        DefectKind.SEAL
+    ]
     assert_locked(site, made, lock)
 
 
@@ -359,9 +361,9 @@ def test_a_store_that_forgets_locks_is_refused():
 
 @pytest.mark.parametrize("lock", [7, {}, {"mode": "Forever", "until": "x"}, {"mode": "Compliance", "until": "2026"}])
 def test_a_claim_that_is_not_understood_is_none(lock):
-    stamp = {"name": Seal.NAME, "major": 1, "required": [], "optional": []}
+    stamp = {"name": CommitRecord.NAME, "major": 1, "required": [], "optional": []}
     fields = {"state": "OK", "manifest": "sha256:" + "0" * 64, "size_bytes": 1, "stored_bytes": 1}
-    assert Seal.parse(with_sum({"format": stamp, "lock": lock, **fields}), "seal").lock is None
+    assert CommitRecord.parse(with_sum({"format": stamp, "lock": lock, **fields}), "seal").lock is None
 
 
 def test_routine_markers_leave_few_versions():
@@ -370,17 +372,17 @@ def test_routine_markers_leave_few_versions():
     for seconds in range(0, 2 * 86400, 300):
         store.now = NOW + timedelta(seconds=seconds)
         beats.heartbeat(SITE, BACKUP)
-        assert sign(store, SITE, READER, store.now).beside_us == ()
+        assert register_writer(store, SITE, READER, store.now).beside_us == ()
     assert [len(store.kept[key]) for key in (layout.writer(SITE, READER), layout.heartbeat(SITE, BACKUP))] == [4, 48]
     seen = set()
     for _ in range(14):
         store.now += timedelta(minutes=5)
-        seen |= {it for writer in (other, READER) for it in sign(store, SITE, writer, store.now).beside_us}
+        seen |= {it for writer in (other, READER) for it in register_writer(store, SITE, writer, store.now).beside_us}
     assert seen == {other, READER}
 
 
 def test_a_later_data_key_needs_no_lock_of_earlier_backups():
-    site = new_site(is_encrypted=True, lock=Lock(LockMode.COMPLIANCE, 365))
+    site = new_site(is_encrypted=True, lock=LockSetting(LockMode.COMPLIANCE, 365))
     site.nights(1)
     site.options["lock"] = LOCK
     site.store.now += 91 * DAY
@@ -425,8 +427,8 @@ def test_a_removed_key_is_not_kept_locked():
 @pytest.mark.parametrize(
     ("before", "after"),
     [
-        (Lock(LockMode.GOVERNANCE, 300), Lock(LockMode.COMPLIANCE, 5)),
-        (LOCK, Lock(LockMode.GOVERNANCE, 60)),
+        (LockSetting(LockMode.GOVERNANCE, 300), LockSetting(LockMode.COMPLIANCE, 5)),
+        (LOCK, LockSetting(LockMode.GOVERNANCE, 60)),
         (GOVERNANCE, LOCK),
     ],
 )
@@ -445,7 +447,7 @@ def test_after_a_change_of_the_mode_a_new_key_keeps_each_claim(before, after, ni
     store.requests.clear()
     for each in site.contents:
         reader = BackupReader.open(store, SITE, each, site.bank().keys)
-        lock_whole(store, reader.manifest, reader.entries(), reader.lock.retention)
+        lock_entire_backup(store, reader.manifest, reader.entries(), reader.lock.retention)
     assert not [key for verb, key in store.requests if verb == "PUT" and layout.is_chunk(key)]
 
     at = store.now = site.claim(first).retention.until - DAY
@@ -462,7 +464,7 @@ def test_two_sites_with_different_modes_keep_one_version_in_each(has_own_etags):
     ]
     for _ in range(25):
         newest = [site.nights(1)[0] for site in sites]
-    assert {len(kept) for key, kept in store.kept.items() if layout.is_shared(layout.first(key))} == {2}
+    assert {len(kept) for key, kept in store.kept.items() if layout.is_shared(layout.first_copy(key))} == {2}
     assert flaws_of(sites[0], Level.FULL) == []
     at = store.now = store.now + 29 * DAY
     store.end_governance()
@@ -471,9 +473,9 @@ def test_two_sites_with_different_modes_keep_one_version_in_each(has_own_etags):
 
 
 def test_a_bank_in_governance_mode_extends_no_lock_in_compliance_mode():
-    site = new_site(is_encrypted=True, lock=(short := Lock(LockMode.COMPLIANCE, 2)))
+    site = new_site(is_encrypted=True, lock=(short := LockSetting(LockMode.COMPLIANCE, 2)))
     site.nights(1)
-    site.options["lock"] = Lock(LockMode.GOVERNANCE, 365)
+    site.options["lock"] = LockSetting(LockMode.GOVERNANCE, 365)
     rotate_kek(site.bank().keys, KEK.id, new := KeyEncryptionKey(bytes(32)))
     site.options["keks"] = [new]
     site.back_up()

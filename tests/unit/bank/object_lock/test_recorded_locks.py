@@ -108,9 +108,9 @@ def test_a_second_attempt_may_follow_a_seal_that_was_killed_at_any_request(lock,
         with pytest.raises(Crash) if stride == 1 else suppress(Crash):  # a stride may pass the last request
             site.seal(made)
         kill_from(site.store, math.inf)
-        if layout.seal(SITE, made, site.volume_id) in site.store.objects:
+        if layout.commit_record(SITE, made, site.volume_id) in site.store.objects:
             break
-        site.store.delete_many([*redundancy.both(layout.manifest(SITE, made, site.volume_id))])
+        site.store.delete_many([*redundancy.both_keys(layout.manifest(SITE, made, site.volume_id))])
         site.transfer(made, attempt=2)
         assert_locked(site, site.seal(made))
     assert requests > 20
@@ -138,7 +138,7 @@ def test_the_seal_locks_a_key_that_was_added_without_a_lock_since_the_transfer()
 @pytest.mark.parametrize("is_removed", [True, False], ids=["removed", "only marked"])
 def test_a_key_that_is_written_again_for_another_mode_neither_returns_nor_vanishes(work, is_removed, monkeypatch):
     monkeypatch.setattr(
-        "cinderbank.bank.object_lock.locks.AT_ONCE", 1
+        "cinderbank.bank.object_lock.locks.PARALLEL_LOCK_REQUESTS", 1
     )  # a removal beside the other copy's PUT ends in Conflict
     site, new = new_site(chunks=3, is_encrypted=True), KeyEncryptionKey(bytes(32))
     site.nights(1)
@@ -157,7 +157,7 @@ def test_a_key_that_is_written_again_for_another_mode_neither_returns_nor_vanish
         site.transfer(made)
     site.seal(made)
     assert first.locked() and site.read(made) == site.content
-    assert [key in store.objects for key in redundancy.both(wrapped)] == [not is_removed] * 2
+    assert [key in store.objects for key in redundancy.both_keys(wrapped)] == [not is_removed] * 2
 
 
 def test_an_added_key_is_locked_if_all_that_is_read_is_older_than_the_versioning():
@@ -206,7 +206,7 @@ def test_a_move_is_noticed_if_bank_json_is_older_than_the_versioning_of_both_buc
     site.bank().open()
     for _ in range(2):
         move(site)
-        for key in redundancy.both(layout.BANK):
+        for key in redundancy.both_keys(layout.BANK):
             [kept] = site.store.kept[key]
             kept.version = replace(kept.version, id="null")
         assert_locked(site, site.back_up())

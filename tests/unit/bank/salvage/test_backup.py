@@ -7,11 +7,11 @@ from itertools import combinations
 
 import pytest
 
-from cinderbank.bank.format.chunk import Holds
-from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.format.chunk import EnvelopeKind
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.bank.salvage.backup import BackupSalvage
 from cinderbank.bank.salvage.lookup import find_traces
-from cinderbank.cli.bank.export import Salvage
+from cinderbank.cli.bank.export import SalvageExport
 from cinderbank.errors import Unavailable
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.transfer.progress import ProgressMeter
@@ -40,7 +40,7 @@ def history(is_encrypted):
         for index in (number % 7, (number + 3) % 7, *[LAST] * (number % 3 == 0)):
             volume.write(index * CHUNK + rng.randrange(3000), rng.randbytes(2))
         volume.back_up(number)
-    assert all(BACKUPS[0] in key for key in stored(volume, Holds.BY_KEY))
+    assert all(BACKUPS[0] in key for key in stored(volume, EnvelopeKind.BY_KEY))
     assert {key for key in needed(volume, 8) if BACKUPS[8] in key} - needed(volume, 9)
     return volume
 
@@ -49,7 +49,7 @@ def bank_with(is_encrypted, *kept):
     volume = replace(history(is_encrypted), store=copy_of(history(is_encrypted).store))
     for number in sorted(set(range(NIGHTS)) - set(kept)) if kept else ():
         volume.bank().delete(SITE, BACKUPS[number])
-    collect(volume.store, SITE, volume.bank().keys, CollectRules(max_delete_percent=100))
+    collect(volume.store, SITE, volume.bank().keys, GcRules(max_delete_percent=100))
     return volume
 
 
@@ -70,7 +70,7 @@ def salvage(volume, number, volume_id=VOLUME):
     """Returns the chunks that are wrong, lost and unproven."""
     left = replace(find_traces(volume.store, SITE, BACKUPS[number]), volume_id=volume_id)
     written, content = Written(), volume.contents[number]
-    done = Salvage(BackupSalvage(volume.store, left, volume.bank().keys), written, 2)
+    done = SalvageExport(BackupSalvage(volume.store, left, volume.bank().keys), written, 2)
     done.write_all(lambda _: None)
     lost, unproven = (
         {at for first, last in each for at in range(first, last + 1)} for each in (done.lost, done.unproven)
@@ -155,7 +155,7 @@ def test_patches_of_two_attempts_and_a_volume_that_has_grown(is_encrypted):
 
 def test_an_outage_is_no_lost_pack():
     volume = bank_with(False)
-    pack = min(key for key in stored(volume, Holds.PATCHES) if BACKUPS[10] in key)
+    pack = min(key for key in stored(volume, EnvelopeKind.PATCHES) if BACKUPS[10] in key)
     lose(volume, 10, KINDS)
 
     def away(count, verb, key):
@@ -170,7 +170,7 @@ def test_an_outage_is_no_lost_pack():
 @either
 def test_a_restore_with_salvage_loses_exactly_the_chunks_of_a_lost_pack(is_encrypted):
     volume, glance = bank_with(is_encrypted), FakeGlance()
-    pack = min(key for key in stored(volume, Holds.PATCHES) if BACKUPS[2] in key)
+    pack = min(key for key in stored(volume, EnvelopeKind.PATCHES) if BACKUPS[2] in key)
     content = bytearray(volume.contents[5])
     del volume.store.objects[pack]
     for index in (2, 5):

@@ -23,13 +23,13 @@ class Restore:
     line_bytes_per_second: float = inf
     receiver_bytes_per_second: float = inf
     store_takes: int = 1000
-    known: concurrency.ConcurrencyState = field(default_factory=concurrency.unknown)
+    known: concurrency.ConcurrencyState = field(default_factory=concurrency.initial_state)
     step: float = 0.01
 
     def __post_init__(self) -> None:
         self.now, self.waiting, self.delivered, self.refusals = self.round_trip, 0.0, 0.0, 0
-        self.known = concurrency.answered(
-            concurrency.ended(concurrency.began(self.known, 0.0, 0), self.now, 0), self.round_trip, 200
+        self.known = concurrency.record_success(
+            concurrency.record_end(concurrency.record_start(self.known, 0.0, 0), self.now, 0), self.round_trip, 200
         )
         self.requests: list[list[float]] = []
         self.longest = 0.0
@@ -41,7 +41,7 @@ class Restore:
             while self._held() < concurrency.chunks_in_flight([self.known], CHUNK, LEAST, MOST):
                 if not concurrency.may_begin(self.known, 0):
                     break
-                self.known = concurrency.began(self.known, self.now, 0)
+                self.known = concurrency.record_start(self.known, self.now, 0)
                 self.requests.append([self.now, CHUNK, self.known.running])
             most = max(most, self._held())
             self._move()
@@ -58,12 +58,12 @@ class Restore:
             request[1] -= self.step * min(MIB / self.round_trip, self.line_bytes_per_second / len(moving))
             if at_once > self.store_takes:
                 self.refusals += 1
-                self.known = concurrency.ended(
-                    concurrency.refused(self.known, self.now, began_at, int(at_once)), self.now, 0
+                self.known = concurrency.record_end(
+                    concurrency.record_slow_down(self.known, self.now, began_at, int(at_once)), self.now, 0
                 )
             elif request[1] <= 0:
-                self.known = concurrency.answered(
-                    concurrency.ended(self.known, self.now, 0), self.now - began_at, CHUNK
+                self.known = concurrency.record_success(
+                    concurrency.record_end(self.known, self.now, 0), self.now - began_at, CHUNK
                 )
                 self.waiting, self.longest = self.waiting + CHUNK, max(self.longest, self.now - began_at)
             else:
@@ -102,11 +102,11 @@ def test_a_slow_receiver_gets_what_it_takes_from_few_chunks(mib: int, fewer: int
 def test_on_a_thin_line_no_request_ends_later_than_it_must(line: int) -> None:
     restore = Restore(FAR, line, step=0.5)
     restore.run(2000)
-    assert 0 < restore.longest < max(1.1 * LEAST * CHUNK / line, 3 * concurrency.LATE_SECONDS)
+    assert 0 < restore.longest < max(1.1 * LEAST * CHUNK / line, 3 * concurrency.MAX_DRAIN_SECONDS)
 
 
 def test_a_bandwidth_that_few_chunks_fill_takes_no_more() -> None:
-    assert Restore(FAR, 2 * MIB, known=concurrency.unknown(None, 2 * MIB), step=0.1).run(100)[0] == LEAST
+    assert Restore(FAR, 2 * MIB, known=concurrency.initial_state(None, 2 * MIB), step=0.1).run(100)[0] == LEAST
 
 
 def test_slow_down_finds_what_the_store_takes_and_is_forgotten() -> None:
@@ -121,26 +121,26 @@ def test_slow_down_finds_what_the_store_takes_and_is_forgotten() -> None:
 
 
 def test_requests_that_were_sent_together_halve_once_and_each_retry_again() -> None:
-    known = concurrency.unknown()
+    known = concurrency.initial_state()
     for _ in range(64):
-        known = concurrency.refused(known, 1.1, 1.0, 64)
+        known = concurrency.record_slow_down(known, 1.1, 1.0, 64)
     seen = [known.allowed]
     for retry in range(2, 8):
-        known = concurrency.refused(known, retry + 0.1, retry, known.allowed)
+        known = concurrency.record_slow_down(known, retry + 0.1, retry, known.allowed)
         seen.append(known.allowed)
     assert seen == [32, 16, 8, 4, 2, 2, 2]
 
 
 def test_a_fast_source_cannot_flood_a_target_of_which_nothing_is_known() -> None:
-    known, sent = concurrency.unknown(), 0
+    known, sent = concurrency.initial_state(), 0
     while concurrency.may_begin(known, CHUNK):
-        known, sent = concurrency.began(known, 0.0, CHUNK), sent + 1
+        known, sent = concurrency.record_start(known, 0.0, CHUNK), sent + 1
     assert sent == LEAST
     assert concurrency.may_begin(known, 0)
 
 
 @pytest.mark.parametrize("chunk_mib", [1, 2, 4, 8, 16])
 def test_chunks_of_any_size_fit(chunk_mib: int) -> None:
-    most = concurrency.most_chunks(chunk_mib * MIB, 32 * MIB)
-    assert 10 <= most <= concurrency.MOST_CHUNKS
-    assert (most * chunk_mib + 32) * MIB <= concurrency.ROOM_BYTES
+    most = concurrency.max_chunks_in_memory(chunk_mib * MIB, 32 * MIB)
+    assert 10 <= most <= concurrency.MAX_POOL_CHUNKS
+    assert (most * chunk_mib + 32) * MIB <= concurrency.MAX_BUFFER_BYTES

@@ -9,12 +9,12 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.maintenance.gc import CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.bank.maintenance.repair import Repair
 from cinderbank.bank.metadata import damage_reports
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import DataWithheld
-from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
+from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
 from tests.crash.bank.whole_bank import DATA, DISK, PARIS, WholeBank, numbered
 from tests.fakes.backups import READER, back_up, bank_on, sample
 from tests.fakes.object_store import MemoryStore
@@ -41,7 +41,7 @@ def server() -> Iterator[S3Server]:
 
 
 KINDS = {
-    "seal": layout.seal(PARIS, SECOND, DISK),
+    "seal": layout.commit_record(PARIS, SECOND, DISK),
     "manifest": layout.manifest(PARIS, SECOND, DISK),
     "index": layout.index_prefix(PARIS, SECOND, DISK),
     "chunks": layout.session_chunks_prefix(PARIS, SECOND),
@@ -50,14 +50,14 @@ KINDS = {
 
 def archive(server: S3Server, key: str) -> None:
     """As a lifecycle rule does it: a GET is refused, and a new PUT makes a readable object."""
-    for place in redundancy.both(key):
+    for place in redundancy.both_keys(key):
         server.rules.append(on(error(403, "InvalidObjectState"), "GET", key=place))
 
 
-def verdicts(server: S3Server) -> dict[str, Verdict]:
-    found: dict[str, Verdict] = {}
+def verdicts(server: S3Server) -> dict[str, CheckVerdict]:
+    found: dict[str, CheckVerdict] = {}
     bank = bank_on(server.client(), PARIS)
-    Checker(bank, Plan(Level.FULL), on_verdict=lambda each: found.update({each.backup_id: each})).run()
+    Checker(bank, CheckPlan(Level.FULL), on_verdict=lambda each: found.update({each.backup_id: each})).run()
     return found
 
 
@@ -65,18 +65,18 @@ def verdicts(server: S3Server) -> dict[str, Verdict]:
 def test_what_is_archived_is_no_damage_and_stops_no_other_volume(server: S3Server, kind: str) -> None:
     archive(server, KINDS[kind])
     found = verdicts(server)[SECOND]
-    assert found.outcome is Outcome.UNCHECKED
+    assert found.outcome is CheckOutcome.UNCHECKED
     assert "archive" in found.problem
     assert "delete" not in found.problem
     assert not [key for key in server.store.objects if key.startswith(layout.SCRUBS)]
     list(Repair(server.client(), None, server.store.now, mends=False).run())
     for _ in range(2):
         server.store.now += timedelta(days=31)
-        report = collect(server.client(), PARIS, rules=CollectRules(max_delete_percent=100))
+        report = collect(server.client(), PARIS, rules=GcRules(max_delete_percent=100))
         assert report.refusal is None
     assert not [key for key in server.store.objects if layout.session_chunks_prefix(PARIS, OTHER) in key]
     server.rules.clear()
-    assert verdicts(server)[SECOND].outcome is Outcome.OK
+    assert verdicts(server)[SECOND].outcome is CheckOutcome.OK
 
 
 def test_one_archived_copy_is_written_again(server: S3Server) -> None:
@@ -99,9 +99,9 @@ def test_a_damaged_data_key_condemns_no_backup() -> None:
     bank = bank_on(store, keks=[kek])
     with pytest.raises(DataWithheld, match="until then delete nothing"):
         read_all(store, bank.keys)
-    found: list[Verdict] = []
-    Checker(bank_on(store, keks=[kek]), Plan(Level.FULL), on_verdict=found.append).run()
-    assert [each.outcome for each in found] == [Outcome.UNCHECKED]
+    found: list[CheckVerdict] = []
+    Checker(bank_on(store, keks=[kek]), CheckPlan(Level.FULL), on_verdict=found.append).run()
+    assert [each.outcome for each in found] == [CheckOutcome.UNCHECKED]
     assert not damage_reports.known_damage(store)
     store.objects.update({name: whole[name] for name in names})
     assert read_all(store, bank_on(store, keks=[kek]).keys) == CONTENT

@@ -10,15 +10,15 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.catalog.listing import Filter
+from cinderbank.bank.catalog.listing import BackupFilter
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.format.records import Cause, Tombstone
+from cinderbank.bank.format.records import Tombstone, TombstoneCause
 from cinderbank.bank.layout import AttemptRef
 from cinderbank.bank.maintenance import repair
 from cinderbank.bank.metadata import damage_reports
-from cinderbank.bank.verify.check import Checker, Level, Outcome, Plan, Verdict
+from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
 from cinderbank.errors import SourceGone, Unavailable
-from cinderbank.facts import BackupId, BackupSelector, Chosen, NoneChosen
+from cinderbank.facts import BackupId, BackupSelector, SelectedBackup, SelectionFailure
 from cinderbank.ports.jobs import CheckProgress
 from tests.fakes.backups import BACKUP, CHUNK, NOW, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, reseal, sample
 from tests.fakes.object_store import MemoryStore
@@ -29,20 +29,20 @@ LEVELS = (Level.EXISTENCE, Level.SAMPLE, Level.FULL)
 
 
 def check(store: MemoryStore, level: Level = Level.FULL, **options: object) -> Result:
-    return check_with(bank_on(store), Plan(level, **options))  # type: ignore[arg-type]
+    return check_with(bank_on(store), CheckPlan(level, **options))  # type: ignore[arg-type]
 
 
 class Result:
-    def __init__(self, verdicts: dict[str, Verdict], tally: CheckProgress) -> None:
+    def __init__(self, verdicts: dict[str, CheckVerdict], tally: CheckProgress) -> None:
         self.verdicts = verdicts
         self.tally = tally
 
-    def __getitem__(self, backup_id: str) -> Verdict:
+    def __getitem__(self, backup_id: str) -> CheckVerdict:
         return self.verdicts[backup_id]
 
 
-def check_with(bank: StoredBank, plan: Plan) -> Result:
-    verdicts: list[Verdict] = []
+def check_with(bank: StoredBank, plan: CheckPlan) -> Result:
+    verdicts: list[CheckVerdict] = []
     checker = Checker(bank, plan, on_verdict=verdicts.append)
     tally = replace(checker.run())
     assert len({v.backup_id for v in verdicts}) == len(verdicts)
@@ -61,14 +61,14 @@ def store() -> MemoryStore:
 
 
 def reports(store: MemoryStore) -> list[str]:
-    return sorted({layout.first(key) for key in store.objects if key.startswith("scrub/")})
+    return sorted({layout.first_copy(key) for key in store.objects if key.startswith("scrub/")})
 
 
 @pytest.mark.parametrize("level", list(Level))
 def test_a_whole_backup_is_ok_and_no_damage_is_noted(store: MemoryStore, level: Level) -> None:
     before = set(store.objects)
     found = check(store, level)
-    assert found[BACKUP].outcome is Outcome.OK
+    assert found[BACKUP].outcome is CheckOutcome.OK
     assert (found.tally.ok, found.tally.damaged, found.tally.percent) == (1, 0, 100.0)
     assert set(store.objects) == before
     assert found.tally.chunks == (0 if level is Level.MANIFEST else 7)
@@ -78,9 +78,9 @@ def test_a_whole_backup_is_ok_and_no_damage_is_noted(store: MemoryStore, level: 
 @pytest.mark.parametrize("level", LEVELS)
 def test_a_missing_chunk_is_found_at_every_level_that_looks(store: MemoryStore, level: Level) -> None:
     del store.objects[chunk(2)]
-    assert check(store, Level.MANIFEST)[BACKUP].outcome is Outcome.OK
+    assert check(store, Level.MANIFEST)[BACKUP].outcome is CheckOutcome.OK
     found = check(store, level)[BACKUP]
-    assert found.outcome is Outcome.DAMAGED
+    assert found.outcome is CheckOutcome.DAMAGED
     assert list(found.missing) == [(2, 2)]
     assert list(found.lost()) == [(2 * CHUNK, 3 * CHUNK - 1)]
 
@@ -89,7 +89,7 @@ def test_a_changed_chunk_is_found_by_reading_and_told_in_bytes(store: MemoryStor
     last = len(CONTENT) // CHUNK
     store.flip(chunk(3), 400)
     store.flip(chunk(last), 400)
-    assert check(store, Level.EXISTENCE)[BACKUP].outcome is Outcome.OK
+    assert check(store, Level.EXISTENCE)[BACKUP].outcome is CheckOutcome.OK
     found = check(store)[BACKUP]
     assert list(found.bad) == [(3, 3), (last, last)]
     assert list(found.lost())[-1] == (last * CHUNK, len(CONTENT) - 1)
@@ -106,16 +106,16 @@ def test_a_cut_chunk_is_found_without_reading_all(store: MemoryStore, cut: int) 
 
 @pytest.mark.parametrize("level", list(Level))
 def test_manifest_seal_and_index_are_looked_at_on_every_level(level: Level) -> None:
-    keys = [layout.manifest(SITE, BACKUP, VOLUME), layout.seal(SITE, BACKUP, VOLUME)]
+    keys = [layout.manifest(SITE, BACKUP, VOLUME), layout.commit_record(SITE, BACKUP, VOLUME)]
     keys.append(layout.index_part(SITE, BACKUP, VOLUME, 1, 0))
     for key in keys:
         store = MemoryStore()
         back_up(store, CONTENT)
         store.flip(key, 8 * 60)
-        assert check(store, level)[BACKUP].outcome is Outcome.OK, f"{key} lies twice"
-        store.flip(layout.second(key), 8 * 60)
+        assert check(store, level)[BACKUP].outcome is CheckOutcome.OK, f"{key} lies twice"
+        store.flip(layout.second_copy(key), 8 * 60)
         found = check(store, level)[BACKUP]
-        assert found.outcome is Outcome.DAMAGED, key
+        assert found.outcome is CheckOutcome.DAMAGED, key
         assert BACKUP in found.problem
     store.lose(keys[0])
     assert "no manifest" in check(store, level)[BACKUP].problem
@@ -131,7 +131,7 @@ def test_a_lost_index_part_loses_what_it_tells_of(store: MemoryStore) -> None:
 def test_what_a_newer_writer_made_is_not_called_damaged(store: MemoryStore) -> None:
     reseal(store, b'"required":[]', b'"required":["warp"]')
     found = check(store)
-    assert found[BACKUP].outcome is Outcome.UNCHECKED
+    assert found[BACKUP].outcome is CheckOutcome.UNCHECKED
     assert "warp" in found[BACKUP].problem
     assert reports(store) == []
 
@@ -146,7 +146,7 @@ def test_damage_is_reported_in_the_bank_and_known_to_who_lends(store: MemoryStor
     assert bank_on(store).damaged_backups() == {(SITE, BACKUP)}
     check(store)
     assert len(reports(store)) == 1, "what is known is not told twice"
-    assert check(store, Level.MANIFEST)[BACKUP].outcome is Outcome.DAMAGED
+    assert check(store, Level.MANIFEST)[BACKUP].outcome is CheckOutcome.DAMAGED
 
 
 @pytest.mark.parametrize("level", LEVELS)
@@ -156,7 +156,7 @@ def test_a_later_clean_check_of_the_same_backup_clears_it(store: MemoryStore, le
     check(store)
     store.flip(chunk(2), 400)
     options = {"backup_id": BACKUP} if only else {}
-    assert check(store, level, sample_percent=0.0, **options)[BACKUP].outcome is Outcome.OK
+    assert check(store, level, sample_percent=0.0, **options)[BACKUP].outcome is CheckOutcome.OK
     assert reports(store) == []
 
 
@@ -166,7 +166,7 @@ def test_one_of_two_that_is_mended_leaves_the_other(store: MemoryStore) -> None:
     store.flip(chunk(4, OTHER_BACKUP), 400)
     check(store)
     store.flip(chunk(2), 400)
-    assert check(store, backup_id=BACKUP)[BACKUP].outcome is Outcome.OK
+    assert check(store, backup_id=BACKUP)[BACKUP].outcome is CheckOutcome.OK
     known = damage_reports.known_damage(store)
     assert not known.has_backup(SITE, BACKUP)
     assert known.has_backup(SITE, OTHER_BACKUP)
@@ -190,7 +190,7 @@ def test_a_check_that_could_not_read_a_manifest_forgets_nothing(store: MemorySto
     away = {key: body for key, body in store.objects.items() if key.endswith("/manifest")}
     for key in away:
         del store.objects[key]
-    assert check(store)[BACKUP].outcome is Outcome.DAMAGED
+    assert check(store)[BACKUP].outcome is CheckOutcome.DAMAGED
     store.objects.update(away)
     assert damage_reports.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
     assert list(check(store)[BACKUP].bad) == [(2, 2)]
@@ -202,10 +202,10 @@ def test_damage_stays_known_when_one_copy_of_its_report_is_lost(store: MemorySto
     store.flip(chunk(2), 400)
     check(store)
     [report] = reports(store)
-    lost = report if which == "first" else layout.second(report)
+    lost = report if which == "first" else layout.second_copy(report)
     body = store.objects.pop(lost)
     assert damage_reports.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
-    assert repair.mend_copies(store) == 1
+    assert repair.repair_copies(store) == 1
     assert store.objects[lost] == body
 
 
@@ -215,9 +215,9 @@ def test_a_damaged_report_goes_once_every_chunk_was_read(store: MemoryStore) -> 
     check(store)
     [damaged] = reports(store)
     store.spoil(damaged)
-    assert check(store, Level.SAMPLE, sample_percent=0.0)[BACKUP].outcome is Outcome.OK
+    assert check(store, Level.SAMPLE, sample_percent=0.0)[BACKUP].outcome is CheckOutcome.OK
     assert damaged in reports(store)
-    assert check(store, Level.FULL)[BACKUP].outcome is Outcome.DAMAGED
+    assert check(store, Level.FULL)[BACKUP].outcome is CheckOutcome.DAMAGED
     assert damaged not in reports(store)
     assert damage_reports.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
 
@@ -228,9 +228,9 @@ def test_a_note_stays_while_anything_may_need_the_chunk(store: MemoryStore, lost
     store.flip(chunk(2), 400)
     check(store)
     if lost == "seal":
-        store.lose(layout.seal(SITE, BACKUP, VOLUME))
+        store.lose(layout.commit_record(SITE, BACKUP, VOLUME))
     else:
-        store.objects[layout.tomb(SITE, BACKUP)] = Tombstone(VOLUME, Cause.DELETING).dump()
+        store.objects[layout.tombstone(SITE, BACKUP)] = Tombstone(VOLUME, TombstoneCause.DELETING).dump()
     store.now += timedelta(days=2)
     check(store)
     assert damage_reports.known_damage(store).has_chunk(AttemptRef(SITE, BACKUP, 1), 2)
@@ -240,7 +240,7 @@ def test_thousands_of_damaged_backups_make_few_reports(monkeypatch: pytest.Monke
     """In small: a report that holds 5 backups, and 23 damaged ones. Older reports are brought together."""
     monkeypatch.setattr(damage_reports, "MAX_BACKUPS", 5)
     monkeypatch.setattr("cinderbank.bank.metadata.damage_reports.MAX_BACKUPS", 5)
-    monkeypatch.setattr("cinderbank.bank.metadata.damage_reports.FEW_REPORTS", 5)
+    monkeypatch.setattr("cinderbank.bank.metadata.damage_reports.MAX_UNMERGED_REPORTS", 5)
     store, ids = MemoryStore(), [BackupId(f"01KAPZ5J3VQ6Z0C4M8T2R7W9{n:02d}") for n in range(23)]
     for backup_id in ids:
         back_up(store, sample("t"), backup_id=backup_id)
@@ -289,8 +289,8 @@ def _calm(store: MemoryStore) -> MemoryStore:
 def test_a_read_only_bank_tells_and_writes_nothing(store: MemoryStore) -> None:
     store.flip(chunk(2), 400)
     before = dict(store.objects)
-    found = check_with(bank_on(store, read_only=True), Plan(Level.FULL))
-    assert found[BACKUP].outcome is Outcome.DAMAGED
+    found = check_with(bank_on(store, read_only=True), CheckPlan(Level.FULL))
+    assert found[BACKUP].outcome is CheckOutcome.DAMAGED
     assert store.objects == before
 
 
@@ -300,7 +300,7 @@ def test_a_report_that_is_locked_goes_on_being_believed(store: MemoryStore) -> N
     store.flip(chunk(2), 400)
     [key] = reports(store)
     store.locked.add(key)
-    checker = Checker(bank_on(store), Plan(Level.FULL), on_verdict=lambda verdict: None)
+    checker = Checker(bank_on(store), CheckPlan(Level.FULL), on_verdict=lambda verdict: None)
     checker.run()
     assert checker.reports_kept == [key]
     assert key in checker.problems[0]
@@ -357,7 +357,7 @@ def test_what_to_check_can_be_chosen(store: MemoryStore) -> None:
     back_up(store, CONTENT, backup_id=OTHER_BACKUP)
     assert set(check(store).verdicts) == {BACKUP, OTHER_BACKUP}
     assert set(check(store, backup_id=OTHER_BACKUP).verdicts) == {OTHER_BACKUP}
-    assert check(store, wanted=Filter(site="site-b")).verdicts == {}
+    assert check(store, wanted=BackupFilter(site="site-b")).verdicts == {}
     with pytest.raises(SourceGone) as caught:
         check(store, backup_id=BackupId("01KAPZ5J3VQ6Z0C4M8T2R7W9XG"))
     assert caught.value.reason == "BackupNotFound"
@@ -371,7 +371,7 @@ class Meeting(MemoryStore):
         self.barrier = threading.Barrier(backups, timeout=60)
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
-        if "/seals/" in key and layout.first(key) == key:
+        if "/seals/" in key and layout.first_copy(key) == key:
             self.barrier.wait()
         return super().get(key, max_bytes)
 
@@ -390,7 +390,7 @@ def test_progress_grows_to_a_hundred(store: MemoryStore) -> None:
     back_up(store, CONTENT, backup_id=OTHER_BACKUP)
     Checker(
         bank_on(store),
-        Plan(Level.FULL),
+        CheckPlan(Level.FULL),
         on_verdict=lambda verdict: None,
         on_progress=lambda tally: progress.append(tally.percent),
     ).run()
@@ -434,13 +434,13 @@ def test_the_next_backup_after_a_check_heals() -> None:
     assert len(volume.chunk_puts()) - puts == 1
     assert volume.read(2) == volume.contents[2]
     found = check(volume.store)
-    assert found[BACKUPS[2]].outcome is Outcome.OK
-    assert found[BACKUPS[1]].outcome is Outcome.DAMAGED
+    assert found[BACKUPS[2]].outcome is CheckOutcome.OK
+    assert found[BACKUPS[1]].outcome is CheckOutcome.DAMAGED
 
 
 def test_many_sessions_are_asked_for_by_few_lists(monkeypatch: pytest.MonkeyPatch) -> None:
     """More sessions than listings may be open: still right, only dearer."""
-    monkeypatch.setattr("cinderbank.bank.metadata.chunk_presence.OPEN_LISTINGS", 2)
+    monkeypatch.setattr("cinderbank.bank.metadata.chunk_presence.MAX_OPEN_LISTINGS", 2)
     volume = Volume(sample("rrrrrrrr"))
     for number in range(6):
         volume.write((number % 7) * CHUNK, bytes([number + 1]) * 50)
@@ -457,15 +457,15 @@ def test_many_sessions_are_asked_for_by_few_lists(monkeypatch: pytest.MonkeyPatc
 def test_an_encrypted_backup_is_judged_with_its_key_only() -> None:
     store, kek = MemoryStore(), KeyEncryptionKey(bytes(range(32)))
     back_up(store, CONTENT, keks=[kek])
-    assert check_with(bank_on(store, keks=[kek]), Plan(Level.FULL)).tally.ok == 1
-    blind = check_with(bank_on(store), Plan(Level.FULL))
-    assert blind[BACKUP].outcome is Outcome.UNCHECKED
+    assert check_with(bank_on(store, keks=[kek]), CheckPlan(Level.FULL)).tally.ok == 1
+    blind = check_with(bank_on(store), CheckPlan(Level.FULL))
+    assert blind[BACKUP].outcome is CheckOutcome.UNCHECKED
     store.flip(chunk(2), 999)
-    found = check_with(bank_on(store, keks=[kek]), Plan(Level.FULL))
+    found = check_with(bank_on(store, keks=[kek]), CheckPlan(Level.FULL))
     assert list(found[BACKUP].bad) == [(2, 2)]
     before = reports(store)
     assert len(before) == 1
-    assert check_with(bank_on(store), Plan(Level.FULL)).tally.unchecked == 1
+    assert check_with(bank_on(store), CheckPlan(Level.FULL)).tally.unchecked == 1
     assert reports(store) == before, "who cannot judge takes nothing back"
 
 
@@ -492,9 +492,9 @@ DRILLED = {(SITE, BACKUP)}
 
 def is_chosen(store: MemoryStore, here: str) -> bool:
     found = bank_on(store, here).select(BackupSelector(volume_id=VOLUME))
-    if isinstance(found, Chosen):
+    if isinstance(found, SelectedBackup):
         return True
-    assert isinstance(found, NoneChosen) and "a restore drill found it damaged" in found.message
+    assert isinstance(found, SelectionFailure) and "a restore drill found it damaged" in found.message
     return False
 
 
@@ -540,13 +540,15 @@ def test_a_difference_stays_beside_damage_that_a_check_finds(store: MemoryStore)
 def test_reports_that_are_joined_leave_those_of_drills_alone(store: MemoryStore) -> None:
     bank_on(store).report_difference(SITE, BACKUP, VOLUME, DRILL)
     del store.objects[chunk(2)]
-    for number in range(damage_reports.FEW_REPORTS + 2):
+    for number in range(damage_reports.MAX_UNMERGED_REPORTS + 2):
         damage = damage_reports.Damage()
         damage.add_chunk(AttemptRef(SITE, BACKUP, 1), 2)
-        store.put(layout.scrub(SITE, layout.ulid(number)), damage_reports.Report(NOW, "full", damage).dump())
+        store.put(layout.scrub(SITE, layout.ulid(number)), damage_reports.DamageReport(NOW, "full", damage).dump())
     check(store, Level.EXISTENCE)
     levels = [
-        report.level for _, report in damage_reports.read_reports(store) if isinstance(report, damage_reports.Report)
+        report.level
+        for _, report in damage_reports.read_reports(store)
+        if isinstance(report, damage_reports.DamageReport)
     ]
     assert sorted(levels) == ["drill", "existence"]
 
@@ -563,7 +565,7 @@ def test_the_report_of_a_deleted_backup_goes_with_a_check_of_the_bank(store: Mem
 
 
 def test_nothing_that_lies_in_the_bank_stops_the_report_of_a_difference(store: MemoryStore) -> None:
-    store.objects[layout.seal(SITE, BACKUP, VOLUME)] = b"nonsense"
+    store.objects[layout.commit_record(SITE, BACKUP, VOLUME)] = b"nonsense"
     assert bank_on(store).report_difference(SITE, BACKUP, VOLUME, DRILL)
     assert bank_on(store).damaged_backups() == DRILLED
     before = dict(store.objects)

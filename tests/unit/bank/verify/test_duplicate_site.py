@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.verify.store_check import KEPT, SILENT_AFTER, OtherWriters, sign
+from cinderbank.bank.verify.store_check import MARKER_RETENTION, WRITER_TIMEOUT, OtherWriters, register_writer
 from cinderbank.errors import Unavailable
 from tests.fakes.backups import SITE
 from tests.fakes.object_store import MemoryStore
@@ -24,7 +24,7 @@ def store() -> MemoryStore:
 
 def look(store: MemoryStore, writer: str, later: timedelta = MINUTE) -> OtherWriters:
     store.now += later
-    return sign(store, SITE, writer)
+    return register_writer(store, SITE, writer)
 
 
 def test_one_alone(store: MemoryStore) -> None:
@@ -46,12 +46,12 @@ def test_a_successor_is_none_of_two(store: MemoryStore) -> None:
         look(store, THEM)
     for _ in range(3):
         assert look(store, US) == OtherWriters((), (THEM,))
-    assert look(store, US, SILENT_AFTER) == OtherWriters()
+    assert look(store, US, WRITER_TIMEOUT) == OtherWriters()
 
 
 def test_another_site_is_another_name(store: MemoryStore) -> None:
     look(store, US)
-    sign(store, "site-b", THEM)
+    register_writer(store, "site-b", THEM)
     assert look(store, US) == OtherWriters()
 
 
@@ -67,7 +67,7 @@ def test_old_marks_go_and_foreign_keys_are_left_alone(store: MemoryStore) -> Non
     foreign = layout.folder(SITE, "writers") + "readme.txt"
     store.put(foreign, b"?")
     look(store, THEM)
-    look(store, US, KEPT + MINUTE)
+    look(store, US, MARKER_RETENTION + MINUTE)
     assert set(store.objects) == {foreign, layout.writer(SITE, US)}
 
 

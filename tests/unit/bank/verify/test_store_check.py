@@ -11,7 +11,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.format.chunk import max_object_bytes
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import Body
-from cinderbank.bank.verify.store_check import RACERS, read, require_fit, validate
+from cinderbank.bank.verify.store_check import RACING_PUTS, require_consistent_store, validate, validate_reads
 from cinderbank.errors import CinderbankError, Forbidden, StoreFull, Unsupported
 from cinderbank.facts import StoreCapabilities
 from tests.fakes.backups import bank_on
@@ -25,7 +25,7 @@ def test_a_good_store() -> None:
     health = validate(bank_on(store))
     assert health.capabilities == ALL
     assert health.problems == ()
-    assert set(store.objects) == set(redundancy.both(layout.BANK))
+    assert set(store.objects) == set(redundancy.both_keys(layout.BANK))
 
 
 @pytest.mark.parametrize("verb", ["PUT", "DELETE"])
@@ -86,7 +86,7 @@ def test_what_was_proven_is_believed_and_nothing_is_written() -> None:
     bank_on(store).open()
     store.requests.clear()
     proven = replace(ALL, conditional_put=False)
-    health = read(bank_on(store), proven)
+    health = validate_reads(bank_on(store), proven)
     assert health.capabilities == proven
     assert "If-None-Match" in health.problems[0]
     assert {verb for verb, _ in store.requests} == {"GET", "LIST"}
@@ -97,14 +97,14 @@ def test_a_full_store_is_told_so_and_may_be_deleted_from() -> None:
     store = MemoryStore()
     bank = bank_on(store)
     bank.open()
-    for use in (validate, require_fit):
+    for use in (validate, require_consistent_store):
         store.fail_next("PUT", StoreFull("the store is full"))
         if use is validate:
             with pytest.raises(StoreFull):
                 use(bank)
         else:
             use(bank)
-    assert set(store.objects) == {*redundancy.both(layout.BANK)}
+    assert set(store.objects) == {*redundancy.both_keys(layout.BANK)}
 
 
 def test_read_only_writes_nothing() -> None:
@@ -125,7 +125,7 @@ def test_stale_lists_are_refused() -> None:
     assert health.capabilities == replace(ALL, list_after_write=False)
     assert "not listed" in health.problems[0]
     with pytest.raises(Unsupported) as caught:
-        require_fit(bank)
+        require_consistent_store(bank)
     assert caught.value.reason == "BankNotConsistent"
     assert not [key for key in store.objects if "probes" in key]
 
@@ -161,7 +161,7 @@ def test_a_delete_that_is_not_seen_is_refused() -> None:
 
 
 def test_a_fit_store_is_let_through() -> None:
-    require_fit(bank_on(MemoryStore()))
+    require_consistent_store(bank_on(MemoryStore()))
 
 
 def test_a_store_that_looks_before_it_writes_has_no_conditions() -> None:
@@ -176,7 +176,7 @@ class LookBeforeYouLeap(MemoryStore):
 
     def __init__(self) -> None:
         super().__init__()
-        self._looked = threading.Barrier(RACERS)
+        self._looked = threading.Barrier(RACING_PUTS)
 
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
         if if_absent and threading.current_thread().name.startswith("race"):

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from cinderbank.api.bank_check import ended_conditions
+from cinderbank.api.bank_check import completed_check_conditions
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
 from cinderbank.bank.metadata import damage_reports
-from cinderbank.bank.verify.check import Checker, Level, Plan
+from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.cli.bank.as_job import run_check
 from cinderbank.ports.jobs import CheckRequest
 from tests.crash.bank.whole_bank import DISK, PARIS, READER, WholeBank, chunks, numbered
@@ -24,13 +24,13 @@ LEVELS = [Level.EXISTENCE, Level.SAMPLE, Level.FULL]
 
 def outcomes(bank, level=Level.EXISTENCE):
     found = []
-    Checker(bank, Plan(level, sample_percent=30), found.append).run()
+    Checker(bank, CheckPlan(level, sample_percent=30), found.append).run()
     return [each.outcome for each in found]
 
 
 def intact(bank):
     request = CheckRequest(level="existence", backup_id=None, sample_percent=100, seed=0)
-    return ended_conditions(run_check(request, bank, lambda progress: None))[1]
+    return completed_check_conditions(run_check(request, bank, lambda progress: None))[1]
 
 
 def own_chunks(whole, backup_id):

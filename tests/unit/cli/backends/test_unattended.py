@@ -27,7 +27,7 @@ ALL = "backup --all --bank bank.yaml -o json"
 
 
 def backed_up(s3):
-    return [key.volume_id for key in listing.sealed_keys(s3.store)]
+    return [key.volume_id for key in listing.list_backup_keys(s3.store)]
 
 
 def hang(cloud, count):
@@ -50,7 +50,7 @@ def test_a_new_backup_follows_an_old_interrupted_one(cloud, s3, loses_snapshot):
     code, out, err = ended(ALL)
     assert code == 0, err
     [item] = json.loads(out)["items"]
-    assert item["status"]["backupID"] == max(key.backup_id for key in listing.sealed_keys(s3.store))
+    assert item["status"]["backupID"] == max(key.backup_id for key in listing.list_backup_keys(s3.store))
     assert (len(cloud.asked("POST", "/snapshots")), len(backed_up(s3))) == (2, 2 - loses_snapshot)
     assert cloud.things["snapshots"] == {} and list(Path().rglob("run.json")) == []
 
@@ -95,7 +95,7 @@ def test_stuck_snapshots_leave_quota_for_the_healthy_volume(cloud, s3):
 
 @pytest.mark.parametrize("refused", ["/chunks/", "/index"])
 def test_a_backup_gives_up_on_a_bank_that_has_filled_up(cloud, s3, monkeypatch, refused):
-    monkeypatch.setattr("cinderbank.local.loop.PATIENT_TRIES", 2)  # each try starts a process
+    monkeypatch.setattr("cinderbank.local.loop.MAX_TRIES", 2)  # each try starts a process
     s3.rules.append(on(error(507, "InsufficientStorage"), "PUT", key=refused))
     code, out, err = ended(ALL, hurry(2, hours=0.2))
     assert code == 75, err

@@ -52,8 +52,8 @@ def test_with_its_site_it_is_that_sites(
     assert (tmp_path / "out.raw").read_bytes() == content
     (tmp_path / "bank.yaml").write_text(f"{bank.bank_file}site: {site}\n")
     assert bank_command("delete", BACKUP, "--site", site, "--yes") == 0
-    assert bank.store.objects.keys() & {layout.tomb(each, BACKUP) for each in (SITE, EVIL)} == {
-        layout.tomb(site, BACKUP)
+    assert bank.store.objects.keys() & {layout.tombstone(each, BACKUP) for each in (SITE, EVIL)} == {
+        layout.tombstone(site, BACKUP)
     }
     # One is left: it needs no site any more.
     assert bank_command("show", BACKUP) == 0

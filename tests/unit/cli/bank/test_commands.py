@@ -13,7 +13,7 @@ import pytest
 
 from cinderbank import cli
 from cinderbank.bank import layout
-from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encode_kek
 from cinderbank.cli.bank_config.file import BankFile, open_bank
 from cinderbank.cli.exit_codes import exit_code
 from cinderbank.errors import (
@@ -253,7 +253,7 @@ def test_a_hash_that_differs_at_the_end_is_refused_and_salvaged(
     """Every chunk is right, and yet it is not the volume: the manifest was forged."""
     from cinderbank.bank.format.manifest import object_digest
 
-    key, seal = layout.manifest(SITE, BACKUP, VOLUME), layout.seal(SITE, BACKUP, VOLUME)
+    key, seal = layout.manifest(SITE, BACKUP, VOLUME), layout.commit_record(SITE, BACKUP, VOLUME)
     old = bank.store.objects[key]
     at = old.index(b'"content_hash":"') + 16
     bank.store.rewrite(key, old[at : at + 64], b"0" * 64)
@@ -291,7 +291,7 @@ def test_an_encrypted_bank_needs_the_files_of_its_keys(
     assert bank_command("ls") == 0, "what there is can be listed without a key"
     assert bank_command("export", BACKUP, "out.raw") == 66
     assert "BankKeyMissing" in capsys.readouterr().err
-    (tmp_path / "kek").write_bytes(encoded_kek(kek))
+    (tmp_path / "kek").write_bytes(encode_kek(kek))
     (tmp_path / "bank.yaml").write_text(f"{s3.bank_file}keyFiles: [kek]\n")
     assert bank_command("export", BACKUP, "out.raw") == 0
     assert (tmp_path / "out.raw").read_bytes() == CONTENT
@@ -327,7 +327,7 @@ def test_an_export_of_an_encrypted_volume_says_that_it_is_ciphertext(
     s3: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     escrowed.back_up(s3.store)
-    (tmp_path / "kek").write_bytes(encoded_kek(escrowed.KEK))
+    (tmp_path / "kek").write_bytes(encode_kek(escrowed.KEK))
     (tmp_path / "bank.yaml").write_text(f"{s3.bank_file}keyFiles: [kek]\n")
     assert bank_command("show", BACKUP) == 0
     assert bank_command("export", BACKUP, "volume.luks") == 0

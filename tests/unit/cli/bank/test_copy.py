@@ -11,7 +11,7 @@ import pytest
 
 from cinderbank import cli
 from cinderbank.bank import layout
-from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encode_kek
 from tests.fakes.backups import BACKUP, OTHER_BACKUP, SITE, VOLUME, back_up, bank_on, sample
 from tests.fakes.copies import read_all
 from tests.fakes.object_store import MemoryStore
@@ -109,7 +109,7 @@ def test_the_same_bank_is_refused(
 def test_plain_to_encrypted_and_back_only_when_allowed(
     offsite: MemoryStore, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    (tmp_path / "kek").write_bytes(encoded_kek(KEK))
+    (tmp_path / "kek").write_bytes(encode_kek(KEK))
     text = (tmp_path / "offsite.yaml").read_text()
     (tmp_path / "offsite.yaml").write_text(f"{text}keyFiles: [kek]\n")
     assert copy("--create", BACKUP) == 0

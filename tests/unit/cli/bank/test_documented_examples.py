@@ -47,14 +47,14 @@ def example_bank(s3: S3Server) -> Volume:
 def test_every_example_of_the_page(s3: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     volume = example_bank(s3)
     text, told = PAGE.read_text(), []
-    repair.mend_copies(s3.store)
+    repair.repair_copies(s3.store)
 
     def answer(found: re.Match[str]) -> str:
         if "--level full" in found["command"]:
             s3.store.flip(layout.chunk(SITE, BACKUPS[1], 1, 4), 999)
         if found["command"].endswith("bank repair"):
             del s3.store.objects[layout.manifest(SITE, BACKUPS[0], VOLUME)]
-            s3.store.lose(layout.seal(SITE, BACKUPS[2], VOLUME))
+            s3.store.lose(layout.commit_record(SITE, BACKUPS[2], VOLUME))
         program, *arguments = shlex.split(found["command"])
         assert program == "cinderbank"
         code = cli.main(arguments)

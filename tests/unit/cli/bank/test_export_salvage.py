@@ -10,7 +10,7 @@ import pytest
 
 from cinderbank import cli
 from cinderbank.bank import layout
-from cinderbank.bank.format.crypto import KeyEncryptionKey, encoded_kek
+from cinderbank.bank.format.crypto import KeyEncryptionKey, encode_kek
 from tests.fakes.backups import BACKUP, CHUNK, SITE, VOLUME, back_up, sample
 from tests.fakes.s3_server import S3Server, error, on
 from tests.fakes.volumes import BACKUPS, Volume
@@ -61,7 +61,7 @@ def test_every_whole_chunk_of_an_encrypted_backup(
 ) -> None:
     kek, content = KeyEncryptionKey(bytes(range(32))), sample("rtzrsz")
     back_up(s3.store, content, keks=[kek])
-    (tmp_path / "kek").write_bytes(encoded_kek(kek))
+    (tmp_path / "kek").write_bytes(encode_kek(kek))
     (tmp_path / "bank.yaml").write_text(f"{s3.bank_file}keyFiles: [kek]\n")
     harm(s3, BACKUP, kinds, lose=True)
     salvage(capsys, BACKUP)

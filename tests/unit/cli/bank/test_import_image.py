@@ -19,7 +19,7 @@ import zstandard
 from cinderbank import cli
 from cinderbank.bank.metadata.keyring import generate_kek
 from cinderbank.cli.bank.import_owner import owner_of_host
-from cinderbank.transfer.disk_import.backup import Import
+from cinderbank.transfer.disk_import.backup import ImportSpec
 from tests.fakes.containers import FOREIGN, qcow2_header
 from tests.unit.cli.forked import ended, started
 
@@ -331,13 +331,13 @@ def test_two_imports_of_one_name_at_once_both_succeed(bank):
 
 def test_the_ids_of_owners_and_volumes_never_change():
     assert owner_of_host("Web-1.example.org", b"0" * 32) == "web-1-1c4e1417412b"
-    assert Import("a", "web").volume_id == "b77e7481-9aa5-541c-9134-9c942763365c"
+    assert ImportSpec("a", "web").volume_id == "b77e7481-9aa5-541c-9134-9c942763365c"
 
 
 def test_hosts_differ_by_name_or_by_machine_id():
     hosts = [("localhost", b"1"), ("localhost", b"2"), ("web.a", b"1"), ("web.b", b"1"), ("web.b", b"")]
     assert len({owner_of_host(*each) for each in hosts}) == len(hosts)
-    assert Import("a", "b/c").volume_id != Import("a/b", "c").volume_id
+    assert ImportSpec("a", "b/c").volume_id != ImportSpec("a/b", "c").volume_id
 
 
 def test_another_host_has_its_own_volume_unless_it_names_the_owner(bank, monkeypatch):

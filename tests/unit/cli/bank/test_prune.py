@@ -48,7 +48,7 @@ def prune(s3, capsys):
         found = cli.main(["bank", "prune", "--time-zone", "Etc/UTC", *shlex.split(words)])
         said = capsys.readouterr()
         assert found == code, said
-        return [each.backup_id for each in listing.sealed_keys(s3.store)], said
+        return [each.backup_id for each in listing.list_backup_keys(s3.store)], said
 
     return prune
 

@@ -10,10 +10,10 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.catalog.selector import Point
-from cinderbank.bank.verify.store_check import sign
+from cinderbank.bank.verify.store_check import register_writer
 from cinderbank.client.catalog import from_bank
-from cinderbank.client.prune_owners import Pruner, refusals
-from cinderbank.client.pruning import default_limit
+from cinderbank.client.prune_owners import PruneContext, prune_refusals
+from cinderbank.client.pruning import default_delete_limit
 from cinderbank.facts import PointKey
 from cinderbank.lineage import OBJECT_TAG, PROJECT_TAG
 from tests.fakes.backups import SITE, bank_on, sample, write_chunks
@@ -44,7 +44,7 @@ def made(s3, bank_file):
 
 
 def left(s3):
-    return {each.backup_id for each in listing.sealed_keys(s3.store)}
+    return {each.backup_id for each in listing.list_backup_keys(s3.store)}
 
 
 def test_a_backup_records_its_project(run):
@@ -95,7 +95,7 @@ def test_backups_without_an_owner_expire_only_while_no_other_writer_is_active(ma
     made([1], tags=OURS)
     if writer == "operator":
         s3.store.now = datetime.now(UTC)
-        sign(s3.store, SITE, THEIRS)
+        register_writer(s3.store, SITE, THEIRS)
     elif writer != "nobody":
         made([5], THEIRS, OTHER if writer == "project" else None)
     said = run(f"{PRUNE} --adopt").err
@@ -106,7 +106,7 @@ def test_backups_without_an_owner_expire_only_while_no_other_writer_is_active(ma
 def test_adopt_takes_nothing_from_an_operator_that_runs(made, run, s3, hours, stays):
     ids = made([50, 30], tags={OBJECT_TAG: "team/db"})
     s3.store.now = datetime.now(UTC) - timedelta(hours=hours)
-    sign(s3.store, SITE, THEIRS)
+    register_writer(s3.store, SITE, THEIRS)
     said = run(f"{PRUNE} --adopt").err
     assert (ids[0] in left(s3)) == (f"another cluster ({THEIRS})" in said) == stays
 
@@ -114,9 +114,9 @@ def test_adopt_takes_nothing_from_an_operator_that_runs(made, run, s3, hours, st
 def test_through_a_backup_bank_only_orphans_of_this_or_a_deleted_namespace_are_adopted(made, s3):
     [ours], [gone], [next_door] = (made([5], tags={OBJECT_TAG: f"{each}/db"}) for each in ("team", "gone", "shop"))
     [unknown] = made([5])
-    backups = from_bank.in_bank(bank_on(s3.store, now=lambda: datetime.now(UTC)), 10)
-    pruner = Pruner(datetime.now(UTC), adopts=True, other_operator="ours runs", other_namespaces={"shop"})
-    assert {ours, gone, next_door, unknown} - refusals(backups, pruner).keys() == {ours, gone}
+    backups = from_bank.list_in_bank(bank_on(s3.store, now=lambda: datetime.now(UTC)), 10)
+    pruner = PruneContext(datetime.now(UTC), adopts=True, other_operator="ours runs", other_namespaces={"shop"})
+    assert {ours, gone, next_door, unknown} - prune_refusals(backups, pruner).keys() == {ours, gone}
 
 
 def test_a_nightly_prune_keeps_up_with_hourly_backups(made, run, s3):
@@ -132,7 +132,7 @@ def test_the_default_limit_follows_a_weekly_prune_but_not_an_old_deletion(delete
     times = (now - timedelta(days=day, hours=1) for day in range(60))
     keys = ((PointKey(SITE, layout.ulid(int(at.timestamp() * 1000) << 80), VOLUME), at) for at in times)
     last_at = None if deleted_days_ago is None else now - timedelta(days=deleted_days_ago)
-    assert default_limit([from_bank.BackupRow(Point(*each)) for each in keys], last_at) == limit
+    assert default_delete_limit([from_bank.BackupRow(Point(*each)) for each in keys], last_at) == limit
 
 
 def test_it_says_when_it_falls_behind(made, run, s3):

@@ -14,7 +14,7 @@ import pytest
 
 from cinderbank import cli
 from cinderbank.bank import layout
-from cinderbank.bank.format.records import VOID, Cause, Tombstone
+from cinderbank.bank.format.records import VOID_RECORD, Tombstone, TombstoneCause
 from cinderbank.bank.maintenance import repair
 from tests.fakes.backups import BACKUP, CHUNK, READER, SITE, VOLUME, bank_on, sample, write_chunks
 from tests.fakes.s3_server import S3Server
@@ -22,7 +22,7 @@ from tests.fakes.volumes import BACKUPS, Volume
 from tests.sweeps import sampled
 
 COMMAND = re.compile(r"`?cinderbank (bank (?:repair --run|delete [^`;,]*--yes))`?")
-SEAL = layout.seal(SITE, BACKUPS[1], VOLUME)
+SEAL = layout.commit_record(SITE, BACKUPS[1], VOLUME)
 MANIFEST = layout.manifest(SITE, BACKUPS[1], VOLUME)
 INDEX = layout.index_part(SITE, BACKUPS[1], VOLUME, 1, 0)
 
@@ -41,10 +41,10 @@ def bank(s3: S3Server, tmp_path: Path) -> S3Server:
         volume.write(number * CHUNK, bytes([number + 1]) * CHUNK)
         volume.back_up(number)
     bank_on(store).delete(SITE, BACKUPS[0])
-    store.objects[layout.seal(SITE, BACKUP, VOLUME)] = VOID.dump()
-    store.modified[layout.seal(SITE, BACKUP, VOLUME)] = store.now
+    store.objects[layout.commit_record(SITE, BACKUP, VOLUME)] = VOID_RECORD.dump()
+    store.modified[layout.commit_record(SITE, BACKUP, VOLUME)] = store.now
     store.put(layout.chunk(SITE, BACKUP, 1, 0), b"?" * 100)
-    repair.mend_copies(store)
+    repair.repair_copies(store)
     store.now = datetime.now(UTC)
     return s3
 
@@ -104,7 +104,7 @@ def half_written(bank: S3Server) -> None:
 
 HARM: dict[str, Harm] = {
     "one copy of the seal": lambda bank: bank.store.flip(SEAL, 100),
-    "one copy of the manifest": lambda bank: bank.store.flip(layout.second(MANIFEST), 100),
+    "one copy of the manifest": lambda bank: bank.store.flip(layout.second_copy(MANIFEST), 100),
     "seal spoiled": spoil(SEAL),
     "seal lost": lose(SEAL),
     "manifest spoiled": spoil(MANIFEST),
@@ -184,7 +184,7 @@ def test_who_asks_for_a_backup_without_its_seal_is_sent_to_the_repair(
 
 
 def interrupt_deletion(bank: S3Server) -> None:
-    bank.store.put(layout.tomb(SITE, BACKUPS[1]), Tombstone(VOLUME, Cause.DELETING).dump())
+    bank.store.put(layout.tombstone(SITE, BACKUPS[1]), Tombstone(VOLUME, TombstoneCause.DELETING).dump())
     bank.store.now += timedelta(hours=1)
 
 

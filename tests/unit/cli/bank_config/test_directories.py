@@ -15,7 +15,7 @@ import pytest
 from cinderbank import cli
 from cinderbank.cli.bank_config.file import BankFile, open_bank
 from cinderbank.jobs.job import Job, JobAccess
-from cinderbank.ports.jobs import CollectionRequest
+from cinderbank.ports.jobs import GcRequest
 from cinderbank.stores import directories, mounts
 from cinderbank.stores.config import Directory
 from cinderbank.stores.filesystem import FilesystemStore
@@ -194,7 +194,7 @@ def test_no_bank_is_created_where_a_disk_should_be(create, tmp_path, monkeypatch
     for folder in ("usb", "mnt/disk"):
         (tmp_path / folder).mkdir(parents=True)
     (tmp_path / "fstab").write_text(f"LABEL=usb {tmp_path}/usb ext4 noauto 0 0\n")
-    monkeypatch.setattr(mounts, "CONFIGURED", str(tmp_path / "fstab"))
+    monkeypatch.setattr(mounts, "FSTAB", str(tmp_path / "fstab"))
     monkeypatch.setattr(directories, "MOUNT_AREAS", [tmp_path / "mnt"])
     assert all("nothing is mounted there" in create(place, 66) for place in ("./usb", "./usb/bank"))
     assert "no disk is mounted" in create("./mnt/disk/bank", 66)
@@ -254,7 +254,7 @@ def test_while_another_host_writes_the_bank_can_be_read(command, tmp_path):
 
 def test_a_job_gets_the_absolute_path(command, tmp_path):
     with open_bank(Path("source")) as bank:
-        job = Job(request=CollectionRequest(50), access=JobAccess(BankFile.read("./source").for_job(bank)))
+        job = Job(request=GcRequest(50), access=JobAccess(BankFile.read("./source").for_job(bank)))
     assert Job.model_validate_json(job.model_dump_json()).access.bank.location == Directory(f"{tmp_path}/source")
 
 

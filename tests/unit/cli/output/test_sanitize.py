@@ -14,9 +14,9 @@ import pytest
 from cinderbank import cli
 from cinderbank.cli import registry
 from cinderbank.cli.cluster import print_labeled
-from cinderbank.cli.command import flattened, parse
+from cinderbank.cli.command import flatten_options, parse
 from cinderbank.cli.help_cache import cached_help
-from cinderbank.cli.suggestions import aimed, shell_line
+from cinderbank.cli.suggestions import complete_commands, shell_line
 from tests.fakes import kube_server
 from tests.fakes.backups import BACKUP, VOLUME, back_up, sample
 
@@ -52,7 +52,7 @@ def kube(s3, monkeypatch):
 
 def lines_of(command):
     """NAME as each positional argument, as arguments too many, as an unknown option, and as the value of each option."""
-    options = flattened(cached_help(command).options)
+    options = flatten_options(cached_help(command).options)
     names = [NAME for each in options if not each.names[0].startswith("-")]
     yield [f"--{NAME}"]
     if command in (*registry.SERVICES, "crds"):  # these would run for long
@@ -142,9 +142,9 @@ def test_a_shell_reads_a_suggested_word_as_it_was_given(word):
 def test_advice_gets_the_options_of_the_command(bank_file, line, advice, added):
     given = registry.split(shlex.split(line))
     arguments = parse(given.name, registry.load(given.name), given.arguments)
-    completed = aimed(f"Run `{advice}`.", arguments)
+    completed = complete_commands(f"Run `{advice}`.", arguments)
     assert completed == f"Run `{f'{advice} {added}'.strip()}`."
-    assert aimed(completed, arguments) == completed
+    assert complete_commands(completed, arguments) == completed
 
 
 def test_advice_names_a_command_once_and_it_works(cloud, s3, bank_file, capsys):

@@ -24,7 +24,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.metadata.keyring import generate_kek
 from cinderbank.cli import registry
-from cinderbank.client.spec_overrides import merged
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import object_path
 from tests.fakes.backups import READER, SITE, bank_on
 from tests.fakes.kube_server import WatchedKube, serving
@@ -43,7 +43,7 @@ LOCAL, CLUSTER = "--bank bank.yaml", "-n shop --kubeconfig kubeconfig"
 class Kube(WatchedKube):
     def create(self, path, body):
         name = body["metadata"].get("name") or f"{body['metadata']['generateName']}{len(self.objects)}"
-        return super().create(path, merged(body, {"metadata": {"name": name, "namespace": "shop"}}))
+        return super().create(path, deep_merge(body, {"metadata": {"name": name, "namespace": "shop"}}))
 
 
 class World:
@@ -56,19 +56,19 @@ class World:
         Path("image").write_bytes(DATA)
         self.names = {"old": self.back_up("db", days_ago=9), "new": self.back_up("db", days_ago=8), "s3": s3.url}
         for name, raw in (
-            ("main", merged(samples.bank(), {"spec": {"accessMode": "ReadWrite"}})),
+            ("main", deep_merge(samples.bank(), {"spec": {"accessMode": "ReadWrite"}})),
             ("done", samples.made("db", 2)),
             ("running", samples.running("logs", 50)),
             ("failed", samples.backup("web", 1, fault="SnapshotFailed")),
         ):
-            kube.put(object_path(raw["kind"], "shop", name), merged(raw, {"metadata": {"name": name, "uid": name}}))
+            kube.put(object_path(raw["kind"], "shop", name), deep_merge(raw, {"metadata": {"name": name, "uid": name}}))
 
     def back_up(self, name, days_ago):
         moment = datetime.now(UTC) - timedelta(days_ago)
         return back_up_image(bank_on(self.store), "image", volume_id=GONE, volume_name=name, snapshot_at=moment)
 
     def backups(self):
-        return {key.backup_id for key in listing.sealed_keys(self.store)}
+        return {key.backup_id for key in listing.list_backup_keys(self.store)}
 
     def objects(self, plural):
         return {path.rpartition("/")[2]: raw for path, raw in self.kube.objects.items() if f"/{plural}/" in path}

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank.cli import main
-from cinderbank.cli.progress import Progress
+from cinderbank.cli.progress import ProgressDisplay
 
 
 @pytest.mark.parametrize(
@@ -59,7 +59,7 @@ def test_many_objects_fit_the_terminal(capsys: pytest.CaptureFixture[str], monke
     objects = [
         {"kind": "VolumeBackup", "metadata": {"name": f"v{n}"}, "status": runs if n == 42 else waits} for n in range(50)
     ]
-    progress = Progress()
+    progress = ProgressDisplay()
     progress.show(objects)
     progress.show(objects)
     first, second = capsys.readouterr().err.split("\x1b[9F")
@@ -77,5 +77,5 @@ def test_a_stage_is_not_described_as_the_phase(reason: str, shown: str, capsys: 
         "swap": {"stage": "Closed", "time": "2026-01-01T00:00:00Z"},
         "conditions": [{"type": "Ready", "status": "False", "reason": reason, "message": "its own words"}],
     }
-    Progress().show([{"kind": "VolumeRestore", "metadata": {"name": "data"}, "spec": {}, "status": status}])
+    ProgressDisplay().show([{"kind": "VolumeRestore", "metadata": {"name": "data"}, "spec": {}, "status": status}])
     assert re.fullmatch(rf"\s*\S+ +Closed +{shown}\n", capsys.readouterr().err)

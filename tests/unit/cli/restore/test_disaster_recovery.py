@@ -6,13 +6,13 @@ import pytest
 
 from cinderbank import lineage
 from cinderbank.api.recovery_point import BANK_LABEL
-from cinderbank.cli.backends.in_cluster import InCluster
+from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.command import parse
 from cinderbank.cli.restore.command import restore
 from cinderbank.cli.restore.reserve import reserve
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.spec_overrides import merged
-from cinderbank.kube.paths import claim_path, object_path
+from cinderbank.client.spec_overrides import deep_merge
+from cinderbank.kube.paths import object_path, pvc_path
 from tests.fakes.kube import FakeKube
 from tests.ui import samples
 
@@ -34,7 +34,7 @@ class Rebuilt:
         self.reserved("data")
 
     def put(self, namespace, raw, **changes):
-        raw = merged(merged(raw, changes), {"metadata": {"namespace": namespace}})
+        raw = deep_merge(deep_merge(raw, changes), {"metadata": {"namespace": namespace}})
         self.kube.put(object_path(raw["kind"], namespace, raw["metadata"]["name"]), raw)
 
     def bank(self, namespace, name, *claims, site="paris", hours=1):
@@ -45,7 +45,7 @@ class Rebuilt:
                 samples.point(claim, hours, site=site),
                 metadata={"name": f"{name}-{site}-{claim}", "labels": {BANK_LABEL: name}},
                 spec={"bankRef": {"name": name}},
-                status={"tags": {lineage.CLAIM_NAMESPACE_TAG: "team", lineage.CLAIM_NAME_TAG: claim}},
+                status={"tags": {lineage.PVC_NAMESPACE_TAG: "team", lineage.PVC_NAME_TAG: claim}},
             )
 
     def reserved(self, claim):
@@ -60,7 +60,7 @@ class Rebuilt:
 
     def run(self, *words):
         arguments = parse("restore", restore, ["--all", "--claims", *words])
-        return reserve(InCluster(Cluster(self.kube, "team"), arguments), arguments)
+        return reserve(OperatorBackend(Cluster(self.kube, "team"), arguments), arguments)
 
 
 @pytest.fixture
@@ -122,7 +122,7 @@ def test_an_earlier_reservation_does_not_pass_for_an_earlier_time_or_another_sit
     for words in (("--as-of", samples.ago(5)), ("--site", "lyon")):
         assert reasons(found := plan(site, capsys, *words)) == {"team/data": "ClaimHasOtherBackup"}
         assert "`cinderbank cancel restore/data --namespace=team`" in found["problems"][0]["action"]
-    site.kube.put(claim_path("team", "data"), {"metadata": {"name": "data"}, "spec": {"volumeName": "volume-of-data"}})
+    site.kube.put(pvc_path("team", "data"), {"metadata": {"name": "data"}, "spec": {"volumeName": "volume-of-data"}})
     [problem] = plan(site, capsys, "--site", "lyon", "--tag", "why=a b")["problems"]
     assert "rollback --pvc data --site=lyon '--tag=why=a b'" in problem["action"]
 

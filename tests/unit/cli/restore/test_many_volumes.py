@@ -11,9 +11,9 @@ from copy import deepcopy
 import pytest
 
 from cinderbank.client import cluster as module
-from cinderbank.client.catalog.from_cluster import catalogue_gaps
-from cinderbank.client.cluster import Cluster, new
-from cinderbank.client.restore.dry_run import volumes_in
+from cinderbank.client.catalog.from_cluster import catalog_warnings
+from cinderbank.client.cluster import Cluster, new_object
+from cinderbank.client.restore.dry_run import volumes_in_catalog
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE
 from cinderbank.kube.paths import object_path
@@ -36,23 +36,23 @@ def bank(**catalog):
 
 def test_older_backups_may_be_left_out_of_the_catalogue():
     whole = bank(volumesLeftOut=0)
-    assert len(volumes_in(cluster_with(1), whole, None)) == 1
-    assert catalogue_gaps(whole, newest_only=True) == []
-    assert "it omits backups" in catalogue_gaps(whole)[0].message
+    assert len(volumes_in_catalog(cluster_with(1), whole, None)) == 1
+    assert catalog_warnings(whole, newest_only=True) == []
+    assert "it omits backups" in catalog_warnings(whole)[0].message
 
 
 @pytest.mark.parametrize("catalog", [{}, {"volumesLeftOut": 1}], ids=["an earlier operator", "one volume"])
 def test_a_catalogue_that_may_lack_volumes_is_refused(catalog):
     with pytest.raises(InvalidSpec, match="may lack volumes"):
-        volumes_in(cluster_with(1), bank(**catalog), None)
-    assert catalogue_gaps(bank(**catalog), newest_only=True)
+        volumes_in_catalog(cluster_with(1), bank(**catalog), None)
+    assert catalog_warnings(bank(**catalog), newest_only=True)
 
 
 def test_many_objects_are_followed_with_one_list(monkeypatch):
     monkeypatch.setattr(module, "POLL_SECONDS", 0)
     cluster = cluster_with(0)
     runs = []
-    for number in range(module.MOST_GETS + 2):
+    for number in range(module.MAX_GETS_PER_POLL + 2):
         metadata = {"namespace": "team", "name": f"plan-{number}", "uid": f"uid-{number}"}
         runs.append({"kind": VOLUME_RESTORE, "metadata": metadata, "spec": {}})
         cluster.api.put(cluster.path(runs[-1]), deepcopy(runs[-1]))
@@ -78,7 +78,7 @@ def busy_runs_with_few_files(path):
     ]
     resource.setrlimit(resource.RLIMIT_NOFILE, (256, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
     with closing(RunFolder(path)) as folder:
-        folder.begin([(spec, new(VOLUME_RESTORE, "all", spec)) for spec in specs])
+        folder.begin([(spec, new_object(VOLUME_RESTORE, "all", spec)) for spec in specs])
         return [run.is_busy for run in folder.all()]
 
 

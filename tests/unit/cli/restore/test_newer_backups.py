@@ -12,9 +12,9 @@ import pytest
 
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.bank.catalog.selector import Point
-from cinderbank.client.catalog.from_cluster import made_elsewhere
+from cinderbank.client.catalog.from_cluster import find_in_other_banks
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.restore.dry_run import Planned, volumes_in, with_lost
+from cinderbank.client.restore.dry_run import PlannedRestore, volumes_in_catalog, with_lost_warnings
 from cinderbank.client.run_specs import restore_specs
 from cinderbank.client.spec_overrides import with_fields
 from cinderbank.errors import InvalidSpec
@@ -89,7 +89,7 @@ def test_the_restore_keeps_the_warnings_of_its_plan():
     status = {"resolved": resolved, "source": {"volumeID": A, "name": "db"}, "plan": {"sizeGiB": 1}}
     lost = Point(PointKey("a", backup_id(5), A), minute(5), "db", fault="one is gone")
     others = [replace(lost, at=minute(-DAY)), replace(lost, key=PointKey("a", backup_id(6), B), name="web")]
-    pinned = with_lost(Planned("db", {"spec": spec, "status": status}), [lost, *others]).body["spec"]
+    pinned = with_lost_warnings(PlannedRestore("db", {"spec": spec, "status": status}), [lost, *others]).body["spec"]
     warnings = VolumeRestoreSpec.read(pinned, "spec").to_request(backup_id(0), "main").warnings
     memory = run(RestoreSimulation(warnings=warnings)).stored.record.memory
     assert len(warnings) == 2 and memory.resolved.warnings == warnings
@@ -104,7 +104,7 @@ def test_a_volume_whose_backups_are_all_lost_is_not_left_out_of_all():
     for raw in (lost, kept, failed):
         kube.put(object_path(VOLUME_BACKUP, "team", raw["metadata"]["name"]), raw)
     bank = samples.bank(catalog={"lastSyncTime": samples.ago(0)})
-    found = volumes_in(Cluster(kube, "team"), bank, None)
+    found = volumes_in_catalog(Cluster(kube, "team"), bank, None)
     assert {volume for _, volume in found} == {raw["status"]["source"]["volumeID"] for raw in (lost, kept)}
 
 
@@ -115,12 +115,12 @@ def test_the_newest_backup_in_another_bank_of_the_namespace_is_named(hours, name
         raw = samples.backup(volume, age)
         raw["spec"]["bankRef"] = {"name": bank}
         kube.put(object_path(VOLUME_BACKUP, "team", raw["metadata"]["name"]), raw)
-    elsewhere = made_elsewhere(
+    elsewhere = find_in_other_banks(
         Cluster(kube, "team"), "main", BackupSelector(as_of=samples.NOW - timedelta(hours=hours))
     )
     spec = {"source": {"bank": {"selector": {"volumeName": "db"}}}}
     status = {"resolved": {"site": "paris", "snapshotTime": samples.ago(9)}}
-    warnings = with_lost(Planned("db", {"spec": spec, "status": status}), elsewhere).warnings
+    warnings = with_lost_warnings(PlannedRestore("db", {"spec": spec, "status": status}), elsewhere).warnings
     for warning, age in zip(warnings, named, strict=True):
         assert samples.backup_id("db", age) in warning and "add --bank new" in warning
 

@@ -8,7 +8,7 @@ import pytest
 from cinderbank.cli import main, registry
 from cinderbank.cli.command import options_of, parse
 from cinderbank.client.cluster import Cluster
-from cinderbank.client.pvc.swaps import members, replacing
+from cinderbank.client.pvc.rollbacks import build_set_members, with_replace_mode
 from cinderbank.kube.paths import object_path
 from tests.fakes.kube import FakeKube
 
@@ -32,11 +32,11 @@ DIGESTS = {
 @pytest.mark.parametrize(("words", "digest"), DIGESTS.items())
 def test_an_interrupted_rollback_is_continued_by_either_command(command, words, digest, monkeypatch, capsys):
     kube = FakeKube()
-    [raw] = members("interrupted", digest, {"data": replacing({}, "data", "old")}).values()
+    [raw] = build_set_members("interrupted", digest, {"data": with_replace_mode({}, "data", "old")}).values()
     raw["metadata"]["namespace"] = "team"
     kube.put(object_path("VolumeRestore", "team", name := raw["metadata"]["name"]), raw)
     monkeypatch.setattr("cinderbank.cli.restore.command.cluster_of", lambda _: Cluster(kube, "team"))
-    monkeypatch.setattr("cinderbank.cli.backends.in_cluster._states", lambda _, objects, *more: [objects])
+    monkeypatch.setattr("cinderbank.cli.backends.in_cluster._poll_states", lambda _, objects, *more: [objects])
     mode = ["--replace"] if command == "restore" and "--undo" not in words else []
 
     assert main([command, *shlex.split(words), *mode, "-n", "team"]) == 75

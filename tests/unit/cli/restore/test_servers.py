@@ -11,31 +11,33 @@ from typing import Any
 import pytest
 
 from cinderbank import lineage
-from cinderbank.backup.server_metadata import AttachedVolume, Flavor, Port, Server
+from cinderbank.backup.server_metadata import AttachedVolume, Flavor, Port, ServerDescription
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli.servers import ServerRestore
-from cinderbank.client.restore.dry_run import Planned
-from cinderbank.client.restore.servers import Member, choose
+from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.restore.servers import ServerMember, choose_server_set
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupSelector, PointKey
-from cinderbank.ports.bank import Unreadable
+from cinderbank.ports.bank import UnreadableBackup
 from tests.fakes.clock import START
 
 ROOT, DATA = AttachedVolume(volume_id="root", boot=True), AttachedVolume(volume_id="data", device="/dev/vdb")
 
 
-def run(day: int, backed_up: str = "data root", **changes: Any) -> list[Member]:
+def run(day: int, backed_up: str = "data root", **changes: Any) -> list[ServerMember]:
     """The backups of one day. Their snapshots are a second apart."""
-    server = Server(**{"id": "s1", "name": "db", "set_id": f"day-{day}", "volumes": (ROOT, DATA)} | changes)
+    server = ServerDescription(**{"id": "s1", "name": "db", "set_id": f"day-{day}", "volumes": (ROOT, DATA)} | changes)
     return [
-        Member("a", f"{each}-{day}", each, START + timedelta(day, second), {TOGETHER_TAG: "true"}, server)
+        ServerMember("a", f"{each}-{day}", each, START + timedelta(day, second), {TOGETHER_TAG: "true"}, server)
         for second, each in enumerate(backed_up.split())
     ]
 
 
-def chosen(members: list[Member], name: str = "db", *, incomplete: bool = False, **wanted: Any) -> tuple[str, str]:
-    found, warnings = choose(members, name, BackupSelector(**wanted), incomplete=incomplete)
+def chosen(
+    members: list[ServerMember], name: str = "db", *, incomplete: bool = False, **wanted: Any
+) -> tuple[str, str]:
+    found, warnings = choose_server_set(members, name, BackupSelector(**wanted), incomplete=incomplete)
     return " ".join(each.backup_id for each in found.members), " ".join(warnings)
 
 
@@ -48,7 +50,7 @@ def test_a_time_between_two_snapshots_does_not_mix_sets() -> None:
 
 
 @pytest.mark.parametrize("data", [[], [replace(run(2)[0], damaged=True)], [replace(run(2)[0], site="b")]])
-def test_an_incomplete_set_is_only_taken_on_request(data: list[Member]) -> None:
+def test_an_incomplete_set_is_only_taken_on_request(data: list[ServerMember]) -> None:
     newest = run(2, "root") + data
     with pytest.raises(InvalidSpec, match="no good backup of data /dev/vdb; --allow-incomplete"):
         chosen(newest, site="a")
@@ -106,7 +108,9 @@ def restored_run(day, restored_on, **changes):
     """The backups of a server that was made of the restored volumes of s1."""
     volumes = (AttachedVolume(volume_id="root2", boot=True), AttachedVolume(volume_id="data2"))
     return [
-        replace(each, metadata=lineage.marks_of_restored(each.volume_id[:-1], {}, START + timedelta(restored_on)))
+        replace(
+            each, metadata=lineage.restored_volume_metadata(each.volume_id[:-1], {}, START + timedelta(restored_on))
+        )
         for each in run(day, "data2 root2", id="s2", volumes=volumes, **changes)
     ]
 
@@ -137,12 +141,12 @@ def test_a_restored_server_with_another_name_is_mentioned():
 
 def test_newer_backups_outside_of_sets_are_named_and_a_locked_one_stops():
     single = Point(PointKey("a", "alone", "data"), START + timedelta(2))
-    _, [warning] = choose(run(1), "db", BackupSelector(), among=[single])
+    _, [warning] = choose_server_set(run(1), "db", BackupSelector(), among=[single])
     assert "backup alone" in warning and "not part of a set" in warning
-    locked = replace(single, unreadable=Unreadable("BankKeyWrong", "configure key 12"))
+    locked = replace(single, unreadable=UnreadableBackup("BankKeyWrong", "configure key 12"))
     with pytest.raises(InvalidSpec, match=r"configure key 12.*--as-of"):
-        choose(run(1), "db", BackupSelector(), among=[locked])
-    assert choose(run(1), "db", BackupSelector(as_of=START + timedelta(1.5)), among=[locked])[1] == []
+        choose_server_set(run(1), "db", BackupSelector(), among=[locked])
+    assert choose_server_set(run(1), "db", BackupSelector(as_of=START + timedelta(1.5)), among=[locked])[1] == []
 
 
 def test_a_backup_that_the_catalogue_lacks_is_named_in_the_plan():
@@ -150,15 +154,15 @@ def test_a_backup_that_the_catalogue_lacks_is_named_in_the_plan():
     servers = ServerRestore(Namespace(server=["db"], tag=[], **unset), run(1), None)
     resolved = {"backupID": "root-2", "snapshotTime": (START + timedelta(2)).isoformat()}
     status = {"resolved": resolved, "conditions": [{"type": "Ready", "status": "True"}]}
-    servers.compare_with_bank(lambda _: Planned("", {"kind": "VolumeRestore", "metadata": {}, "status": status}))
-    [warning] = servers.noted(Planned("data-1", {})).warnings
+    servers.compare_with_bank(lambda _: PlannedRestore("", {"kind": "VolumeRestore", "metadata": {}, "status": status}))
+    [warning] = servers.noted(PlannedRestore("data-1", {})).warnings
     assert "backup root-2" in warning and "the catalog does not have it" in warning
 
 
 @pytest.mark.parametrize("bootable", [True, False])
 def test_a_stored_image_gives_way_to_a_bootable_first_disk(bootable):
     [member] = run(1, "root", image="debian", volumes=(AttachedVolume(volume_id="root", device="/dev/vda"),))
-    found, _ = choose([replace(member, bootable=bootable)], "db", BackupSelector())
+    found, _ = choose_server_set([replace(member, bootable=bootable)], "db", BackupSelector())
     assert (found.has_boot_volume, found.server.image) == (bootable, None if bootable else "debian")
 
 
@@ -182,4 +186,4 @@ def test_a_server_without_a_set_is_told_by_the_backups_of_its_volumes():
     ]
     for name in ("db", "s1"):
         with pytest.raises(SourceGone, match=r"root-2 \(/dev/vda, boot\), data-2 \(/dev/vdb\)"):
-            choose([], name, BackupSelector(), among=among)
+            choose_server_set([], name, BackupSelector(), among=among)

@@ -10,32 +10,32 @@ from pathlib import Path
 import pytest
 import yaml
 
-from cinderbank.client.advice import advice, problems
+from cinderbank.client.advice import advice_for, find_problems
 from cinderbank.client.clouds import read_cloud
-from cinderbank.client.cluster import credentials_named, credentials_of
+from cinderbank.client.cluster import credentials_of, parse_credentials
 from cinderbank.client.diagnostics.doctor import encryption_finding, formats_finding, quota_finding, size_finding
 from cinderbank.client.diagnostics.findings import Finding
 from cinderbank.client.diagnostics.support_bundle import without_secrets
 from cinderbank.errors import InvalidSpec
-from cinderbank.facts import QuotaLeft, VolumeFacts
+from cinderbank.facts import FreeQuota, VolumeFacts
 from tests.rig.paths import CLONE
 
 DB = VolumeFacts("1", "db", "in-use", 100)
 
 
 def test_advice_is_the_row_of_the_docs() -> None:
-    assert "hold" in advice("Held", "backup").action and "onDelete" in advice("Held", "restore").action
-    assert advice("SnapshotInError") == advice("SnapshotNotFound") is not None
-    assert advice("ImageInUse").action.startswith("docs/restore.md#")
-    assert advice("Transferring") is None
-    assert "kubectl" in advice("VolumesLeftOut").action
-    assert "kubectl" not in advice("VolumesLeftOut", "in a shell").action
+    assert "hold" in advice_for("Held", "backup").action and "onDelete" in advice_for("Held", "restore").action
+    assert advice_for("SnapshotInError") == advice_for("SnapshotNotFound") is not None
+    assert advice_for("ImageInUse").action.startswith("docs/restore.md#")
+    assert advice_for("Transferring") is None
+    assert "kubectl" in advice_for("VolumesLeftOut").action
+    assert "kubectl" not in advice_for("VolumesLeftOut", "in a shell").action
 
 
 def test_advice_names_pages_by_their_path_in_the_repository() -> None:
-    assert "the queue (docs/reference/timeouts.md#queues)" in advice("NoTransferSlot").meaning
+    assert "the queue (docs/reference/timeouts.md#queues)" in advice_for("NoTransferSlot").meaning
     reasons = re.findall(r"^\| `(\w+)`", (CLONE / "docs/reference/reasons.md").read_text(), re.MULTILINE)
-    pages = {page for reason in reasons for page in re.findall(r"[\w./-]+\.md", str(advice(reason)))}
+    pages = {page for reason in reasons for page in re.findall(r"[\w./-]+\.md", str(advice_for(reason)))}
     assert "docs/quota.md" in pages
     assert pages <= {str(page.relative_to(CLONE)) for page in CLONE.glob("docs/**/*.md")}
 
@@ -44,7 +44,7 @@ def test_advice_names_pages_by_their_path_in_the_repository() -> None:
 def test_credentials_as_text_keep_both_clouds(cloud: str) -> None:
     reference = {"nodesCloudName": "nodes", "cloudName": cloud, "secretName": "team"}
     policy = {"spec": {"template": {"spec": {"cloudCredentialsRef": reference}}}}
-    assert credentials_named(credentials_of(policy)) == reference
+    assert parse_credentials(credentials_of(policy)) == reference
 
 
 def test_a_command_of_the_advice_is_for_the_object() -> None:
@@ -56,16 +56,16 @@ def test_a_command_of_the_advice_is_for_the_object() -> None:
         "spec": spec,
         "status": {"conditions": conditions},
     }
-    [found] = problems(raw)
+    [found] = find_problems(raw)
     assert "`cinderbank init --clouds-file FILE --bank far --credentials 'team/$(x)' -n shop`" in found.action
 
 
 @pytest.mark.parametrize(
     ("found", "level", "text"),
     [
-        (quota_finding(QuotaLeft(1, 200), [DB]), "ok", "200 GiB"),
-        (quota_finding(QuotaLeft(1, 199), [DB]), "warning", "db (100 GiB)"),
-        (quota_finding(QuotaLeft(0, None), [DB]), "problem", "0 volumes"),
+        (quota_finding(FreeQuota(1, 200), [DB]), "ok", "200 GiB"),
+        (quota_finding(FreeQuota(1, 199), [DB]), "warning", "db (100 GiB)"),
+        (quota_finding(FreeQuota(0, None), [DB]), "problem", "0 volumes"),
         (formats_finding(["raw", "qcow2"]), "warning", "refuses vdi"),
         (size_finding(None, [DB, replace(DB, name="big", size_gib=1025)]), "warning", "for big (1025 GiB)."),
         (size_finding(1000, [DB]), "warning", "1000 MiB left"),

@@ -2,9 +2,9 @@
 
 import pytest
 
-from cinderbank.api.view import view
+from cinderbank.api.view import view_as
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
-from cinderbank.client.policy.descriptions import described, schedule_in_words
+from cinderbank.client.policy.descriptions import describe_policy, schedule_in_words
 from cinderbank.client.policy.stateful_set_labels import exact_labels
 from cinderbank.client.policy.updates import manager_of
 from cinderbank.errors import InvalidSpec
@@ -41,12 +41,12 @@ def test_unusual_and_invalid_schedules_are_quoted(cron):
 def test_selection_and_retention_in_words():
     selector = {"volumeNames": ["db-*"], "servers": {"names": ["web"]}, "exclude": {"metadata": {"backup": "no"}}}
     retention = {"keepLast": 2, "keepDaily": 0, "keepWithin": "3d", "dryRun": True}
-    found = described(view(VolumeBackupPolicySpec, {"selector": selector, "retention": retention}))
+    found = describe_policy(view_as(VolumeBackupPolicySpec, {"selector": selector, "retention": retention}))
     assert found["Selects"] == (
         "volumes named db-* and the volumes of server web, except volumes with the metadata backup=no"
     )
     assert found["Keeps"] == "the last 2, all within 3d of the newest (dry run: nothing is deleted)"
-    invalid = described(view(VolumeBackupPolicySpec, {"selector": 1, "retention": "all"}))
+    invalid = describe_policy(view_as(VolumeBackupPolicySpec, {"selector": 1, "retention": "all"}))
     assert (invalid["Selects"], invalid["Keeps"]) == ("nothing", "all backups")
 
 

@@ -2,12 +2,12 @@
 
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.pvc.existing_data import ExistingData, needs_dry_run
-from cinderbank.client.run_specs import RestoreRequest
+from cinderbank.client.run_specs import UserRestoreRequest
 from tests.fakes.backups import describe
 
 
 def test_the_newest_backup_is_not_enough_if_a_tag_may_select_another():
     point = Point.of(describe(b""))
     data = ExistingData("volume", None, site=point.key.site, snapshot_at=point.at, catalog=[point])
-    assert not needs_dry_run(data, RestoreRequest())
-    assert needs_dry_run(data, RestoreRequest(tag=[("before", "upgrade")]))
+    assert not needs_dry_run(data, UserRestoreRequest())
+    assert needs_dry_run(data, UserRestoreRequest(tag=[("before", "upgrade")]))

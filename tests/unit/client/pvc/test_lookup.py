@@ -8,14 +8,14 @@ from cinderbank import lineage
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli import main
 from cinderbank.cli.retry import spec_alone
-from cinderbank.client.pvc.disaster_recovery import contents_of, only_left, with_doubts
-from cinderbank.client.pvc.lookup import claims_of_stateful_set, require_room
+from cinderbank.client.pvc.disaster_recovery import find_bank_pvcs, pvcs_never_seen_bound, with_doubts
+from cinderbank.client.pvc.lookup import pvcs_of_stateful_set, require_template_size
 from cinderbank.client.restore import common_run
-from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.dry_run import PlannedRestore
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import PointKey
 from cinderbank.policy.volume_selection import child_name
-from cinderbank.ports.bank import Unreadable
+from cinderbank.ports.bank import UnreadableBackup
 
 START = datetime(2027, 1, 1, tzinfo=UTC)
 A, B = "0f6c2d7e-6d3e-4a52-9d6c-0a4e5b1f7c11", "1a2b3c4d-6d3e-4a52-9d6c-0a4e5b1f7c11"
@@ -29,7 +29,7 @@ def planned(claim, second, run, site="a"):
         "resolved": {"site": site, "backupID": f"{claim}@{second}", "snapshotTime": at},
         "plan": {"run": run},
     }
-    return Planned(claim, {"kind": "VolumeRestore", "metadata": {}, "spec": {}, "status": status})
+    return PlannedRestore(claim, {"kind": "VolumeRestore", "metadata": {}, "spec": {}, "status": status})
 
 
 class Bank:
@@ -47,7 +47,7 @@ class Bank:
         if seconds:
             return planned(claim, max(seconds), self.claims[claim][max(seconds)])
         failed = {"conditions": [{"type": "Ready", "status": "False", "reason": "NoBackupFits"}]}
-        return Planned(claim, {"kind": "VolumeRestore", "metadata": {}, "spec": {}, "status": failed})
+        return PlannedRestore(claim, {"kind": "VolumeRestore", "metadata": {}, "spec": {}, "status": failed})
 
     def choose(self):
         return common_run.of_one_run(self.plan(dict.fromkeys(self.claims)), self.plan)
@@ -104,12 +104,14 @@ def test_idle_claims_join_the_run_but_do_not_choose_it():
 def test_a_run_is_known_by_the_bank_alone():
     first, other = (child_name("db", each, START) for each in (A, B))
     later, long = child_name("db", A, START + timedelta(days=1)), "x" * 60
-    in_set = lineage.run_of({lineage.SET_TAG: first}, "named by the template")
-    assert lineage.run_of({}, first) == lineage.run_of({}, other) == in_set == "db/20270101000000"
-    assert lineage.run_of({}, later) != in_set != lineage.run_of({}, child_name("web", A, START))
-    assert lineage.run_of({}, child_name(long, A, START)) == lineage.run_of({}, child_name(long, B, START))
-    assert lineage.run_of({}, "before-upgrade") is None
-    assert lineage.run_of({lineage.SET_TAG: "shop-1"}, "a") == "set/shop-1"
+    in_set = lineage.run_id_from_tags({lineage.SET_TAG: first}, "named by the template")
+    assert lineage.run_id_from_tags({}, first) == lineage.run_id_from_tags({}, other) == in_set == "db/20270101000000"
+    assert lineage.run_id_from_tags({}, later) != in_set != lineage.run_id_from_tags({}, child_name("web", A, START))
+    assert lineage.run_id_from_tags({}, child_name(long, A, START)) == lineage.run_id_from_tags(
+        {}, child_name(long, B, START)
+    )
+    assert lineage.run_id_from_tags({}, "before-upgrade") is None
+    assert lineage.run_id_from_tags({lineage.SET_TAG: "shop-1"}, "a") == "set/shop-1"
 
 
 def test_a_retried_backup_does_not_complete_the_run_of_its_command():
@@ -130,39 +132,41 @@ def test_a_retried_backup_does_not_complete_the_run_of_its_command():
 def test_the_claims_of_a_stateful_set(spec, names, idle):
     found = {"metadata": {"name": "db"}, "spec": {**spec, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}}
     others = ["data-db-extra-0", "data-db-1-0", "data-db-01", "data-db-", "wal-db-0", "data-db"]
-    selected = claims_of_stateful_set(found, ["data-db-10", "data-db-0", "data-db-2", *others])
+    selected = pvcs_of_stateful_set(found, ["data-db-10", "data-db-0", "data-db-2", *others])
     assert selected.names == [f"data-db-{each}" for each in names.split()]
     assert selected.idle == {f"data-db-{each}" for each in idle.split()}
 
 
 def test_a_template_that_asks_for_more_than_the_restored_volume_is_refused():
     template = {"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": "1500Mi"}}}}
-    selected = claims_of_stateful_set({"metadata": {"name": "db"}, "spec": {"volumeClaimTemplates": [template]}}, [])
-    require_room(selected, {"data-db-0": 2})
+    selected = pvcs_of_stateful_set({"metadata": {"name": "db"}, "spec": {"volumeClaimTemplates": [template]}}, [])
+    require_template_size(selected, {"data-db-0": 2})
     with pytest.raises(InvalidSpec, match="Add --size-gib 2"):
-        require_room(selected, {"data-db-0": 1})
+        require_template_size(selected, {"data-db-0": 1})
 
 
 def point(volume, claim="", **more):
-    tags = dict(zip((lineage.CLAIM_NAMESPACE_TAG, lineage.CLAIM_NAME_TAG), claim.split("/"), strict=False))
+    tags = dict(zip((lineage.PVC_NAMESPACE_TAG, lineage.PVC_NAME_TAG), claim.split("/"), strict=False))
     return Point(PointKey("a", f"of-{volume}", volume), START, tags=tags if claim else {}, **more)
 
 
 def test_each_claim_of_a_bank_counts_once_under_its_new_namespace():
-    locked = point("7", unreadable=Unreadable("BankKeyMissing", "no key"))
+    locked = point("7", unreadable=UnreadableBackup("BankKeyMissing", "no key"))
     claims = ("shop/data", "shop/data", "new/data", "blog/files", "wiki/files", "")
     points = [*(point(str(number), each) for number, each in enumerate(claims)), locked, point("8", "a/Not A Name")]
-    found = contents_of(points, {"shop": "new", "blog": "web", "wiki": "web"})
+    found = find_bank_pvcs(points, {"shop": "new", "blog": "web", "wiki": "web"})
     assert found.claims == {"new": {"data": ["shop"]}, "web": {"files": ["blog", "wiki"]}}
     assert {each.key.volume_id for each in found.without_claim} == {"5", "8"} and found.unreadable == [locked]
 
 
 def test_a_retained_volume_alone_does_not_prove_its_claim():
     def retained(name):
-        metadata = {lineage.CSI_CLAIM_NAMESPACE: "shop", lineage.CSI_CLAIM_NAME: name}
+        metadata = {lineage.CSI_PVC_NAMESPACE: "shop", lineage.CSI_PVC_NAME: name}
         return Point(PointKey("a", "1", name), START, tags={lineage.UNBOUND_TAG: "true"}, metadata=metadata)
 
-    assert only_left([retained("gone"), retained("data"), point("2", "shop/data"), point("3")]) == {("shop", "gone")}
+    assert pvcs_never_seen_bound([retained("gone"), retained("data"), point("2", "shop/data"), point("3")]) == {
+        ("shop", "gone")
+    }
 
 
 def test_old_claims_and_different_runs_of_one_policy_are_pointed_out():

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from cinderbank.client.restore.dry_run import Planned
+from cinderbank.client.restore.dry_run import PlannedRestore
 from cinderbank.client.restore.mixed_runs import with_runs_apart
 from tests.unit.controllers.policy.test_reconciler import House
 from tests.unit.controllers.policy.test_servers import OF_DB, with_servers
@@ -20,7 +20,7 @@ HOUSES = {
 
 def warnings_of_newest(house):
     newest = {number_of(raw): raw["status"] for raw in house.children() if raw["status"]["phase"] == "Completed"}
-    plans = [Planned(str(number), {"status": {"resolved": newest[number]}}) for number in (1, 2)]
+    plans = [PlannedRestore(str(number), {"status": {"resolved": newest[number]}}) for number in (1, 2)]
     return [each.warnings for each in with_runs_apart(plans, house.children())]
 
 

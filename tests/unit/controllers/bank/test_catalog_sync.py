@@ -15,11 +15,11 @@ from cinderbank.api.recovery_point import point_name
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import volume_listing
-from cinderbank.bank.format.records import BankHeader, Seal, Tombstone
+from cinderbank.bank.format.records import BankHeader, CommitRecord, Tombstone
 from cinderbank.bank.layout import SessionRef
-from cinderbank.bank.metadata.damage_reports import Damage, Report
+from cinderbank.bank.metadata.damage_reports import Damage, DamageReport
 from cinderbank.controllers.bank import recovery_points as module
-from cinderbank.controllers.bank.recovery_points import BUSY_SECONDS, SLICE, CatalogSync
+from cinderbank.controllers.bank.recovery_points import BUSY_SECONDS, MAX_SLICE_BACKUPS, CatalogSync
 from cinderbank.errors import Conflict, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import VolumeId
 from cinderbank.kube.objects import BACKUP_BANK, Key
@@ -156,8 +156,8 @@ def test_gone_from_the_bank_is_gone_here_and_what_was_deleted_here_comes_back() 
     for number in (1, 2, 3):
         seal_one(house.store, numbered(number))
     house.sync()
-    house.store.put(layout.tomb(SITE, numbered_id(2)), Tombstone(VOLUME).dump())
-    house.store.delete_many([layout.seal(SITE, numbered_id(3), VOLUME)])
+    house.store.put(layout.tombstone(SITE, numbered_id(2)), Tombstone(VOLUME).dump())
+    house.store.delete_many([layout.commit_record(SITE, numbered_id(3), VOLUME)])
     del house.api.objects[point_name("main", numbered(1))]
     assert house.sync()["recoveryPoints"] == 1
     assert house.names() == wanted(1)
@@ -222,14 +222,14 @@ def test_one_without_a_status_gets_it() -> None:
 
 def test_a_large_bank_goes_in_slices_the_newest_first() -> None:
     house = House()
-    count = 2 * SLICE + 10
+    count = 2 * MAX_SLICE_BACKUPS + 10
     for number in range(count):
         seal_one(house.store, numbered(number))
     house.clock.advance(3600)
     assert house.run() == 1.0
-    assert house.told()["pending"] == SLICE + 10
+    assert house.told()["pending"] == MAX_SLICE_BACKUPS + 10
     assert "lastSyncTime" not in house.status["catalog"]
-    assert house.names() == wanted(*range(count - SLICE, count))
+    assert house.names() == wanted(*range(count - MAX_SLICE_BACKUPS, count))
     house.run()
     assert house.run() == pytest.approx(600, abs=1)
     assert house.told()["recoveryPoints"] == count
@@ -238,9 +238,9 @@ def test_a_large_bank_goes_in_slices_the_newest_first() -> None:
 
 def test_ten_thousand_backups_cost_what_is_mirrored_of_them() -> None:
     house = House(maxEntries=250)
-    sealed = Seal("OK", f"sha256:{'0' * 64}", 4096, 0).dump()
+    sealed = CommitRecord("OK", f"sha256:{'0' * 64}", 4096, 0).dump()
     for number in range(9_750):
-        house.store.put(layout.seal(SITE, numbered_id(number), VOLUME), sealed)
+        house.store.put(layout.commit_record(SITE, numbered_id(number), VOLUME), sealed)
     for number in range(9_750, 10_000):
         seal_one(house.store, numbered(number))
     house.store.requests.clear()
@@ -249,7 +249,7 @@ def test_ten_thousand_backups_cost_what_is_mirrored_of_them() -> None:
     verbs = Counter(verb for verb, key in house.store.requests if key != layout.BANK)
     slices = 2
     # Sites and reports; and in each range seals in both copies, and tombs.
-    assert verbs == {"GET": 2 * 250, "LIST": slices * (2 + 3 * (1 + volume_listing.RANGES))}
+    assert verbs == {"GET": 2 * 250, "LIST": slices * (2 + 3 * (1 + volume_listing.PARALLEL_RANGES))}
     assert Counter(verb for verb, _ in house.api.requests) == {"LIST": slices, "POST": 250, "PATCH": 250}
 
 
@@ -299,7 +299,7 @@ def test_tags_choose_and_what_they_leave_out_is_read_once() -> None:
 def test_more_to_pass_over_than_is_remembered_ends_all_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "MAX_SKIPPED", 5)
     house = House(selector={"tags": {"app": "db"}})
-    for number in range(SLICE + 20):
+    for number in range(MAX_SLICE_BACKUPS + 20):
         seal_one(house.store, numbered(number), tags={"app": "web" if number else "db"})
     told = house.sync()
     assert house.due() != 0.0
@@ -312,8 +312,8 @@ def test_a_void_seal_makes_room_for_an_older_backup() -> None:
     house = House(maxEntries=2)
     seal_one(house.store, numbered(1))
     seal_one(house.store, numbered(2))
-    void = Seal("VOID", f"sha256:{'0' * 64}", 0, 0).dump()
-    house.store.put(layout.seal(SITE, numbered_id(3), VOLUME), void)
+    void = CommitRecord("VOID", f"sha256:{'0' * 64}", 0, 0).dump()
+    house.store.put(layout.commit_record(SITE, numbered_id(3), VOLUME), void)
     told = house.sync()
     assert house.names() == wanted(1, 2)
     assert told == {"observedGeneration": 1, "backups": 2, "volumes": 1, "recoveryPoints": 2}
@@ -352,7 +352,7 @@ def test_those_that_stay_unreadable_cost_a_bounded_number_of_requests() -> None:
         gets = [key for verb, key in house.store.requests if verb == "GET" and "seals" in key]
         # An unreadable seal is asked for in both copies.
         gets = [key for key in gets if "/second/" not in key]
-        assert len(gets) == module.UNREADABLE_AT_ONCE
+        assert len(gets) == module.MAX_UNREADABLE_RETRIES
         looked |= set(gets)
     assert len(looked) == 80
 
@@ -365,7 +365,7 @@ def test_damage_that_a_check_found_and_that_was_mended() -> None:
     assert ready["status"] == "True"
     damage = Damage(backups={SessionRef(SITE, numbered_id(1)): VOLUME})
     report = layout.scrub(SITE, numbered_id(50))
-    house.store.put(report, Report(NOW, "full", damage).dump())
+    house.store.put(report, DamageReport(NOW, "full", damage).dump())
     told = []
     for _ in range(2):
         house.sync()
@@ -491,7 +491,7 @@ def test_a_bank_that_goes_is_forgotten() -> None:
     house.catalogue.forget(KEY)
     house.store.requests.clear()
     house.sync()
-    assert layout.seal(SITE, numbered_id(1), VOLUME) in {key for _, key in house.store.requests}
+    assert layout.commit_record(SITE, numbered_id(1), VOLUME) in {key for _, key in house.store.requests}
 
 
 @pytest.mark.parametrize("field", ["uid", "resourceVersion"])

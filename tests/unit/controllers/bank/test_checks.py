@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from cinderbank.api.bank_check import BankCheckStatus
-from cinderbank.controllers.bank.check_reconciler import CheckReconciler, seed_of
+from cinderbank.controllers.bank.check_reconciler import CheckReconciler, seed_from_uid
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning
 from cinderbank.kube.objects import Key, Raw
-from cinderbank.kube.summaries import known_of
+from cinderbank.kube.summaries import summarize
 from cinderbank.ports.jobs import CheckEnded, CheckProgress, CheckRequest, DamagedBackup
 from tests.fakes.backups import BACKUP, SITE, VOLUME
 from tests.fakes.checks import FakeCheckContext
@@ -49,7 +49,7 @@ class Stage:
 def test_a_check_from_its_beginning_to_its_good_end() -> None:
     stage = Stage(level="Sample", samplePercent=5, backupID=BACKUP)
     assert stage.run() is not None
-    assert stage.context.door.started == [CheckRequest("sample", BACKUP, 5, seed_of("uid-1"))]
+    assert stage.context.door.started == [CheckRequest("sample", BACKUP, 5, seed_from_uid("uid-1"))]
     assert (stage.status.phase, stage.status.attempts) == ("Running", 1)
     assert stage.conditions()["Reconciling"] == ("True", "Checking")
     stage.context.door.facts = JobRunning(HALF)
@@ -75,7 +75,7 @@ def test_what_has_ended_is_never_done_again() -> None:
     assert len(stage.context.door.started) == 1
     assert len(stage.context.statuses) == written
     assert stage.forgotten == [KEY]
-    assert known_of(stage.raw).finished
+    assert summarize(stage.raw).finished
 
 
 def test_damage_is_told_with_its_ranges() -> None:

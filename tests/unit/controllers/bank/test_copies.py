@@ -13,10 +13,10 @@ import pytest
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.bank.format.records import VOID, Cause, Tombstone
+from cinderbank.bank.format.records import VOID_RECORD, Tombstone, TombstoneCause
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.copy_ids import newest_copy
-from cinderbank.bank.verify.check import Checker, Level, Plan
+from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.controllers.bank.copies import KEPT_AFTER_DELETION, CopyReconciler, copy_ids
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, Unavailable
 from cinderbank.facts import (
@@ -29,7 +29,7 @@ from cinderbank.facts import (
     TransferSucceeded,
 )
 from cinderbank.kube.objects import BACKUP_BANK, Raw, key_of
-from cinderbank.kube.summaries import known_of
+from cinderbank.kube.summaries import summarize
 from cinderbank.ports.jobs import CopyTransfer, Transfer
 from tests.fakes.backups import SITE, VOLUME, back_up, sample
 from tests.fakes.clock import FakeClock
@@ -152,9 +152,9 @@ class House:
 
     def copies(self) -> set[BackupId]:
         store = self.banks.target
-        rows = (layout.parse_seal(key) for key in store.objects)
+        rows = (layout.parse_commit_key(key) for key in store.objects)
         ids = {row.backup_id for row in rows if row is not None}
-        return {each for each in ids if state.committed(store, SITE, each, VOLUME)}
+        return {each for each in ids if state.read_live_commit(store, SITE, each, VOLUME)}
 
     def told(self) -> tuple[int | None, str | None, str | None]:
         found = self.raw["status"]["copies"]
@@ -326,7 +326,7 @@ def test_a_bank_that_comes_later_is_used_at_once() -> None:
     house.refusal = None
     house.settle()
     assert house.copied() == ("True", "Copied")
-    assert (BACKUP_BANK, "far") in known_of(house.raw).references, "it wakes the first one"
+    assert (BACKUP_BANK, "far") in summarize(house.raw).references, "it wakes the first one"
 
 
 def test_a_bank_that_is_not_ready_has_no_copies_made() -> None:
@@ -344,7 +344,7 @@ def test_a_copy_that_the_other_bank_has_ended_is_made_anew_under_another_id(how:
     house = House(OLD)
     if how == "void":
         house.banks.bank_b().open()
-        house.banks.target.put(layout.seal(SITE, OLD, VOLUME), VOID.dump())
+        house.banks.target.put(layout.commit_record(SITE, OLD, VOLUME), VOID_RECORD.dump())
     else:
         house.settle()
         house.banks.bank_b().delete(SITE, OLD)
@@ -356,14 +356,14 @@ def test_a_copy_that_the_other_bank_has_ended_is_made_anew_under_another_id(how:
     assert (own, second[:10], layout.is_backup_id(second)) == (OLD, OLD[:10], True)
     assert house.copied() == ("True", "Copied")
     house.pass_time(timedelta(days=40))
-    house.banks.target.objects.pop(layout.tomb(SITE, OLD), None)
+    house.banks.target.objects.pop(layout.tombstone(SITE, OLD), None)
     house.settle()
     assert house.copies() == {second}, "the first id is free again, and one copy is enough"
 
 
 def test_a_dead_session_of_the_first_bank_is_no_backup() -> None:
     house = House(OLD)
-    house.banks.source.put(layout.seal(SITE, NEW, VOLUME), VOID.dump())
+    house.banks.source.put(layout.commit_record(SITE, NEW, VOLUME), VOID_RECORD.dump())
     house.settle()
     assert house.copies() == {OLD}
     assert house.copied() == ("True", "Copied")
@@ -410,9 +410,9 @@ def test_no_copy_goes_because_its_backup_is_absent(left: str) -> None:
     if left != "nothing":
         house.banks.source.put("bank.json", header)
     if left == "a discarded session":
-        house.banks.source.put(layout.tomb(SITE, OLD), Tombstone(VOLUME, Cause.DISCARDED).dump())
+        house.banks.source.put(layout.tombstone(SITE, OLD), Tombstone(VOLUME, TombstoneCause.DISCARDED).dump())
     if left == "a damaged tomb":
-        house.banks.source.put(layout.tomb(SITE, OLD), b"x")
+        house.banks.source.put(layout.tombstone(SITE, OLD), b"x")
     house.pass_time(KEPT_AFTER_DELETION * 2)
     house.settle()
     assert house.copies() == {OLD}
@@ -422,14 +422,16 @@ def test_no_copy_goes_because_its_backup_is_absent(left: str) -> None:
 def test_no_copy_goes_by_a_tomb_that_the_first_release_may_have_written_for_a_lost_seal(left: str) -> None:
     house = House(OLD)
     house.settle()
-    store, seal = house.banks.source, layout.seal(SITE, OLD, VOLUME)
+    store, seal = house.banks.source, layout.commit_record(SITE, OLD, VOLUME)
     if left != "a VOID and a second seal":
-        store.delete_many([seal, layout.second(seal)])
+        store.delete_many([seal, layout.second_copy(seal)])
     if left == "a tomb without a cause":
-        store.put(layout.tomb(SITE, OLD), FIRST_TOMB.read_bytes())
+        store.put(layout.tombstone(SITE, OLD), FIRST_TOMB.read_bytes())
     else:
-        store.put(seal, VOID.dump())
-        store.put(layout.tomb(SITE, OLD), Tombstone(VOLUME, Cause.DELETED).dump())  # as maintenance rewrites it
+        store.put(seal, VOID_RECORD.dump())
+        store.put(
+            layout.tombstone(SITE, OLD), Tombstone(VOLUME, TombstoneCause.DELETED).dump()
+        )  # as maintenance rewrites it
     house.pass_time(KEPT_AFTER_DELETION * 2)
     house.settle()
     assert house.copies() == {OLD}
@@ -512,17 +514,17 @@ def test_copies_into_the_same_bank_are_refused() -> None:
 
 def test_the_lag_is_known_for_the_metric() -> None:
     house = House(OLD)
-    assert known_of(house.raw).uncopied_since is None
+    assert summarize(house.raw).uncopied_since is None
     house.run()
-    since = known_of(house.raw).uncopied_since
+    since = summarize(house.raw).uncopied_since
     assert since is not None and datetime.fromtimestamp(since, house.clock.now().tzinfo).year == 2025
     house.settle()
-    assert known_of(house.raw).uncopied_since == float("inf")
+    assert summarize(house.raw).uncopied_since == float("inf")
     house.pass_time(timedelta(hours=1))
     house.refusal, failing_since = AWAY, house.clock.now().timestamp()
     for _ in range(2):
         house.run()
-        assert known_of(house.raw).uncopied_since == failing_since, "nobody knows whether a copy is missing"
+        assert summarize(house.raw).uncopied_since == failing_since, "nobody knows whether a copy is missing"
         house.pass_time(timedelta(days=1))
 
 
@@ -530,7 +532,7 @@ def test_a_copy_that_was_found_damaged_is_made_again() -> None:
     house = House(OLD)
     house.settle()
     del house.banks.target.objects[min(key for key in house.banks.target.objects if "/chunks/" in key)]
-    Checker(house.banks.bank_b(), Plan(Level.EXISTENCE), lambda verdict: None).run()
+    Checker(house.banks.bank_b(), CheckPlan(Level.EXISTENCE), lambda verdict: None).run()
     house.restart()
     house.settle()
     first, second = (house.banks.bank_b().find_chunks(SITE, each.copy_id) for each in house.started)

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from cinderbank.api.view import RecoveryPoint, VolumeBackup
-from cinderbank.bank.object_lock.locks import Lock
+from cinderbank.bank.object_lock.locks import LockSetting
 from cinderbank.bank.store.versions import LockMode
 from cinderbank.facts import JobAbsent
 from tests.fakes.backups import BACKUP, NOW, SITE, back_up, bank_on, sample
@@ -18,7 +18,7 @@ from tests.unit.controllers.policy import test_reconciler
 from tests.unit.policy import test_adoption
 from tests.unit.test_one_backup import cluster, store  # noqa: F401
 
-LOCK = Lock(LockMode.COMPLIANCE, 30)
+LOCK = LockSetting(LockMode.COMPLIANCE, 30)
 
 
 def locked_until(found):

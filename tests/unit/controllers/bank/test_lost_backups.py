@@ -6,11 +6,11 @@ import pytest
 
 from cinderbank.app import Operator
 from cinderbank.bank import layout
-from cinderbank.bank.verify.check import Checker, Level, Plan
+from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.config import Settings
-from cinderbank.controllers.bank.lost_backups import LostBackups
+from cinderbank.controllers.bank.lost_backups import LossDetector
 from cinderbank.controllers.bank.reconciler import BankReconciler
-from cinderbank.controllers.bank.recovery_points import SLICE
+from cinderbank.controllers.bank.recovery_points import MAX_SLICE_BACKUPS
 from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path
@@ -66,7 +66,7 @@ class House:
         return both
 
     def check(self):
-        Checker(self.bank, Plan(Level.EXISTENCE), lambda verdict: None).run()
+        Checker(self.bank, CheckPlan(Level.EXISTENCE), lambda verdict: None).run()
 
     def harm(self, how):
         if how == "deleted":
@@ -101,7 +101,7 @@ def test_a_loss_is_shown_outlasts_a_tick_and_ends_when_the_backup_is_back(house,
     assert house.api.get(PATH)["status"]["observedGeneration"] == 2
     assert house.shown() == ("False", HARMS[how])
     house.store.objects |= house.whole
-    house.store.objects.pop(layout.tomb(SITE, BACKUP), None)
+    house.store.objects.pop(layout.tombstone(SITE, BACKUP), None)
     house.check()
     assert house.sync() == READY
     assert "loss" not in house.api.get(PATH)["status"]
@@ -137,7 +137,7 @@ def test_a_suspended_catalogue_hides_no_loss_and_a_seal_alone_ends_none(house):
 
 
 def test_doubt_changes_nothing(house):
-    del house.store.objects[layout.seal(SITE, BACKUP, VOLUME)]
+    del house.store.objects[layout.commit_record(SITE, BACKUP, VOLUME)]
     assert house.sync() == READY
     house.server.rules.append(on(error(403, "AccessDenied")))
     assert house.sync() == READY
@@ -156,9 +156,9 @@ def test_resting_objects_cost_no_request_and_many_losses_are_shown_in_slices(hou
         seconds = losses.follow(key_of(house.api.get(BANK)), 1, INTERVAL, why_gone)
         return seconds, len(house.server.requests), len(house.api.writes)
 
-    for number in range(SLICE + 9):
+    for number in range(MAX_SLICE_BACKUPS + 9):
         seal_one(house.store, numbered(number))
         house.completed(f"db-{number}", numbered(number).backup_id)
-    losses = LostBackups(house.context)
+    losses = LossDetector(house.context)
     assert [follow(losses) for _ in range(2)] == [(600, 4, 0), (600, 0, 0)]
-    assert [follow(losses, "empty") for _ in range(2)] == [(1, 0, SLICE), (600, 0, 10)]
+    assert [follow(losses, "empty") for _ in range(2)] == [(1, 0, MAX_SLICE_BACKUPS), (600, 0, 10)]

@@ -13,31 +13,31 @@ import pytest
 from cinderbank.api.backup_bank import BackupBankSpec, ScheduledCheck
 from cinderbank.api.bank_check import BankCheckSpec, CheckLevel
 from cinderbank.api.bank_status import BackupBankStatus
-from cinderbank.controllers.bank.reconciler import KEPT_CHECKS, maintain, make_check
+from cinderbank.controllers.bank.reconciler import KEPT_CHECKS, create_scheduled_check, maintain_bank
 from cinderbank.errors import Unavailable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning
 from cinderbank.kube.objects import BACKUP_BANK, Key, Raw
-from cinderbank.ports.jobs import CollectionEnded, CollectionFacts, CollectionRequest
+from cinderbank.ports.jobs import GcEnded, GcFacts, GcRequest
 from tests.fakes.clock import START, FakeClock
 from tests.fakes.context import FakeContext
 from tests.fakes.kube import FakeKube
 
 KEY = Key(BACKUP_BANK, "team", "main", "uid-1")
 CHECKS = "/apis/cinderbank.io/v1alpha1/namespaces/team/bankchecks"
-ENDED = CollectionEnded(12, 3400, 1, complete=True)
+ENDED = GcEnded(12, 3400, 1, complete=True)
 REFUSED = JobFailed("DeleteShareExceeded", "too much", retryable=False)
 
 
 @dataclass
 class FakeCollections:
-    facts: CollectionFacts = field(default_factory=JobAbsent)
-    started: list[CollectionRequest] = field(default_factory=list)
+    facts: GcFacts = field(default_factory=JobAbsent)
+    started: list[GcRequest] = field(default_factory=list)
     error: Exception | None = None
 
-    def observe(self) -> CollectionFacts:
+    def observe(self) -> GcFacts:
         return self.facts
 
-    def start(self, request: CollectionRequest) -> None:
+    def start(self, request: GcRequest) -> None:
         if self.error is not None:
             raise self.error
         self.started.append(request)
@@ -74,7 +74,7 @@ class House:
         end_checks(self.context.api)  # type: ignore[arg-type]
 
     def run(self) -> float | None:
-        return maintain(self.context, KEY, {}, self.spec, self.before())
+        return maintain_bank(self.context, KEY, {}, self.spec, self.before())
 
     def before(self) -> BackupBankStatus:
         return BackupBankStatus.read(self.status, "status")
@@ -95,7 +95,7 @@ def spec(maintenance: dict[str, object], access: str = "ReadWrite") -> BackupBan
 def test_a_new_bank_is_collected_and_then_once_in_an_interval() -> None:
     house = House(interval="6h", maxDeletePercent=30)
     house.run()
-    assert house.collections.started == [CollectionRequest(30)]
+    assert house.collections.started == [GcRequest(30)]
     house.run()
     house.collections.facts = ENDED
     house.run()
@@ -126,7 +126,7 @@ def test_a_refusal_is_told_once_and_tried_again_within_the_hour() -> None:
 def test_a_run_that_left_something_goes_on_within_the_hour() -> None:
     house = House()
     house.run()
-    house.collections.facts = CollectionEnded(1, 1, 0, complete=False)
+    house.collections.facts = GcEnded(1, 1, 0, complete=False)
     house.run()
     assert house.run() == pytest.approx(3600, abs=1)
 
@@ -135,7 +135,7 @@ def test_volumes_that_keep_their_space_are_told_once_with_the_way_out() -> None:
     house = House()
     for _ in range(2):
         house.run()
-        house.collections.facts = CollectionEnded(0, 0, 0, True, 2, "run `cinderbank bank repair`")
+        house.collections.facts = GcEnded(0, 0, 0, True, 2, "run `cinderbank bank repair`")
         house.run()
         assert house.status["maintenance"]["keptVolumes"] == 2
         assert house.status["maintenance"]["keptMessage"] == "run `cinderbank bank repair`"
@@ -198,7 +198,7 @@ def test_checks_of_a_bank_read_one_part_after_the_other_and_the_newest_stay() ->
     wish = ScheduledCheck(level=CheckLevel.SAMPLE, sample_percent=10)
     for week in range(5):
         for _ in range(2):  # the second time as after a crash
-            make_check(kube, KEY, wish, START + timedelta(weeks=week))
+            create_scheduled_check(kube, KEY, wish, START + timedelta(weeks=week))
         end_checks(kube)
     made = [raw for raw in kube.list_all(CHECKS) if raw["metadata"]["name"] != "mine"]
     specs = [BankCheckSpec.read(raw["spec"], "spec") for raw in made]
@@ -211,7 +211,7 @@ def test_checks_of_a_bank_read_one_part_after_the_other_and_the_newest_stay() ->
 def test_a_check_that_is_at_work_is_not_overtaken() -> None:
     kube = FakeKube()
     for week in range(3):
-        make_check(kube, KEY, ScheduledCheck(), START + timedelta(weeks=week))
+        create_scheduled_check(kube, KEY, ScheduledCheck(), START + timedelta(weeks=week))
     assert len(kube.names(CHECKS)) == 1
 
 

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from cinderbank.api.backup_bank import BackupBankSpec
-from cinderbank.api.bank_conditions import BankFound, refusal
+from cinderbank.api.bank_conditions import BankValidation, bank_not_ready_error
 from cinderbank.api.bank_status import BackupBankStatus, EncryptionStatus
-from cinderbank.bank.metadata.keyring import Opening
+from cinderbank.bank.metadata.keyring import KeyStatus
 from cinderbank.bank.verify.store_check import OtherWriters
 from cinderbank.controllers.bank import reconciler as work
 from cinderbank.controllers.bank.reconciler import BankReconciler
@@ -26,7 +26,7 @@ from tests.fakes.context import FakeContext
 KEY = Key(BACKUP_BANK, "team", "main", "5a1f0000-0000-4000-8000-000000000001")
 OTHER = "7b1c0f7e-0000-4000-8000-000000000001"
 TAKEN = datetime(2026, 11, 22, 19, 0, tzinfo=UTC)
-FOUND = BankFound("one", BackupCount(2, 3 << 20, BackupId(BACKUP), TAKEN), BackupCount(0, 0))
+FOUND = BankValidation("one", BackupCount(2, 3 << 20, BackupId(BACKUP), TAKEN), BackupCount(0, 0))
 
 
 KEY_ONE = "01a285729e6ceb1c402796f5449db462"
@@ -36,7 +36,7 @@ KEY_ONE = "01a285729e6ceb1c402796f5449db462"
 class House:
     """A BackupBank that is never collected, and the bank that its looks find."""
 
-    found: BankFound | CinderbankError = FOUND
+    found: BankValidation | CinderbankError = FOUND
     clock: FakeClock = field(default_factory=FakeClock)
     status: dict[str, Any] = field(default_factory=dict)
     said: list[tuple[str, bool]] = field(default_factory=list)
@@ -86,7 +86,7 @@ class House:
         writer: str,
         known: EncryptionStatus | None,
         proven: StoreCapabilities | None,
-    ) -> BankFound:
+    ) -> BankValidation:
         self.looks.append(bank_id)
         self.signed.append(writer)
         self.known = known
@@ -144,7 +144,7 @@ def test_a_full_store_is_told_and_its_id_is_known_at_the_first_look() -> None:
     stalled = house.condition("Stalled")
     assert stalled is not None and stalled["status"] == "False"
     assert (status["bankID"], status["counts"]["backups"]) == ("one", 2)
-    refused = refusal("ns/main", bank_id="one", not_ready=("BankFull", "x"), stalled=False, deleting=False)
+    refused = bank_not_ready_error("ns/main", bank_id="one", not_ready=("BankFull", "x"), stalled=False, deleting=False)
     assert refused is None, "restores and deletions use it"
 
 
@@ -267,18 +267,18 @@ def run_beside(house: House, taken: list[str], maintenance_due: float | None) ->
     context = house.context()
     context.write_if_worth_it = context.say = lambda *told, **more: None  # type: ignore[method-assign]
     checks = BankReconciler(context)
-    checks._catalogue = ForEver(taken, 0.0)
+    checks._catalog = ForEver(taken, 0.0)
     raw = {"metadata": {"generation": 1}, "spec": house.spec(), "status": dict(house.status)}
     with pytest.MonkeyPatch.context() as given:
         given.setattr(work, "maintenance_due_seconds", lambda *about: maintenance_due)
-        given.setattr(work, "maintain", maintain)
+        given.setattr(work, "maintain_bank", maintain)
         for _ in range(4):
             wanted = checks.reconcile(KEY, raw)
             assert wanted is not None and 0 <= wanted <= 1
 
 
 def test_what_is_known_of_the_keys_is_remembered_and_given_to_the_next_look() -> None:
-    house = House(replace(FOUND, keys=Opening(True, (), data_key_id=KEY_ONE, removed_kek_ids=("a" * 16,))))
+    house = House(replace(FOUND, keys=KeyStatus(True, (), data_key_id=KEY_ONE, removed_kek_ids=("a" * 16,))))
     house.run()
     house.found = Unavailable("the store is away", reason="BankUnavailable")
     for _ in range(2):
@@ -289,7 +289,7 @@ def test_what_is_known_of_the_keys_is_remembered_and_given_to_the_next_look() ->
 
 
 def test_a_bucket_that_was_rolled_back_is_told_for_a_week() -> None:
-    house = House(replace(FOUND, keys=Opening(True, (), lost_data_key_id=KEY_ONE)))
+    house = House(replace(FOUND, keys=KeyStatus(True, (), lost_data_key_id=KEY_ONE)))
     house.run()
     told = house.condition("RolledBack")
     assert told is not None

@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.config import SettingsError, load_settings
-from cinderbank.controllers.context.banks import Banks
+from cinderbank.controllers.context.banks import BankClients
 from cinderbank.controllers.context.iam_roles import AllowedRoles
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.client import KubeSecrets
@@ -33,7 +33,7 @@ class Operator:
             }
         )
         roles = AllowedRoles(settings.web_identity_roles, settings.sts_endpoints, str(folder / "token"))
-        self.banks = Banks(KubeSecrets(self.kube), 4, folder, roles=roles)
+        self.banks = BankClients(KubeSecrets(self.kube), 4, folder, roles=roles)
 
     def signer(self, namespace="team", **s3):
         spec = BackupBankSpec.read({"site": "a", "s3": {"endpoint": self.s3.url, "bucket": BUCKET, **s3}}, "spec")
@@ -73,7 +73,7 @@ def test_the_token_is_used_only_as_the_administrator_allows(operator, namespace,
 
 
 def test_by_default_no_role_is_allowed(operator, tmp_path):
-    operator.banks = Banks(KubeSecrets(operator.kube), 4, tmp_path)
+    operator.banks = BankClients(KubeSecrets(operator.kube), 4, tmp_path)
     with pytest.raises(InvalidSpec, match="may not use"):
         operator.signer(webIdentity={"roleARN": ROLE})
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cinderbank.api.backup_bank import BackupBankSpec, Limits
-from cinderbank.controllers.context.bandwidth import bandwidth_share, require_enough
+from cinderbank.api.backup_bank import BackupBankSpec, BankLimits
+from cinderbank.controllers.context.bandwidth import bandwidth_share, require_enough_bandwidth
 from cinderbank.errors import InvalidSpec
 
 MIB = 1 << 20
@@ -25,13 +25,13 @@ MIB = 1 << 20
 def test_all_transfers_together_stay_below_the_banks_bandwidth(
     limits: dict[str, int], slots: int, share: int | None
 ) -> None:
-    assert bandwidth_share(Limits.read(limits, "spec.limits"), slots) == share
+    assert bandwidth_share(BankLimits.read(limits, "spec.limits"), slots) == share
 
 
 @pytest.mark.parametrize("field", ["bandwidthMiBPerSecond", "concurrentTransfers", "concurrentRequests"])
 def test_nothing_is_no_limit(field: str) -> None:
     with pytest.raises(InvalidSpec, match=f"spec.limits.{field} is 0"):
-        Limits.read({field: 0}, "spec.limits")
+        BankLimits.read({field: 0}, "spec.limits")
 
 
 def spec(limits: dict[str, int], chunk_size_mib: int = 4) -> BackupBankSpec:
@@ -42,7 +42,7 @@ def spec(limits: dict[str, int], chunk_size_mib: int = 4) -> BackupBankSpec:
 
 def test_a_share_at_which_no_transfer_could_end_is_refused_with_figures() -> None:
     with pytest.raises(InvalidSpec) as caught:
-        require_enough(spec({"bandwidthMiBPerSecond": 1}), slots=64)
+        require_enough_bandwidth(spec({"bandwidthMiBPerSecond": 1}), slots=64)
     assert caught.value.reason == "LimitsTooLow"
     message = caught.value.message
     for told in (
@@ -73,11 +73,11 @@ def test_a_share_at_which_no_transfer_could_end_is_refused_with_figures() -> Non
     ],
 )
 def test_what_the_message_names_is_enough(limits: dict[str, int], chunk_size_mib: int, slots: int) -> None:
-    require_enough(spec(limits, chunk_size_mib), slots)
+    require_enough_bandwidth(spec(limits, chunk_size_mib), slots)
 
 
 @pytest.mark.parametrize(("chunk_size_mib", "most"), [(1, 28), (4, 18), (16, 14)])
 def test_one_more_is_too_many(chunk_size_mib: int, most: int) -> None:
     limits = {"bandwidthMiBPerSecond": 1, "concurrentTransfers": most + 1}
     with pytest.raises(InvalidSpec):
-        require_enough(spec(limits, chunk_size_mib), slots=64)
+        require_enough_bandwidth(spec(limits, chunk_size_mib), slots=64)

@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
-from cinderbank.controllers.context.ceph import ceph_keys
-from cinderbank.controllers.context.clouds import Cloud, Clouds
+from cinderbank.controllers.context.ceph import allowed_ceph_keys
+from cinderbank.controllers.context.clouds import CloudCache, CloudClients
 from cinderbank.errors import InvalidSpec, Unsupported
-from cinderbank.kube.client import Secret
+from cinderbank.kube.client import KubeSecret
 from cinderbank.openstack.rate_limit import RateLimiter
 from tests.fakes.ceph import KEYS, configured_cluster
 from tests.unit.openstack import cloud as servers
@@ -48,23 +48,23 @@ class Site:
         self.directory, self._versions = folder / "ceph", count()
         self.configure(self.trusted)
         (self.directory / "cacert").write_bytes(self.trusted.cacert)
-        self._clouds = at_end.enter_context(closing(Clouds(self, 8, folder / "authorities", RateLimiter(1000))))
+        self._clouds = at_end.enter_context(closing(CloudCache(self, 8, folder / "authorities", RateLimiter(1000))))
 
     def configure(self, server: servers.Cloud, **changes: object) -> None:
         self.clusters = [configured_cluster(self.directory, f"{server.url}/identity/", **changes)]
 
-    def find(self, namespace: str, name: str) -> Secret:
-        return Secret(namespace, name, "uid", str(next(self._versions)), self._data)
+    def find(self, namespace: str, name: str) -> KubeSecret:
+        return KubeSecret(namespace, name, "uid", str(next(self._versions)), self._data)
 
-    def open(self, server: servers.Cloud | None = None, cacert: bytes = b"", **changes: object) -> Cloud:
+    def open(self, server: servers.Cloud | None = None, cacert: bytes = b"", **changes: object) -> CloudClients:
         entry = (server or self.trusted).clouds_yaml(**changes)
         self._data = {"clouds.yaml": json.dumps(entry).encode(), "cacert": cacert or self.trusted.cacert}
         return self._clouds.open("team", "openstack", "here")
 
-    def keys(self, cloud: Cloud, *, writes: bool = False) -> list[str]:
-        return [each.key for each in ceph_keys(self.clusters, "team", cloud, writes)]
+    def keys(self, cloud: CloudClients, *, writes: bool = False) -> list[str]:
+        return [each.key for each in allowed_ceph_keys(self.clusters, "team", cloud, writes)]
 
-    def refusal(self, cloud: Cloud, *, writes: bool = False) -> str:
+    def refusal(self, cloud: CloudClients, *, writes: bool = False) -> str:
         with pytest.raises(Unsupported) as refused:
             self.keys(cloud, writes=writes)
         assert refused.value.reason == "CephNotAllowed" and servers.PASSWORD not in refused.value.message
@@ -100,16 +100,16 @@ def test_a_cluster_with_an_incomplete_secret_is_left_out(site: Site, tmp_path: P
     broken = configured_cluster(tmp_path / "broken", working.auth_url, name="broken")
     (broken.directory / "cacert").write_bytes(site.trusted.cacert)
     (broken.directory / missing).unlink()
-    assert [each.name for each in ceph_keys([broken, working], "team", site.open(), False)] == [working.name]
+    assert [each.name for each in allowed_ceph_keys([broken, working], "team", site.open(), False)] == [working.name]
 
 
 def test_a_writer_also_searches_a_cluster_without_a_write_key(site: Site, tmp_path: Path) -> None:
     [main] = site.clusters
     other = configured_cluster(tmp_path / "read-only", main.auth_url, name="other")
     (other.directory / "write.keyring").unlink()
-    assert len(ceph_keys([other, main], "team", site.open(), True)) == 1  # it does not trust this cacert
+    assert len(allowed_ceph_keys([other, main], "team", site.open(), True)) == 1  # it does not trust this cacert
     (other.directory / "cacert").write_bytes(site.trusted.cacert)
-    keys = ceph_keys([other, main], "team", site.open(), True)
+    keys = allowed_ceph_keys([other, main], "team", site.open(), True)
     assert [(each.key, each.is_search_only) for each in keys] == [(KEYS["write"], False), (KEYS["read"], True)]
 
 

@@ -13,7 +13,7 @@ from cinderbank.controllers.bank.copies import CopyReconciler
 from cinderbank.controllers.policy.backup_presence import holds_backup
 from cinderbank.controllers.runs.reconciler import RestoreReconciler
 from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
-from cinderbank.facts import BackupId, BankFacts, Named, VolumeId
+from cinderbank.facts import BackupId, BankFacts, NamedBackup, VolumeId
 from cinderbank.kube.objects import Key
 from cinderbank.restore.steps import RestoreMemory
 from tests.fakes.context import FakeContext
@@ -72,7 +72,7 @@ def test_of_one_that_can_not_be_read_nobody_says_that_it_is_held() -> None:
         holds_backup(one_bank(facts), "a", BackupId(BACKUP))
 
 
-def named_by_point(api: Api) -> Named:
+def named_by_point(api: Api) -> NamedBackup:
     spec = {"source": {"recoveryPointRef": {"name": "db-1"}}, "cloudCredentialsRef": CLOUD}
     wish = VolumeRestoreSpec.read(spec, "spec")
     return RestoreReconciler(FakeContext(api=api)).named("team", wish, RestoreMemory())
@@ -81,7 +81,7 @@ def named_by_point(api: Api) -> Named:
 def test_a_recovery_point_names_backup_and_bank() -> None:
     api = Api({"spec": GOOD})
     named = named_by_point(api)
-    assert named == Named(BackupId(BACKUP), "main", "a", VolumeId(VOLUME))
+    assert named == NamedBackup(BackupId(BACKUP), "main", "a", VolumeId(VOLUME))
     assert api.paths == ["/apis/cinderbank.io/v1alpha1/namespaces/team/recoverypoints/db-1"]
 
 
@@ -107,5 +107,5 @@ def test_copies_that_would_come_back_are_refused(target: str) -> None:
     api = Api({"metadata": {}, "spec": {"copyTo": {"name": "main"}}})
     key = Key("BackupBank", "team", "main", "u-1")
     with pytest.raises(InvalidSpec, match="leads back to main") as refused:
-        CopyReconciler(FakeContext(api=api), lambda key, raw: None)._open(key, target)
+        CopyReconciler(FakeContext(api=api), lambda key, raw: None)._open_banks(key, target)
     assert refused.value.reason == "CopyInCircle"

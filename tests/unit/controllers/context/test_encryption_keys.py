@@ -13,7 +13,7 @@ import pytest
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_status import EncryptionStatus
 from cinderbank.bank.format.crypto import KeyEncryptionKey
-from cinderbank.controllers.context.banks import Banks
+from cinderbank.controllers.context.banks import BankClients
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.client import KubeSecrets
 
@@ -53,13 +53,13 @@ def api() -> Secrets:
 
 
 @pytest.fixture
-def banks(api: Secrets, tmp_path: Path) -> Iterator[Banks]:
-    made = Banks(KubeSecrets(api), 4, tmp_path)  # type: ignore[arg-type]  # only its get is used
+def banks(api: Secrets, tmp_path: Path) -> Iterator[BankClients]:
+    made = BankClients(KubeSecrets(api), 4, tmp_path)  # type: ignore[arg-type]  # only its get is used
     yield made
     made.close()
 
 
-def test_every_entry_of_the_secret_is_a_key(api: Secrets, banks: Banks) -> None:
+def test_every_entry_of_the_secret_is_a_key(api: Secrets, banks: BankClients) -> None:
     api.data["keys"] = {"2026": A, "recovery": base64.b64encode(B) + b"\n"}
     opened = banks.open("team", spec(keySecretRef={"name": "keys"}), None)
     assert [kek.secret for kek in opened.access.keks] == [A, B]
@@ -72,7 +72,7 @@ def test_every_entry_of_the_secret_is_a_key(api: Secrets, banks: Banks) -> None:
     assert repr(B)[2:-1] not in shown
 
 
-def test_a_key_that_comes_later_is_used_at_once(api: Secrets, banks: Banks) -> None:
+def test_a_key_that_comes_later_is_used_at_once(api: Secrets, banks: BankClients) -> None:
     api.data["keys"] = {"one": A}
     encrypted = spec(keySecretRef={"name": "keys"})
     assert banks.open("team", encrypted, None) is banks.open("team", encrypted, None)
@@ -81,7 +81,7 @@ def test_a_key_that_comes_later_is_used_at_once(api: Secrets, banks: Banks) -> N
     assert len(banks.open("team", encrypted, None).access.keks) == 2
 
 
-def test_a_key_that_was_removed_is_not_used_whatever_the_bucket_says(api: Secrets, banks: Banks) -> None:
+def test_a_key_that_was_removed_is_not_used_whatever_the_bucket_says(api: Secrets, banks: BankClients) -> None:
     api.data["keys"] = {"old": A, "new": B}
     encrypted = spec(keySecretRef={"name": "keys"})
     known = EncryptionStatus(
@@ -113,7 +113,7 @@ def test_a_key_that_was_removed_is_not_used_whatever_the_bucket_says(api: Secret
     ],
 )
 def test_what_is_wrong_with_a_secret_is_told(
-    api: Secrets, banks: Banks, data: dict[str, bytes] | None, reason: str
+    api: Secrets, banks: BankClients, data: dict[str, bytes] | None, reason: str
 ) -> None:
     if data is not None:
         api.data["keys"] = data

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from cinderbank.api.backup_bank import Limits
-from cinderbank.controllers.context.orphans import PATIENCE, OrphanCleaner
+from cinderbank.api.backup_bank import BankLimits
+from cinderbank.controllers.context.orphans import CLEANUP_TIMEOUT, OrphanCleaner
 from cinderbank.controllers.runs.reconciler import BackupReconciler
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw, key_of
-from cinderbank.kube.paths import claim_path, namespace_path, object_path, persistent_volume_path
+from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
 from cinderbank.kube.status_writer import KubeEvents, StatusWriter
 from cinderbank.metrics import Metrics
 from cinderbank.runs.intents import BACKUP_TAG
@@ -84,7 +84,7 @@ class House:
     def open_bank(self, namespace: str, name: str) -> Any:
         if not self.has_secrets:
             raise InvalidSpec("BackupBank team/main does not exist", reason="BankNotFound")
-        return SimpleNamespace(bank=self.bank, spec=SimpleNamespace(site="site-a", limits=Limits()))
+        return SimpleNamespace(bank=self.bank, spec=SimpleNamespace(site="site-a", limits=BankLimits()))
 
     def projects(self) -> dict[str, Any]:
         return {"p-1": (self.clients.cinder, self.clients.glance)} if self.has_secrets else {}
@@ -115,7 +115,7 @@ def test_what_the_operator_had_opened_cleans_up_without_the_secrets(phase: str) 
     house = House()
     house.run(until=phase)
     house.delete_namespace()
-    house.run(seconds=PATIENCE.total_seconds())
+    house.run(seconds=CLEANUP_TIMEOUT.total_seconds())
     assert house.kube.get(PATH) is None
     assert house.temporaries() == []
     assert house.kube.names(NOTES) == []
@@ -129,7 +129,7 @@ def test_a_restarted_operator_lets_go_and_cleans_up_when_it_can(spoiled: Raw, ca
     house.restart()
     left = house.temporaries()
     assert len(left) == 3
-    house.run(seconds=PATIENCE.total_seconds() - 60)
+    house.run(seconds=CLEANUP_TIMEOUT.total_seconds() - 60)
     assert house.kube.get(PATH) is not None
     house.kube.objects[PATH] |= spoiled
     house.clock.advance(120)
@@ -194,7 +194,7 @@ def test_half_a_swap_holds_no_claim_and_reserves_nothing_for_a_later_namespace(
 ) -> None:
     house, tag = House(), {"cinderbank.io/restore-uid": "u-1"}
     house.cloud.add_volume("restored", metadata=tag)
-    claim, volume = claim_path("team", "data"), persistent_volume_path("restored-u-1")
+    claim, volume = pvc_path("team", "data"), persistent_volume_path("restored-u-1")
     about = {"namespace": "team", "name": "data", "uid": "c-1", "finalizers": ["cinderbank.io/swap"]}
     house.kube.put(claim, {"metadata": about})
     reserved = {"claimRef": {"namespace": "team", "name": "data", "uid": bound_to}}

@@ -44,7 +44,7 @@ def test_a_selector_that_matches_far_more_is_told_and_what_was_protected_stays_s
     house.days(1)
     house.clouds.found = [volume(n) for n in range(12)]
     house.clock.advance(24 * HOUR)
-    house.runs.objects._volumes._answers.clear()
+    house.runs.objects._volumes._entries.clear()
     house.settle()
     assert sorted(n for n in range(12) if of(house, n)) == [0, 7, 8, 9]
     house.end()
@@ -70,6 +70,6 @@ def test_a_thousand_volumes_are_no_slip() -> None:
     house.tick()
     assert house.condition("Ready") == ("True", "OnSchedule")
     house.clouds.found.append(volume(1000))
-    house.runs.objects._volumes._answers.clear()
+    house.runs.objects._volumes._entries.clear()
     house.tick()
     assert house.condition("Ready") == ("False", "TooManyVolumes")

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from cinderbank.controllers.policy.objects import FORGOTTEN_SECONDS, MAX_AGE_SECONDS, PolicyObjects
+from cinderbank.controllers.policy.objects import EVICT_SECONDS, MAX_AGE_SECONDS, PolicyObjects
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.objects import key_of
 from cinderbank.policy import volume_selection
@@ -109,9 +109,9 @@ def test_claims_are_listed_once_a_minute_and_forgotten_when_nobody_asks() -> Non
         reader.seconds += 1
         reader.volumes.claimed("team", LABELS)
     assert len(reader.house.kube.lists) == 1
-    reader.seconds += FORGOTTEN_SECONDS + 1
+    reader.seconds += EVICT_SECONDS + 1
     reader.volumes.claimed("team", {"app": "other"})
-    assert list(reader.volumes._claims._answers) == [("team", "app=other")]
+    assert list(reader.volumes._pvcs._entries) == [("team", "app=other")]
 
 
 def test_a_list_that_fails_is_not_taken_for_none() -> None:
@@ -128,7 +128,7 @@ def _away(path: str, labels: str = "") -> Iterator[Any]:
 
 @pytest.mark.parametrize("field", ["selector", "exclude"])
 def test_more_claims_than_are_looked_at_is_told(field: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cinderbank.controllers.policy.objects.MOST_CLAIMS", 2)
+    monkeypatch.setattr("cinderbank.controllers.policy.objects.MAX_SELECTED_PVCS", 2)
     claims = {"persistentVolumeClaims": {"matchLabels": LABELS}}
     chosen = claims if field == "selector" else {"volumeNames": ["v*"], "exclude": claims}
     house = House(selector=chosen, trigger="now")
@@ -136,7 +136,7 @@ def test_more_claims_than_are_looked_at_is_told(field: str, monkeypatch: pytest.
         claim(house, f"c{number}", volume_id(number), labels=LABELS)
     house.settle()
     assert house.condition("Stalled") == ("True", "TooManyClaims")
-    assert str(volume_selection.MOST_CLAIMS) in str(house.status["conditions"])
+    assert str(volume_selection.MAX_SELECTED_PVCS) in str(house.status["conditions"])
     made = [c["spec"]["source"]["volumeID"] for c in house.children()]
     assert made == ([volume_id(1), volume_id(2)] if field == "selector" else [volume_id(3)])
     fresh = House(selector=chosen)

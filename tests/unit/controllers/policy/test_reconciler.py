@@ -9,14 +9,14 @@ from typing import Any
 import pytest
 
 from cinderbank.api.volume_backup import VolumeBackupSpec
-from cinderbank.api.volume_backup_policy import OF_EACH_BACKUP, Template
+from cinderbank.api.volume_backup_policy import PER_BACKUP_FIELDS, BackupTemplate
 from cinderbank.bank.bank import StoredBank
-from cinderbank.controllers.policy.reconciler import BATCH, PolicyReconciler
+from cinderbank.controllers.policy.reconciler import BATCH_SIZE, PolicyReconciler
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId, BankFacts, VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw, key_of
 from cinderbank.kube.status_writer import KubeEvents, StatusWriter
-from cinderbank.policy.volume_selection import RUN_LABEL, VOLUME_LABEL, child_name, labels_of
+from cinderbank.policy.volume_selection import RUN_LABEL, VOLUME_LABEL, child_labels, child_name
 from tests.fakes.clock import START, FakeClock
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.context import FakeContext
@@ -169,7 +169,7 @@ class House:
     def put_child(self, number: int, at: datetime, state: str) -> None:
         """A backup of that run: Good, Lost (Completed, not in the bank), Failed, or at Work."""
         name = child_name("nightly", volume_id(number), at)
-        labels = labels_of("nightly", volume_id(number), at)
+        labels = child_labels("nightly", volume_id(number), at)
         status: dict[str, Any] = {}
         if state != "W":
             backup_id, phase = self._new_id(), "Failed" if state == "F" else "Completed"
@@ -255,7 +255,7 @@ def test_what_a_child_is() -> None:
     assert not metadata.keys() & {"ownerReferences", "finalizers"}
     of_run = {"cinderbank.io/run-number": "1", "cinderbank.io/run-size": "3"}
     assert metadata["annotations"] == {"cinderbank.io/volume-name": volume(1).name, **of_run}
-    assert metadata["labels"].items() >= labels_of("nightly", volume_id(1), START).items()
+    assert metadata["labels"].items() >= child_labels("nightly", volume_id(1), START).items()
     assert metadata["labels"]["team"] == "db"
     assert not any("argo" in key or "flux" in key for key in metadata["labels"])
     spec = VolumeBackupSpec.read(child["spec"], "spec")
@@ -264,9 +264,9 @@ def test_what_a_child_is() -> None:
 
 
 def test_a_template_is_a_spec_without_what_is_of_one_backup() -> None:
-    fields = set(Template.model_fields["spec"].annotation.model_fields)  # type: ignore[union-attr]
-    assert fields == set(VolumeBackupSpec.model_fields) - set(OF_EACH_BACKUP)
-    assert set(OF_EACH_BACKUP) <= set(VolumeBackupSpec.model_fields)
+    fields = set(BackupTemplate.model_fields["spec"].annotation.model_fields)  # type: ignore[union-attr]
+    assert fields == set(VolumeBackupSpec.model_fields) - set(PER_BACKUP_FIELDS)
+    assert set(PER_BACKUP_FIELDS) <= set(VolumeBackupSpec.model_fields)
 
 
 @pytest.mark.parametrize("lost", ["before", "after"])
@@ -293,12 +293,12 @@ def test_an_interruption_makes_nothing_twice(lost: str) -> None:
 
 def test_more_than_a_batch() -> None:
     house = House()
-    house.clouds.found = [volume(n) for n in range(BATCH * 2 + 5)]
+    house.clouds.found = [volume(n) for n in range(BATCH_SIZE * 2 + 5)]
     house.clock.advance(24 * HOUR)
     house.tick()
-    assert len(house.children()) == BATCH
+    assert len(house.children()) == BATCH_SIZE
     house.settle()
-    assert len(house.children()) == BATCH * 2 + 5
+    assert len(house.children()) == BATCH_SIZE * 2 + 5
     assert house.clouds.lists == 1, "one list a minute"
 
 
@@ -333,7 +333,7 @@ def test_a_name_that_is_taken_is_told() -> None:
 
 def test_a_quota_that_is_full_is_freed_by_retention() -> None:
     house = House(retention={"keepLast": 1})
-    house.clouds.found = [volume(n) for n in range(BATCH + 5)]
+    house.clouds.found = [volume(n) for n in range(BATCH_SIZE + 5)]
     house.days(1)
     house.change(retention={"keepLast": 2})
     house.days(1)
@@ -343,10 +343,10 @@ def test_a_quota_that_is_full_is_freed_by_retention() -> None:
     house.clock.advance(24 * HOUR)
     house.settle()
     assert house.condition("BackupsMade") == ("False", "Forbidden")
-    assert f"{BATCH + 5} VolumeBackups" in str(house.status["conditions"])
+    assert f"{BATCH_SIZE + 5} VolumeBackups" in str(house.status["conditions"])
     assert "exceeded quota" in str(house.status["conditions"])
     assert remaining(house) == ["24"]
-    assert house.status["deletedInRun"] == BATCH + 5
+    assert house.status["deletedInRun"] == BATCH_SIZE + 5
     assert house.errors == ["Forbidden"]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cinderbank.errors import InvalidSpec, Unavailable
-from cinderbank.kube.inventory import Project
+from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import key_of
 from tests.unit.controllers.policy.test_reconciler import HOUR, House
 from tests.unit.policy.children import volume, volume_id
@@ -131,7 +131,7 @@ def test_a_new_volume_has_its_time_also_while_nobody_can_look() -> None:
     made_at = house.clock.now()
     house.clouds.found = [*house.clouds.found, volume(4, created_at=made_at)]
     house.clock.advance(120)
-    house.runs.objects._volumes._answers.clear()
+    house.runs.objects._volumes._entries.clear()
     house.tick()
     assert house.status["volumes"][0]["volumeID"] == volume_id(4)
     house.clouds.error = Unavailable("away")
@@ -195,7 +195,7 @@ def test_a_trigger_waits_for_something_to_back_up() -> None:
 @pytest.mark.parametrize(("selector", "seconds"), [({"volumeIDs": [volume_id(4)]}, 0), ({"volumeNames": ["v4"]}, 120)])
 def test_a_new_policy_finds_a_volume_that_is_newer_than_the_shared_list(selector: dict, seconds: float) -> None:
     house = House(selector=selector, trigger="now")
-    house.runs.objects.volumes(Project("team", "openstack", "a"), frozenset())
+    house.runs.objects.volumes(ProjectKey("team", "openstack", "a"), frozenset())
     house.clouds.found = [*house.clouds.found, volume(4)]
     waited = 0.0
     while (delay := house.runs.reconcile(key_of(house.policy()), house.policy())) and not house.children():

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from cinderbank.controllers.policy.sets import divide, sets_of
+from cinderbank.controllers.policy.sets import build_set_specs, divide_into_sets
 from cinderbank.facts import VolumeId
 from tests.fakes.clock import START
 
@@ -27,12 +27,12 @@ def test_a_server_stays_in_one_set(
     volumes: int, servers: list[tuple[int, int]], has_hooks: bool, sizes: list[int]
 ) -> None:
     found = [SimpleNamespace(id=f"server-{first}", volume_ids=VOLUMES[first:end]) for first, end in servers]
-    divided = divide(VOLUMES[:volumes], found, has_hooks=has_hooks)
+    divided = divide_into_sets(VOLUMES[:volumes], found, has_hooks=has_hooks)
     assert [len(each) for each in divided] == sizes
-    sets = sets_of("nightly", START, divided, ())
+    sets = build_set_specs("nightly", START, divided, ())
     assert (sorted(sets), len({each.name for each in sets.values()})) == (VOLUMES[:volumes], len(sizes))
 
 
 def test_no_set_waits_for_a_volume_that_the_run_skips() -> None:
-    assert [each.size for each in sets_of("nightly", START, [VOLUMES[:3]], VOLUMES[:1]).values()] == [2, 2]
-    assert sets_of("nightly", START, [VOLUMES[:2]], VOLUMES[:1]) == {VOLUMES[1]: None}
+    assert [each.size for each in build_set_specs("nightly", START, [VOLUMES[:3]], VOLUMES[:1]).values()] == [2, 2]
+    assert build_set_specs("nightly", START, [VOLUMES[:2]], VOLUMES[:1]) == {VOLUMES[1]: None}

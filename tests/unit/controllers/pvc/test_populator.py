@@ -4,10 +4,10 @@ import pytest
 
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.controllers.context.restore_index import RestoreIndex
-from cinderbank.controllers.pvc.populator import CLAIM_LIST, POLL_SECONDS, PROVISIONER, Populator
+from cinderbank.controllers.pvc.populator import POLL_SECONDS, PROVISIONER_ANNOTATION, PVC_LIST, Populator
 from cinderbank.errors import Forbidden, InvalidSpec
-from cinderbank.kube.objects import CLAIM, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, key_of
-from cinderbank.kube.paths import claim_path, collection_path, object_path
+from cinderbank.kube.objects import PVC, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, key_of
+from cinderbank.kube.paths import kind_path, object_path, pvc_path
 from cinderbank.kube.pvc.client import SELECTED_NODE
 from cinderbank.kube.summaries import child_of
 from cinderbank.model import kubernetes_time
@@ -16,8 +16,8 @@ from tests.fakes.context import FakeContext
 from tests.fakes.kube import FakeKube
 
 CLASS = "/apis/storage.k8s.io/v1/storageclasses/fast"
-DATA, POLICY = claim_path("team", "data"), object_path(VOLUME_BACKUP_POLICY, "team", "nightly")
-RESTORES = collection_path(VOLUME_RESTORE, "team")
+DATA, POLICY = pvc_path("team", "data"), object_path(VOLUME_BACKUP_POLICY, "team", "nightly")
+RESTORES = kind_path(VOLUME_RESTORE, "team")
 CLOUD = {"secretName": "openstack", "cloudName": "openstack"}
 SOURCE = {"apiGroup": "cinderbank.io", "kind": VOLUME_BACKUP_POLICY, "name": "nightly"}
 TAGS = {"cinderbank.io/pvc-namespace": "team", "cinderbank.io/pvc-name": "data"}
@@ -68,7 +68,7 @@ class Team:
         self.see(self.put(POLICY, VOLUME_BACKUP_POLICY, {"template": template, **spec}))
 
     def claim(self, **spec):
-        raw = self.put(DATA, CLAIM, {"storageClassName": "fast", "dataSourceRef": SOURCE, **spec})
+        raw = self.put(DATA, PVC, {"storageClassName": "fast", "dataSourceRef": SOURCE, **spec})
         self.key, self.path = key_of(raw), f"{RESTORES}/{raw['metadata']['uid']}"
         if self.is_watched:
             self.see(raw)
@@ -118,7 +118,7 @@ def test_a_claim_gets_one_restore_of_its_own_backups(filling):
         "cloudCredentialsRef": CLOUD,
         "target": {"persistentVolumeClaim": {"name": "data", "mode": "Reserve", "reclaimPolicy": "Inherit"}},
     }
-    owner = {"apiVersion": "v1", "kind": CLAIM, "name": "data", "uid": filling.key.uid}
+    owner = {"apiVersion": "v1", "kind": PVC, "name": "data", "uid": filling.key.uid}
     assert restore["metadata"]["ownerReferences"] == [owner]
     assert "labels" not in restore["metadata"] and child_of(restore) is None
     filling.tick()
@@ -205,7 +205,7 @@ def test_only_classes_of_cinder_are_served(team, provisioner, reason, may_read_c
     team.claim()
     if not may_read_classes:
         assert team.react() == []
-        team.change(DATA, metadata={"annotations": {PROVISIONER: provisioner}})
+        team.change(DATA, metadata={"annotations": {PROVISIONER_ANNOTATION: provisioner}})
     assert team.react() == [reason]
     assert bool(team.restore) == (reason == "Filling")
 
@@ -358,7 +358,7 @@ def test_claims_are_listed_only_where_there_is_a_policy_and_no_watch(team):
     team.claim()
     assert team.populator.poll("team") is None
     team.policy()
-    assert team.woken == {Key(CLAIM_LIST, "team", "", "")}
+    assert team.woken == {Key(PVC_LIST, "team", "", "")}
     assert team.populator.poll("team") == POLL_SECONDS
     assert team.react() == ["Filling"]
     team.is_watched = True

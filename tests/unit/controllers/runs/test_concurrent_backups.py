@@ -60,8 +60,8 @@ class Fleet(Team):
         jobs = self.jobs
 
         class WithFakeDevices:
-            def _world(self, key: Key, *more: Any) -> Any:
-                return replace(super()._world(key, *more), devices=jobs[key].devices)  # type: ignore[misc]
+            def _open_context(self, key: Key, *more: Any) -> Any:
+                return replace(super()._open_context(key, *more), devices=jobs[key].devices)  # type: ignore[misc]
 
         kinds = {VOLUME_BACKUP: BackupReconciler, VOLUME_RESTORE: RestoreReconciler}
         self.of = {kind: type(kind, (WithFakeDevices, of), {})(self.context) for kind, of in kinds.items()}

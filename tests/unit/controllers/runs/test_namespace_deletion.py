@@ -11,7 +11,7 @@ from typing import Any, cast
 import pytest
 
 from cinderbank.errors import CinderbankError, Conflict, Forbidden, Unavailable
-from cinderbank.kube.client import SETTLED_SECONDS, KubeApi, is_torn_down
+from cinderbank.kube.client import DISCOVERY_LAG_SECONDS, KubeApi, is_torn_down
 from cinderbank.kube.paths import GROUP_VERSION_PATH, crd_path, namespace_path
 
 HERE: dict[str, Any] = {"metadata": {"name": "x"}}
@@ -37,7 +37,7 @@ class Answers:
         return cast("dict[str, Any] | None", answer)
 
 
-def torn_down(answers: Answers, seconds: float = SETTLED_SECONDS) -> bool:
+def torn_down(answers: Answers, seconds: float = DISCOVERY_LAG_SECONDS) -> bool:
     deleting_for = timedelta(seconds=seconds)
     return is_torn_down(cast("KubeApi", answers), "VolumeBackup", "shop", deleting_for)
 

@@ -11,22 +11,27 @@ import pytest
 from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.api.volume_restore import VolumeRestoreStatus
 from cinderbank.backup.steps import BackupMemory
-from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, blocked_seconds, next_seconds
+from cinderbank.controllers.runs.reconciler import (
+    BackupReconciler,
+    RestoreReconciler,
+    blocked_delay_seconds,
+    requeue_seconds,
+)
 from cinderbank.errors import BrokenInvariant, Conflict, Forbidden, Unavailable
-from cinderbank.facts import BackupId, Condition, Resolved
+from cinderbank.facts import BackupId, Condition, ResolvedBackup
 from cinderbank.kube.objects import Key, Raw, key_of
-from cinderbank.kube.work_queue import LONGEST_RETRY_SECONDS, Work, reconcile
+from cinderbank.kube.work_queue import MAX_RETRY_SECONDS, Work, reconcile
 from cinderbank.metrics import Metrics
 from cinderbank.restore.steps import RestoreMemory
-from cinderbank.runs.reconcile import TickResult
-from cinderbank.runs.state import Memory, Outcome, Phase, Report
+from cinderbank.runs.reconcile import ReconcileResult
+from cinderbank.runs.state import Memory, Phase, RunOutcome, RunReport
 from tests.fakes.context import FakeContext
 
 NOW = datetime(2026, 11, 22, 20, 0, tzinfo=UTC)
 ENDED = BackupMemory(
     backup_id=BackupId("01JD0000000000000000000000"),
     site="site-a",
-    outcome=Outcome(Phase.COMPLETED, "Committed", "", NOW, final=True),
+    outcome=RunOutcome(Phase.COMPLETED, "Committed", "", NOW, final=True),
     completed_at=NOW,
 )
 
@@ -41,11 +46,11 @@ class KeptRecords:
         self.calls: list[str] = []
         self.conditions: tuple[Condition, ...] = ()
 
-    def remember(self, memory: Memory, report: Report) -> None:
+    def remember(self, memory: Memory, report: RunReport) -> None:
         self.calls.append("remember")
         self.conditions = report.conditions
 
-    def publish(self, memory: Memory, report: Report) -> None:
+    def publish(self, memory: Memory, report: RunReport) -> None:
         self.calls.append("publish")
         self.conditions = report.conditions
 
@@ -108,7 +113,7 @@ def raw(
     finalizer: bool = True,
     generation: int = 1,
 ) -> Raw:
-    report = Report(Phase.COMPLETED, ())
+    report = RunReport(Phase.COMPLETED, ())
     metadata: dict[str, Any] = {
         "namespace": "team",
         "name": "nightly",
@@ -192,13 +197,15 @@ def test_who_does_not_know_yet_whether_a_crd_goes_waits_and_does_nothing() -> No
     assert reconciled(key_of(found), found, lambda key, raw: run(blocked, raw), []) == 15.0
 
 
-RESOLVED = Resolved(BackupId("01JD0000000000000000000000"), "second", "site-a", NOW, "Named", "spec.source names it")
+RESOLVED = ResolvedBackup(
+    BackupId("01JD0000000000000000000000"), "second", "site-a", NOW, "Named", "spec.source names it"
+)
 
 
 def restore(memory: RestoreMemory, source: dict[str, Any], **spec: Any) -> Raw:
     found = raw()
     cloud = found["spec"]["cloudCredentialsRef"]
-    status = VolumeRestoreStatus.of(memory, Report(Phase.PENDING, ()), None, 1, NOW).dump()
+    status = VolumeRestoreStatus.of(memory, RunReport(Phase.PENDING, ()), None, 1, NOW).dump()
     spec = {"source": source, "cloudCredentialsRef": cloud, **spec}
     return {**found, "kind": "VolumeRestore", "spec": spec, "status": status}
 
@@ -250,24 +257,24 @@ def test_a_back_off_ends_when_what_was_missing_is_there() -> None:
     backups = Blocked().backups
     key = Key("VolumeBackup", "team", "nightly", "u-1")
     waiting = Memory(next_try_at=NOW + timedelta(minutes=5), failures=3)
-    assert backups._resumed(key, waiting).next_try_at is None  # first sight
-    assert backups._resumed(key, waiting) == waiting  # the cloud said no: that counts
+    assert backups._reset_backoff(key, waiting).next_try_at is None  # first sight
+    assert backups._reset_backoff(key, waiting) == waiting  # the cloud said no: that counts
     backups.forget(key)
-    mended = backups._resumed(key, waiting)
+    mended = backups._reset_backoff(key, waiting)
     assert (mended.next_try_at, mended.failures) == (None, 3)
 
 
-def result(seconds: float | None, error: Exception | None = None) -> TickResult:
-    return TickResult(Memory(), Report(Phase.PENDING, ()), seconds, "", error)  # type: ignore[arg-type]
+def result(seconds: float | None, error: Exception | None = None) -> ReconcileResult:
+    return ReconcileResult(Memory(), RunReport(Phase.PENDING, ()), seconds, "", error)  # type: ignore[arg-type]
 
 
 def test_when_it_runs_next() -> None:
-    assert next_seconds(result(3)) == 3
-    assert next_seconds(result(None)) is None
-    assert next_seconds(result(1, BrokenInvariant("x"))) == LONGEST_RETRY_SECONDS
-    assert blocked_seconds(result(None), 60) == 60
-    assert blocked_seconds(result(300), 60) == 60
-    assert blocked_seconds(result(0.0), 60) == 0
+    assert requeue_seconds(result(3)) == 3
+    assert requeue_seconds(result(None)) is None
+    assert requeue_seconds(result(1, BrokenInvariant("x"))) == MAX_RETRY_SECONDS
+    assert blocked_delay_seconds(result(None), 60) == 60
+    assert blocked_delay_seconds(result(300), 60) == 60
+    assert blocked_delay_seconds(result(0.0), 60) == 0
 
 
 def reconciled(key: Key, found: Raw, work: Work, gone: list[Key]) -> float | None:

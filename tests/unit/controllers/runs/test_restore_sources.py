@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from cinderbank.api.volume_restore import VolumeRestoreSpec
-from cinderbank.controllers.runs.reconciler import RestoreReconciler, of_recovery_point, of_volume_backup
+from cinderbank.controllers.runs.reconciler import RestoreReconciler, source_from_backup, source_from_recovery_point
 from cinderbank.errors import InvalidSpec, Unavailable
-from cinderbank.facts import Named
+from cinderbank.facts import NamedBackup
 from cinderbank.kube.objects import key_of
 from cinderbank.metrics import Metrics
 from tests.crash.simulation import RestoreSimulation
@@ -24,23 +24,23 @@ POINT = {"bankRef": {"name": "main"}, "backupID": BACKUP, "site": "site-a", "vol
 @pytest.mark.parametrize("value", [None, 7, "../evil", {}])
 def test_what_a_recovery_point_says_is_checked(field: str, value: object) -> None:
     with pytest.raises(InvalidSpec) as refused:
-        of_recovery_point({"spec": {**POINT, field: value}}, "team/point")
+        source_from_recovery_point({"spec": {**POINT, field: value}}, "team/point")
     assert "team/point" in refused.value.message
 
 
 def test_a_volume_backup_names_its_site() -> None:
     spec = {"bankRef": {"name": "main"}}
     status = {"phase": "Completed", "backupID": BACKUP, "site": "site-a"}
-    found = of_volume_backup({"spec": spec, "status": status}, "team/nightly")
-    assert found == Named(BACKUP, "main", "site-a")
+    found = source_from_backup({"spec": spec, "status": status}, "team/nightly")
+    assert found == NamedBackup(BACKUP, "main", "site-a")
     with pytest.raises(InvalidSpec, match=r"status\.site"):
-        of_volume_backup({"spec": spec, "status": {**status, "site": "a/b"}}, "team/nightly")
+        source_from_backup({"spec": spec, "status": {**status, "site": "a/b"}}, "team/nightly")
     with pytest.raises(Unavailable) as early:
-        of_volume_backup({"spec": spec, "status": {"backupID": BACKUP}}, "team/nightly")
+        source_from_backup({"spec": spec, "status": {"backupID": BACKUP}}, "team/nightly")
     assert early.value.reason == "BackupNotCompleted"
     for phase in ("Failed", "Canceled"):
         with pytest.raises(InvalidSpec, match="restore another backup"):
-            of_volume_backup({"spec": spec, "status": {"backupID": BACKUP, "phase": phase}}, "team/nightly")
+            source_from_backup({"spec": spec, "status": {"backupID": BACKUP, "phase": phase}}, "team/nightly")
 
 
 @pytest.mark.parametrize(
@@ -57,7 +57,7 @@ def test_the_bank_is_asked_for_that_sites_backup(
     simulation = RestoreSimulation()
     api = SimpleNamespace(get=lambda path: {"spec": POINT})
     runs = RestoreReconciler(FakeContext(api=api, metrics=Metrics(), clock=simulation.clock))
-    runs._world = lambda *about: simulation.world()  # type: ignore[method-assign]
+    runs._open_context = lambda *about: simulation.world()  # type: ignore[method-assign]
     spec = {"source": source, "cloudCredentialsRef": {"secretName": "openstack", "cloudName": "openstack"}}
     VolumeRestoreSpec.read(spec, "spec")
     metadata = {"namespace": "team", "name": "r", "uid": "u-1", "resourceVersion": "1"}

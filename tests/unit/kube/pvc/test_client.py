@@ -8,29 +8,29 @@ from typing import Any
 
 import pytest
 
-from cinderbank.controllers.context.clouds import Cloud, claims_refusal
+from cinderbank.controllers.context.clouds import CloudClients, csi_trust_problem
 from cinderbank.errors import Forbidden
 from cinderbank.facts import VolumeId
-from cinderbank.kube.client import KubeApi, Secret
+from cinderbank.kube.client import KubeApi, KubeSecret
 from cinderbank.kube.pvc.client import (
-    KubeClaims,
-    claim_body,
-    claim_facts,
+    KubePvcs,
     persistent_volume_body,
     persistent_volume_facts,
+    pvc_body,
+    pvc_facts,
     quantity_bytes,
 )
 from cinderbank.runs.pvc.interface import (
     CSI_DRIVER,
-    ClaimedVolume,
-    NewClaim,
     NewPersistentVolume,
+    NewPvc,
+    PvcVolume,
     ReclaimPolicy,
     VolumeMode,
-    source_problem,
+    source_pvc_error,
 )
 
-WANTED = ClaimedVolume("data", "restored-uid-1", "", ("ReadWriteOnce",), VolumeMode.FILESYSTEM, "xfs")
+WANTED = PvcVolume("data", "restored-uid-1", "", ("ReadWriteOnce",), VolumeMode.FILESYSTEM, "xfs")
 
 
 def new_volume(zone: str = "") -> NewPersistentVolume:
@@ -64,7 +64,7 @@ def test_its_zone_is_a_node_affinity() -> None:
 
 
 def test_a_claim_asks_for_its_volume_and_for_no_default_class() -> None:
-    spec = claim_body(NewClaim(WANTED, 3, "uid-1"))["spec"]
+    spec = pvc_body(NewPvc(WANTED, 3, "uid-1"))["spec"]
     assert (spec["volumeName"], spec["storageClassName"]) == ("restored-uid-1", "")
     assert spec["resources"] == {"requests": {"storage": "3Gi"}}
 
@@ -75,9 +75,9 @@ def test_what_is_made_is_read_back_as_it_was_meant() -> None:
     facts = persistent_volume_facts(volume)
     assert (facts.driver, facts.volume_handle, facts.restore_uid) == (CSI_DRIVER, "vol-1", "uid-1")
     assert (facts.claim_namespace, facts.claim_name, facts.claim_uid) == ("shop", "data", "")
-    claim = claim_body(NewClaim(WANTED, 3, "uid-1"))
+    claim = pvc_body(NewPvc(WANTED, 3, "uid-1"))
     claim["metadata"] |= {"namespace": "shop", "uid": "claim-uid"}
-    made = claim_facts(claim)
+    made = pvc_facts(claim)
     assert (made.volume_name, made.requested_bytes) == ("restored-uid-1", 3 << 30)
     assert (made.phase, made.deleting, made.wants_other_data) == ("Pending", False, False)
 
@@ -88,14 +88,14 @@ def test_a_claim_from_before_the_csi_driver_is_of_a_cinder_volume() -> None:
     in_tree = {"cinder": {"volumeID": handle, "fsType": "ext4"}, "claimRef": reference}
     volume = persistent_volume_facts({"metadata": {"name": "pv", "uid": "2"}, "spec": in_tree})
     annotations = {"volume.beta.kubernetes.io/storage-class": "fast"}
-    claim = claim_facts(
+    claim = pvc_facts(
         {
             "metadata": {**reference, "annotations": annotations},
             "spec": {"volumeName": "pv"},
             "status": {"phase": "Bound"},
         }
     )
-    assert source_problem("data", claim, volume) is None
+    assert source_pvc_error("data", claim, volume) is None
     assert (volume.volume_handle, volume.fs_type, claim.storage_class) == (handle.lower(), "ext4", "fast")
 
 
@@ -142,31 +142,31 @@ class RefusingApi(KubeApi):
 
 
 def test_missing_rights_name_what_to_apply() -> None:
-    claims = KubeClaims(RefusingApi(), "shop", refusal=None)
+    claims = KubePvcs(RefusingApi(), "shop", refusal=None)
     with pytest.raises(Forbidden, match=r"deploy/persistent-volumes\.yaml") as refused:
         claims.find_persistent_volume("restored-uid-1")
     assert refused.value.reason == "PersistentVolumesForbidden"
 
 
 def test_a_claim_that_a_quota_refuses_is_no_matter_of_rights() -> None:
-    claims = KubeClaims(RefusingApi(), "shop", refusal=None)
+    claims = KubePvcs(RefusingApi(), "shop", refusal=None)
     with pytest.raises(Forbidden, match="exceeded quota") as refused:
-        claims.create_claim(NewClaim(WANTED, 3, "uid-1"))
+        claims.create_claim(NewPvc(WANTED, 3, "uid-1"))
     assert refused.value.reason == "Forbidden"
     assert "deploy/" not in refused.value.message
 
 
 def test_nothing_is_made_of_a_cloud_that_is_not_the_drivers() -> None:
-    claims = KubeClaims(RefusingApi(), "shop", refusal="another cloud")
+    claims = KubePvcs(RefusingApi(), "shop", refusal="another cloud")
     for ask in (claims.check_allowed, lambda: claims.create_persistent_volume(new_volume())):
         with pytest.raises(Forbidden, match="another cloud") as refused:
             ask()
         assert refused.value.reason == "ClaimsNotAllowed"
 
 
-def cloud(auth_url: str, overrides: bool = False) -> Cloud:
-    secret = Secret("shop", "openstack", "1", "1", {})
-    return Cloud(None, None, None, None, "openstack", secret, auth_url, "p", overrides, "")  # type: ignore[arg-type]
+def cloud(auth_url: str, overrides: bool = False) -> CloudClients:
+    secret = KubeSecret("shop", "openstack", "1", "1", {})
+    return CloudClients(None, None, None, None, "openstack", secret, auth_url, "p", overrides, "")  # type: ignore[arg-type]
 
 
 OURS = ("https://keystone.example.org/v3",)
@@ -180,14 +180,14 @@ OURS = ("https://keystone.example.org/v3",)
         (cloud("https://keystone.example.org/v3", True), OURS, "overrides an endpoint"),
     ],
 )
-def test_clouds_that_do_not_become_persistent_volumes(found: Cloud, trusted: tuple[str, ...], told: str) -> None:
-    refusal = claims_refusal(found, trusted)
+def test_clouds_that_do_not_become_persistent_volumes(found: CloudClients, trusted: tuple[str, ...], told: str) -> None:
+    refusal = csi_trust_problem(found, trusted)
     assert refusal is not None and told in refusal and "shop/openstack" in refusal
 
 
 @pytest.mark.parametrize("auth_url", ["https://keystone.example.org/v3", "https://keystone.example.org/v3/"])
 def test_the_drivers_cloud_does(auth_url: str) -> None:
-    assert claims_refusal(cloud(auth_url), OURS) is None
+    assert csi_trust_problem(cloud(auth_url), OURS) is None
 
 
 @pytest.mark.parametrize(
@@ -205,5 +205,5 @@ def test_a_restore_manages_a_claim_until_it_has_only_its_label(
 ) -> None:
     fields = {"f:metadata": {"f:labels": {f"f:{each}": {} for each in labels}}, **more}
     entries = [{"operation": operation, "fieldsV1": fields}, {"manager": "without fields", "operation": "Update"}]
-    found = claim_facts({"metadata": {"namespace": "shop", "name": "data", "uid": "1", "managedFields": entries}})
+    found = pvc_facts({"metadata": {"namespace": "shop", "name": "data", "uid": "1", "managedFields": entries}})
     assert found.is_managed_by_restore == is_managed

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from cinderbank.kube.pvc.client import claim_body, claim_facts, persistent_volume_body, persistent_volume_facts
+from cinderbank.kube.pvc.client import persistent_volume_body, persistent_volume_facts, pvc_body, pvc_facts
 from cinderbank.kube.pvc.driver_options import class_facts
-from cinderbank.runs.pvc.interface import CSI_DRIVER, ClaimedVolume, NewClaim, NewPersistentVolume, ReclaimPolicy
+from cinderbank.runs.pvc.interface import CSI_DRIVER, NewPersistentVolume, NewPvc, PvcVolume, ReclaimPolicy
 
-CLAIM = ClaimedVolume("data", "restored-1", "fast", ("ReadWriteOnce",))
+CLAIM = PvcVolume("data", "restored-1", "fast", ("ReadWriteOnce",))
 CLASS = {
     "metadata": {"name": "fast"},
     "provisioner": CSI_DRIVER,
@@ -54,10 +54,10 @@ def test_a_claim_that_is_created_again_still_matches_its_manifest():
     spec = {"resources": {"requests": {"storage": "500Mi"}}, "dataSourceRef": source, "volumeName": "pvc-old"}
     spec["selector"] = {"matchLabels": {"disk": "db"}}
     owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "s", "controller": True}
-    old = claim_facts(
+    old = pvc_facts(
         {"metadata": {"namespace": "shop", "name": "data", "uid": "u", "ownerReferences": [owner]}, "spec": spec}
     )
-    body = claim_body(NewClaim(CLAIM, 1, "1", old.fields))
+    body = pvc_body(NewPvc(CLAIM, 1, "1", old.fields))
     assert {name: body["spec"][name] for name in spec} == {**spec, "volumeName": "restored-1"}
     assert body["metadata"]["ownerReferences"] == [{**owner, "blockOwnerDeletion": False}]
 
@@ -65,7 +65,7 @@ def test_a_claim_that_is_created_again_still_matches_its_manifest():
 def test_a_claim_names_its_volume_unless_kubernetes_has_chosen_it():
     def names_volume(*keys):
         noted = {f"pv.kubernetes.io/{each}": "yes" for each in keys}
-        return claim_facts({"metadata": {"namespace": "a", "name": "b", "uid": "u", "annotations": noted}}).names_volume
+        return pvc_facts({"metadata": {"namespace": "a", "name": "b", "uid": "u", "annotations": noted}}).names_volume
 
     assert names_volume("bind-completed")
     assert not names_volume("bind-completed", "bound-by-controller") and not names_volume()

@@ -8,8 +8,14 @@ import pytest
 
 from cinderbank.controllers.pvc.populator import Populator
 from cinderbank.errors import Forbidden, SourceGone, Unavailable
-from cinderbank.kube.client import LIST_CHUNK
-from cinderbank.kube.pvc.watch import AGAIN_SECONDS, BEGINNING, FAILED_SECONDS, REFUSED_SECONDS, ClaimWatch
+from cinderbank.kube.client import LIST_PAGE_SIZE
+from cinderbank.kube.pvc.watch import (
+    FAILED_RETRY_SECONDS,
+    OLDEST_VERSION,
+    REFUSED_RETRY_SECONDS,
+    RESTART_SECONDS,
+    PvcWatch,
+)
 from tests.fakes.context import FakeContext
 
 SOURCE = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "nightly"}
@@ -28,8 +34,8 @@ class Server:
 
     def pages(self, path):
         self.requests.append("list")
-        for first in range(0, self.count, LIST_CHUNK):
-            numbers = range(first, min(first + LIST_CHUNK, self.count))
+        for first in range(0, self.count, LIST_PAGE_SIZE):
+            numbers = range(first, min(first + LIST_PAGE_SIZE, self.count))
             items = [claim(each, volumeName="pv" if each else None) for each in numbers]
             yield {"metadata": {"resourceVersion": "100"}, "items": items}
 
@@ -46,19 +52,19 @@ class Server:
 
 def test_it_lists_once_and_continues_where_it_was():
     server, seen = Server(), []
-    watch = ClaimWatch(server, "", lambda is_gone, raw: seen.append((is_gone, raw["kind"], raw["metadata"]["name"])))
+    watch = PvcWatch(server, "", lambda is_gone, raw: seen.append((is_gone, raw["kind"], raw["metadata"]["name"])))
     server.events = [
         ("ADDED", claim(101)),
         ("DELETED", claim(102)),
         ("BOOKMARK", {"metadata": {"resourceVersion": "110"}}),
     ]
-    assert (watch.follow(), watch.is_current) == (AGAIN_SECONDS, False)
-    assert (watch.follow(), watch.is_current) == (AGAIN_SECONDS, True)
+    assert (watch.follow(), watch.is_current) == (RESTART_SECONDS, False)
+    assert (watch.follow(), watch.is_current) == (RESTART_SECONDS, True)
     server.error = Unavailable("no answer")
-    assert (watch.follow(), watch.is_current) == (FAILED_SECONDS, False)
+    assert (watch.follow(), watch.is_current) == (FAILED_RETRY_SECONDS, False)
     server.error = None
-    assert (watch.follow(), watch.is_current) == (AGAIN_SECONDS, True)
-    assert server.requests == [BEGINNING, "list", "100", "110", "110"]
+    assert (watch.follow(), watch.is_current) == (RESTART_SECONDS, True)
+    assert server.requests == [OLDEST_VERSION, "list", "100", "110", "110"]
     kind = "PersistentVolumeClaim"
     assert seen == [(False, kind, "data-0"), (False, kind, "data-101"), (True, kind, "data-102")]
 
@@ -66,9 +72,13 @@ def test_it_lists_once_and_continues_where_it_was():
 @pytest.mark.parametrize(("error", "logs"), [(Forbidden("403"), False), (ValueError("half a line"), True)])
 def test_without_the_right_nothing_is_listed_until_it_is_given(caplog, error, logs):
     server = Server()
-    watch, server.error = ClaimWatch(server, "team", lambda *_: None), error
+    watch, server.error = PvcWatch(server, "team", lambda *_: None), error
     with caplog.at_level(logging.INFO):
-        assert [watch.follow(), watch.follow(), watch.is_current] == [REFUSED_SECONDS, REFUSED_SECONDS, False]
+        assert [watch.follow(), watch.follow(), watch.is_current] == [
+            REFUSED_RETRY_SECONDS,
+            REFUSED_RETRY_SECONDS,
+            False,
+        ]
     assert bool(caplog.records) == logs and "list" not in server.requests
     server.error = None
     watch.follow()
@@ -79,7 +89,7 @@ def test_without_the_right_nothing_is_listed_until_it_is_given(caplog, error, lo
 def test_of_many_claims_only_those_that_wait_take_memory():
     woken = []
     populator = Populator(FakeContext(), woken.append, lambda namespace: True)
-    watch = ClaimWatch(Server(10_000), "", lambda is_gone, raw: populator.see(raw))
+    watch = PvcWatch(Server(10_000), "", lambda is_gone, raw: populator.see(raw))
     watch.follow()
     tracemalloc.start()
     try:

@@ -3,20 +3,20 @@
 import pytest
 
 from cinderbank.lineage import RESTORE_UID
-from cinderbank.runs.pvc.creator import MANAGED_BY, MANAGER_TAG, OWNER_TAG, creator_of, creator_tags
-from cinderbank.runs.pvc.metadata import ClaimMetadata
+from cinderbank.runs.pvc.creator import MANAGED_BY, MANAGER_TAG, OWNER_TAG, creator_tags, infer_creator
+from cinderbank.runs.pvc.metadata import PvcMetadata
 
 DATABASE = {"apiVersion": "db.example.com/v1", "kind": "Database", "name": "pg"}
 STATEFUL_SET = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "pg"}
 POD = {"apiVersion": "v1", "kind": "Pod", "name": "pg"}
 CONTROLS = {"controller": True}
-PLAIN, SPECIFIC = ClaimMetadata({"app.kubernetes.io/name": "db"}), ClaimMetadata({"db.example.com/of": "pg"})
-HELM = ClaimMetadata({MANAGED_BY: "Helm", "example.com/team": "a"}, {"meta.helm.sh/release-name": "shop"})
-OPERATOR = ClaimMetadata({MANAGED_BY: "ocean-operator"}, HELM.annotations)
+PLAIN, SPECIFIC = PvcMetadata({"app.kubernetes.io/name": "db"}), PvcMetadata({"db.example.com/of": "pg"})
+HELM = PvcMetadata({MANAGED_BY: "Helm", "example.com/team": "a"}, {"meta.helm.sh/release-name": "shop"})
+OPERATOR = PvcMetadata({MANAGED_BY: "ocean-operator"}, HELM.annotations)
 
 
 def tracked(kind):
-    return ClaimMetadata(SPECIFIC.labels, {"argocd.argoproj.io/tracking-id": f"shop:{kind}:team/pg"})
+    return PvcMetadata(SPECIFIC.labels, {"argocd.argoproj.io/tracking-id": f"shop:{kind}:team/pg"})
 
 
 def entry(manager, *labels):
@@ -39,7 +39,7 @@ def entry(manager, *labels):
         ([], "kustomize-controller", SPECIFIC, "Manifest"),
         ([], "manager", OPERATOR, "Controller"),
         ([], "manager", PLAIN, "Controller?"),
-        ([], "manager", ClaimMetadata(), "Manifest?"),
+        ([], "manager", PvcMetadata(), "Manifest?"),
         ([], "", PLAIN, "Manifest"),
         # Backups without the record:
         (None, "", OPERATOR, "Controller"),
@@ -49,12 +49,12 @@ def entry(manager, *labels):
         (None, "", tracked("db.example.com/Database"), "Controller?"),
         (None, "", PLAIN, "Manifest?"),
         (None, "", None, "Unknown?"),
-        (None, "", ClaimMetadata(left_out=("others",)), "Unknown?"),
+        (None, "", PvcMetadata(left_out=("others",)), "Unknown?"),
     ],
 )
 def test_the_strongest_evidence_decides_and_a_guess_is_marked(owners, manager, metadata, expected):
     tags = {} if owners is None else creator_tags({"ownerReferences": owners, "managedFields": [entry(manager)]})
-    found = creator_of(tags, metadata)
+    found = infer_creator(tags, metadata)
     assert found.kind + "?" * found.guessed == expected
 
 
@@ -68,5 +68,5 @@ def test_neither_the_binder_nor_a_restore_counts_as_the_creator():
 def test_any_name_fits_into_a_status():
     name = "\x1b\ud800" * 3000
     recorded = creator_tags({"ownerReferences": [DATABASE | {"name": name}]})[OWNER_TAG]
-    for text in (recorded, creator_of({OWNER_TAG: name}, PLAIN).evidence):
+    for text in (recorded, infer_creator({OWNER_TAG: name}, PLAIN).evidence):
         assert text.isprintable() and len(text) <= 255

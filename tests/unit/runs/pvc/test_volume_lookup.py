@@ -14,24 +14,24 @@ from cinderbank.runs.pvc.interface import (
     ACCESS_MODES,
     CSI_DRIVER,
     FILE_SYSTEMS,
-    TAG,
-    ClaimedVolume,
-    ClaimFacts,
+    PVC_TAG_PREFIX,
     PersistentVolumeFacts,
+    PvcFacts,
+    PvcVolume,
     VolumeMode,
-    claimed,
-    from_tags,
-    source_problem,
-    to_tags,
+    pvc_from_tags,
+    pvc_to_tags,
+    source_pvc_error,
+    to_pvc_volume,
 )
 
 VOLUME_ID = "0f6cb9ac-5f5e-4b63-8c0e-6cbd1d3c3a01"
-CLAIM = ClaimFacts("shop", "db", "uid-of-db", "Bound", "pvc-1", "fast", ("ReadWriteOnce",))
+CLAIM = PvcFacts("shop", "db", "uid-of-db", "Bound", "pvc-1", "fast", ("ReadWriteOnce",))
 VOLUME = PersistentVolumeFacts("pvc-1", "uid-of-pv", "Bound", CSI_DRIVER, VOLUME_ID, "shop", "db", "uid-of-db", "ext4")
 
 
 def test_a_bound_claim_of_the_driver_has_nothing_against_it() -> None:
-    assert source_problem("db", CLAIM, VOLUME) is None
+    assert source_pvc_error("db", CLAIM, VOLUME) is None
 
 
 @pytest.mark.parametrize(
@@ -51,7 +51,7 @@ def test_a_bound_claim_of_the_driver_has_nothing_against_it() -> None:
 def test_what_leads_to_no_volume(
     claim: dict[str, Any] | None, volume: dict[str, Any] | None, reason: str, waits: bool
 ) -> None:
-    problem = source_problem(
+    problem = source_pvc_error(
         "db", None if claim is None else replace(CLAIM, **claim), None if volume is None else replace(VOLUME, **volume)
     )
     assert problem is not None
@@ -66,19 +66,19 @@ def test_what_leads_to_no_volume(
 def test_a_volume_of_another_claim_is_not_believed_and_nothing_of_it_is_told(of_somebody_else: dict[str, str]) -> None:
     """Whoever may make a claim may write any volumeName into it, and say that it is bound."""
     strange = replace(VOLUME, driver="secret.example.org", **of_somebody_else)
-    problem = source_problem("db", CLAIM, strange)
+    problem = source_pvc_error("db", CLAIM, strange)
     assert problem is not None and problem.reason == "ClaimNotBound"
     assert "secret.example.org" not in problem.message and VOLUME_ID not in problem.message
 
 
 def test_the_other_driver_is_named() -> None:
-    problem = source_problem("db", CLAIM, replace(VOLUME, driver="rbd.csi.ceph.com"))
+    problem = source_pvc_error("db", CLAIM, replace(VOLUME, driver="rbd.csi.ceph.com"))
     assert problem is not None and "rbd.csi.ceph.com" in problem.message
 
 
 @given(
     st.builds(
-        ClaimedVolume,
+        PvcVolume,
         name=st.sampled_from(["db", "0", "a.b-c", "x" * 253]),
         persistent_volume=st.just(""),
         storage_class=st.sampled_from(["", "fast", "a.b-c"]),
@@ -89,25 +89,25 @@ def test_the_other_driver_is_named() -> None:
         fs_type=st.sampled_from(["", *FILE_SYSTEMS]),
     )
 )
-def test_what_goes_into_the_bank_comes_out_of_it(claim: ClaimedVolume) -> None:
-    assert from_tags(to_tags(claim, "shop")) == claim
+def test_what_goes_into_the_bank_comes_out_of_it(claim: PvcVolume) -> None:
+    assert pvc_from_tags(pvc_to_tags(claim, "shop")) == claim
 
 
 FIELDS = ("namespace", "name", "storage-class", "access-modes", "volume-mode", "fs-type")
 
 
-@given(st.dictionaries(st.sampled_from([TAG + field for field in FIELDS]), st.text()))
+@given(st.dictionaries(st.sampled_from([PVC_TAG_PREFIX + field for field in FIELDS]), st.text()))
 def test_what_a_hostile_bank_says_is_a_plain_claim_or_none(tags: dict[str, str]) -> None:
-    found = from_tags(tags)
+    found = pvc_from_tags(tags)
     if found is not None:
         assert set(found.access_modes) <= set(ACCESS_MODES)
         assert found.fs_type in ("", *FILE_SYSTEMS)
-        assert from_tags(to_tags(found, "shop")) == found
+        assert pvc_from_tags(pvc_to_tags(found, "shop")) == found
 
 
 @pytest.mark.parametrize("fs_type", ["proc", "sysfs", "tmpfs", "overlay", "nfs", "vfat", "EXT4"])
 def test_what_is_no_file_system_of_a_volume_is_never_mounted_as_one(fs_type: str) -> None:
     """The driver mounts as root what a PersistentVolume says: proc would be the node's."""
-    found = from_tags({TAG + "name": "db", TAG + "fs-type": fs_type})
+    found = pvc_from_tags({PVC_TAG_PREFIX + "name": "db", PVC_TAG_PREFIX + "fs-type": fs_type})
     assert found is not None and found.fs_type == ""
-    assert claimed(CLAIM, replace(VOLUME, fs_type=fs_type)).fs_type == ""
+    assert to_pvc_volume(CLAIM, replace(VOLUME, fs_type=fs_type)).fs_type == ""

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from cinderbank.bank.store.interface import Peeked
+from cinderbank.bank.store.interface import PeekResult
 from cinderbank.errors import Unavailable
 from cinderbank.stores.s3.store import S3Store
 from tests.fakes.s3_server import Answer, S3Server, error, on, page, serving
@@ -46,7 +46,7 @@ def test_reads_work_behind_a_proxy_that_removes_range(store: S3Store, server: S3
     server.removed_headers.append("Range")
     store.put("q/text", b"abcdef")
     assert store.head("absent") is None
-    assert [store.peek(row, 2) for row in store.list_keys("q/")] == [Peeked(b"ab")]
+    assert [store.peek(row, 2) for row in store.list_keys("q/")] == [PeekResult(b"ab")]
     server.rules.append(on(Answer(403), "HEAD"))  # nginx's cache turns HEAD into GET, which breaks the signature
     assert [store.head(key) for key in ("q/text", "p/0", "absent")] == [6, 0, None]
 

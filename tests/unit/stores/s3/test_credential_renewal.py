@@ -13,7 +13,7 @@ import pytest
 from cinderbank import address_filter
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, InvalidSpec, Unavailable
 from cinderbank.logs import redact
-from cinderbank.stores.s3.credential_renewal import MOST_RENEWALS, Renewal
+from cinderbank.stores.s3.credential_renewal import MAX_RENEWALS, Renewal
 from cinderbank.stores.s3.errors import S3Problem
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.store import Retries, S3Store
@@ -93,7 +93,7 @@ def test_a_source_that_always_changes_does_not_hold_a_request(s3):
     numbers = count()
     with Time().store(s3, lambda: S3Credentials(f"k{next(numbers)}", "s")) as store, pytest.raises(AuthRefused):
         store.get("a", 1)
-    assert len(s3.requests) == 1 + MOST_RENEWALS
+    assert len(s3.requests) == 1 + MAX_RENEWALS
 
 
 @pytest.fixture
@@ -168,13 +168,13 @@ def test_the_token_follows_no_redirect(s3, web):
 
 
 def test_an_sts_in_a_denied_network_gets_no_token(web):
-    before = address_filter.denied()
-    address_filter.deny(address_filter.LOOPBACK)
+    before = address_filter.list_denied_networks()
+    address_filter.deny_networks(address_filter.LOOPBACK_NETWORKS)
     try:
         with pytest.raises(Unavailable, match=r"STS .* does not connect"):
             web.store.get("a", 1)
     finally:
-        address_filter.deny(before)
+        address_filter.deny_networks(before)
     assert not web.server.requests
 
 

@@ -10,16 +10,16 @@ import pytest
 
 from cinderbank import cli
 from cinderbank.bank.metadata.keyring import generate_kek
-from cinderbank.bank.store.versions import LockMode, Retention, Version
-from cinderbank.bank.verify.store_check import read, validate
+from cinderbank.bank.store.versions import LockMode, LockRetention, Version
+from cinderbank.bank.verify.store_check import validate, validate_reads
 from cinderbank.errors import Unsupported
-from cinderbank.stores.s3.errors import LOCKED, NO_RIGHT, meaning
-from cinderbank.stores.s3.xml_documents import retention_document, versions_page_of
+from cinderbank.stores.s3.errors import LOCKED, NO_PERMISSION, classify_error
+from cinderbank.stores.s3.xml_documents import parse_versions_page, retention_document
 from tests.fakes.backups import back_up, bank_on, sample
 from tests.fakes.s3_server import CREDENTIALS, Answer, error, on, page, serving
 from tests.fakes.signatures import signed_region
 
-LOCK = Retention(LockMode.COMPLIANCE, datetime(2030, 1, 1, tzinfo=UTC))
+LOCK = LockRetention(LockMode.COMPLIANCE, datetime(2030, 1, 1, tzinfo=UTC))
 
 
 @pytest.fixture
@@ -30,8 +30,11 @@ def server():
 
 @pytest.mark.parametrize("name", ["s3:PutObjectRetention", "long-retention", "quota exceeded", "KMS is not configured"])
 def test_a_name_in_a_denial_does_not_change_its_meaning(name):
-    assert meaning(403, "AccessDenied", f"User: arn:aws:iam::1:user/a is not authorized: {name}".encode()) is NO_RIGHT
-    assert meaning(403, "AccessDenied", b"Access Denied because object protected by object lock.") is LOCKED
+    assert (
+        classify_error(403, "AccessDenied", f"User: arn:aws:iam::1:user/a is not authorized: {name}".encode())
+        is NO_PERMISSION
+    )
+    assert classify_error(403, "AccessDenied", b"Access Denied because object protected by object lock.") is LOCKED
 
 
 def test_a_checksum_is_tried_whatever_the_words_of_the_demand(server):
@@ -78,7 +81,7 @@ def listing(entries):
     ],
 )
 def test_versions_come_newest_first(entries, moves_times):
-    assert [row.id for row in versions_page_of(listing(entries), moves_times)[0]] == list("4321")
+    assert [row.id for row in parse_versions_page(listing(entries), moves_times)[0]] == list("4321")
 
 
 @pytest.mark.parametrize("body", [b"", bytes(9 << 20), retention_document(LOCK)], ids=["empty", "large", "document"])
@@ -105,7 +108,7 @@ def test_swift_is_accepted_with_a_warning(server, header, warnings):
     answer, server.answer = server.answer, with_header
     health = validate(bank_on(server.client()), 4096)
     assert health.capabilities.fit and sum("Swift" in each for each in health.problems) == warnings
-    assert read(bank_on(server.client()), health.capabilities) == health
+    assert validate_reads(bank_on(server.client()), health.capabilities) == health
 
 
 @pytest.mark.parametrize("has_gateway", [True, False])

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank.errors import CinderbankError, Permanent, Retryable, StoreFull
-from cinderbank.stores.s3.errors import NOT_S3, TABLE, UNKNOWN, Refusal, meaning
+from cinderbank.stores.s3.errors import ERROR_TABLE, NOT_S3, UNKNOWN, S3ErrorKind, classify_error
 from cinderbank.stores.s3.store import S3Store
 from tests.fakes.s3_server import Answer, S3Server, error, on, page, serving
 
@@ -42,12 +42,12 @@ def refused(store: S3Store, server: S3Server, answer: Answer) -> tuple[Cinderban
     return caught.value, len(server.requests)
 
 
-def status_of(row: Refusal) -> int:
+def status_of(row: S3ErrorKind) -> int:
     return min(row.statuses, default=400)
 
 
-@pytest.mark.parametrize("row", TABLE, ids=lambda row: row.name)
-def test_each_code_means_what_its_row_says(store: S3Store, server: S3Server, row: Refusal) -> None:
+@pytest.mark.parametrize("row", ERROR_TABLE, ids=lambda row: row.name)
+def test_each_code_means_what_its_row_says(store: S3Store, server: S3Server, row: S3ErrorKind) -> None:
     for code in sorted(row.codes):
         found, requests = refused(store, server, error(status_of(row), code, "m"))
         assert type(found) is row.error
@@ -58,8 +58,8 @@ def test_each_code_means_what_its_row_says(store: S3Store, server: S3Server, row
         assert requests == (5 if row.try_again else 1)
 
 
-@pytest.mark.parametrize("row", TABLE, ids=lambda row: row.name)
-def test_each_status_alone_means_it_when_the_store_said_it(store: S3Store, server: S3Server, row: Refusal) -> None:
+@pytest.mark.parametrize("row", ERROR_TABLE, ids=lambda row: row.name)
+def test_each_status_alone_means_it_when_the_store_said_it(store: S3Store, server: S3Server, row: S3ErrorKind) -> None:
     for status in row.statuses - {499}:
         found, _ = refused(store, server, error(status, "SomethingNew"))
         assert (type(found), found.reason) == (row.error, row.reason)
@@ -106,18 +106,18 @@ def test_an_archived_object_is_told_with_its_class(store: S3Store, server: S3Ser
 
 def test_nothing_is_permanent_that_a_proxy_says() -> None:
     """But a body that is too large: that is the proxy's own word, and it will not change."""
-    permanent = {status for status in range(300, 600) if issubclass(meaning(status, "").error, Permanent)}
+    permanent = {status for status in range(300, 600) if issubclass(classify_error(status, "").error, Permanent)}
     assert permanent == {413}
 
 
 def test_a_full_store_is_waited_for_and_a_body_that_is_refused_ends_a_run() -> None:
     assert issubclass(StoreFull, Retryable)
-    assert issubclass(meaning(413, "").error, Permanent)
+    assert issubclass(classify_error(413, "").error, Permanent)
 
 
 def rows() -> str:
     lines = []
-    for row in (*TABLE, UNKNOWN, NOT_S3):
+    for row in (*ERROR_TABLE, UNKNOWN, NOT_S3):
         told = [f"`{code}`" for code in sorted(row.codes)]
         statuses = sorted(row.statuses)
         if len(statuses) > 20:

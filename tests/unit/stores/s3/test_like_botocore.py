@@ -15,12 +15,12 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 from botocore.loaders import create_loader
 
-from cinderbank.bank.store.versions import LockMode, Retention, Version
+from cinderbank.bank.store.versions import LockMode, LockRetention, Version
 from cinderbank.cli.bank_config.file import BankFile
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.stores.s3.signed_http import S3Location
 from cinderbank.stores.s3.store import Retries, S3Store
-from cinderbank.stores.s3.user_credentials import own_identity, usual_keys
+from cinderbank.stores.s3.user_credentials import find_keys, user_web_identity
 from cinderbank.stores.s3.web_identity import WebIdentity
 from tests.fakes.s3_server import BUCKET, CREDENTIALS, Answer, error, serving
 from tests.fakes.signatures import NEVER_SIGNED, fault_of, signed_headers, signed_region
@@ -28,7 +28,7 @@ from tests.fakes.sts import ROLE, Sts
 
 LOADER = create_loader()
 END = datetime(2030, 1, 1, tzinfo=UTC)
-LOCK, KEY = Retention(LockMode.COMPLIANCE, END), "a b/é+~"
+LOCK, KEY = LockRetention(LockMode.COMPLIANCE, END), "a b/é+~"
 VERSION, OBJECT = Version(KEY, "v/1", END, size_bytes=1), {"Key": KEY}
 OLD, PUT = {**OBJECT, "VersionId": "v/1"}, {**OBJECT, "Body": b"x", "ContentType": "application/octet-stream"}
 LIST = {"Prefix": KEY, "EncodingType": "url"}
@@ -144,14 +144,14 @@ def test_the_hosts_of_a_region(region, monkeypatch):
     file = BankFile.read("s3://bucket")
     for location in (S3Location(s3, BUCKET), S3Location(file.endpoint, BUCKET, region=file.region)):
         assert (location.first_region, location.address(region).netloc) == (region, f"bucket.{urlsplit(s3).netloc}")
-        assert own_identity(ROLE, Path("token"), "", location.endpoint_url, location.region).sts_endpoint == sts
+        assert user_web_identity(ROLE, Path("token"), "", location.endpoint_url, location.region).sts_endpoint == sts
 
 
 @pytest.mark.parametrize("host", ["s3.eu-west-1.example.com", "minio-1.eu-west-1.elb.amazonaws.com"])
 def test_no_sts_is_guessed_for_another_store(host, home):
     (home / "config").write_text("[default]\nendpoint_url = https://other.example\n")
     with pytest.raises(InvalidSpec, match="no STS is configured"):
-        own_identity(ROLE, Path("token"), "", f"https://{host}")
+        user_web_identity(ROLE, Path("token"), "", f"https://{host}")
 
 
 OWN, GENERAL = "[profile own]\nregion = us-west-2\n", "endpoint_url = https://general.example\n"
@@ -179,7 +179,7 @@ def test_a_profile_resolves_as_in_botocore(home, monkeypatch, config, credential
     file, session = BankFile.read("s3://bucket"), new_session()
     s3, sts = (client(service, session).meta for service in ("s3", "sts"))
     assert (file.endpoint, file.region) == (s3.endpoint_url, s3.region_name)
-    assert own_identity(ROLE, Path("token"), "", file.endpoint).sts_endpoint == sts.endpoint_url
+    assert user_web_identity(ROLE, Path("token"), "", file.endpoint).sts_endpoint == sts.endpoint_url
 
 
 @pytest.mark.parametrize(
@@ -210,7 +210,7 @@ def test_a_search_for_keys_runs_no_program_and_opens_no_socket(home, monkeypatch
     (home / "config").write_text(f"[default]\ncredential_process = touch {home}/ran\ndefaults_mode = auto\n")
     monkeypatch.delenv("AWS_EC2_METADATA_DISABLED")
     monkeypatch.setattr("socket.socket", lambda *args, **options: pytest.fail("a socket was opened"))
-    assert usual_keys() is None
+    assert find_keys() is None
     with pytest.raises(InvalidSpec, match="has credential_process"):
         BankFile.read("s3://bucket").store()
     assert not (home / "ran").exists()

@@ -36,7 +36,7 @@ def test_a_store_that_refuses_conditions_is_one_that_ignores_them(server: S3Serv
     assert health.capabilities.fit
     assert not health.capabilities.conditional_put
     assert "refuses If-None-Match" in health.problems[0]
-    assert set(server.store.objects) == {*redundancy.both(layout.BANK)}
+    assert set(server.store.objects) == {*redundancy.both_keys(layout.BANK)}
     store = server.client()
     assert store.put("k", b"1", if_absent=True)
     server.requests.clear()

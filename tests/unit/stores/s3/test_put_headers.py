@@ -11,9 +11,9 @@ from datetime import UTC, datetime
 import pytest
 
 from cinderbank.bank import layout
-from cinderbank.bank.store.versions import LockMode, Retention
+from cinderbank.bank.store.versions import LockMode, LockRetention
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
-from cinderbank.stores.s3.bucket_policy import rights
+from cinderbank.stores.s3.bucket_policy import access_policy
 from cinderbank.stores.s3.put_headers import PutOptions
 from cinderbank.stores.s3.store import S3Store
 from tests.fakes.backups import BACKUP, SITE
@@ -66,7 +66,7 @@ def test_any_refusal_of_the_condition_is_done_without(server, code):
 
 def test_all_headers_of_s3_are_signed_and_only_chunks_get_the_class(server):
     store = S3Store(replace(server.location("p"), writing=PutOptions("aws:kms", "alias/x", "COLD")), CREDENTIALS)
-    store.put_locked(CHUNK, b"abc", Retention(LockMode.GOVERNANCE, datetime(2030, 1, 2, tzinfo=UTC)))
+    store.put_locked(CHUNK, b"abc", LockRetention(LockMode.GOVERNANCE, datetime(2030, 1, 2, tzinfo=UTC)))
     store.put("bank.json", b"abc")
     chunk, other = ({k.lower(): v for k, v in each.headers.items()} for each in server.requests)
     encryption = {"x-amz-server-side-encryption": "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id": "alias/x"}
@@ -134,11 +134,11 @@ def test_the_page_of_a_proxy_is_no_lock(server):
     [version] = (store := server.client()).list_versions("")
     server.rules.append(on(page(200, "welcome")))
     with pytest.raises(Unavailable):
-        store.retain(version, Retention(LockMode.COMPLIANCE, datetime(2030, 1, 1, tzinfo=UTC)))
+        store.retain(version, LockRetention(LockMode.COMPLIANCE, datetime(2030, 1, 1, tzinfo=UTC)))
     with pytest.raises(Unavailable):
         store.retention("a")
 
 
 def test_a_prefix_is_no_pattern_in_a_policy():
-    read = rights("tenant:bucket", "a*/$x", None, None)["Statement"][1]
+    read = access_policy("tenant:bucket", "a*/$x", None, None)["Statement"][1]
     assert read["Resource"] == ["arn:aws:s3::tenant:bucket/a${*}/${$}x/*"]

@@ -10,7 +10,7 @@ import pytest
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, Unavailable
 from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.store import Retries, S3Store
-from cinderbank.stores.s3.xml_documents import ANSWER_BYTES
+from cinderbank.stores.s3.xml_documents import MAX_DOCUMENT_BYTES
 from tests.fakes.s3_server import CREDENTIALS, Answer, Request, S3Server, error, on, page, serving
 
 SECRET = CREDENTIALS.secret_key
@@ -121,7 +121,7 @@ def test_connections_are_used_again(store: S3Store, server: S3Server) -> None:
 
 def test_no_answer_is_read_without_end(store: S3Store, server: S3Server) -> None:
     """Whoever serves a listing must not fill our memory, neither with bytes nor with what they become."""
-    endless = b"<ListBucketResult>" + b" " * (ANSWER_BYTES + 1) + b"</ListBucketResult>"
+    endless = b"<ListBucketResult>" + b" " * (MAX_DOCUMENT_BYTES + 1) + b"</ListBucketResult>"
     attributes = b"<a" + b"".join(b' a%d=""' % number for number in range(300_000)) + b"/>"
     for body, what in ((endless, "longer than"), (b"<a/>" * 300_000, "tags"), (attributes, "attributes")):
         server.rules = [on(Answer(200, body))]

@@ -7,29 +7,29 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from cinderbank.errors import Conflict, Permanent, SourceGone, Unavailable
-from cinderbank.restore.pvc_state import SWAP_BLOCKED, Swap, SwapStage
+from cinderbank.restore.pvc_state import ROLLBACK_BLOCKED, RollbackStage, RollbackState
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved
 from cinderbank.runs.pvc.interface import (
     REPLACE_FORBIDDEN,
-    ClaimedVolume,
-    ClaimFacts,
-    Claims,
-    NewClaim,
     NewPersistentVolume,
+    NewPvc,
     PersistentVolumeFacts,
     PodFacts,
+    PvcFacts,
+    Pvcs,
+    PvcVolume,
 )
-from cinderbank.runs.steps import Effect, Step, TickContext
+from cinderbank.runs.steps import Effect, ReconcileContext, Step
 
 
 @dataclass(frozen=True, slots=True)
 class Advance(Step):
     """Record the rollback's stage, which the other members of the set then see, and the PVC to create."""
 
-    swap: Swap
-    claim: ClaimedVolume | None = None
+    swap: RollbackState
+    claim: PvcVolume | None = None
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         # The back-off of an earlier stage must not keep an application down.
         rollback = replace(self.swap, changed_at=o.now)
         return replace(memory, swap=rollback, claim=self.claim or memory.claim, failures=0, next_try_at=None)
@@ -40,20 +40,20 @@ class Change(Effect):
 
     __slots__ = ()
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         try:
             self.change(context.claims)
         except SourceGone as error:
             raise Conflict(error.message) from error
         except Permanent as error:
-            if memory.swap is None or memory.swap.stage is SwapStage.RESERVED:
+            if memory.swap is None or memory.swap.stage is RollbackStage.RESERVED:
                 raise Unavailable(error.message, reason=REPLACE_FORBIDDEN) from error
             # The application may be down, and a quota counts a deleted PVC for a moment longer: try again soon.
-            raise Conflict(error.message, reason=SWAP_BLOCKED) from error
+            raise Conflict(error.message, reason=ROLLBACK_BLOCKED) from error
         return replace(memory, swap=replace(memory.swap, changed_at=o.now)) if memory.swap else memory
 
     @abstractmethod
-    def change(self, claims: Claims) -> None: ...
+    def change(self, claims: Pvcs) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ class KeepVolume(Change):
     volume: PersistentVolumeFacts
     restore_uid: str
 
-    def change(self, claims: Claims) -> None:
+    def change(self, claims: Pvcs) -> None:
         claims.keep_volume(self.volume, self.restore_uid)
 
 
@@ -69,7 +69,7 @@ class KeepVolume(Change):
 class UnkeepVolume(Change):
     volume: PersistentVolumeFacts
 
-    def change(self, claims: Claims) -> None:
+    def change(self, claims: Pvcs) -> None:
         claims.unkeep_volume(self.volume)
 
 
@@ -77,7 +77,7 @@ class UnkeepVolume(Change):
 class ReopenVolume(Change):
     volume: PersistentVolumeFacts
 
-    def change(self, claims: Claims) -> None:
+    def change(self, claims: Pvcs) -> None:
         claims.reopen_volume(self.volume)
 
 
@@ -86,7 +86,7 @@ class CloseVolume(Change):
     volume: PersistentVolumeFacts
     restore_uid: str
 
-    def change(self, claims: Claims) -> None:
+    def change(self, claims: Pvcs) -> None:
         claims.close_volume(self.volume, self.restore_uid)
 
 
@@ -94,31 +94,31 @@ class CloseVolume(Change):
 class ReserveAgain(Change):
     wanted: NewPersistentVolume
 
-    def change(self, claims: Claims) -> None:
+    def change(self, claims: Pvcs) -> None:
         claims.create_persistent_volume(self.wanted)
 
 
 @dataclass(frozen=True, slots=True)
 class HoldClaim(Change):
-    claim: ClaimFacts
+    claim: PvcFacts
 
-    def change(self, claims: Claims) -> None:
+    def change(self, claims: Pvcs) -> None:
         claims.hold_claim(self.claim, is_held=True)
 
 
 @dataclass(frozen=True, slots=True)
 class ReleaseClaim(Change):
-    claim: ClaimFacts
+    claim: PvcFacts
 
-    def change(self, claims: Claims) -> None:
+    def change(self, claims: Pvcs) -> None:
         claims.hold_claim(self.claim, is_held=False)
 
 
 @dataclass(frozen=True, slots=True)
 class DisownClaim(Change):
-    claim: ClaimFacts
+    claim: PvcFacts
 
-    def change(self, claims: Claims) -> None:
+    def change(self, claims: Pvcs) -> None:
         claims.disown_claim(self.claim)
 
 
@@ -126,9 +126,9 @@ class DisownClaim(Change):
 class CloseClaim(Change):
     """Delete the PVC, unless it changed since it was checked. Our finalizer keeps it, but no new Pod can use it."""
 
-    claim: ClaimFacts
+    claim: PvcFacts
 
-    def change(self, claims: Claims) -> None:
+    def change(self, claims: Pvcs) -> None:
         claims.delete_claim(self.claim.name, self.claim.uid, self.claim.version)
 
 
@@ -136,16 +136,16 @@ class CloseClaim(Change):
 class StopPods(Change):
     pods: tuple[PodFacts, ...]
 
-    def change(self, claims: Claims) -> None:
+    def change(self, claims: Pvcs) -> None:
         for pod in self.pods:
             claims.delete_pod(pod)
 
 
 @dataclass(frozen=True, slots=True)
 class RecreateClaim(Change):
-    wanted: NewClaim
+    wanted: NewPvc
 
-    def change(self, claims: Claims) -> None:
+    def change(self, claims: Pvcs) -> None:
         with suppress(Conflict):  # the next reconciliation checks the existing PVC
             claims.create_claim(self.wanted)
 
@@ -154,9 +154,9 @@ class RecreateClaim(Change):
 class WakeStatefulSet(Effect):
     """Prompt the StatefulSet to recreate its Pods. A refusal only delays them, so the rollback continues."""
 
-    swap: Swap
+    swap: RollbackState
 
-    def perform(self, o: RestoreObserved, context: TickContext, memory: RestoreMemory) -> RestoreMemory:
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         name = self.swap.stateful_set
         try:
             context.claims.wake_stateful_set(name, f"VolumeRestore {o.identity.name} has bound a PVC to its volume")

@@ -11,71 +11,73 @@ from datetime import datetime
 
 from cinderbank import facts
 from cinderbank.errors import InvalidSpec
-from cinderbank.restore.pvc.binding import mismatches
-from cinderbank.restore.pvc_state import SWAP_BLOCKED
+from cinderbank.restore.pvc.binding import pvc_mismatches
+from cinderbank.restore.pvc_state import ROLLBACK_BLOCKED
 from cinderbank.restore.steps import RestoreObserved
 from cinderbank.runs.pvc.interface import (
     REPLACE_FORBIDDEN,
-    SWAP_FINALIZER,
-    SWAP_GUARD,
-    ClaimedVolume,
-    ClaimFacts,
-    NewClaim,
+    ROLLBACK_FINALIZER,
+    ROLLBACK_GUARD,
+    NewPvc,
     PodFacts,
+    PvcFacts,
+    PvcVolume,
 )
-from cinderbank.runs.pvc.metadata import portable
-from cinderbank.runs.state import known
-from cinderbank.runs.steps import TickContext
+from cinderbank.runs.pvc.metadata import portable_metadata
+from cinderbank.runs.state import required
+from cinderbank.runs.steps import ReconcileContext
 
-PATIENCE_SECONDS = 300
+MAX_BLOCKED_SECONDS = 300
 """How long a rollback waits for an obstacle to go away. A Pod's termination grace period is added."""
 
-_PASSING_FINALIZERS = (SWAP_FINALIZER, "kubernetes.io/pvc-protection", "batch.kubernetes.io/job-tracking")
+_HARMLESS_FINALIZERS = (ROLLBACK_FINALIZER, "kubernetes.io/pvc-protection", "batch.kubernetes.io/job-tracking")
 
 
-def with_metadata_of(pvc: ClaimFacts | None, plan: ClaimedVolume) -> ClaimedVolume:
+def with_metadata_of(pvc: PvcFacts | None, plan: PvcVolume) -> PvcVolume:
     """Return the planned PVC with the current labels and annotations of the existing one."""
-    return replace(plan, metadata=portable(pvc.labels, pvc.annotations, in_place=True)) if pvc else plan
+    return replace(plan, metadata=portable_metadata(pvc.labels, pvc.annotations, in_place=True)) if pvc else plan
 
 
-def with_checks(seen: RestoreObserved, context: TickContext, plan: ClaimedVolume, size_gib: int) -> RestoreObserved:
+def with_rollback_checks(
+    seen: RestoreObserved, context: ReconcileContext, plan: PvcVolume, size_gib: int
+) -> RestoreObserved:
     """Add whether Kubernetes would let us delete and recreate the PVC. The PVC and its Pods must have been observed."""
     old = seen.claim
-    wanted = NewClaim(with_metadata_of(old, plan), size_gib, seen.identity.uid, old.fields if old else "")
-    return replace(seen, checks=context.claims.check_swap(wanted, old, seen.pods))
+    wanted = NewPvc(with_metadata_of(old, plan), size_gib, seen.identity.uid, old.fields if old else "")
+    return replace(seen, checks=context.claims.check_rollback(wanted, old, seen.pods))
 
 
-def refuse_blocked(o: RestoreObserved, plan: ClaimedVolume, size_gib: int) -> None:
+def require_no_obstacle(o: RestoreObserved, plan: PvcVolume, size_gib: int) -> None:
     """While planning, raise InvalidSpec if something would block the rollback."""
     if o.checks is None:
         return
     # Ignore a refusal by another restore's admission guard: `check_no_rival` handles that case.
-    refusal = "" if SWAP_GUARD in o.checks.refusal else o.checks.refusal
-    if found := obstacle(replace(o, checks=replace(o.checks, refusal=refusal)), plan, size_gib):
+    refusal = "" if ROLLBACK_GUARD in o.checks.refusal else o.checks.refusal
+    if found := find_obstacle(replace(o, checks=replace(o.checks, refusal=refusal)), plan, size_gib):
         raise found
 
 
-def obstacle(o: RestoreObserved, plan: ClaimedVolume, size_gib: int) -> InvalidSpec | None:
+def find_obstacle(o: RestoreObserved, plan: PvcVolume, size_gib: int) -> InvalidSpec | None:
     """Return why the PVC must not be deleted now, or None. `with_rollback_checks` must have been called."""
-    checks, what = known(o.checks), f'the PVC "{plan.name}"'
-    if foreign := [each for each in (o.claim.finalizers if o.claim else ()) if each not in _PASSING_FINALIZERS]:
+    checks, what = required(o.checks), f'the PVC "{plan.name}"'
+    if foreign := [each for each in (o.claim.finalizers if o.claim else ()) if each not in _HARMLESS_FINALIZERS]:
         return InvalidSpec(
             f"{what} has the finalizer {', '.join(foreign)}, so it could stay Terminating while the application is down."
             " Restore again when the controller that owns the finalizer has removed it",
-            reason=SWAP_BLOCKED,
+            reason=ROLLBACK_BLOCKED,
         )
     for pod in o.pods:
-        if cause := _why_stuck(pod, o.now):
+        if cause := _stuck_reason(pod, o.now):
             message = f"Pod {pod.name} {cause}, so it could keep {what} Terminating. Stop that Pod, and restore again"
-            return InvalidSpec(message, reason=SWAP_BLOCKED)
+            return InvalidSpec(message, reason=ROLLBACK_BLOCKED)
     if checks.refusal:
         return InvalidSpec(
             f"Kubernetes would not let the operator delete and recreate {what}: {checks.refusal.rstrip('.')}. Raise the"
             " quota or satisfy the admission rule, and restore again",
-            reason=SWAP_BLOCKED,
+            reason=ROLLBACK_BLOCKED,
         )
     for owner, template in checks.templates.items():
-        if problems := mismatches(template, plan, size_gib):
+        if problems := pvc_mismatches(template, plan, size_gib):
             return InvalidSpec(
                 f"the volumeClaimTemplate of StatefulSet {owner} does not match the new volume of {what}:"
                 f" {'; '.join(problems)}. {_template_remedy(o, template, size_gib)}",
@@ -84,27 +86,27 @@ def obstacle(o: RestoreObserved, plan: ClaimedVolume, size_gib: int) -> InvalidS
     return None
 
 
-def missing_guard(o: RestoreObserved) -> InvalidSpec | None:
+def missing_guard_error(o: RestoreObserved) -> InvalidSpec | None:
     """Return an error if no admission policy guards the PVC. Check this only before the commit: afterwards an unguarded
     rollback is safer than an unguarded revert."""
-    if known(o.checks).is_guarded:
+    if required(o.checks).is_guarded:
         return None
     return InvalidSpec(
-        f"the ValidatingAdmissionPolicy {SWAP_GUARD} does not keep other controllers from creating the PVC"
-        f' "{known(o.memory.claim).name}". Unless you have disabled it on purpose, upgrade the chart with'
+        f"the ValidatingAdmissionPolicy {ROLLBACK_GUARD} does not keep other controllers from creating the PVC"
+        f' "{required(o.memory.claim).name}". Unless you have disabled it on purpose, upgrade the chart with'
         " replaceClaims=true, or without Helm apply deploy/replace-claims.yaml of this release",
         reason=REPLACE_FORBIDDEN,
     )
 
 
-def _why_stuck(pod: PodFacts, now: datetime) -> str:
-    if foreign := [each for each in pod.finalizers if each not in _PASSING_FINALIZERS]:
+def _stuck_reason(pod: PodFacts, now: datetime) -> str:
+    if foreign := [each for each in pod.finalizers if each not in _HARMLESS_FINALIZERS]:
         return f"has the finalizer {', '.join(foreign)}"
-    is_overdue = pod.ends_at is not None and (now - pod.ends_at).total_seconds() > PATIENCE_SECONDS
+    is_overdue = pod.ends_at is not None and (now - pod.ends_at).total_seconds() > MAX_BLOCKED_SECONDS
     return "is stuck Terminating" if is_overdue else ""
 
 
-def _template_remedy(o: RestoreObserved, template: ClaimFacts, size_gib: int) -> str:
+def _template_remedy(o: RestoreObserved, template: PvcFacts, size_gib: int) -> str:
     needed_gib = facts.size_gib(template.requested_bytes)
     if needed_gib > size_gib and o.request.undoes is None:
         return f"Add --size-gib {needed_gib}, or expand the PVC first"

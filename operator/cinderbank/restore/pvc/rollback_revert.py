@@ -17,124 +17,149 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cinderbank.errors import Unavailable
-from cinderbank.restore.pvc.swap_binding import (
+from cinderbank.restore.pvc.rollback_binding import (
+    hand_back_pvc,
     has_new_volume,
-    is_abandoned,
-    is_taken,
-    kept_note,
-    old_claim,
-    remove_claim,
-    return_claim,
+    may_abandon,
+    old_pvc,
+    remove_pvc,
+    retained_note,
+    was_volume_bound,
 )
-from cinderbank.restore.pvc.swap_checks import PATIENCE_SECONDS
-from cinderbank.restore.pvc.swap_set import has_reached, other_members, stage_poll_seconds, wait_for_members
-from cinderbank.restore.pvc.swap_steps import Advance, CloseClaim, KeepVolume, RecreateClaim, ReleaseClaim, ReopenVolume
-from cinderbank.restore.pvc_state import MOST_CAUSE_CHARACTERS, PUTTING_BACK, Decision, Peer, Swap, SwapStage
+from cinderbank.restore.pvc.rollback_checks import MAX_BLOCKED_SECONDS
+from cinderbank.restore.pvc.rollback_set import has_reached, other_members, stage_poll_seconds, wait_for_members
+from cinderbank.restore.pvc.rollback_steps import (
+    Advance,
+    CloseClaim,
+    KeepVolume,
+    RecreateClaim,
+    ReleaseClaim,
+    ReopenVolume,
+)
+from cinderbank.restore.pvc_state import (
+    MAX_CAUSE_CHARACTERS,
+    REVERT_DECISIONS,
+    PeerRestore,
+    RollbackDecision,
+    RollbackStage,
+    RollbackState,
+)
 from cinderbank.restore.steps import RestoreObserved
-from cinderbank.runs.pvc.interface import NewClaim, PersistentVolumeFacts, is_bound
-from cinderbank.runs.state import DelayState, Outcome, Phase, known
+from cinderbank.runs.pvc.interface import NewPvc, PersistentVolumeFacts, is_bound
+from cinderbank.runs.state import DelayState, Phase, RunOutcome, required
 from cinderbank.runs.steps import BackOff, Conclude, Effect, Step, Wait
 
-FAILURES = 6
+MIN_FAILURES_TO_REVERT = 6
 """This many consecutive failures take at least a minute. Fewer revert nothing, even after a long wait for the set."""
 
 
-def decide(o: RestoreObserved, rollback: Swap, decision: Decision, cause: str = "") -> Advance:
-    cause = rollback.cause or cause[:MOST_CAUSE_CHARACTERS]
+def record_decision(
+    o: RestoreObserved, rollback: RollbackState, decision: RollbackDecision, cause: str = ""
+) -> Advance:
+    cause = rollback.cause or cause[:MAX_CAUSE_CHARACTERS]
     return Advance(replace(rollback, decision=decision, cause=cause))
 
 
-def turns_back(o: RestoreObserved) -> bool:
+def should_revert(o: RestoreObserved) -> bool:
     """Return True if a committed rollback is being reverted, or has cause to be. A revert does not need the cloud."""
-    rollback = known(o.memory.swap)
-    if rollback.stage is SwapStage.RESERVED or rollback.decision is Decision.CONFIRMED:
+    rollback = required(o.memory.swap)
+    if rollback.stage is RollbackStage.RESERVED or rollback.decision is RollbackDecision.CONFIRMED:
         return False
-    return rollback.decision in PUTTING_BACK or bool(_cause(o))
+    return rollback.decision in REVERT_DECISIONS or bool(_revert_cause(o))
 
 
-def _cause(o: RestoreObserved) -> str:
+def _revert_cause(o: RestoreObserved) -> str:
     if o.request.cancel:
         return "it was canceled"
-    causes = (f"VolumeRestore {each.name} of its set cannot continue" for each in other_members(o) if each.gives_up)
+    causes = (f"VolumeRestore {each.name} of its set cannot continue" for each in other_members(o) if each.has_given_up)
     return o.cloud_failure or next(causes, "")
 
 
-def put_back_step(o: RestoreObserved, rollback: Swap) -> Step | None:
+def next_step_for_revert(o: RestoreObserved, rollback: RollbackState) -> Step | None:
     """Return the next step to revert a committed rollback, or to confirm it if that is too late. None to continue."""
-    if rollback.decision is Decision.CONFIRMED:
+    if rollback.decision is RollbackDecision.CONFIRMED:
         return None
-    if rollback.decision is Decision.REVERTING:
+    if rollback.decision is RollbackDecision.REVERTING:
         return _revert(o, rollback)
     others = other_members(o)
-    if rollback.decision is Decision.WITHDRAWN and any(each.decision is Decision.REVERTING for each in others):
-        return decide(o, rollback, Decision.REVERTING)
-    if _is_too_late(o, rollback):
-        return decide(o, rollback, Decision.CONFIRMED)
-    if rollback.decision is Decision.WITHDRAWN:
-        pending = [each for each in others if not each.outcome and each.decision is not Decision.WITHDRAWN]
-        return wait_for_members(o, rollback, pending, Decision.WITHDRAWN) or decide(o, rollback, Decision.REVERTING)
-    if rollback.decision is Decision.WITHDRAWING:
+    if rollback.decision is RollbackDecision.WITHDRAWN and any(
+        each.decision is RollbackDecision.REVERTING for each in others
+    ):
+        return record_decision(o, rollback, RollbackDecision.REVERTING)
+    if _is_too_late_to_revert(o, rollback):
+        return record_decision(o, rollback, RollbackDecision.CONFIRMED)
+    if rollback.decision is RollbackDecision.WITHDRAWN:
+        pending = [each for each in others if not each.outcome and each.decision is not RollbackDecision.WITHDRAWN]
+        return wait_for_members(o, rollback, pending, RollbackDecision.WITHDRAWN) or record_decision(
+            o, rollback, RollbackDecision.REVERTING
+        )
+    if rollback.decision is RollbackDecision.WITHDRAWING:
         return _withdraw(o, rollback)
-    return decide(o, rollback, Decision.WITHDRAWING, cause) if (cause := _cause(o)) else None
+    return record_decision(o, rollback, RollbackDecision.WITHDRAWING, cause) if (cause := _revert_cause(o)) else None
 
 
-def unless_stuck(o: RestoreObserved, rollback: Swap, step: Step) -> Step:
+def revert_if_stuck(o: RestoreObserved, rollback: RollbackState, step: Step) -> Step:
     """Return `step`, or begin a revert if the rollback is stuck. Waiting for another member does not count as stuck."""
-    if rollback.decision is Decision.CONFIRMED:
+    if rollback.decision is RollbackDecision.CONFIRMED:
         return step
     if isinstance(step, BackOff):
-        return decide(o, rollback, Decision.WITHDRAWING, step.error.message)
-    seconds = PATIENCE_SECONDS + max((each.grace_seconds for each in o.pods), default=0)
+        return record_decision(o, rollback, RollbackDecision.WITHDRAWING, step.error.message)
+    seconds = MAX_BLOCKED_SECONDS + max((each.grace_seconds for each in o.pods), default=0)
     if (o.now - (rollback.changed_at or rollback.at)).total_seconds() < seconds:
         return step
     delay = o.memory.delay
     if isinstance(step, Wait) and step.reason != "WaitingForSet":
         cause = step.message
-    elif isinstance(step, Effect) and o.memory.failures >= FAILURES and delay and delay.state is DelayState.FAILING:
+    elif (
+        isinstance(step, Effect)
+        and o.memory.failures >= MIN_FAILURES_TO_REVERT
+        and delay
+        and delay.state is DelayState.FAILING
+    ):
         cause = delay.message
     else:
         return step
-    return decide(o, rollback, Decision.WITHDRAWING, f"it made no progress for {seconds} s: {cause}")
+    return record_decision(o, rollback, RollbackDecision.WITHDRAWING, f"it made no progress for {seconds} s: {cause}")
 
 
-def _is_too_late(o: RestoreObserved, rollback: Swap) -> bool:
-    others, own_set = other_members(o), known(o.request.claim).set
+def _is_too_late_to_revert(o: RestoreObserved, rollback: RollbackState) -> bool:
+    others, own_set = other_members(o), required(o.request.claim).set
     if any(map(_is_confirmed, others)):
         return True
-    if rollback.stage is SwapStage.STOPPED and own_set is not None and len(others) + 1 < own_set.size:
+    if rollback.stage is RollbackStage.STOPPED and own_set is not None and len(others) + 1 < own_set.size:
         return True  # from this stage on, only a Confirmed member ends before the others have decided
-    if rollback.decision is Decision.WITHDRAWN:
+    if rollback.decision is RollbackDecision.WITHDRAWN:
         return False
-    if rollback.decision is Decision.WITHDRAWING and _has_no_way_back(o, rollback):
+    if rollback.decision is RollbackDecision.WITHDRAWING and _cannot_rebind_old_volume(o, rollback):
         return True
-    if rollback.stage is SwapStage.COMMITTED or not is_taken(o):
+    if rollback.stage is RollbackStage.COMMITTED or not was_volume_bound(o):
         return False
     if o.claim is None:
         return has_new_volume(o)
     return bool(o.pods) or o.claim.restore_uid != o.identity.uid  # the PVC of another creator is never deleted
 
 
-def _has_no_way_back(o: RestoreObserved, rollback: Swap) -> bool:
+def _cannot_rebind_old_volume(o: RestoreObserved, rollback: RollbackState) -> bool:
     """Return True if the old PVC is deleted, and its volume or the admission guard is missing. Without the guard,
     another controller would create the PVC before the old volume is free, and get the new one."""
-    old = old_claim(o, rollback)
+    old = old_pvc(o, rollback)
     if not rollback.claim_uid or (old is not None and not old.deleting):
         return False
     is_unguarded = o.checks is not None and not (o.checks.is_guarded or o.checks.refusal)
     return is_unguarded or o.old_volume is None or o.old_volume.deleting
 
 
-def _is_confirmed(peer: Peer) -> bool:
+def _is_confirmed(peer: PeerRestore) -> bool:
     """Return True if the peer keeps its new volume. An earlier release completes a member without a decision."""
-    is_replaced = peer.outcome == Phase.COMPLETED and has_reached(peer, SwapStage.STOPPED)
-    return is_replaced or peer.decision is Decision.CONFIRMED
+    is_replaced = peer.outcome == Phase.COMPLETED and has_reached(peer, RollbackStage.STOPPED)
+    return is_replaced or peer.decision is RollbackDecision.CONFIRMED
 
 
-def _withdraw(o: RestoreObserved, rollback: Swap) -> Step:
+def _withdraw(o: RestoreObserved, rollback: RollbackState) -> Step:
     """Return the next step to delete the new PVC, if this restore has created one, while retaining its volume."""
     pvc, volume = o.claim, o.persistent_volume
     if pvc is None or pvc.restore_uid != o.identity.uid:
-        return decide(o, rollback, Decision.WITHDRAWN)
+        return record_decision(o, rollback, RollbackDecision.WITHDRAWN)
     if volume is not None and volume.restore_uid == o.identity.uid and not volume.kept_by:
         return KeepVolume(volume, o.identity.uid)  # otherwise the driver may delete it with the PVC
     if not pvc.deleting:
@@ -143,34 +168,36 @@ def _withdraw(o: RestoreObserved, rollback: Swap) -> Step:
     return Wait(stage_poll_seconds(o, rollback), "BindingClaim", f'the new PVC "{pvc.name}" is being deleted')
 
 
-def _revert(o: RestoreObserved, rollback: Swap) -> Step:
+def _revert(o: RestoreObserved, rollback: RollbackState) -> Step:
     step = _bind_old_volume(o, rollback) if rollback.old_volume else None
-    name = known(o.memory.claim).name
-    if isinstance(step, BackOff) and is_abandoned(o):
-        state = f'the PVC "{name}" could not get its old volume{kept_note(o)}'
-    elif step := step or return_claim(o, rollback):
+    name = required(o.memory.claim).name
+    if isinstance(step, BackOff) and may_abandon(o):
+        state = f'the PVC "{name}" could not get its old volume{retained_note(o)}'
+    elif step := step or hand_back_pvc(o, rollback):
         return step
     elif rollback.old_volume:
         state = f'the PVC "{name}" has its old volume {rollback.old_volume}'
     else:
         state = f'the PVC "{name}" had no volume before'
-    pending = [each for each in other_members(o) if not each.outcome and each.decision is not Decision.REVERTING]
-    if is_taken(o):
+    pending = [
+        each for each in other_members(o) if not each.outcome and each.decision is not RollbackDecision.REVERTING
+    ]
+    if was_volume_bound(o):
         state += f"; the new volume was bound, so it stays as PersistentVolume {o.new_volume_name}"
     phase, reason = (Phase.CANCELED, "Canceled") if o.request.cancel else (Phase.FAILED, "SwapReverted")
-    outcome = Outcome(phase, reason, f"{state}. The rollback was reverted because {rollback.cause}", o.now)
-    return wait_for_members(o, rollback, pending, Decision.REVERTING) or Conclude(outcome)
+    outcome = RunOutcome(phase, reason, f"{state}. The rollback was reverted because {rollback.cause}", o.now)
+    return wait_for_members(o, rollback, pending, RollbackDecision.REVERTING) or Conclude(outcome)
 
 
-def _bind_old_volume(o: RestoreObserved, state: Swap) -> Step | None:
+def _bind_old_volume(o: RestoreObserved, state: RollbackState) -> Step | None:
     """Return the next step to give the PVC its old volume again. None once they are bound."""
-    pvc, volume, name = o.claim, o.old_volume, known(o.memory.claim).name
-    if (old := old_claim(o, state)) and not old.deleting:
+    pvc, volume, name = o.claim, o.old_volume, required(o.memory.claim).name
+    if (old := old_pvc(o, state)) and not old.deleting:
         return ReleaseClaim(old) if old.is_held else None
     if volume is None or volume.deleting:
         return BackOff(Unavailable(f"the old PersistentVolume {state.old_volume} was deleted", reason="SwapBroken"))
     if old:
-        return remove_claim(o, state, old)
+        return remove_pvc(o, state, old)
     if pvc is not None and pvc.phase == "Bound" and is_bound(pvc, volume):
         return None
     if pvc is not None and pvc.volume_name not in ("", volume.name):
@@ -182,7 +209,7 @@ def _bind_old_volume(o: RestoreObserved, state: Swap) -> Step | None:
     if volume.claim_uid and volume.phase == "Released":
         return ReopenVolume(volume)
     if pvc is None and not volume.claim_uid:
-        return RecreateClaim(_claim_on(volume, o, state))
+        return RecreateClaim(_pvc_for_old_volume(volume, o, state))
     return Wait(
         stage_poll_seconds(o, state),
         "BindingClaim",
@@ -190,9 +217,9 @@ def _bind_old_volume(o: RestoreObserved, state: Swap) -> Step | None:
     )
 
 
-def _claim_on(volume: PersistentVolumeFacts, o: RestoreObserved, rollback: Swap) -> NewClaim:
+def _pvc_for_old_volume(volume: PersistentVolumeFacts, o: RestoreObserved, rollback: RollbackState) -> NewPvc:
     """Return the PVC to recreate, with the old volume's class and modes instead of those requested for the new one."""
-    plan = known(o.memory.claim)
+    plan = required(o.memory.claim)
     pvc = replace(
         plan,
         persistent_volume=volume.name,
@@ -200,4 +227,4 @@ def _claim_on(volume: PersistentVolumeFacts, o: RestoreObserved, rollback: Swap)
         access_modes=tuple(each for each in plan.access_modes if each in volume.access_modes) or volume.access_modes,
         volume_mode=volume.volume_mode,
     )
-    return NewClaim(pvc, volume.size_gib, o.identity.uid, rollback.claim_fields)
+    return NewPvc(pvc, volume.size_gib, o.identity.uid, rollback.claim_fields)

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from cinderbank.restore.pvc.swap_set import some_of, stage_poll_seconds
-from cinderbank.restore.pvc.swap_steps import DisownClaim, ReleaseClaim, StopPods, WakeStatefulSet
-from cinderbank.restore.pvc_state import ClaimMode, Swap
+from cinderbank.restore.pvc.rollback_set import format_few_names, stage_poll_seconds
+from cinderbank.restore.pvc.rollback_steps import DisownClaim, ReleaseClaim, StopPods, WakeStatefulSet
+from cinderbank.restore.pvc_state import PvcMode, RollbackState
 from cinderbank.restore.steps import RestoreObserved
-from cinderbank.runs.pvc.interface import ClaimFacts, PersistentVolumeFacts, is_bound
-from cinderbank.runs.state import known
+from cinderbank.runs.pvc.interface import PersistentVolumeFacts, PvcFacts, is_bound
+from cinderbank.runs.state import required
 from cinderbank.runs.steps import Step, Wait
 
 
-def is_taken(o: RestoreObserved) -> bool:
+def was_volume_bound(o: RestoreObserved) -> bool:
     """Return True once a PVC is, or was, bound to the reserved volume. From then on the volume is the user's."""
     volume, pvc = o.persistent_volume, o.claim
-    if volume is None or o.request.mode is ClaimMode.CREATE or not is_reserved_for_us(o, volume):
+    if volume is None or o.request.mode is PvcMode.CREATE or not is_reserved_for_us(o, volume):
         return False
     if pvc is not None and volume.claim_uid == pvc.uid:
         return o.memory.outcome is not None or (pvc.phase == "Bound" and is_bound(pvc, volume))
@@ -23,42 +23,42 @@ def is_taken(o: RestoreObserved) -> bool:
 
 def is_reserved_for_us(o: RestoreObserved, volume: PersistentVolumeFacts) -> bool:
     is_ours = o.request.undoes is not None or volume.restore_uid == o.identity.uid
-    return is_ours and volume.names_claim(o.identity.namespace, known(o.request.claim).name)
+    return is_ours and volume.names_claim(o.identity.namespace, required(o.request.claim).name)
 
 
-def old_claim(o: RestoreObserved, rollback: Swap) -> ClaimFacts | None:
+def old_pvc(o: RestoreObserved, rollback: RollbackState) -> PvcFacts | None:
     return o.claim if o.claim is not None and o.claim.uid == rollback.claim_uid else None
 
 
 def has_new_volume(o: RestoreObserved) -> bool:
     """Return True if a PVC was bound to the reserved volume, unless a revert has deleted that PVC."""
-    if not is_taken(o):
+    if not was_volume_bound(o):
         return False
-    volume = known(o.persistent_volume)
+    volume = required(o.persistent_volume)
     return not volume.kept_by or (o.claim is not None and not o.claim.deleting and is_bound(o.claim, volume))
 
 
-def is_abandoned(o: RestoreObserved) -> bool:
+def may_abandon(o: RestoreObserved) -> bool:
     """Return True if a rollback that cannot give its PVC a volume may end. Ending lifts the admission guard, so a
     cancel is not enough while the next PVC would get an empty volume."""
     return o.identity.deleting or (o.request.cancel and o.claim is not None and not o.claim.deleting)
 
 
-def kept_note(o: RestoreObserved) -> str:
+def retained_note(o: RestoreObserved) -> str:
     return f"; its old volume is retained as PersistentVolume {o.old_volume.name}" if o.old_volume else ""
 
 
-def stop_pods(o: RestoreObserved, rollback: Swap) -> Step | None:
+def stop_pods(o: RestoreObserved, rollback: RollbackState) -> Step | None:
     """Return the next step to stop the Pods of a PVC that is already being deleted. None once no Pod uses it."""
     if not o.pods:
         return None
     if running := tuple(each for each in o.pods if not each.deleting):
         return StopPods(running)
-    message = f"waiting until these Pods have ended: {some_of([each.name for each in o.pods])}"
+    message = f"waiting until these Pods have ended: {format_few_names([each.name for each in o.pods])}"
     return Wait(max(stage_poll_seconds(o, rollback), 1.0), "StoppingPods", message)
 
 
-def remove_claim(o: RestoreObserved, rollback: Swap, pvc: ClaimFacts) -> Step:
+def remove_pvc(o: RestoreObserved, rollback: RollbackState, pvc: PvcFacts) -> Step:
     """Return the next step to finish the deletion of a PVC: stop its Pods, remove our finalizer, and wait."""
     if step := stop_pods(o, rollback):
         return step
@@ -68,7 +68,7 @@ def remove_claim(o: RestoreObserved, rollback: Swap, pvc: ClaimFacts) -> Step:
     return Wait(stage_poll_seconds(o, rollback), "BindingClaim", message)
 
 
-def return_claim(o: RestoreObserved, rollback: Swap) -> Step | None:
+def hand_back_pvc(o: RestoreObserved, rollback: RollbackState) -> Step | None:
     """Return the next step to hand a bound PVC back to the application's controllers, or None."""
     if rollback.stateful_set:
         return WakeStatefulSet(rollback)

@@ -22,37 +22,37 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from hashlib import blake2b
 
-from cinderbank.api.run_status import ClaimStatus
-from cinderbank.api.view import EPOCH, VolumeRestore, or_empty, view
-from cinderbank.api.volume_restore import BankSource, ClaimTarget, SwapStatus, VolumeRestoreSpec
+from cinderbank.api.run_status import PvcStatus
+from cinderbank.api.view import EPOCH, VolumeRestore, or_empty, view_as
+from cinderbank.api.volume_restore import BankSource, PvcTarget, RollbackStatus, VolumeRestoreSpec
 from cinderbank.client.advice import is_ready
 from cinderbank.client.cluster import title
-from cinderbank.client.spec_overrides import merged, with_fields
+from cinderbank.client.spec_overrides import deep_merge, with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.model import API_VERSION, GROUP
-from cinderbank.restore.pvc_state import ClaimMode, Decision, SwapStage
+from cinderbank.restore.pvc_state import PvcMode, RollbackDecision, RollbackStage
 from cinderbank.runs.state import TERMINAL_PHASES
 
 ORDER_LABEL = f"{GROUP}/order"
 REPORTED_ANNOTATION = f"{GROUP}/reported"
 """On one member of a set: a command has shown its result."""
-NEWS_FOR = timedelta(hours=1)
+MAX_UNREPORTED_AGE = timedelta(hours=1)
 
 
 def digest(*parts: object) -> str:
     return blake2b(json.dumps(parts, sort_keys=True).encode(), digest_size=8).hexdigest()
 
 
-class ClaimRestore:
+class PvcRestore:
     """A VolumeRestore into a PVC. `claim` is the PVC's name, and `swap` the status of the rollback or reservation."""
 
     def __init__(self, raw: Raw) -> None:
         self.raw, self.view = raw, VolumeRestore(raw)
         self.name, self.title = self.view.metadata.name, title(raw)
-        self.target = or_empty(self.view.spec.target.persistent_volume_claim, ClaimTarget)
+        self.target = or_empty(self.view.spec.target.persistent_volume_claim, PvcTarget)
         self.claim = self.target.name
-        self.swap = or_empty(self.view.status.swap, SwapStatus)
+        self.swap = or_empty(self.view.status.swap, RollbackStatus)
 
     @property
     def undoes(self) -> str:
@@ -61,7 +61,7 @@ class ClaimRestore:
 
     @property
     def is_swap(self) -> bool:
-        return self.target.mode is ClaimMode.REPLACE and not self.view.spec.dry_run
+        return self.target.mode is PvcMode.REPLACE and not self.view.spec.dry_run
 
     @property
     def is_completed(self) -> bool:
@@ -73,7 +73,7 @@ class ClaimRestore:
 
     @property
     def is_committed(self) -> bool:
-        return self.swap.stage in (SwapStage.COMMITTED, SwapStage.CLOSED, SwapStage.STOPPED)
+        return self.swap.stage in (RollbackStage.COMMITTED, RollbackStage.CLOSED, RollbackStage.STOPPED)
 
     @property
     def is_given_up(self) -> bool:
@@ -81,7 +81,7 @@ class ClaimRestore:
         outcome = self.view.status.outcome
         if outcome and outcome.phase:
             return outcome.phase != "Completed"
-        if self.swap.decision is Decision.REVERTING:
+        if self.swap.decision is RollbackDecision.REVERTING:
             return True
         return (self.view.spec.cancel or self.view.is_deleting) and not self.is_committed
 
@@ -92,10 +92,10 @@ class ClaimRestore:
 
 
 @dataclass(frozen=True, slots=True)
-class Swap:
+class RollbackRestores:
     """The existing restores of one rollback or undo. A restore without a set counts as a set of one."""
 
-    members: Sequence[ClaimRestore]
+    members: Sequence[PvcRestore]
 
     @property
     def name(self) -> str:
@@ -131,52 +131,54 @@ class Swap:
 
     def agrees_with(self, specs: Mapping[str, Raw]) -> bool:
         """Return True if the existing members fit the set that `specs` describes, which has a spec for each PVC."""
-        wanted = {pvc: _essence(view(VolumeRestoreSpec, spec)) for pvc, spec in specs.items()}
-        return self.size == len(specs) and all(wanted.get(it.claim) == _essence(it.view.spec) for it in self.members)
+        wanted = {pvc: _comparison_key(view_as(VolumeRestoreSpec, spec)) for pvc, spec in specs.items()}
+        return self.size == len(specs) and all(
+            wanted.get(it.claim) == _comparison_key(it.view.spec) for it in self.members
+        )
 
 
-def _essence(spec: VolumeRestoreSpec) -> tuple[object, ...]:
+def _comparison_key(spec: VolumeRestoreSpec) -> tuple[object, ...]:
     bank, undone = or_empty(spec.source.bank, BankSource), spec.source.undo_ref
-    old_volume = or_empty(spec.target.persistent_volume_claim, ClaimTarget).old_volume
+    old_volume = or_empty(spec.target.persistent_volume_claim, PvcTarget).old_volume
     return bank.site, bank.backup_id, undone and undone.name, old_volume
 
 
-class History:
+class RestoreHistory:
     """The restores into the PVCs of one namespace, oldest first, without dry runs. `swaps` has the rollback sets."""
 
     def __init__(self, restores: Iterable[Raw]) -> None:
-        found = (each for each in map(ClaimRestore, restores) if each.claim and not each.view.spec.dry_run)
+        found = (each for each in map(PvcRestore, restores) if each.claim and not each.view.spec.dry_run)
         self.by_name = {each.name: each for each in sorted(found, key=lambda each: each.age)}
-        self._by_claim: dict[str, list[ClaimRestore]] = defaultdict(list)
-        sets: dict[tuple[bool, str], list[ClaimRestore]] = defaultdict(list)
+        self._by_pvc: dict[str, list[PvcRestore]] = defaultdict(list)
+        sets: dict[tuple[bool, str], list[PvcRestore]] = defaultdict(list)
         for each in self.by_name.values():
-            self._by_claim[each.claim].append(each)
+            self._by_pvc[each.claim].append(each)
             if each.is_swap:
                 sets[(True, each.target.set.name) if each.target.set else (False, each.name)].append(each)
-        self.swaps = [Swap(sorted(members, key=lambda each: each.claim)) for members in sets.values()]
+        self.swaps = [RollbackRestores(sorted(members, key=lambda each: each.claim)) for members in sets.values()]
 
-    def into(self, claim: str) -> Sequence[ClaimRestore]:
-        return self._by_claim.get(claim, ())
+    def into(self, claim: str) -> Sequence[PvcRestore]:
+        return self._by_pvc.get(claim, ())
 
-    def swap_of(self, name: str) -> Swap | None:
+    def swap_of(self, name: str) -> RollbackRestores | None:
         return next((rollback for rollback in self.swaps if any(each.name == name for each in rollback.members)), None)
 
-    def new_volume(self, restore: ClaimRestore) -> str:
+    def new_volume(self, restore: PvcRestore) -> str:
         """Return the PersistentVolume that the restore gives to its PVC."""
         if undone := self.by_name.get(restore.undoes):
             return undone.swap.old_volume
-        return or_empty(restore.view.status.claim, ClaimStatus).persistent_volume
+        return or_empty(restore.view.status.claim, PvcStatus).persistent_volume
 
-    def giver(self, claim: str, volume: str) -> ClaimRestore | None:
+    def giver(self, claim: str, volume: str) -> PvcRestore | None:
         """Return the last completed restore that gave the PVC this PersistentVolume."""
         found = (each for each in reversed(self.into(claim)) if each.is_completed and self.new_volume(each) == volume)
         return next(found, None) if volume else None
 
-    def at_work(self, claim: str) -> ClaimRestore | None:
+    def at_work(self, claim: str) -> PvcRestore | None:
         """Return the running restore that is going to give this PVC a volume."""
         return next((each for each in self.into(claim) if not each.has_ended and not each.is_given_up), None)
 
-    def require_free(self, claims: Iterable[str], own: Swap | None) -> None:
+    def require_free(self, claims: Iterable[str], own: RollbackRestores | None) -> None:
         """Raise InvalidSpec if a restore outside the set `own` is running for one of the PVCs."""
         if others := [it for pvc in claims if (it := self.at_work(pvc)) and not (own and it in own.members)]:
             namespace = others[0].view.metadata.namespace
@@ -186,17 +188,17 @@ class History:
                 reason="ClaimTaken",
             )
 
-    def unfinished(self, order: str) -> Swap | None:
+    def unfinished(self, order: str) -> RollbackRestores | None:
         return next((each for each in reversed(self.swaps) if each.order == order and not each.has_ended), None)
 
-    def unreported(self, order: str, volumes: Mapping[str, str], now: datetime) -> Swap | None:
+    def unreported(self, order: str, volumes: Mapping[str, str], now: datetime) -> RollbackRestores | None:
         """Return a recently completed rollback with the request digest `order` that is still in force, and that no
         command has reported. `volumes` has the present PersistentVolume of each PVC."""
         for rollback in (each for each in reversed(self.swaps) if each.order == order):
             ended_at = max(each.view.status.completed_at or now for each in rollback.members)
             is_reported = any(REPORTED_ANNOTATION in each.view.metadata.annotations for each in rollback.members)
             is_in_force = all(self.giver(each.claim, volumes.get(each.claim, "")) is each for each in rollback.members)
-            if is_in_force and not is_reported and now - ended_at <= NEWS_FOR:
+            if is_in_force and not is_reported and now - ended_at <= MAX_UNREPORTED_AGE:
                 return rollback
         return None
 
@@ -205,24 +207,27 @@ class History:
         return f"swap-{digest(order, specs, [each.name for each in self.swaps])}"
 
 
-def replacing(spec: Raw, claim: str, old_volume: str) -> Raw:
-    target = {"persistentVolumeClaim": {"name": claim, "mode": ClaimMode.REPLACE.value, "oldVolume": old_volume}}
-    return merged(inheriting(spec), {"target": target})
+def with_replace_mode(spec: Raw, claim: str, old_volume: str) -> Raw:
+    target = {"persistentVolumeClaim": {"name": claim, "mode": PvcMode.REPLACE.value, "oldVolume": old_volume}}
+    return deep_merge(with_reclaim_default(spec), {"target": target})
 
 
-def inheriting(spec: Raw) -> Raw:
+def with_reclaim_default(spec: Raw) -> Raw:
     """Return the spec with the reclaim policy Inherit, unless the user has set another."""
-    return merged({"target": {"persistentVolumeClaim": {"reclaimPolicy": "Inherit"}}}, spec)
+    return deep_merge({"target": {"persistentVolumeClaim": {"reclaimPolicy": "Inherit"}}}, spec)
 
 
-def members(set_name: str, order: str, specs: Mapping[str, Raw]) -> dict[str, Raw]:
+def build_set_members(set_name: str, order: str, specs: Mapping[str, Raw]) -> dict[str, Raw]:
     """Return the VolumeRestore to create for each PVC and its spec."""
     in_set = {"target": {"persistentVolumeClaim": {"set": {"name": set_name, "size": len(specs)}}}}
     labels = {"metadata": {"labels": {ORDER_LABEL: order}}} if order else {}
-    return {pvc: merged(named(pvc, set_name, merged(spec, in_set)), labels) for pvc, spec in specs.items()}
+    return {
+        pvc: deep_merge(build_named_restore(pvc, set_name, deep_merge(spec, in_set)), labels)
+        for pvc, spec in specs.items()
+    }
 
 
-def repeated(history: History, names: Collection[str], fields: Sequence[tuple[str, str]]) -> list[Raw]:
+def build_retry_sets(history: RestoreHistory, names: Collection[str], fields: Sequence[tuple[str, str]]) -> list[Raw]:
     """Return restores that retry the sets of the failed `names`. Only those named get `fields`. Raises InvalidSpec."""
     bodies: list[Raw] = []
     for rollback in (each for each in history.swaps if any(it.name in names for it in each.members)):
@@ -238,16 +243,16 @@ def repeated(history: History, names: Collection[str], fields: Sequence[tuple[st
             )
         specs = {
             it.claim: with_fields(
-                VOLUME_RESTORE, merged(it.raw["spec"], {"cancel": None}), fields if it.name in names else ()
+                VOLUME_RESTORE, deep_merge(it.raw["spec"], {"cancel": None}), fields if it.name in names else ()
             )
             for it in rollback.members
             if not it.is_completed
         }
-        bodies += members(history.new_set_name(rollback.order, specs), rollback.order, specs).values()
+        bodies += build_set_members(history.new_set_name(rollback.order, specs), rollback.order, specs).values()
     return bodies
 
 
-def named(claim: str, occasion: object, spec: Raw) -> Raw:
+def build_named_restore(claim: str, occasion: object, spec: Raw) -> Raw:
     """Return a VolumeRestore whose name follows from the PVC and `occasion`, so that it cannot be created twice."""
     name = f"{re.sub('[^a-z0-9]+', '-', claim)[:50].strip('-')}-{digest(claim, occasion)[:10]}"
     return {"apiVersion": API_VERSION, "kind": VOLUME_RESTORE, "metadata": {"name": name}, "spec": spec}

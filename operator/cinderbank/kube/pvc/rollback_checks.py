@@ -17,22 +17,22 @@ from kubernetes.utils.quantity import parse_quantity
 
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.paths import claim_path, namespace_path
+from cinderbank.kube.paths import namespace_path, pvc_path
 from cinderbank.runs.intents import RESTORE_TAG
-from cinderbank.runs.pvc.interface import SWAP_GUARD, ClaimFacts, PodFacts
+from cinderbank.runs.pvc.interface import ROLLBACK_GUARD, PodFacts, PvcFacts
 
 Object = Mapping[str, Any]
 
-_EXCEEDED = re.compile(r"exceeded quota: (\S+), requested: \S+, used: (\S+), limited: (\S+)")
+_QUOTA_EXCEEDED = re.compile(r"exceeded quota: (\S+), requested: \S+, used: (\S+), limited: (\S+)")
 
 
-class Quota(NamedTuple):
+class ResourceQuota(NamedTuple):
     name: str
     used: Mapping[str, str]
     hard: Mapping[str, str]
 
 
-def templates_of(api: KubeApi, namespace: str, pvc: str) -> Iterator[tuple[str, Object]]:
+def find_pvc_templates(api: KubeApi, namespace: str, pvc: str) -> Iterator[tuple[str, Object]]:
     """Yield the name of each StatefulSet that would create a PVC of this name, and its template."""
     prefix, _, ordinal = pvc.rpartition("-")
     for stateful_set in api.list_all(f"/apis/apps/v1/namespaces/{quote(namespace, safe='')}/statefulsets"):
@@ -45,39 +45,43 @@ def templates_of(api: KubeApi, namespace: str, pvc: str) -> Iterator[tuple[str, 
 def is_guarded(api: KubeApi, namespace: str, body: Object) -> bool:
     """Return True if the admission policy that guards rollbacks refuses this PVC without the label of its restore."""
     labels = {key: value for key, value in body["metadata"]["labels"].items() if key != RESTORE_TAG}
-    return SWAP_GUARD in _create(api, namespace, {**body, "metadata": {**body["metadata"], "labels": labels}})
+    return ROLLBACK_GUARD in _dry_run_create(
+        api, namespace, {**body, "metadata": {**body["metadata"], "labels": labels}}
+    )
 
 
-def creation_refusal(api: KubeApi, body: Object, new: ClaimFacts, old: ClaimFacts | None) -> str:
+def creation_refusal(api: KubeApi, body: Object, new: PvcFacts, old: PvcFacts | None) -> str:
     """Return why the new PVC would be refused once `old` is gone; empty if it would be admitted."""
     quotas = [
-        Quota(each["metadata"]["name"], each.get("status", {}).get("used") or {}, each["spec"].get("hard") or {})
+        ResourceQuota(
+            each["metadata"]["name"], each.get("status", {}).get("used") or {}, each["spec"].get("hard") or {}
+        )
         for each in api.list_all(f"{namespace_path(new.namespace)}/resourcequotas")
         if not each["spec"].get("scopeSelector")
     ]
-    refusal = _create(api, new.namespace, body)
+    refusal = _dry_run_create(api, new.namespace, body)
     # The dry run counts both PVCs, and names only the first quota that they exceed. That may be one which is not listed.
-    if exceeded := _EXCEEDED.search(refusal):
+    if exceeded := _QUOTA_EXCEEDED.search(refusal):
         used, hard = (dict(re.findall("([^,=]+)=([^,=]+)", text)) for text in exceeded.groups()[1:])
-        quotas.append(Quota(exceeded[1], used, hard))
+        quotas.append(ResourceQuota(exceeded[1], used, hard))
     elif refusal:
         return refusal
     return next((text for quota in quotas for text in _shortages(quota, new, old)), "")
 
 
-def deletion_refusal(api: KubeApi, old: ClaimFacts, pods: Sequence[PodFacts]) -> str:
+def deletion_refusal(api: KubeApi, old: PvcFacts, pods: Sequence[PodFacts]) -> str:
     """Return why the PVC or one of its Pods cannot be deleted; empty if all can."""
-    uids = {claim_path(old.namespace, old.name): old.uid}
+    uids = {pvc_path(old.namespace, old.name): old.uid}
     uids |= {f"{namespace_path(old.namespace)}/pods/{quote(pod.name, safe='')}": pod.uid for pod in pods}
-    refusals = (_refusal(partial(api.delete, path, uid, dryRun=["All"])) for path, uid in uids.items())
+    refusals = (_refusal_message(partial(api.delete, path, uid, dryRun=["All"])) for path, uid in uids.items())
     return next(filter(None, refusals), "")
 
 
-def _create(api: KubeApi, namespace: str, body: Object) -> str:
-    return _refusal(partial(api.create, f"{claim_path(namespace)}?dryRun=All", body))
+def _dry_run_create(api: KubeApi, namespace: str, body: Object) -> str:
+    return _refusal_message(partial(api.create, f"{pvc_path(namespace)}?dryRun=All", body))
 
 
-def _refusal(request: Callable[[], object]) -> str:
+def _refusal_message(request: Callable[[], object]) -> str:
     try:
         with suppress(Conflict):
             request()
@@ -86,20 +90,20 @@ def _refusal(request: Callable[[], object]) -> str:
     return ""
 
 
-def _shortages(quota: Quota, new: ClaimFacts, old: ClaimFacts | None) -> Iterator[str]:
-    freed = _usage(old) if old else {}
-    for key, needed in _usage(new).items():
+def _shortages(quota: ResourceQuota, new: PvcFacts, old: PvcFacts | None) -> Iterator[str]:
+    freed = _quota_usage(old) if old else {}
+    for key, needed in _quota_usage(new).items():
         used, hard = quota.used.get(key, "0"), quota.hard.get(key)
-        if hard is not None and _number(used) - freed.get(key, 0) + needed > _number(hard):
+        if hard is not None and _parse_quantity(used) - freed.get(key, 0) + needed > _parse_quantity(hard):
             yield f"the quota {quota.name} limits {key} to {hard}, and {used} is in use"
 
 
-def _usage(pvc: ClaimFacts) -> dict[str, int]:
+def _quota_usage(pvc: PvcFacts) -> dict[str, int]:
     usage = {"persistentvolumeclaims": 1, "requests.storage": pvc.requested_bytes}
     of_class = {f"{pvc.storage_class}.storageclass.storage.k8s.io/{key}": value for key, value in usage.items()}
     return {**usage, **of_class, "count/persistentvolumeclaims": 1}
 
 
-def _number(quantity: str) -> Decimal:
+def _parse_quantity(quantity: str) -> Decimal:
     number: Decimal = parse_quantity(quantity)  # type: ignore[no-untyped-call]
     return number

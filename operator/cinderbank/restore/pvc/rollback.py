@@ -18,33 +18,43 @@ from dataclasses import replace
 
 from cinderbank.errors import CinderbankError, InvalidSpec, ResourceFailed, Unavailable
 from cinderbank.facts import VolumeFacts
-from cinderbank.restore.handover import give_all_back, restored_outcome
-from cinderbank.restore.pvc.binding import mismatches, name_taken
+from cinderbank.restore.handover import release_transfer_resources, restored_outcome
+from cinderbank.restore.pvc.binding import pv_taken_error, pvc_mismatches
 from cinderbank.restore.pvc.checks import new_persistent_volume
-from cinderbank.restore.pvc.reservation import first_stage, has_other_volume, keep_old, refuse_changed
-from cinderbank.restore.pvc.swap_binding import (
-    has_new_volume,
-    is_abandoned,
-    is_reserved_for_us,
-    is_taken,
-    kept_note,
-    old_claim,
-    remove_claim,
-    return_claim,
-    stop_pods,
+from cinderbank.restore.pvc.reservation import (
+    advance_to_reserved,
+    check_old_volume,
+    other_volume_message,
+    retain_old_volume,
 )
-from cinderbank.restore.pvc.swap_checks import PATIENCE_SECONDS, missing_guard, obstacle, with_metadata_of
-from cinderbank.restore.pvc.swap_revert import decide, put_back_step, unless_stuck
-from cinderbank.restore.pvc.swap_set import (
+from cinderbank.restore.pvc.rollback_binding import (
+    hand_back_pvc,
+    has_new_volume,
+    is_reserved_for_us,
+    may_abandon,
+    old_pvc,
+    remove_pvc,
+    retained_note,
+    stop_pods,
+    was_volume_bound,
+)
+from cinderbank.restore.pvc.rollback_checks import (
+    MAX_BLOCKED_SECONDS,
+    find_obstacle,
+    missing_guard_error,
+    with_metadata_of,
+)
+from cinderbank.restore.pvc.rollback_revert import next_step_for_revert, record_decision, revert_if_stuck
+from cinderbank.restore.pvc.rollback_set import (
+    broken_set_error,
+    format_few_names,
     has_reached,
     other_members,
-    some_of,
     stage_poll_seconds,
     wait_for_members,
     wait_for_set,
-    who_left,
 )
-from cinderbank.restore.pvc.swap_steps import (
+from cinderbank.restore.pvc.rollback_steps import (
     Advance,
     CloseClaim,
     CloseVolume,
@@ -55,90 +65,90 @@ from cinderbank.restore.pvc.swap_steps import (
     ReserveAgain,
     UnkeepVolume,
 )
-from cinderbank.restore.pvc_state import SWAP_BLOCKED, ClaimMode, Decision, Swap, SwapStage
+from cinderbank.restore.pvc_state import ROLLBACK_BLOCKED, PvcMode, RollbackDecision, RollbackStage, RollbackState
 from cinderbank.restore.steps import RestoreObserved
-from cinderbank.runs.pvc.interface import ClaimFacts, NewClaim, is_bound
-from cinderbank.runs.rules import USELESS_VOLUME, first_usable
-from cinderbank.runs.state import Outcome, Phase, known
+from cinderbank.runs.pvc.interface import NewPvc, PvcFacts, is_bound
+from cinderbank.runs.rules import UNUSABLE_VOLUME, first_usable
+from cinderbank.runs.state import Phase, RunOutcome, required
 from cinderbank.runs.steps import BackOff, Conclude, Step, Wait
 
-LONGEST_CLAIM_POLL_SECONDS = 300.0
+MAX_PVC_POLL_SECONDS = 300.0
 """Thousands of restores may wait for a GitOps sync. The watch of PVCs wakes them earlier."""
 CHECK_SECONDS = 5.0
 
 
-def swapping(o: RestoreObserved) -> Step | None:
+def next_step_for_rollback(o: RestoreObserved) -> Step | None:
     """Return the next step of a restore that has reserved its volume. None if it has not, or may be canceled now."""
     rollback = o.memory.swap
     if rollback is None:
-        return first_stage(o) if o.memory.claim and o.request.undoes is None and is_taken(o) else None
-    if o.request.mode is ClaimMode.RESERVE:
-        return _wait_for_claim(o, rollback)
-    if rollback.stage is SwapStage.RESERVED:
-        return _reserved(o, rollback)
-    return put_back_step(o, rollback) or unless_stuck(o, rollback, _STAGES[rollback.stage](o, rollback))
+        return advance_to_reserved(o) if o.memory.claim and o.request.undoes is None and was_volume_bound(o) else None
+    if o.request.mode is PvcMode.RESERVE:
+        return _wait_for_pvc(o, rollback)
+    if rollback.stage is RollbackStage.RESERVED:
+        return _step_when_reserved(o, rollback)
+    return next_step_for_revert(o, rollback) or revert_if_stuck(o, rollback, _STAGES[rollback.stage](o, rollback))
 
 
-def _wait_for_claim(o: RestoreObserved, rollback: Swap) -> Step | None:
-    if is_taken(o):
+def _wait_for_pvc(o: RestoreObserved, rollback: RollbackState) -> Step | None:
+    if was_volume_bound(o):
         return _complete(o)
     if o.is_canceled:
         return None
     _require_reserved(o)
-    name = known(o.memory.claim).name
-    seconds = min(max((o.now - rollback.at).total_seconds() / 20, 0.5), LONGEST_CLAIM_POLL_SECONDS)
+    name = required(o.memory.claim).name
+    seconds = min(max((o.now - rollback.at).total_seconds() / 20, 0.5), MAX_PVC_POLL_SECONDS)
     waiting = Wait(seconds, "WaitingForClaim", f'the volume is reserved; a PVC named "{name}" will get it')
-    problem = _problem_of_claim(o)
-    return give_all_back(o) or (BackOff(problem) if problem else waiting)
+    problem = _binding_error(o)
+    return release_transfer_resources(o) or (BackOff(problem) if problem else waiting)
 
 
-def _reserved(o: RestoreObserved, rollback: Swap) -> Step | None:
+def _step_when_reserved(o: RestoreObserved, rollback: RollbackState) -> Step | None:
     """Return the next step towards committing the rollback, or None if it is canceled. Raise if it cannot commit."""
-    set_error = who_left(o)
-    if is_taken(o) and (set_error or o.is_canceled):
+    set_error = broken_set_error(o)
+    if was_volume_bound(o) and (set_error or o.is_canceled):
         return _complete(o)  # the user has recreated this PVC, and may have written to the new volume
     if o.is_canceled:
         return None
     if set_error:
         raise set_error
     _require_reserved(o)
-    _require_whole(o)
+    _require_usable_volume(o)
     if o.claim is not None:  # a PVC that was deleted meanwhile is recreated: its old volume is already retained
-        refuse_changed(o)
-    if mismatch := _misfit(o):
+        check_old_volume(o)
+    if mismatch := _mismatch_error(o):
         raise mismatch
-    if step := keep_old(o):
+    if step := retain_old_volume(o):
         return step
     if waiting := wait_for_set(o, rollback):
-        return give_all_back(o) or waiting
-    if found := _obstacle(o) or missing_guard(o):
+        return release_transfer_resources(o) or waiting
+    if found := _find_obstacle(o) or missing_guard_error(o):
         # The transfer may have taken hours, and a finalizer often goes within minutes.
-        if o.memory.delay is None or o.memory.delay.held_seconds < PATIENCE_SECONDS:
-            return Wait(CHECK_SECONDS, SWAP_BLOCKED, found.message)
+        if o.memory.delay is None or o.memory.delay.held_seconds < MAX_BLOCKED_SECONDS:
+            return Wait(CHECK_SECONDS, ROLLBACK_BLOCKED, found.message)
         raise InvalidSpec(f"nothing was replaced, because {found.message}", reason=found.reason)
     is_old = o.claim is not None and rollback.old_volume and o.claim.volume_name == rollback.old_volume
-    return _advance(o, rollback, SwapStage.COMMITTED, o.claim if is_old else None)
+    return _advance(o, rollback, RollbackStage.COMMITTED, o.claim if is_old else None)
 
 
-def _committed(o: RestoreObserved, rollback: Swap) -> Step:
+def _step_when_committed(o: RestoreObserved, rollback: RollbackState) -> Step:
     """Return the next step to put our finalizer on the old PVC and delete it, once all of the set are committed."""
-    pvc = old_claim(o, rollback)
-    has_begun = bool(pvc and pvc.is_held) or any(has_reached(each, SwapStage.CLOSED) for each in other_members(o))
-    if not has_begun and rollback.decision is not Decision.CONFIRMED:
-        if set_error := who_left(o):
+    pvc = old_pvc(o, rollback)
+    has_begun = bool(pvc and pvc.is_held) or any(has_reached(each, RollbackStage.CLOSED) for each in other_members(o))
+    if not has_begun and rollback.decision is not RollbackDecision.CONFIRMED:
+        if set_error := broken_set_error(o):
             return BackOff(Unavailable(set_error.message, reason=set_error.reason))
         if waiting := wait_for_set(o, rollback):
             return waiting
-    if step := keep_old(o) or _reserve_again(o):
+    if step := retain_old_volume(o) or _reserve_again(o):
         return step
     if pvc is not None and not pvc.deleting:
-        if found := _misfit(o) or _obstacle(o):
-            return Wait(CHECK_SECONDS, SWAP_BLOCKED, found.message)
-        return _reopen(o) or (CloseClaim(pvc) if pvc.is_held else HoldClaim(pvc))
-    return _reopen(o) or _advance(o, rollback, SwapStage.CLOSED, pvc)
+        if found := _mismatch_error(o) or _find_obstacle(o):
+            return Wait(CHECK_SECONDS, ROLLBACK_BLOCKED, found.message)
+        return _reopen_volume(o) or (CloseClaim(pvc) if pvc.is_held else HoldClaim(pvc))
+    return _reopen_volume(o) or _advance(o, rollback, RollbackStage.CLOSED, pvc)
 
 
-def _advance(o: RestoreObserved, rollback: Swap, stage: SwapStage, pvc: ClaimFacts | None) -> Advance:
+def _advance(o: RestoreObserved, rollback: RollbackState, stage: RollbackStage, pvc: PvcFacts | None) -> Advance:
     """Return the step that enters `stage`, and records the old PVC and its workload as they are now."""
     owners = [*(o.checks.templates if o.checks else ()), *(each.stateful_set for each in o.pods)]
     rollback = replace(
@@ -150,51 +160,51 @@ def _advance(o: RestoreObserved, rollback: Swap, stage: SwapStage, pvc: ClaimFac
     )
     if pvc is not None:
         rollback = replace(rollback, claim_uid=pvc.uid, claim_fields=pvc.fields)
-    return Advance(rollback, with_metadata_of(pvc, known(o.memory.claim)))
+    return Advance(rollback, with_metadata_of(pvc, required(o.memory.claim)))
 
 
-def _obstacle(o: RestoreObserved) -> InvalidSpec | None:
-    if is_taken(o):
+def _find_obstacle(o: RestoreObserved) -> InvalidSpec | None:
+    if was_volume_bound(o):
         return None  # this PVC is not deleted
-    return obstacle(o, known(o.memory.claim), known(o.persistent_volume).size_gib)
+    return find_obstacle(o, required(o.memory.claim), required(o.persistent_volume).size_gib)
 
 
 def needs_checks(o: RestoreObserved) -> bool:
     """Return True if the next step may commit the rollback, delete its PVC, or agree to a revert."""
-    rollback = known(o.memory.swap)
-    if rollback.stage is SwapStage.RESERVED:
+    rollback = required(o.memory.swap)
+    if rollback.stage is RollbackStage.RESERVED:
         return wait_for_set(o, rollback) is None
-    pvc = old_claim(o, rollback)
-    return rollback.decision is Decision.WITHDRAWING or (pvc is not None and not pvc.deleting)
+    pvc = old_pvc(o, rollback)
+    return rollback.decision is RollbackDecision.WITHDRAWING or (pvc is not None and not pvc.deleting)
 
 
-def _closed(o: RestoreObserved, rollback: Swap) -> Step:
-    stopping = stop_pods(o, rollback) if old_claim(o, rollback) else None
-    return wait_for_set(o, rollback) or stopping or Advance(replace(rollback, stage=SwapStage.STOPPED, at=o.now))
+def _step_when_closed(o: RestoreObserved, rollback: RollbackState) -> Step:
+    stopping = stop_pods(o, rollback) if old_pvc(o, rollback) else None
+    return wait_for_set(o, rollback) or stopping or Advance(replace(rollback, stage=RollbackStage.STOPPED, at=o.now))
 
 
-def _stopped(o: RestoreObserved, rollback: Swap) -> Step:
+def _step_when_stopped(o: RestoreObserved, rollback: RollbackState) -> Step:
     """Return the next step to recreate the PVC on the new volume, once all Pods of the set have stopped."""
     if waiting := wait_for_set(o, rollback):
         return waiting
-    if old := old_claim(o, rollback):
-        return keep_old(o) or _reserve_again(o) or _reopen(o) or remove_claim(o, rollback, old)
+    if old := old_pvc(o, rollback):
+        return retain_old_volume(o) or _reserve_again(o) or _reopen_volume(o) or remove_pvc(o, rollback, old)
     if has_new_volume(o):
         return _confirm(o, rollback) or _complete(o)
     if o.claim is not None and o.claim.deleting and o.claim.restore_uid == o.identity.uid:
-        return remove_claim(o, rollback, o.claim)  # a revert had begun when a Pod was scheduled
-    problem = _problem_of_claim(o)
-    step = _reserve_again(o) or _reopen(o) or (BackOff(problem) if problem else None)
-    if isinstance(step, BackOff) and is_abandoned(o) and rollback.decision is Decision.CONFIRMED:
+        return remove_pvc(o, rollback, o.claim)  # a revert had begun when a Pod was scheduled
+    problem = _binding_error(o)
+    step = _reserve_again(o) or _reopen_volume(o) or (BackOff(problem) if problem else None)
+    if isinstance(step, BackOff) and may_abandon(o) and rollback.decision is RollbackDecision.CONFIRMED:
         # Not after a failed request: without the reserved volume the next PVC would get an empty one.
-        message = f'canceled, because the PVC "{known(o.memory.claim).name}" could not get the new volume{kept_note(o)}'
-        return Conclude(Outcome(Phase.CANCELED, "Canceled", message, o.now))
+        message = f'canceled, because the PVC "{required(o.memory.claim).name}" could not get the new volume{retained_note(o)}'
+        return Conclude(RunOutcome(Phase.CANCELED, "Canceled", message, o.now))
     if step:
         return step
-    plan = known(o.memory.claim)
-    if o.claim is None and not known(o.persistent_volume).claim_uid:
-        size_gib = known(o.persistent_volume).size_gib
-        return RecreateClaim(NewClaim(plan, size_gib, o.identity.uid, rollback.claim_fields))
+    plan = required(o.memory.claim)
+    if o.claim is None and not required(o.persistent_volume).claim_uid:
+        size_gib = required(o.persistent_volume).size_gib
+        return RecreateClaim(NewPvc(plan, size_gib, o.identity.uid, rollback.claim_fields))
     return Wait(
         stage_poll_seconds(o, rollback),
         "BindingClaim",
@@ -202,18 +212,24 @@ def _stopped(o: RestoreObserved, rollback: Swap) -> Step:
     )
 
 
-def _confirm(o: RestoreObserved, rollback: Swap) -> Step | None:
-    if rollback.decision is Decision.CONFIRMED:
+def _confirm(o: RestoreObserved, rollback: RollbackState) -> Step | None:
+    if rollback.decision is RollbackDecision.CONFIRMED:
         return None
-    if _new_volume(o) is None:
-        return _broken(o)
-    pending = [each for each in other_members(o) if not each.outcome and each.decision is not Decision.BOUND]
+    if _find_new_volume(o) is None:
+        return _back_off_for_lost_volume(o)
+    pending = [each for each in other_members(o) if not each.outcome and each.decision is not RollbackDecision.BOUND]
     if pending and rollback.decision is None:
-        return decide(o, rollback, Decision.BOUND)
-    return wait_for_members(o, rollback, pending, Decision.BOUND) or decide(o, rollback, Decision.CONFIRMED)
+        return record_decision(o, rollback, RollbackDecision.BOUND)
+    return wait_for_members(o, rollback, pending, RollbackDecision.BOUND) or record_decision(
+        o, rollback, RollbackDecision.CONFIRMED
+    )
 
 
-_STAGES = {SwapStage.COMMITTED: _committed, SwapStage.CLOSED: _closed, SwapStage.STOPPED: _stopped}
+_STAGES = {
+    RollbackStage.COMMITTED: _step_when_committed,
+    RollbackStage.CLOSED: _step_when_closed,
+    RollbackStage.STOPPED: _step_when_stopped,
+}
 
 
 def _require_reserved(o: RestoreObserved) -> None:
@@ -222,19 +238,19 @@ def _require_reserved(o: RestoreObserved) -> None:
     if volume is None or volume.deleting:
         raise ResourceFailed(f"PersistentVolume {o.new_volume_name} was deleted", reason="PersistentVolumeGone")
     if not is_reserved_for_us(o, volume):
-        raise name_taken(volume.name)
+        raise pv_taken_error(volume.name)
 
 
-def _require_whole(o: RestoreObserved) -> None:
-    if _new_volume(o) is None:
+def _require_usable_volume(o: RestoreObserved) -> None:
+    if _find_new_volume(o) is None:
         raise ResourceFailed("the volume for the PVC was deleted in Cinder, or has failed", reason="VolumeFailed")
 
 
-def _misfit(o: RestoreObserved) -> InvalidSpec | None:
+def _mismatch_error(o: RestoreObserved) -> InvalidSpec | None:
     """Return an error if the PVC no longer fits, as after a resize. Recreated, it would be unbound or empty."""
-    if o.claim is None or is_taken(o):
+    if o.claim is None or was_volume_bound(o):
         return None
-    if problems := mismatches(o.claim, known(o.memory.claim), known(o.persistent_volume).size_gib):
+    if problems := pvc_mismatches(o.claim, required(o.memory.claim), required(o.persistent_volume).size_gib):
         return InvalidSpec(
             f'nothing was replaced, because PersistentVolumeClaim "{o.claim.name}" does not match the new volume:'
             f" {'; '.join(problems)}. Start a new restore",
@@ -243,30 +259,30 @@ def _misfit(o: RestoreObserved) -> InvalidSpec | None:
     return None
 
 
-def _new_volume(o: RestoreObserved) -> VolumeFacts | None:
+def _find_new_volume(o: RestoreObserved) -> VolumeFacts | None:
     """Return the Cinder volume that the PersistentVolume names, if it is usable. A copy may have our tag too."""
     volume_id = o.persistent_volume.volume_handle if o.persistent_volume else o.memory.created_volume_id
     ours = [each for each in o.volumes if each.id == volume_id]
-    found = first_usable([o.kept_volume] if o.kept_volume else ours, USELESS_VOLUME)
-    return None if found is None or found.status in USELESS_VOLUME else found
+    found = first_usable([o.kept_volume] if o.kept_volume else ours, UNUSABLE_VOLUME)
+    return None if found is None or found.status in UNUSABLE_VOLUME else found
 
 
 def _reserve_again(o: RestoreObserved) -> Step | None:
     """Recreate a deleted PersistentVolume, or back off, since a new PVC would get an empty volume. None if intact."""
-    pv, volume = o.persistent_volume, _new_volume(o)
-    if is_taken(o) or (volume and pv and not pv.deleting and is_reserved_for_us(o, pv)):
+    pv, volume = o.persistent_volume, _find_new_volume(o)
+    if was_volume_bound(o) or (volume and pv and not pv.deleting and is_reserved_for_us(o, pv)):
         return None
     if pv is None and volume is not None and o.request.undoes is None:
-        return ReserveAgain(new_persistent_volume(o, known(o.memory.claim), volume))
-    return _broken(o)
+        return ReserveAgain(new_persistent_volume(o, required(o.memory.claim), volume))
+    return _back_off_for_lost_volume(o)
 
 
-def _broken(o: RestoreObserved) -> BackOff:
+def _back_off_for_lost_volume(o: RestoreObserved) -> BackOff:
     message = f"PersistentVolume {o.new_volume_name} or its volume was deleted or changed during the restore"
     return BackOff(Unavailable(message, reason="SwapBroken"))
 
 
-def _reopen(o: RestoreObserved) -> ReopenVolume | None:
+def _reopen_volume(o: RestoreObserved) -> ReopenVolume | None:
     """Return the step that unbinds a released, retained volume from its last PVC, so that the next PVC gets it."""
     volume = o.persistent_volume
     if volume is None or not volume.kept_by or not volume.claim_uid or volume.phase != "Released":
@@ -274,14 +290,14 @@ def _reopen(o: RestoreObserved) -> ReopenVolume | None:
     return None if o.claim and o.claim.uid == volume.claim_uid else ReopenVolume(volume)
 
 
-def _problem_of_claim(o: RestoreObserved) -> CinderbankError | None:
+def _binding_error(o: RestoreObserved) -> CinderbankError | None:
     """Return why Kubernetes does not bind the existing PVC to the reserved volume, or None."""
-    pvc, plan, volume = o.claim, known(o.memory.claim), o.persistent_volume
+    pvc, plan, volume = o.claim, required(o.memory.claim), o.persistent_volume
     if pvc is None or pvc.deleting or volume is None:
         return None
     if pvc.volume_name not in ("", plan.persistent_volume):
-        return Unavailable(has_other_volume(pvc), reason="ClaimHasOtherVolume")
-    if problems := mismatches(pvc, plan, volume.size_gib):
+        return Unavailable(other_volume_message(pvc), reason="ClaimHasOtherVolume")
+    if problems := pvc_mismatches(pvc, plan, volume.size_gib):
         message = (
             f'PersistentVolumeClaim "{pvc.name}" cannot get the restored volume: {"; ".join(problems)}. Create the PVC'
             " again with other values, or cancel this restore and start another"
@@ -291,35 +307,35 @@ def _problem_of_claim(o: RestoreObserved) -> CinderbankError | None:
 
 
 def _complete(o: RestoreObserved) -> Step:
-    _require_whole(o)
-    volume, rollback, name = known(o.persistent_volume), known(o.memory.swap), known(o.memory.claim).name
-    if step := return_claim(o, rollback):
+    _require_usable_volume(o)
+    volume, rollback, name = required(o.persistent_volume), required(o.memory.swap), required(o.memory.claim).name
+    if step := hand_back_pvc(o, rollback):
         return step
     if volume.kept_by and (o.request.undoes is not None or volume.kept_by == o.identity.uid):
         return UnkeepVolume(volume)
-    details = kept_note(o)
+    details = retained_note(o)
     if failed := [each.name for each in other_members(o) if each.outcome not in ("", Phase.COMPLETED)]:
-        details += f"; but these PVCs of its set were not rolled back: {some_of(failed)}"
+        details += f"; but these PVCs of its set were not rolled back: {format_few_names(failed)}"
     if o.request.cancel and rollback.decision:
         details += "; it was too late to cancel, so use `cinderbank rollback --undo` to revert it"
     if o.request.undoes is not None:
         message = f'the PVC "{name}" has its volume {volume.volume_handle} ({volume.name}) again{details}'
-        return Conclude(Outcome(Phase.COMPLETED, "Undone", message, o.now))
+        return Conclude(RunOutcome(Phase.COMPLETED, "Undone", message, o.now))
     if o.memory.is_empty:
         message = f'the bank has no backup of the PVC "{name}", so it was given the empty volume {volume.volume_handle}'
-        return Conclude(Outcome(Phase.COMPLETED, "CreatedEmpty", message, o.now))
-    reason = "Replaced" if o.request.mode is ClaimMode.REPLACE else "Restored"
+        return Conclude(RunOutcome(Phase.COMPLETED, "CreatedEmpty", message, o.now))
+    reason = "Replaced" if o.request.mode is PvcMode.REPLACE else "Restored"
     return Conclude(
         restored_outcome(o, reason, f'the PVC "{name}" has the restored volume {volume.volume_handle}{details}')
     )
 
 
-def swap_cleanup(o: RestoreObserved) -> Step | None:
+def clean_up_rollback(o: RestoreObserved) -> Step | None:
     """Return the next step to reset the PVC and its old volume to their original state, if they are still bound."""
     pvc, old = o.claim, o.old_volume
-    if step := _close(o):
+    if step := _close_volume(o):
         return step
-    if o.request.mode is not ClaimMode.REPLACE or pvc is None:
+    if o.request.mode is not PvcMode.REPLACE or pvc is None:
         return None
     if pvc.is_held and o.memory.swap is not None and pvc.uid == o.memory.swap.claim_uid:
         return ReleaseClaim(pvc)
@@ -327,23 +343,25 @@ def swap_cleanup(o: RestoreObserved) -> Step | None:
     return UnkeepVolume(old) if old is not None and is_untouched and old.kept_by == o.identity.uid else None
 
 
-def _close(o: RestoreObserved) -> CloseVolume | None:
+def _close_volume(o: RestoreObserved) -> CloseVolume | None:
     """After an unfinished rollback, make a reopened volume unbindable: a recreated namespace must not get it."""
     volume, old, rollback = o.persistent_volume, o.old_volume, o.memory.swap
-    if rollback is None or rollback.stage is SwapStage.RESERVED:
+    if rollback is None or rollback.stage is RollbackStage.RESERVED:
         return None
     if old is not None and old.is_reopened and old.kept_by == o.identity.uid:
         return CloseVolume(old, o.identity.uid)
-    if volume is None or not volume.is_reopened or not is_reserved_for_us(o, volume) or leaves_volume(o):
+    if volume is None or not volume.is_reopened or not is_reserved_for_us(o, volume) or must_leave_volume(o):
         return None
-    was_bound = o.request.undoes is not None or rollback.decision is Decision.CONFIRMED
+    was_bound = o.request.undoes is not None or rollback.decision is RollbackDecision.CONFIRMED
     return CloseVolume(volume, o.identity.uid) if was_bound else None
 
 
-def leaves_volume(o: RestoreObserved) -> bool:
+def must_leave_volume(o: RestoreObserved) -> bool:
     """Return True if a failed restore must not delete its volume: a PVC has it, or would get an empty one."""
     state, outcome = o.memory.swap, o.memory.outcome
     is_half_done = (
-        state is not None and state.stage.has_reached(SwapStage.CLOSED) and state.decision is not Decision.REVERTING
+        state is not None
+        and state.stage.has_reached(RollbackStage.CLOSED)
+        and state.decision is not RollbackDecision.REVERTING
     )
-    return is_taken(o) or (is_half_done and outcome is not None and outcome.phase is Phase.FAILED)
+    return was_volume_bound(o) or (is_half_done and outcome is not None and outcome.phase is Phase.FAILED)

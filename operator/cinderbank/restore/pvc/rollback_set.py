@@ -1,0 +1,88 @@
+"""How the restores of a set wait for each other, and fail together. `restore.pvc.rollback` has their stages."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from cinderbank.errors import CinderbankError, ResourceFailed, format_names
+from cinderbank.restore.pvc_state import PeerRestore, PvcMode, RollbackStage, RollbackState
+from cinderbank.restore.steps import RestoreObserved, RollbackContext
+from cinderbank.runs.retry import poll_seconds
+from cinderbank.runs.state import required
+from cinderbank.runs.steps import ReconcileContext, Step, Wait
+
+MAX_NAMES_SHOWN = 5
+
+
+def with_peers(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
+    return replace(seen, peers=context.peers()) if isinstance(context, RollbackContext) else seen
+
+
+def other_members(o: RestoreObserved) -> list[PeerRestore]:
+    own = required(o.request.claim).set
+    return [each for each in o.peers if own and each.set and each.set.name == own.name and each.uid != o.identity.uid]
+
+
+def has_reached(peer: PeerRestore, stage: RollbackStage) -> bool:
+    return peer.stage is not None and peer.stage.has_reached(stage)
+
+
+def fail_with_set(o: RestoreObserved) -> Step | None:
+    """Raise if the restore's set can no longer be rolled back, so that its transfer stops early."""
+    is_early = o.request.mode is PvcMode.REPLACE and o.memory.swap is None and not o.request.dry_run
+    if is_early and (error := broken_set_error(o)):
+        raise error
+    return None
+
+
+def broken_set_error(o: RestoreObserved) -> CinderbankError | None:
+    """Return why the set cannot be rolled back, or None. Call this only before any PVC is deleted."""
+    own_set, others, rollback = required(o.request.claim).set, other_members(o), o.memory.swap
+    if own_set is None:
+        return None
+    ended = [f"{each.name} is {each.outcome or each.decision}" for each in others if each.outcome or each.has_given_up]
+    if len(others) >= own_set.size or any(each.set != own_set for each in others):
+        cause = f"it has {len(others) + 1} VolumeRestores, and not all of them specify that set size. Use a new name"
+    elif ended:
+        cause = format_few_names(ended)
+    elif rollback is not None and rollback.stage is RollbackStage.COMMITTED and len(others) + 1 < own_set.size:
+        cause = "one of its VolumeRestores was deleted"
+    else:
+        return None
+    return ResourceFailed(
+        f'nothing was replaced, because the set "{own_set.name}" cannot be rolled back: {cause}', reason="SetFailed"
+    )
+
+
+def wait_for_set(o: RestoreObserved, swap: RollbackState) -> Wait | None:
+    own_set, others = required(o.request.claim).set, other_members(o)
+    if own_set is not None and swap.stage is RollbackStage.RESERVED and len(others) + 1 < own_set.size:
+        message = f'only {len(others) + 1} of the {own_set.size} VolumeRestores of the set "{own_set.name}" exist'
+        return Wait(stage_poll_seconds(o, swap), "WaitingForSet", message, lacks_timeout=True)
+    pending = [each for each in others if not each.outcome and not has_reached(each, swap.stage)]
+    return wait_for_members(o, swap, pending, swap.stage)
+
+
+def wait_for_members(
+    o: RestoreObserved, rollback: RollbackState, pending: Sequence[PeerRestore], state: str
+) -> Wait | None:
+    if not pending:
+        return None
+    message = (
+        f"waiting until these VolumeRestores are {state}, too: {format_few_names([each.name for each in pending])}"
+    )
+    return Wait(
+        stage_poll_seconds(o, rollback),
+        "WaitingForSet",
+        message,
+        lacks_timeout=rollback.stage is not RollbackStage.RESERVED,
+    )
+
+
+def stage_poll_seconds(o: RestoreObserved, swap: RollbackState) -> float:
+    return max(poll_seconds((o.now - (swap.changed_at or swap.at)).total_seconds()), 0.5)
+
+
+def format_few_names(names: Sequence[str]) -> str:
+    return format_names(names, most=MAX_NAMES_SHOWN)
