@@ -8,6 +8,7 @@ import io
 import re
 import sys
 import tokenize
+from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
@@ -44,8 +45,16 @@ CITED = re.compile(r"```.*?```|`[^`]*`|\]\([^)]*\)|<[^<>\n]*>|(?<![\w-])--[\w-]+
 """Code, link targets, HTML tags, options, paths and dotted names."""
 
 
+@cache
+def _is_suspect(word):
+    """A quick test that spares most texts the slow patterns. The three words belong to retired phrases."""
+    return word in ("over", "whole", "beside") or bool(PATTERN.match(word))
+
+
 def retired_in_prose(text, first_line=1):
     """Yields the line, the word and its replacement."""
+    if not any(map(_is_suspect, re.findall("[a-z]+", text.lower()))):
+        return
     prose = CITED.sub(lambda cited: "_" * len(cited[0]), text).replace("\n", " ").replace("-", " ")
     for found in PATTERN.finditer(prose):
         # A phrase such as "garbage collection" can be broken by a line break and its indentation.
@@ -85,7 +94,7 @@ def prose_of_source(source, tree):
                 | ast.Call(func=ast.Attribute(value=ast.Name(id="log")), args=[ast.Constant(value=str(text)), *_])
             ):
                 yield text, node.lineno
-    if PATTERN.search(" ".join(re.findall("#.*", source))):  # the tokenizer is slow
+    if any(any(retired_in_prose(each)) for each in re.findall("#.*", source)):  # the tokenizer is slow
         tokens = tokenize.generate_tokens(io.StringIO(source).readline)
         yield from ((each.string, each.start[0]) for each in tokens if each.type == tokenize.COMMENT)
 

@@ -83,7 +83,7 @@ MUTANTS = {
     "a backup does not look for its claim": (
         "backup/source.py",
         "describe_source",
-        "Subject()",
+        "SourceDetails()",
         "green|identity|recovery",
     ),
     "a name is not followed across restores": ("bank/catalog/name_resolution.py", "replaces", "False", "green"),
