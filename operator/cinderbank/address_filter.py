@@ -64,7 +64,6 @@ def deny_networks(networks: Iterable[str | Network]) -> None:
 
 
 def list_denied_networks() -> tuple[str, ...]:
-    """Return the denied networks as strings, which another process can pass to `deny_networks`."""
     return tuple(map(str, _denied_networks))
 
 
@@ -85,7 +84,7 @@ class _DeadlineReader(RawIOBase):
     def __init__(self, raw: Any) -> None:
         self._raw = raw
         self.seconds_per_byte = 0.0  # headers earn no time: they could be an endless series of `100 Continue`
-        self._remaining_seconds: float | None = None
+        self._budget_seconds: float | None = None
 
     def readable(self) -> bool:
         return True
@@ -97,13 +96,13 @@ class _DeadlineReader(RawIOBase):
     def readinto(self, buffer: Any) -> int:
         began = time.monotonic()
         count: int = self._raw.readinto(buffer)
-        remaining = (
+        budget = (
             RESPONSE_TIMEOUT_SECONDS
-            if self._remaining_seconds is None
-            else self._remaining_seconds - (time.monotonic() - began)
+            if self._budget_seconds is None
+            else self._budget_seconds - (time.monotonic() - began)
         )
-        self._remaining_seconds = remaining + count * self.seconds_per_byte
-        if self._remaining_seconds < 0:
+        self._budget_seconds = budget + count * self.seconds_per_byte
+        if self._budget_seconds < 0:
             raise TimeoutError("the response is arriving too slowly")
         return count
 

@@ -90,10 +90,8 @@ RETRY_STAGGER_SECONDS = 0.05
 
 
 def run_operator(settings: Settings) -> int:
-    """Run the operator until SIGTERM or SIGINT. Return exit code 0, or 1 if it cannot continue.
-
-    In a Pod, first wait to become the leader. Call this in the main thread, as it installs signal handlers.
-    """
+    """Run until SIGTERM or SIGINT, and return the exit code: 0, or 1 if the operator cannot continue. In a Pod, first
+    wait to become the leader. Call this in the main thread, as it installs signal handlers."""
     stop = threading.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: stop.set())
@@ -143,8 +141,6 @@ class _Observer(NamedTuple):
 
 
 class Operator:
-    """Creates, starts and stops the components of the operator process, and routes events to the work queue."""
-
     def __init__(
         self, settings: Settings, api: KubeApi, folder: Path, stop: threading.Event, lease: LeaderLease | None = None
     ) -> None:
@@ -216,7 +212,6 @@ class Operator:
         )
 
     def run(self) -> int:
-        """Run until `stop` is set, and return the exit code."""
         self._context.metrics.leader.set(1)
         self._context.metrics.count_at_scrape(self._collect_gauges)
         self._probes.start()
@@ -287,8 +282,6 @@ class Operator:
             self._queue_namespace_check(key.namespace)  # an open watch continues after its permission is revoked
             raise
 
-    # Events that add keys to the queue.
-
     def _queue_namespace_check(self, name: str) -> None:
         self._queue.add(Key(NAMESPACE, "", name, ""))
 
@@ -320,7 +313,6 @@ class Operator:
             self._queue.remind(key)  # in case an earlier request was lost
 
     def _observe(self, raw: Raw) -> Key:
-        """Pass a listed or watched object to the inventory and observers, queue what it affects, and return its key."""
         seen = self._context.inventory.see(raw)
         for observer in self._observers:
             if observer.accepts(seen, raw):
@@ -379,8 +371,6 @@ class Operator:
             observer.forget(key)
         if self._context.devices.are_enabled and key.kind in (VOLUME_BACKUP, VOLUME_RESTORE):
             delete_device(self._context, key)  # the object may have been deleted without its cleanup
-
-    # Construction.
 
     def _make_context(self, api: KubeApi) -> Context:
         settings, folder, metrics, clock = self._settings, self._folder, Metrics(), SystemClock()
@@ -455,8 +445,6 @@ class Operator:
             "loop_lag_seconds": {(): self._informer.lag_seconds()},
             "build_info": {installed_version(): 1},
         }
-
-    # Health checks.
 
     def _health_problems(self) -> list[str]:
         """Return the liveness failures. A slow cloud or bank is not one: a restart would only interrupt all work."""

@@ -15,11 +15,8 @@ V = TypeVar("V")
 
 
 class Cache(Generic[K, V]):
-    """A thread-safe LRU cache of at most `size` values.
-
-    Two threads that request the same key at once get the same value. `close` is called for values that are dropped. A
-    caller may still use such a value, so closing must leave it usable (a session drops its idle sockets).
-    """
+    """A thread-safe LRU cache of at most `size` values. Concurrent requests for a key get the same value. `close` is
+    called on eviction, and must leave the value usable for current callers (a session drops only its idle sockets)."""
 
     def __init__(self, size: int, close: Callable[[V], None] = lambda value: None) -> None:
         self._size = size

@@ -1,8 +1,5 @@
-"""The settings of the operator, read from environment variables at start.
-
-An invalid value or an unknown CINDERBANK_ name stops the start. Otherwise a misspelled setting would have no effect,
-and nobody would notice until it was needed.
-"""
+"""The settings of the operator, read from environment variables at start. An invalid value or an unknown CINDERBANK_
+name stops the start, so that a misspelled setting does not go unnoticed."""
 
 from __future__ import annotations
 
@@ -22,10 +19,8 @@ ENV_PREFIX = "CINDERBANK_"
 
 # For a Service named "cinderbank-x", the kubelet sets CINDERBANK_X_PORT=tcp://... and similar variables in every Pod of
 # its namespace (enableServiceLinks). These are neither our settings nor misspelled ones.
-_SERVICE_LINK_NAME = re.compile(
-    r"_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$"
-)
-_SERVICE_LINK_VALUE = re.compile(r"^(tcp|udp|sctp)://")
+_LINK_VARIABLE = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$")
+_LINK_VALUE = re.compile(r"^(tcp|udp|sctp)://")
 Namespace = Annotated[str, Field(pattern=r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$")]
 ROLE_PATTERN = r"^arn:[A-Za-z0-9:/_+=.@-]+$"
 ENDPOINT_PATTERN = r"^https?://([A-Za-z0-9._-]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?(/[A-Za-z0-9._~-]+)*/?$"
@@ -155,7 +150,6 @@ class Settings(BaseModel):
         return self.status_writes_per_second or (5 if "status_write_burst" in self.model_fields_set else None)
 
     def warnings(self) -> list[str]:
-        """Return a warning for each deprecated setting that is set, which names its replacement."""
         settings = ((env_variable_name(name), _setting_description(name)) for name in sorted(self.model_fields_set))
         return [f"{name} still works. {text}" for name, text in settings if text.startswith("Deprecated")]
 
@@ -215,7 +209,7 @@ def load_settings(environ: Mapping[str, str], **overrides: Any) -> Settings:
 
 
 def _is_service_link(name: str, value: str) -> bool:
-    return bool(_SERVICE_LINK_NAME.search(name) or (name.endswith("_PORT") and _SERVICE_LINK_VALUE.match(value)))
+    return bool(_LINK_VARIABLE.search(name) or (name.endswith("_PORT") and _LINK_VALUE.match(value)))
 
 
 def _format_validation_error(error: ValidationError) -> str:

@@ -18,14 +18,11 @@ UNIT_SECONDS = {
 """A month and a year have their maximum length, so that nothing expires earlier than by the calendar."""
 DURATION_EXAMPLES = "90s, 30m, 1h30m, 7d or 2w"
 
-_UNIT_NAMES = {
+_NAMES = {
     "y": "year yr", "mo": "month", "w": "week wk", "d": "day", "h": "hour hr", "m": "minute min", "s": "second sec",
 }  # fmt: skip
 _UNITS = {unit: unit for unit in UNIT_SECONDS} | {
-    word + plural: unit
-    for unit, words in _UNIT_NAMES.items()
-    for word in (unit, *words.split())
-    for plural in ("", "s")
+    word + plural: unit for unit, words in _NAMES.items() for word in (unit, *words.split()) for plural in ("", "s")
 }
 del _UNITS["ms"]  # it looks like milliseconds
 _PART = re.compile(r"([0-9]{1,7}(?:\.[0-9]{1,3})?) ?([a-z]{1,7}) ?")

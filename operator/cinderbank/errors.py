@@ -29,11 +29,8 @@ from contextlib import contextmanager
 
 
 class CinderbankError(Exception):
-    """An error whose message users see.
-
-    `reason` is one stable CamelCase word; it becomes the reason of a condition. `message` names the object or field and
-    what to do about it. It never contains a secret.
-    """
+    """An error that users see. `reason` is one stable CamelCase word, which becomes the reason of a condition.
+    `message` names the object or field and what to do about it, and never contains a secret."""
 
     default_reason = "Error"
 
@@ -71,8 +68,7 @@ class OverQuota(Retryable):
 
 
 class StoreFull(Retryable):
-    """The bank's object store has reached a quota, a limit or its capacity. Reading and deleting still work, and
-    deleting frees space. A caller whose write is optional continues without it."""
+    """The store has reached a quota, a limit or its capacity. A caller whose write is optional continues without it."""
 
     default_reason = "BankFull"
 
@@ -144,5 +140,4 @@ def needs_human(reason: str, *, retryable: bool) -> bool:
 
 
 def format_names(names: Collection[str], between: str = ", ", most: int = 10) -> str:
-    """Join the first names, and append "and N more" for the rest."""
     return between.join([*names][:most]) + (f" and {len(names) - most} more" if len(names) > most else "")

@@ -48,8 +48,6 @@ class VolumeEncryption:
 
 @dataclass(frozen=True, slots=True)
 class VolumeFacts:
-    """A Cinder volume, GET /v3/volumes/{id}."""
-
     id: VolumeId
     name: str
     status: str
@@ -74,8 +72,6 @@ class VolumeFacts:
 
 @dataclass(frozen=True, slots=True)
 class VolumeTypeFacts:
-    """A Cinder volume type that the project may use (GET /v3/{project}/types)."""
-
     id: str
     name: str
     availability_zones: tuple[str, ...] | None = None
@@ -103,8 +99,6 @@ class FreeQuota:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotFacts:
-    """A Cinder snapshot, GET /v3/snapshots/{id}."""
-
     id: SnapshotId
     name: str
     status: str
@@ -135,22 +129,17 @@ class ImageFacts:
 
 @dataclass(frozen=True, slots=True)
 class ServerFacts:
-    """A Nova server, GET /v2.1/servers/{id}."""
-
     id: str
     name: str
     project_id: str
     status: str = "ACTIVE"
     availability_zone: str = ""
     volume_ids: tuple[VolumeId, ...] = ()
-    """The attached volumes."""
     metadata: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
 class Attachment:
-    """The attachment of a volume to a Nova server."""
-
     server_name: str
     device: str
     """The device name. Empty if Nova does not report it, in which case `is_boot` is unreliable."""
@@ -175,7 +164,6 @@ class Device:
     claim: str
     """The PersistentVolumeClaim, in the operator's namespace."""
     size_bytes: int
-    """The size of the volume in Cinder."""
     encrypted: bool = False
     """True if Cinder encrypts the volume. The device has the plain text."""
     path: str = "/dev/cinderbank-volume"
@@ -202,8 +190,6 @@ class DeviceFacts:
 
 @dataclass(frozen=True, slots=True)
 class NoDevice:
-    """Why a volume is not attached as a device."""
-
     reason: str
     message: str
 
@@ -252,8 +238,6 @@ class BankFacts:
 
 @dataclass(frozen=True, slots=True)
 class ChunkPresence:
-    """How many chunks of a backup exist in the bank, as far as that was checked."""
-
     total: int
     """Number of chunks of the volume. Holes count, and are never missing."""
     looked: int
@@ -288,8 +272,6 @@ BANK_GONE = "BankGone"
 
 @dataclass(frozen=True, slots=True)
 class StoreCapabilities:
-    """What an S3 store was found to support when it was tested."""
-
     read_after_write: bool
     list_after_write: bool
     delete_visible: bool
@@ -304,8 +286,6 @@ class StoreCapabilities:
 
 @dataclass(frozen=True, slots=True)
 class BackupCount:
-    """How much a bank holds, for one site or for all."""
-
     backups: int = 0
     stored_bytes: int | None = None
     """Bytes that these backups added, according to their commit records, or None until all of those are read. Chunks of
@@ -381,8 +361,6 @@ class LostRanges:
 
 @dataclass(frozen=True, slots=True)
 class StandbyUpdateResult:
-    """The result of updating a standby volume."""
-
     compared_all: bool
     foreign_bytes: int = 0
     """Size of the chunks that matched neither the old backup nor the new one."""
@@ -416,9 +394,6 @@ class Condition:
     """True, False or Unknown."""
     reason: str
     message: str
-
-
-# Which backup to restore: the criteria, and the backup that was found.
 
 
 @dataclass(frozen=True, slots=True)
@@ -455,7 +430,6 @@ class RunWarning:
     """A warning for the user. It does not stop the backup or restore."""
 
     reason: str
-    """One stable CamelCase word."""
     message: str
 
 
@@ -488,8 +462,6 @@ class RunBackup:
 
 @dataclass(frozen=True, slots=True)
 class SelectedBackup:
-    """The backup that matches a selector."""
-
     backup_id: BackupId
     site: str
     snapshot_at: datetime

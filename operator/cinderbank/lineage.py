@@ -122,13 +122,11 @@ def run_id_from_tags(tags: Mapping[str, str], backup_name: str) -> str | None:
 
 
 def read_count(tags: Mapping[str, str], name: str) -> int:
-    """Return the tag `name` as a number, or 0 if it is missing or invalid."""
     text = tags.get(name, "")
     return int(text) if text.isdecimal() and len(text) < 10 else 0
 
 
 def run_tags(tags: Mapping[str, str]) -> dict[str, str]:
-    """Return the valid RUN_TAGS among these tags or annotations."""
     return {name: str(count) for name in RUN_TAGS if (count := read_count(tags, name))}
 
 

@@ -1,7 +1,5 @@
-"""Writes log lines to stderr, as JSON or text, with the object that they concern and without secrets.
-
-Our code logs no secrets. The redaction is a second line of defense, for messages of SDKs and clouds.
-"""
+"""Writes log lines to stderr, as JSON or text, with the object that they concern and without secrets. Our code logs no
+secrets; the redaction is a second line of defense, for messages of SDKs and clouds."""
 
 from __future__ import annotations
 
@@ -57,7 +55,6 @@ _PEM = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIV
 
 
 def redact(text: str) -> str:
-    """Return `text` with everything that looks like a secret replaced by ***."""
     text = _PEM.sub(REDACTED, text)
     for pattern in _SECRET_PATTERNS:
         text = pattern.sub(rf"\g<1>{REDACTED}", text)
@@ -94,8 +91,6 @@ class _Formatter(logging.Formatter):
 
 
 class JsonFormatter(_Formatter):
-    """One JSON object per line: time, level, logger, message, then the fields."""
-
     def format(self, record: logging.LogRecord) -> str:
         fields = {key: redact(value) for key, value in self._context_fields(record).items()}
         line = {
@@ -123,7 +118,6 @@ def _escape_unprintable(text: str) -> str:
 
 
 def configure_logs(*, as_json: bool, level: str) -> None:
-    """Configure the root logger, and raise the level of verbose libraries."""
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(JsonFormatter() if as_json else TextFormatter())
     root = logging.getLogger()

@@ -187,7 +187,6 @@ class Metrics(Collector):
         return Histogram(f"cinderbank_{name}", text, (label,), registry=self.registry, buckets=buckets)
 
     def error(self, reason: str) -> None:
-        """Count an error. After `MAX_ERROR_REASONS` distinct reasons, count new ones as `OTHER_REASON`."""
         with self._lock:
             if reason not in self._reasons and len(self._reasons) >= MAX_ERROR_REASONS:
                 reason = OTHER_REASON
@@ -195,7 +194,6 @@ class Metrics(Collector):
         self._errors.labels(reason).inc()
 
     def count_at_scrape(self, count: Callable[[], Gauges]) -> None:
-        """Register `count`, which is called at each scrape and returns the values of all `GAUGES`."""
         self._compute_gauges = count
         self.registry.register(self)
 

@@ -99,7 +99,6 @@ type_adapter: Callable[[Any], TypeAdapter[Any]] = cache(TypeAdapter)
 
 
 def short_repr(value: object, limit: int = 80) -> str:
-    """Return the `repr` of a value for an error message, truncated to `limit` characters."""
     text = repr(value)
     return text if len(text) <= limit else text[: limit - 3] + "..."
 
@@ -107,9 +106,6 @@ def short_repr(value: object, limit: int = 80) -> str:
 def truncate_text(text: str, limit: int) -> str:
     """Truncate `text` to `limit` characters. The API server would refuse a status with a text that is too long."""
     return text if len(text) <= limit else text[: limit - 1] + "…"
-
-
-# --- rules that the API server checks (CEL) ---------------------------------------------------
 
 
 def rule(cel: str, message: str, *, field: str | None = None) -> dict[str, str]:
@@ -136,7 +132,6 @@ def exactly_one_rule(*fields: str) -> dict[str, str]:
 
 
 def one_way_rule(field: str, message: str) -> dict[str, str]:
-    """Return a CEL rule that keeps the boolean `field` true once it is true."""
     return rule(
         f"!(has(oldSelf.{field}) && oldSelf.{field}) || (has(self.{field}) && self.{field})", message, field=field
     )
@@ -156,11 +151,9 @@ class FieldRule:
 
 @dataclass(frozen=True)
 class RegexRule:
-    """A text that must match `regex`. The API server and the operator check it and use the same message.
-
-    It becomes a CEL rule instead of the schema's `pattern`, whose error message shows only the regex. `regex` must not
-    contain a single quote, because it becomes a raw CEL string, nor a top-level |, because it is anchored.
-    """
+    """A text that must match `regex`, checked by both the API server and the operator. It becomes a CEL rule, because
+    the error of a schema's `pattern` shows only the regex. `regex` must contain neither a single quote (it becomes a
+    raw CEL string) nor a top-level | (it is anchored)."""
 
     regex: str
     message: str
@@ -191,8 +184,6 @@ class TruncateTo:
         return {**handler(core), "maxLength": self.limit}
 
 
-# --- texts, numbers and times that several kinds use -------------------------------------------
-
 Count = Annotated[int, Field(ge=0)]
 ShortText = Annotated[str, TruncateTo(1024)]
 Text = Annotated[str, TruncateTo(32768)]
@@ -218,7 +209,6 @@ UUID_PATTERN = "^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-
 
 
 def uuid_checks(message: str) -> tuple[object, ...]:
-    """Return the annotations of a field that takes a UUID and converts it to lower case."""
     return Field(max_length=36), RegexRule(UUID_PATTERN, message), AfterValidator(str.lower)
 
 
@@ -372,8 +362,6 @@ LOCKED_UNTIL_COLUMN = Column(
 
 @dataclass(frozen=True, slots=True)
 class Resource:
-    """The definition of one kind, from which its CRD is generated."""
-
     kind: str
     plural: str
     short_name: str
@@ -389,9 +377,6 @@ class Resource:
     @property
     def crd_name(self) -> str:
         return f"{self.plural}.{GROUP}"
-
-
-# --- metav1 Conditions ---------------------------------------------------------------------------
 
 
 class ApiCondition(ApiModel):

@@ -90,7 +90,6 @@ def _make_server(address: str, port: int, handler: type[BaseHTTPRequestHandler])
 
 
 def _run_probe(check: ProbeCheck) -> tuple[int, bytes]:
-    """Run the check, and return the HTTP status and body: 200, or 503 with the problems."""
     try:
         problems = check()
     except Exception:

@@ -62,7 +62,6 @@ def write_secret_files(folder: Path, files: Mapping[str, bytes]) -> None:
 
 @contextmanager
 def secret_files(files: Mapping[str, bytes]) -> Iterator[Path]:
-    """Yield a folder with these files, which is deleted at the end."""
     folder = Path(tempfile.mkdtemp(prefix="cinderbank-"))
     try:
         write_secret_files(folder, files)
@@ -76,11 +75,8 @@ FOLDER_PREFIX = "cinderbank-operator-"
 
 @contextmanager
 def private_folder() -> Iterator[Path]:
-    """Yield the folder (0700) of this process for all temporary files, which is deleted at the end.
-
-    If an operator was killed, the next one deletes its folder, which may contain secrets of transfers. A file lock,
-    which only a living process can hold, shows whether a folder is still in use.
-    """
+    """Yield this process's temporary folder (0700), and delete it at the end. Also delete the folders of killed
+    operators, which may contain secrets of transfers. A file lock shows whether a folder's process is still alive."""
     folder, lock = _create_locked_folder()
     try:
         for other in folder.parent.glob(f"{FOLDER_PREFIX}*"):

@@ -31,26 +31,24 @@ _MAX_ALIAS_DEPTH = 100
 _QUOTED = re.compile(r"""(handle|alias|anchor|tag|character|but found|but got) (?:'(?!<)(?:[^'\\]|\\.)*'|"[^"]*")""")
 
 
-class _ExpandedSize(NamedTuple):
+class _NodeSize(NamedTuple):
     """The size of a YAML value after its aliases are expanded."""
 
     nodes: int = 1
     characters: int = 0
     depth: int = 0
 
-    def with_child(self, child: _ExpandedSize) -> _ExpandedSize:
-        return _ExpandedSize(
-            self.nodes + child.nodes, self.characters + child.characters, max(self.depth, child.depth + 1)
-        )
+    def with_child(self, child: _NodeSize) -> _NodeSize:
+        return _NodeSize(self.nodes + child.nodes, self.characters + child.characters, max(self.depth, child.depth + 1))
 
 
 class _LimitedLoader(yaml.SafeLoader):
     def __init__(self, text: str, where: str, *, ignores_tags: bool) -> None:
         super().__init__(text)
-        self._where, self._ignores_tags = where, ignores_tags
-        self._open_nodes: list[tuple[str | None, _ExpandedSize]] = []
-        self._anchor_sizes: dict[str, _ExpandedSize] = {}
-        self._alias_total = _ExpandedSize(0)
+        self._name, self._ignores_tags = where, ignores_tags
+        self._open_nodes: list[tuple[str | None, _NodeSize]] = []
+        self._anchor_sizes: dict[str, _NodeSize] = {}
+        self._alias_total = _NodeSize(0)
 
     def get_event(self) -> Any:
         event: Any = super().get_event()  # type: ignore[no-untyped-call]
@@ -58,22 +56,22 @@ class _LimitedLoader(yaml.SafeLoader):
         if isinstance(event, yaml.AliasEvent):
             self._finish_node(None, self._count_alias(event.anchor, line))
         elif isinstance(event, yaml.CollectionStartEvent):
-            self._open_nodes.append((event.anchor, _ExpandedSize()))
+            self._open_nodes.append((event.anchor, _NodeSize()))
             if len(self._open_nodes) > MAX_DEPTH:
-                raise InvalidSpec(f"{self._where} is nested more than {MAX_DEPTH} levels deep")
+                raise InvalidSpec(f"{self._name} is nested more than {MAX_DEPTH} levels deep")
         elif isinstance(event, yaml.CollectionEndEvent):
             self._finish_node(*self._open_nodes.pop())
         elif isinstance(event, yaml.ScalarEvent):
             if (event.tag or "").startswith("!") and not self._ignores_tags:
-                raise InvalidSpec(f"{self._where}: {line}a value begins with !, which YAML drops; put it in quotes")
-            self._finish_node(event.anchor, _ExpandedSize(1, len(event.value)))
+                raise InvalidSpec(f"{self._name}: {line}a value begins with !, which YAML drops; put it in quotes")
+            self._finish_node(event.anchor, _NodeSize(1, len(event.value)))
         return event
 
-    def _count_alias(self, anchor: str | None, line: str) -> _ExpandedSize:
+    def _count_alias(self, anchor: str | None, line: str) -> _NodeSize:
         """Add an alias to the total and return its size. Raise InvalidSpec if it has no anchor or exceeds a limit."""
         if (size := self._anchor_sizes.get(anchor or "")) is None:
             raise InvalidSpec(
-                f"{self._where} is not YAML, because it has an alias without an anchor before it: {line}replace it by"
+                f"{self._name} is not YAML, because it has an alias without an anchor before it: {line}replace it by"
                 " its value, or quote a text that begins with *"
             )
         self._alias_total = self._alias_total.with_child(size)
@@ -84,11 +82,11 @@ class _LimitedLoader(yaml.SafeLoader):
         ):
             if found > limit:
                 raise InvalidSpec(
-                    f"{self._where} has more than {limit} {unit}: {line}replace the aliases by their values"
+                    f"{self._name} has more than {limit} {unit}: {line}replace the aliases by their values"
                 )
         return size
 
-    def _finish_node(self, anchor: str | None, size: _ExpandedSize) -> None:
+    def _finish_node(self, anchor: str | None, size: _NodeSize) -> None:
         if anchor:
             self._anchor_sizes[anchor] = size
         if self._open_nodes:
@@ -103,7 +101,7 @@ class _LimitedLoader(yaml.SafeLoader):
                 if found is not None:
                     line = _line_prefix(node.start_mark)
                     raise InvalidSpec(
-                        f"{self._where} has several YAML documents: {line}remove the `---` before this line"
+                        f"{self._name} has several YAML documents: {line}remove the `---` before this line"
                     )
                 found = node
         return found
@@ -119,9 +117,7 @@ class _LimitedLoader(yaml.SafeLoader):
         for key, value in node.value:
             if not isinstance(key, yaml.ScalarNode):
                 line = _line_prefix(key.start_mark)
-                raise InvalidSpec(
-                    f"{self._where}: {line}a key is a list or a mapping; quote a text that begins with {{"
-                )
+                raise InvalidSpec(f"{self._name}: {line}a key is a list or a mapping; quote a text that begins with {{")
             found[key.value] = self.construct_object(value, deep=True) if key.value in typed else self.as_text(value)
         return found
 

@@ -39,7 +39,7 @@ class FakeContext(Context):
             "csi_auth_urls": (),
             "devices": DeviceSettings(),
             "surveys": OwnerCache(),
-            "makers": Cache(1000),
+            "origins": Cache(1000),
             "claim_restores": RestoreIndex(),
         }
         super().__init__(**usual | {name: given[name] for name in given.keys() & names})

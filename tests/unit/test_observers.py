@@ -14,7 +14,7 @@ from tests.unit.test_one_backup import VOLUME, Cluster
 
 NOT_OBSERVERS = {
     *("BackupPresence", "Cache", "KubeEvents", "OwnerCache", "TtlCache", "VolumeHandles"),  # limited by size or age
-    *("ClaimWatches", "Metrics", "Namespaces", "Operator", "Workers"),  # nothing per object
+    *("PvcWatches", "Metrics", "ServedNamespaces", "Operator", "Workers"),  # nothing per object
     *("RunQueue", "Slots"),  # their owners call `leave`
     "KubeSecrets",  # drops a Secret when no object waits for it
     "WorkQueue",  # drops a key after its last reconciliation

@@ -46,6 +46,7 @@ RULES = [
     "runs/transport/ceph",
     "runs/transport/device",
     "runs/transport/interface",
+    "runs/transport/traits",
     "backup/snapshot",
     "backup/transport/ceph",
     "backup/transport/device",

@@ -85,7 +85,6 @@ class CatalogSpec(ApiModel):
 
     @property
     def tags(self) -> dict[str, str]:
-        """Tags that a backup must have."""
         return {} if self.selector is None else self.selector.tags
 
     def to_choice(self, now: datetime) -> CatalogFilter:

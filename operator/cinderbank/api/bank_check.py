@@ -187,7 +187,6 @@ BANK_CHECK = Resource(
 
 
 def check_progress_status(seen: CheckProgress | None) -> CheckProgressStatus | None:
-    """Convert the progress that a check job has reported to status.progress."""
     if seen is None:
         return None
     percent = min(100, max(0, int(seen.percent)))

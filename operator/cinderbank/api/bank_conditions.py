@@ -1,8 +1,5 @@
-"""Derives the conditions of a BackupBank from a validation. Pure functions.
-
-A bank that was valid and cannot be reached now stays usable, as running transfers handle the outage themselves. A
-bank with an unexpected ID is no longer used: nothing may be written to it or deleted from it.
-"""
+"""Derives the conditions of a BackupBank from a validation. A valid bank that is unreachable now stays usable, as
+transfers handle outages themselves. Nothing may be written to or deleted from a bank with an unexpected ID."""
 
 from __future__ import annotations
 
@@ -35,7 +32,7 @@ class BankValidation:
     """Features of the store, as tested now or before; None if they were never tested."""
     problems: tuple[str, ...] = ()
     keys: KeyStatus = UNENCRYPTED
-    """The encryption state and key IDs of the bank. The removed keys include those of earlier validations."""
+    """Its removed keys include those of earlier validations."""
     others: OtherWriters = NO_OTHER_WRITERS
     """Other operators that write with our site name."""
     full: str | None = None
@@ -98,7 +95,6 @@ def _site_shared_conditions(validation: BankValidation, was_shared: bool) -> tup
 
 
 def _rolled_back_conditions(validation: BankValidation) -> tuple[Condition, ...]:
-    """Return the condition RolledBack if the newest data key has disappeared from the bucket."""
     lost = validation.keys.lost_data_key_id
     if lost is None:
         return ()
@@ -114,11 +110,8 @@ def _rolled_back_conditions(validation: BankValidation) -> tuple[Condition, ...]
 def bank_not_ready_error(
     name: str, *, bank_id: str | None, not_ready: tuple[str, str] | None, stalled: bool, deleting: bool
 ) -> CinderbankError | None:
-    """Return the error that keeps a backup or restore from using this BackupBank now, or None.
-
-    `not_ready` is the reason and message of its condition Ready if that is False. They are repeated on the backup, so
-    that users need not look at another object.
-    """
+    """Return the error that keeps a backup or restore from using this BackupBank now, or None. `not_ready` is the
+    reason and message of a False condition Ready. The error repeats them, so users need not look at the bank."""
     if deleting:
         return InvalidSpec(f"BackupBank {name} is being deleted", reason="BankNotReady")
     if not_ready is None:

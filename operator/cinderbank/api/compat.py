@@ -1,7 +1,4 @@
-"""The fields of earlier releases that have a successor: their models, and the warnings that name the successors.
-
-They stay in the CRDs and keep working. docs/upgrade.md lists them for users.
-"""
+"""The deprecated fields, which keep working (docs/upgrade.md): their models, and warnings that name the successors."""
 
 from __future__ import annotations
 
@@ -42,7 +39,7 @@ SUCCESSORS: Mapping[str, Mapping[str, str]] = {
 
 
 def warnings_of(raw: Mapping[str, Any]) -> Iterator[str]:
-    """Yields a warning for each deprecated field or value in a spec. A policy gets those of its VolumeBackups."""
+    """Yield a warning for each deprecated field or value in a spec. A policy gets those of its VolumeBackups."""
     if is_child(raw["metadata"]["name"], raw["metadata"].get("labels") or {}):
         return
     for name, successor in SUCCESSORS.get(raw["kind"], {}).items():
@@ -171,8 +168,7 @@ class DrillStatus(ApiModel):
 
 
 def has_ranges_as_objects(raw: Mapping[str, Any]) -> bool:
-    """True if status.lost.ranges has objects where the CRD has texts. The API server refuses to apply to such an
-    object."""
+    """Return whether status.lost.ranges has objects instead of strings, which makes the API server refuse an apply."""
     lost = (raw.get("status") or {}).get("lost") or {}
     return any(isinstance(each, Mapping) for each in lost.get("ranges") or ())
 

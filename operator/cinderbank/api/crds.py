@@ -1,8 +1,4 @@
-"""Generates the CRDs and their reference page from the models.
-
-Kubernetes requires a structural schema, which differs in some points from the JSON Schema that pydantic writes.
-`make crds` writes the files; a test fails if they differ from what this code generates.
-"""
+"""Generates the CRDs and their reference page from the models. `make crds` writes them, and a test compares them."""
 
 from __future__ import annotations
 
@@ -42,7 +38,6 @@ def render_crds() -> dict[str, str]:
 
 
 def schema_hash(resource: Resource) -> str:
-    """Return a hash that changes with every visible difference in the schema of this kind."""
     text = json.dumps(_resource_schema(resource), sort_keys=True)
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
@@ -112,7 +107,7 @@ def _resource_schema(resource: Resource) -> dict[str, Any]:
 
 
 def structural_schema(model: type[ApiModel]) -> dict[str, Any]:
-    """Return the schema of `model` without $ref, null, title and other keywords that the API server refuses."""
+    """Return the JSON Schema of `model` without $ref, null, title and other keywords that the API server refuses."""
     schema = model.model_json_schema(by_alias=True, schema_generator=_OpenApi3Generator, mode="validation")
     definitions = schema.pop("$defs", {})
     return _to_structural(schema, definitions)
@@ -125,7 +120,6 @@ class _OpenApi3Generator(GenerateJsonSchema):
 
 
 def _to_structural(schema: dict[str, Any], definitions: dict[str, Any]) -> dict[str, Any]:
-    """Convert a JSON Schema to a structural schema recursively, inlining the `definitions` that it refers to."""
     merged = _resolve_ref(schema, definitions)
     if isinstance(merged.get("default"), dict):
         # The API server accepts no null in a default, so keys without a value are left out.
@@ -161,7 +155,6 @@ def _resolve_ref(schema: dict[str, Any], definitions: dict[str, Any]) -> dict[st
 
 
 def _without_null(default: dict[str, Any]) -> dict[str, Any]:
-    """Return `default` without null values, at any depth."""
     return {
         key: _without_null(value) if isinstance(value, dict) else value
         for key, value in default.items()
@@ -173,7 +166,6 @@ _FIRST_KEYWORDS = ("description", "type", "format", "default", "enum")
 
 
 def _keyword_sort_key(key: str) -> tuple[int, str]:
-    """Return a sort key that puts the description and type first, and the properties and rules last."""
     if key in _FIRST_KEYWORDS:
         return _FIRST_KEYWORDS.index(key), ""
     last = ("required", "properties", CEL_RULES_KEY)

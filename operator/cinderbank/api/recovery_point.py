@@ -268,21 +268,15 @@ RECOVERY_POINT = Resource(
 )
 
 
-# Decides which RecoveryPoints to create, update and delete. Pure functions.
-#
-# The name of a RecoveryPoint contains the name of the BackupBank and a digest of everything that identifies the backup.
-# So two BackupBanks in one namespace never use the same name, and if a bank has the same backup id twice (only a
-# hostile or a copied bank does), one backup cannot hide the other.
+# Planning of the catalog sync. A RecoveryPoint's name has a digest of its BackupBank and its backup's identity, so two
+# BackupBanks never share a name, and a duplicate backup id in a hostile or copied bank cannot hide a backup.
 
 _BANK_CHARACTERS = 27
 _DIGEST_BYTES = 5
 
 
 def point_name(bank: str, key: PointKey) -> str:
-    """Return metadata.name of the RecoveryPoint for `key`: at most 63 characters, lower case, and never changing.
-
-    Backup ids are upper case, which object names must not be. Two ids never differ only in case.
-    """
+    """Return the stable name of a RecoveryPoint, of at most 63 characters. Backup ids never differ only in case."""
     identity = "/".join((bank, key.site, key.volume_id, key.backup_id))
     digest = base64.b32encode(blake2b(identity.encode(), digest_size=_DIGEST_BYTES).digest())
     first = bank[:_BANK_CHARACTERS].rstrip("-.")
@@ -316,8 +310,6 @@ class ExistingPoint:
 
 @dataclass(frozen=True, slots=True)
 class CatalogSyncPlan:
-    """The changes that a sync has to make."""
-
     delete: tuple[ExistingPoint, ...]
     create: tuple[tuple[str, PointKey], ...]
     """The names and backups of the missing RecoveryPoints, newest first."""

@@ -1,10 +1,8 @@
 """The status fields that VolumeBackup and VolumeRestore have in common.
 
-The operator reads back the persisted state of a run, whose fields have the names of `runs.state.Memory`. All other
-fields come from `RunReport` and are only shown to users.
-
-A status is untrusted, because anyone who may patch it may have written it. An invalid value in the persisted state
-raises InvalidSpec, as a guess could leave orphans in the cloud. Invalid values of other fields are ignored.
+The operator reads back only the persisted state, whose fields are named as in `runs.state.Memory`; the others come from
+`RunReport`. Anyone who may patch a status may have written it. An invalid persisted value raises InvalidSpec, as a
+guess could leave orphans in the cloud.
 """
 
 from __future__ import annotations
@@ -403,7 +401,6 @@ class RunStatus(ApiModel):
             raise BrokenInvariant(f"status does not fit its own schema: {error}") from error
 
     def with_deprecated(self, memory: Memory, previous: Mapping[str, object]) -> Self:
-        """Return this status with the values of its deprecated fields."""
         return self
 
 
@@ -491,7 +488,6 @@ def format_short_duration(seconds: int) -> str:
 
 
 def _updated_progress(memory: Memory, report: RunReport, previous: object) -> ProgressStatus | None:
-    """Return status.progress from the report, or from its `previous` value if the report has no progress."""
     try:
         last = ProgressStatus.model_validate(previous)
     except ValidationError:

@@ -54,7 +54,6 @@ def view_as(model: type[Model], value: object) -> Model:
 
 
 def or_empty(part: Model | None, model: type[Model]) -> Model:
-    """Return `part`, or an empty view of `model` if it is None."""
     return view_as(model, None) if part is None else part
 
 
@@ -65,7 +64,6 @@ def raw_json(part: ApiModel | None) -> Mapping[str, Any]:
 
 
 def parse_time_or_none(value: object) -> datetime | None:
-    """Return an RFC 3339 time in UTC; None for anything else."""
     if not isinstance(value, str):
         return None
     try:
@@ -75,12 +73,7 @@ def parse_time_or_none(value: object) -> datetime | None:
         return None
 
 
-# Views of complete objects
-
-
 class ObjectMeta(ApiModel):
-    """The fields of Kubernetes' metadata that we read."""
-
     name: str = ""
     generate_name: str = ""
     namespace: str = ""
@@ -132,15 +125,11 @@ class ObjectView(Generic[Spec, Status]):
 
 
 class CommonStatus(ApiModel):
-    """The status fields that several kinds share."""
-
     phase: Phase | None = None
     conditions: Conditions | None = None
 
 
 class AnyKind(ObjectView[ApiModel, CommonStatus]):
-    """A view of the metadata, phase and conditions of an object of any kind."""
-
     spec_model, status_model = ApiModel, CommonStatus
 
 
@@ -195,7 +184,6 @@ _BY_KIND: dict[str, type[ResourceView]] = {each.__name__: each for each in get_a
 
 
 def view_by_kind(raw: Mapping[str, Any]) -> ResourceView:
-    """Wrap a custom resource in the view class that its `kind` names."""
     return _BY_KIND[raw["kind"]](raw)
 
 
@@ -229,16 +217,13 @@ def _view_class(model: type[ApiModel]) -> Any:
     return type(model.__name__, (_View,), {"__slots__": (), **fields})
 
 
-def _field_property(name: str, field: FieldInfo) -> property:
-    """Return the property that reads this field from a view's JSON, with a default for a missing or mistyped value."""
-    key = field.alias or name
-    read, empty, plain = _reader_for(
-        Annotated[(field.annotation, *field.metadata)] if field.metadata else field.annotation
-    )
-    default = None if field.is_required() else field.get_default(call_default_factory=True)
+def _field_property(name: str, info: FieldInfo) -> property:
+    key = info.alias or name
+    read, empty, plain = _reader_for(Annotated[(info.annotation, *info.metadata)] if info.metadata else info.annotation)
+    default = None if info.is_required() else info.get_default(call_default_factory=True)
     if isinstance(default, ApiModel):
         default = view_as(type(default), default.model_dump(mode="json", by_alias=True, exclude_unset=True))
-    needs_new_value = field.is_required() or isinstance(default, dict | list)
+    needs_new_value = info.is_required() or isinstance(default, dict | list)
 
     def get(self: _View) -> Any:
         value = self.json.get(key)
@@ -301,7 +286,6 @@ def _map_reader(read_entry: Callable[[Any], Any]) -> _FieldReader:
 
 
 def _pydantic_reader(type_: Any) -> _FieldReader:
-    """Return a reader for a type whose JSON only pydantic can convert."""
     validate = TypeAdapter(type_).validate_python
 
     def read(value: Any) -> Any:

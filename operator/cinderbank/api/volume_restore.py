@@ -163,7 +163,7 @@ class RestoreSource(ApiModel):
 
 
 PlacementReasonName = Literal["Requested", "Mapped", "SameName", "Default", "Claim"]
-_PLACEMENT_REASON_HELP = (
+_WHY_HELP = (
     " The value is Requested (set in spec.target), Mapped (by spec.mappings), SameName (as for the backed-up volume),"
     " Claim (required by the PVC) or Default (chosen by the cloud)."
 )
@@ -228,14 +228,10 @@ class PlacementStatus(ApiModel):
 
     volume_type: ShortText | None = None
     """Requested volume type."""
-    volume_type_why: PlacementReasonName = Field(
-        description="Why this volume type was chosen." + _PLACEMENT_REASON_HELP
-    )
+    volume_type_why: PlacementReasonName = Field(description="Why this volume type was chosen." + _WHY_HELP)
     availability_zone: ShortText | None = None
     """Requested availability zone."""
-    availability_zone_why: PlacementReasonName = Field(
-        description="Why this availability zone was chosen." + _PLACEMENT_REASON_HELP
-    )
+    availability_zone_why: PlacementReasonName = Field(description="Why this availability zone was chosen." + _WHY_HELP)
     warnings: Warnings = ()
     """Set if type or zone differ from those of the backed-up volume."""
 
@@ -463,10 +459,8 @@ class VolumeRestoreStatus(RunStatus):
                 "availability_zone": placement and placement.availability_zone,
             }
             plan = plan.model_copy(update=deprecated)
-        is_read_back = intents.find(memory, intents.DRILL_IMAGE) or previous.get("drill")  # intents end with the run
-        return self.model_copy(
-            update={"plan": plan, "drill": _deprecated_drill_status(memory) if is_read_back else None}
-        )
+        reads_back = intents.find(memory, intents.DRILL_IMAGE) or previous.get("drill")  # intents end with the run
+        return self.model_copy(update={"plan": plan, "drill": _deprecated_drill_status(memory) if reads_back else None})
 
 
 def _deprecated_drill_status(memory: RestoreMemory) -> DrillStatus:

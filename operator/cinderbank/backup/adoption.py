@@ -110,7 +110,6 @@ def _recorded_pvc(backup: BackupDescription, namespace: str) -> PvcVolume | None
 
 
 def recorded_conditions(memory: BackupMemory) -> tuple[Condition, ...]:
-    """Return the conditions Together and Consistent from the tags of an adopted backup."""
     tags = memory.source_tags or {}
     return tuple(
         Condition(type_, str(tags[tag] == "true"), ADOPTED, f"as recorded in the bank, in the tag {tag}")

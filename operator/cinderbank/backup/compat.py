@@ -1,4 +1,4 @@
-"""The rule of runs/compat.py for a backup."""
+"""Moves a backup that version 0.3.0 sent through Glance to the Device transport; see runs/compat.py."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from cinderbank.runs.steps import Step, Wait
 
 
 def leaving_glance(o: BackupObserved) -> Step | None:
-    """The temporary volume stays, so the device has the data of the same snapshot."""
+    """Return the next step from Glance to a device, or None. The temporary volume stays, so the data is the same."""
     if not is_glance_shortcut(o.memory):
         return None
     if step := end_transfer(o) or delete_images(o, o.images) or wait_for_create(o, intents.IMAGE):

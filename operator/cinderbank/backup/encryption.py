@@ -3,7 +3,7 @@
 A device has the plain text, which only a bank with a key may store (spec.encryptedVolumes: Reencrypt). Without a device,
 Cinder copies the ciphertext (a LUKS container) into Glance, only as `raw`, and creates a copy of the key in the key
 manager (Barbican). With spec.encryptedVolumes: EscrowKey the key goes into the backup's manifest, which the bank
-encrypts. docs/adr/0011-key-escrow.md.
+encrypts (docs/adr/0011-key-escrow.md).
 """
 
 from __future__ import annotations
@@ -70,7 +70,6 @@ def check_encrypted_source(o: BackupObserved, source: VolumeFacts) -> None:
 
 
 def require_device(o: BackupObserved, source: VolumeFacts) -> None:
-    """Raise Unsupported unless the encrypted volume can be read as a device."""
     if not o.can_attach:
         raise Unsupported(
             f"volume {source.id} is encrypted, and only the Device transport can read its plaintext:"
@@ -81,8 +80,7 @@ def require_device(o: BackupObserved, source: VolumeFacts) -> None:
 
 
 def check_clone_encryption(o: BackupObserved, volume: VolumeFacts) -> None:
-    """Raise if the temporary volume is encrypted and the source was not. Its image would come with a copy of the key,
-    which stays in the key manager when the image is deleted."""
+    """Raise if only the temporary volume is encrypted, because its image would leave a copy of the key in Barbican."""
     if not volume.encrypted or required(o.memory.source).encryption is not None:
         return
     raise Unsupported(

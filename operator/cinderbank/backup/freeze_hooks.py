@@ -52,7 +52,7 @@ _POD_NOT_FROZEN = SnapshotProblem(
 
 
 @dataclass(frozen=True, slots=True)
-class _HookReply:
+class _PodReply:
     hook: FreezeHook
     target: HookContainer | None
     """None if the Pods of the hook could not be found."""
@@ -130,7 +130,7 @@ class EndSnapshots(Step):
                 continue  # another non-fatal problem would not change the result
             try:
                 new = [each for each in context.hooks.targets(hook) if each not in state.targets]
-                replies += [_HookReply(hook, each, HookState(True, _POD_NOT_FROZEN)) for each in new]
+                replies += [_PodReply(hook, each, HookState(True, _POD_NOT_FROZEN)) for each in new]
             except CinderbankError as error:
                 replies.append(_lookup_failure(hook, error))
                 break
@@ -149,7 +149,7 @@ class Thaw(Wait):
 
     def perform(self, o: Any, context: Any, memory: Any) -> Any:
         state = memory.set
-        pending: list[_HookReply] = []
+        pending: list[_PodReply] = []
         for hook in reversed(o.request.set.hooks):
             targets = _targets_of(state, hook)
             replies = _zip_replies(hook, targets, context.hooks.thaw(state.leader, hook, targets))
@@ -175,7 +175,6 @@ def max_wait_seconds(memory: BackupMemory, now: datetime) -> float:
 
 
 def format_awaited_hook(state: SetMemory | None) -> str:
-    """Return a message suffix that names the hook and the Pod that the leader waits for, or an empty string."""
     return f"; waiting for {state.waiting_for}" if state is not None and state.waiting_for else ""
 
 
@@ -202,15 +201,13 @@ def _is_checking(state: SetMemory) -> bool:
 def _check_pods(o: BackupObserved, pods: Hooks, state: SetMemory) -> SetMemory:
     """List and check the Pods of all hooks, and return the next state: wait, start to freeze, or end on a fatal
     problem. Wait a while for a Pending Pod, whose start would invalidate the freeze. If it stays Pending, ignore it."""
-    replies: list[_HookReply] = []
-    starting: list[_HookReply] = []
+    replies: list[_PodReply] = []
+    starting: list[_PodReply] = []
     for hook in required(o.request.set).hooks:
         try:
             if pod := pods.pending_pod(hook):
                 starting.append(
-                    _HookReply(
-                        hook, None, HookState(False, SnapshotProblem("HookUnreachable", f"Pod {pod} is Pending"))
-                    )
+                    _PodReply(hook, None, HookState(False, SnapshotProblem("HookUnreachable", f"Pod {pod} is Pending")))
                 )
             targets = pods.targets(hook)
             replies += _zip_replies(hook, targets, pods.check(state.leader, hook, targets))
@@ -248,17 +245,15 @@ def _targets_of(state: SetMemory, hook: FreezeHook) -> list[HookContainer]:
     return [each for each in state.targets if each.hook == hook.name]
 
 
-def _zip_replies(
-    hook: FreezeHook, targets: Sequence[HookContainer], responses: Sequence[HookState]
-) -> list[_HookReply]:
-    return [_HookReply(hook, target, response) for target, response in zip(targets, responses, strict=True)]
+def _zip_replies(hook: FreezeHook, targets: Sequence[HookContainer], states: Sequence[HookState]) -> list[_PodReply]:
+    return [_PodReply(hook, target, response) for target, response in zip(targets, states, strict=True)]
 
 
-def _lookup_failure(hook: FreezeHook, error: CinderbankError) -> _HookReply:
-    return _HookReply(hook, None, HookState(isinstance(error, Permanent), SnapshotProblem(error.reason, error.message)))
+def _lookup_failure(hook: FreezeHook, error: CinderbankError) -> _PodReply:
+    return _PodReply(hook, None, HookState(isinstance(error, Permanent), SnapshotProblem(error.reason, error.message)))
 
 
-def _pending_replies(o: BackupObserved, state: SetMemory, replies: Sequence[_HookReply]) -> list[_HookReply]:
+def _pending_replies(o: BackupObserved, state: SetMemory, replies: Sequence[_PodReply]) -> list[_PodReply]:
     return [each for each in replies if not each.response.is_over and o.now <= state.deadline]
 
 
@@ -270,7 +265,7 @@ def _silence_duration(state: SetMemory, now: datetime) -> timedelta:
     return now - (state.silent_since or now)
 
 
-def _with_pending(state: SetMemory, pending: Sequence[_HookReply]) -> SetMemory:
+def _with_pending(state: SetMemory, pending: Sequence[_PodReply]) -> SetMemory:
     first = max(pending, key=lambda each: each.is_silent)
     more = f" (and {len(pending) - 1} more)" if len(pending) > 1 else ""
     cause = "" if first.response.problem is None else f": {first.response.problem.message}"
@@ -281,7 +276,7 @@ def _has_failed(state: SetMemory) -> bool:
     return state.problem is not None and state.problem.fatal
 
 
-def _with_problems(state: SetMemory, replies: Sequence[_HookReply]) -> SetMemory:
+def _with_problems(state: SetMemory, replies: Sequence[_PodReply]) -> SetMemory:
     """Return the state with the problems of `replies`, which have finished or timed out. The first problem sets the
     reason. Later messages are appended, because they may report that something is still frozen."""
     for each in replies:

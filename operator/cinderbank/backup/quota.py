@@ -63,7 +63,6 @@ def backup_quota_state(request: BackupRequest, memory: BackupMemory, now: dateti
 def backup_quota_states(
     request: BackupRequest, memory: BackupMemory, now: datetime, project: str
 ) -> dict[str, QuotaState]:
-    """Return the backup's quota state by project. It is empty before the volume is found, and after the end."""
     if memory.source is None or memory.is_final:
         return {}
     return states_by_project(backup_quota_state(request, memory, now), memory, project)

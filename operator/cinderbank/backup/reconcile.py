@@ -197,9 +197,7 @@ def _with_source_volume(o: BackupObserved, context: ReconcileContext) -> BackupO
     if o.request.claim_name is not None:
         return _with_pvc(o, context, o.request.claim_name)
     volumes = context.cinder.volumes_named(o.request.volume_name or "")
-    return replace(
-        o, source=volumes[0] if len(volumes) == 1 else None, source_ids=tuple(volume.id for volume in volumes)
-    )
+    return replace(o, source=volumes[0] if len(volumes) == 1 else None, source_ids=tuple(each.id for each in volumes))
 
 
 def _with_pvc(o: BackupObserved, context: ReconcileContext, name: str) -> BackupObserved:
@@ -232,7 +230,6 @@ def _with_bank(o: BackupObserved, context: ReconcileContext, backup_id: BackupId
 
 
 def _suspect_resources(o: BackupObserved) -> Sequence[tuple[SnapshotFacts | VolumeFacts, str]]:
-    """Return the resources that may have failed, each with the step that created it."""
     snapshots = [(s, intents.SNAPSHOT) for s in o.snapshots if "error" in s.status]
     volumes = [(v, intents.VOLUME) for v in o.volumes if "error" in v.status]
     return [*snapshots, *volumes, *failed_uploads(o, intents.IMAGE, o.images)]

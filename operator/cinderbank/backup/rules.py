@@ -97,7 +97,6 @@ MAX_IDS_IN_MESSAGE = 5
 
 
 def next_step(o: BackupObserved) -> Step:
-    """Return the step of the first rule that applies. During a back-off, a wait replaces a step with an effect."""
     return apply_backoff(o, delete_key_first(o, apply_rules(RULES, o)))
 
 

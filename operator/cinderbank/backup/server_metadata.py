@@ -91,9 +91,7 @@ class ServerDescription(ApiModel):
     """The network interfaces."""
 
     def excluding(self, volume_ids: Collection[str]) -> Self:
-        volumes = (
-            each.model_copy(update={"excluded": each.excluded or each.volume_id in volume_ids}) for each in self.volumes
-        )
+        volumes = (it.model_copy(update={"excluded": it.excluded or it.volume_id in volume_ids}) for it in self.volumes)
         return self.model_copy(update={"volumes": tuple(volumes)})
 
     def with_boot_volume(self, not_bootable: Collection[str] = ()) -> Self:
@@ -116,7 +114,6 @@ class ServerDescription(ApiModel):
         return Attachment(self.name, volume.device, volume.boot, self.to_text() if is_complete else None)
 
     def to_text(self) -> str:
-        """Return the JSON text that a bank stores."""
         return self.model_dump_json(by_alias=True, exclude_defaults=True)
 
     @classmethod

@@ -48,8 +48,6 @@ SET_POLL_SECONDS = 30.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SetContext(ReconcileContext):
-    """The reconciliation context of a set member."""
-
     sets: Sets
     hooks: Hooks
 
@@ -250,12 +248,10 @@ def _set_wait(message: str, seconds: float = SET_POLL_SECONDS) -> Wait:
 
 
 def busy_reason(request: BackupRequest) -> str:
-    """Return the failure reason for a backup whose volume stays busy."""
     return TOO_LATE if request.set is not None and _needs_consistency(request) else "VolumeBusy"
 
 
 def _needs_consistency(request: BackupRequest) -> bool:
-    """Return True if a backup that is not consistent must fail."""
     return any(each.on_error is OnError.FAIL for each in required(request.set).hooks)
 
 

@@ -66,8 +66,6 @@ class SetStage(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class HookContainer:
-    """A container in which a hook runs."""
-
     hook: str
     pod: str
     container: str
@@ -175,8 +173,6 @@ class Sets(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class HookState:
-    """The state of a hook in one container."""
-
     is_over: bool
     """False if the request must be repeated. `problem` is then the obstacle, if any, such as a missing response."""
     problem: SnapshotProblem | None = None

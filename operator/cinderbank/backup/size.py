@@ -1,10 +1,8 @@
 """Determines the size of a backup, which may exceed that of its snapshot in Cinder (runs/transport/disk_size.py).
 
-| source of the size | when |
-|---|---|
-| the temporary volume | its back end rounds to whole GiB and reports that to Cinder, as Dell PowerFlex does |
-| a raw image | the disk is a little larger, or has the header of its encryption |
-| the manifest | the same for a device, whose size only the job sees |
+The temporary volume shows the size if its back end rounds to whole GiB and reports that, as Dell PowerFlex does. A raw
+image shows a slightly larger disk or an encryption header. Only the job sees the size of a device, and records it in
+the manifest.
 """
 
 from __future__ import annotations

@@ -1,11 +1,8 @@
 """Takes the snapshot of a backup, and clones it into a temporary volume for the transports that need one.
 
-The stages are evaluated from the last one back. Is there a volume? If not, a snapshot to create one from? If not, take a
-snapshot of the source.
-
-A resource that failed or disappeared is created again, up to `retry_limit` times. Two exceptions: a snapshot that was
-once `available` is taken again only if quota.py deleted it unused; and a snapshot of spec.source.snapshotID does not
-belong to cinderbank, so it is never created again and never deleted. If it fails or disappears, the backup fails.
+A resource that failed or disappeared is created again, up to `retry_limit` times. But a snapshot that was once
+`available` is taken again only if quota.py deleted it unused. The snapshot of spec.source.snapshotID belongs to the
+user, so it is never recreated or deleted: if it fails or disappears, the backup fails.
 """
 
 from __future__ import annotations

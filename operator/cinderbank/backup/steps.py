@@ -300,8 +300,6 @@ class DiscardSession(Effect):
 
 @dataclass(frozen=True, slots=True)
 class DeleteFromBank(Effect):
-    """Delete the backup in the bank, because deletionPolicy is Delete."""
-
     intent = intents.DELETE_BACKUP
 
     def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
@@ -310,7 +308,6 @@ class DeleteFromBank(Effect):
 
 
 def _ownership_fields(o: BackupObserved, backup_id: BackupId) -> dict[str, Any]:
-    """Return the description (for people) and the metadata (for the operator) of a temporary resource."""
     owner = f"{o.identity.namespace}/{o.identity.name}"
     return {
         "description": f"temporary, for VolumeBackup {owner}",

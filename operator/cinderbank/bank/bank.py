@@ -237,12 +237,8 @@ class StoredBank:
         self._search_cache = SearchCache(self.now)
 
     def open(self) -> BankHeader:
-        """Read bank.json, or create it at an empty location. The result is cached.
-
-        Restores a missing copy, unless read-only. Raises InvalidSpec: BankIdMismatch when another bank was expected (or
-        the location is empty now), BankHeaderLost when both copies are lost, BankFormatUnknown when the file is foreign
-        or of a newer format.
-        """
+        """Read bank.json as `find_header` does, or create it at an empty location, and cache it. Also raises
+        InvalidSpec (BankIdMismatch) if another bank was expected, or the location is empty now."""
         if self._header is not None:
             return self._header
         found = find_header(self.store, mends=not self.read_only)
@@ -286,7 +282,6 @@ class StoredBank:
 
     @property
     def has_patches(self) -> bool:
-        """True if new backups store patches. Opens the bank."""
         return self.open().has_patches if self.patches is None else self.patches
 
     def writing_keys(self) -> BackupKeys | None:
@@ -389,7 +384,6 @@ class StoredBank:
         return found if found is None or volume_id in (None, found.volume_id) else None
 
     def within(self, seconds: float) -> TimedStore:
-        """Return the store with a time limit that starts now."""
         return TimedStore(self.store, self.now, seconds)
 
     def _find_at_site(self, site: str, backup_id: BackupId) -> BackupDescription | None:
@@ -478,11 +472,8 @@ class StoredBank:
 
     @contextmanager
     def pinned(self, pin: Callable[[str], None]) -> Iterator[str]:
-        """Call `pin` with the id of a new reader, yield that id, and delete its pin at the end.
-
-        With read-only S3 credentials or a full store, yield an empty id: they must not prevent reading a backup, which
-        may be the last one.
-        """
+        """Call `pin` with the id of a new reader, yield that id, and delete its pin at the end. Read-only S3
+        credentials or a full store must not prevent reading a backup, so the id is then empty."""
         reader = str(uuid4())
         try:
             try:

@@ -4,7 +4,7 @@
     tombstones without a cause      deletions without a deletion record             `second_copies`, bank.maintenance.compat
     proofs                          a difference becomes the report of a drill      `take_over_proofs`
 
-Its JSON objects have no `sum`, which tells them from those of all later releases.
+Its JSON objects have no `sum`, which distinguishes them from those of all later releases.
 """
 
 from __future__ import annotations
@@ -29,10 +29,8 @@ log = logging.getLogger(__name__)
 
 
 class SingleCopies:
-    """Tells a second copy that was never written from one that is lost. Reads only.
-
-    Each answer is kept, so that it stays the same while maintenance writes the copies.
-    """
+    """Distinguishes a second copy that was never written from one that is lost. Writes nothing. Results are cached, so
+    that they stay the same while maintenance writes the copies."""
 
     def __init__(self, store: ObjectStore) -> None:
         self._store = store
@@ -46,8 +44,8 @@ class SingleCopies:
         return self._backups[key]
 
     def of_object(self, first_copy: bytes) -> bool:
-        """The same for bank.json, a key or a damage report. These have no objects that belong to them, so the backups
-        show whether maintenance has been here since version 0.1.0 wrote."""
+        """Return True if version 0.1.0 wrote this bank.json, key or damage report, and no second copy is expected yet.
+        The bank's backups show whether maintenance has run since."""
         return not has_sum(first_copy) and not self._is_bank_upgraded
 
     def _has_old_seal(self, key: CommitKey) -> bool:
@@ -59,7 +57,7 @@ class SingleCopies:
 
     @cached_property
     def _is_bank_upgraded(self) -> bool:
-        """True when backups have second copies, and none waits for them."""
+        """True if backups have second copies, and no backup of version 0.1.0 still lacks them."""
         has_copies = False
         for site in state.list_sites(self._store):
             prefix = layout.folder(site, "seals")
@@ -81,10 +79,8 @@ def has_legacy_tombstone(store: ObjectStore, known: BankInventory, session: Sess
 
 
 def second_copies(store: ObjectStore, known: BankInventory) -> Iterator[str]:
-    """Yield the second copies of the backups that version 0.1.0 has deleted; they need not wait for a deletion record.
-
-    It does not know them. So it deletes the tombstone after 30 days, and they would be a backup again.
-    """
+    """Yield the second copies of backups that version 0.1.0 has deleted; they need no deletion record. That version
+    ignores them and deletes the tombstone after 30 days, which would bring the backup back."""
     keys = sorted(key for key in (known.seals.keys() | known.parts.keys()) - known.voided if key.session in known.tombs)
     for key in compress(keys, map_parallel(lambda key: has_legacy_tombstone(store, known, key.session), keys)):
         yield from (row.key for row in store.list_keys(layout.second_copy(layout.commit_record(*key))))

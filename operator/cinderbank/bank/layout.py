@@ -77,18 +77,15 @@ is_site = _matcher(_SITE)
 is_uuid = _matcher(_UUID)
 """True for a UUID in its canonical lower-case form: volumes, readers, writers, intents and banks have one."""
 is_backup_id = _matcher(_ULID)
-"""True for a ULID in upper case."""
 is_kek_id = _matcher(_KEK)
 is_data_key_id = _matcher(_DATA_KEY)
 
 
 def ulid(number: int) -> str:
-    """Return a number of at most 128 bits as a ULID."""
     return "".join(CROCKFORD[(number >> shift) & 31] for shift in range(125, -1, -5))
 
 
 def _valid_id(text: str, is_valid: Callable[[str], bool], what: str) -> str:
-    """Return an id for use in a key. Raises InvalidSpec (InvalidIdentifier) if it is invalid."""
     if not is_valid(text):
         raise InvalidSpec(f"{text[:80]!r} is not a {what}", reason="InvalidIdentifier")
     return text
@@ -153,7 +150,6 @@ def chunk(site: str, backup_id: str, attempt: int, index: int) -> str:
 
 
 def journal_prefix(site: str, backup_id: str) -> str:
-    """Return the prefix of the journal: what the attempts of this session recorded about their progress."""
     return f"{folder(site, 'journal')}{_valid_backup_id(backup_id)}/"
 
 
@@ -206,7 +202,6 @@ def deletion_records_prefix(site: str, volume_id: str | None = None) -> str:
 
 
 def deletion_record(site: str, backup_id: str, volume_id: str) -> str:
-    """Return the key of the deletion record that is written when this backup is deleted."""
     return deletion_records_prefix(site, volume_id) + _valid_backup_id(backup_id)
 
 
@@ -221,7 +216,6 @@ def scrub(site: str, run: str) -> str:
 
 
 def wrapped_key(data_key_id: str, kek_id: str) -> str:
-    """Return the key of a data key, encrypted ("wrapped") by one key-encryption key (KEK)."""
     data_key = _valid_id(data_key_id, is_data_key_id, "data key id")
     return f"{KEYS}{data_key}/{_valid_id(kek_id, is_kek_id, 'kek id')}"
 
@@ -243,7 +237,6 @@ def second_copy(key: str) -> str:
 
 
 def first_copy(key: str) -> str:
-    """Return the key of the first copy, given the key of either copy."""
     root, site, rest = _split_at_site(key)
     return f"{root}{site}{rest.removeprefix(SECOND)}"
 
@@ -270,7 +263,6 @@ def _tuple_parser(pattern: str) -> Callable[[str], tuple[Any, ...] | None]:
 
 
 def _value_parser(pattern: str) -> Callable[[str], Any]:
-    """Return a parser for a pattern with a single group."""
     parse = _tuple_parser(pattern)
     return lambda key: (parse(key) or (None,))[0]
 
@@ -322,7 +314,6 @@ def parse_deletion_record(key: str) -> CommitKey | None:
 
 
 def parse_stamps(key: str) -> CommitKey | None:
-    """Return the session that stored this part of its stamps."""
     found = _match_stamps(key)
     return CommitKey(found[0], found[2], found[1]) if found else None
 

@@ -1,7 +1,4 @@
-"""Finds out which VolumeBackups have made the backups of our site, for a cluster that has lost these objects.
-
-Only manifests record this. An `OwnerScan` reads each once, in slices, and skips backups that still have their object.
-"""
+"""Finds out from manifests which VolumeBackups made our site's backups, for a cluster that has lost these objects."""
 
 from __future__ import annotations
 

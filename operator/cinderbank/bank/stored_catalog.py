@@ -39,7 +39,7 @@ class StoredCatalog:
         """List the newest backups that `choice` selects, overall and for each volume. Skip the keys in `passed`."""
         self._bank.open()
         heap: list[_RankedKey] = []
-        still_there: set[PointKey] = set()
+        skipped: set[PointKey] = set()
         by_volume: dict[tuple[str, VolumeId], list[_RankedKey]] = {}
         count, future = 0, listing.first_id(now + listing.MAX_ID_CLOCK_SKEW)
         for site in sorted(choice.sites) or state.list_sites(self._timed_store):
@@ -47,21 +47,17 @@ class StoredCatalog:
                 if choice.volume_ids and key.volume_id not in choice.volume_ids:
                     continue
                 if key in passed:
-                    still_there.add(key)
+                    skipped.add(key)
                     continue
                 count += 1
-                ranked, volume = (key.backup_id < future, key.backup_id, key), (site, key.volume_id)
+                entry, volume = (key.backup_id < future, key.backup_id, key), (site, key.volume_id)
                 if volume in by_volume or len(by_volume) < volume_listing.MAX_SITE_VOLUMES:
-                    by_volume[volume] = sorted([ranked, *by_volume.get(volume, ())], reverse=True)[
-                        :MAX_TRIES_PER_VOLUME
-                    ]
-                heapq.heappush(heap, ranked)
+                    by_volume[volume] = sorted([entry, *by_volume.get(volume, ())], reverse=True)[:MAX_TRIES_PER_VOLUME]
+                heapq.heappush(heap, entry)
                 if len(heap) > choice.limit:
                     heapq.heappop(heap)
         volumes = tuple(tuple(key for *_, key in own) for own in sorted(by_volume.values(), reverse=True))
-        return NewestBackups(
-            tuple(key for *_, key in sorted(heap, reverse=True)), count, frozenset(still_there), volumes
-        )
+        return NewestBackups(tuple(key for *_, key in sorted(heap, reverse=True)), count, frozenset(skipped), volumes)
 
     def look(self, key: PointKey, store: ObjectStore | None = None) -> ReadableBackup | UnreadableBackup | None:
         """Describe a backup, or return None if it is void or was deleted. Pass a `store` to limit the time."""

@@ -110,10 +110,8 @@ class Image:
         """Open the snapshot a second time, until `stack` is closed. Raises as `require_unchanged`."""
         reopened = _open_primary(stack, self.cluster, self._pool, self._volume, writes=False)
         if reopened is None or (reopened.snapshot_number, reopened.layout) != (self.snapshot_number, self.layout):
-            message = (
-                f"{self.name} or an image that it is a clone of was deleted, demoted or flattened while it was read"
-            )
-            raise Unavailable(message, reason=CEPH_UNAVAILABLE)
+            text = f"{self.name} or an image that it is a clone of was deleted, demoted or flattened while it was read"
+            raise Unavailable(text, reason=CEPH_UNAVAILABLE)
         return reopened
 
     def has_data(self) -> bool:
@@ -150,7 +148,6 @@ class Image:
         return None
 
     def set_metadata(self, key: str, value: str | None) -> None:
-        """Set a metadata key of the image, or remove the key if `value` is None."""
         with translate_ceph_errors(f"write the metadata of {self.name}"):
             if value is None:
                 call("rbd_metadata_remove", self._handle, key.encode())
@@ -162,11 +159,9 @@ class Image:
 def open_image(
     volume: RbdVolume, *, writes: bool = False, may_be_copy: Callable[[Image], bool] = lambda _: False
 ) -> Iterator[Image]:
-    """Open the only primary image of the volume. Raises as `ImageSearch.only_location` and `translate_ceph_errors`.
-
-    If a pool cannot be searched, `may_be_copy` decides whether the image is refused. The default suits a volume or a
-    snapshot that Cinder has just created, so that one lost cluster does not stop the work in the others.
-    """
+    """Open the only primary image of the volume. Raises as `ImageSearch.only_location` and `translate_ceph_errors`. If
+    a pool cannot be searched, `may_be_copy` decides whether the image is refused. The default suits a volume or a
+    snapshot that Cinder has just created, so that one lost cluster does not stop the work in the others."""
     search = ImageSearch(volume)
     location, name = search.only_location(), image_name(volume)
     if location.access.is_search_only:

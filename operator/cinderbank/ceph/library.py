@@ -137,7 +137,6 @@ def call(name: str, *arguments: object) -> int:
 
 
 def call_for_text(name: str, handle: c_void_p) -> str:
-    """Call a function that fills a buffer with a string. Raises as `call`."""
     text = ctypes.create_string_buffer(TEXT_BYTES)
     call(name, handle, text, TEXT_BYTES)
     return text.value.decode()

@@ -29,21 +29,17 @@ def is_non_primary(image: c_void_p) -> bool:
 
 
 def mirror_daemon_ids(pool: c_void_p) -> set[int]:
-    """Return the clients that watch the pool's object `rbd_mirroring`, which is how librbd recognizes rbd-mirror.
-
-    The C API cannot list the watchers of an object, but the reply to a notification names all of them.
-    """
-    reply, length = c_void_p(), c_size_t()
+    """Return the clients that watch the pool's object `rbd_mirroring`, which is how librbd recognizes rbd-mirror. The C
+    API cannot list the watchers of an object, but the reply to a notification names all of them."""
+    reply, size = c_void_p(), c_size_t()
     try:
-        call(
-            "rados_notify2", pool, b"rbd_mirroring", _PING, len(_PING), _PING_MILLISECONDS, byref(reply), byref(length)
-        )
+        call("rados_notify2", pool, b"rbd_mirroring", _PING, len(_PING), _PING_MILLISECONDS, byref(reply), byref(size))
     except FileNotFoundError:
         return set()
     except TimeoutError:
         if not reply.value:  # the OSD itself timed out, not just a watcher
             raise
-    encoded = string_at(reply, length.value)
+    encoded = string_at(reply, size.value)
     call("rados_buffer_free", reply)
     return set(_notified_ids(BytesIO(encoded)))
 

@@ -1,8 +1,5 @@
-"""Finds the RBD image of a Cinder volume by its name.
-
-Cinder shows only administrators where a volume is. Mirroring, a forced failover and an interrupted migration all leave
-the same name in several pools, so every pool is searched.
-"""
+"""Finds the RBD image of a Cinder volume by its name. Every pool is searched: only administrators see where a volume
+is, and mirroring, a forced failover or an interrupted migration leaves the same name in several pools."""
 
 from __future__ import annotations
 
@@ -127,5 +124,4 @@ def snapshot_name(volume: RbdVolume) -> bytes | None:
 
 
 def image_name(volume: RbdVolume) -> str:
-    """Return the name of the image or snapshot as messages show it."""
     return f"RBD image volume-{volume.volume_id}" + (f"@snapshot-{volume.snapshot_id}" if volume.snapshot_id else "")

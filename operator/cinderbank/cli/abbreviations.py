@@ -24,10 +24,8 @@ RELEASED = {
 
 
 def expand(command: str, original_names: Collection[str], words: Sequence[str]) -> list[str]:
-    """Expand each abbreviation that is in `RELEASED`, or unique among the original names of the command's options.
-
-    This cannot change a value: before `--`, argparse reads every word that abbreviates an option as that option.
-    """
+    """Expand each abbreviation that is in `RELEASED`, or unique among the original names of the command's options. This
+    cannot change a value: before `--`, argparse reads every word that abbreviates an option as that option."""
 
     def expand_word(word: str) -> str:
         prefix, equals, value = word.partition("=")

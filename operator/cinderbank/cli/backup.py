@@ -106,10 +106,8 @@ def _look_up_sources(backend: Backend, arguments: argparse.Namespace) -> VolumeL
     else:
         lookup = VolumeLookup(project_if_reachable(backend) if arguments.dry_run else None, {}, {})
     for name in backend.missing_claims(arguments.claim):
-        message = f"namespace {backend.namespace} has no PersistentVolumeClaim {name!r}"
-        lookup.problems[f"claim/{name}"] = ObjectProblem(
-            "ClaimNotFound", message, "", "`kubectl get pvc` lists the PVCs."
-        )
+        text = f"namespace {backend.namespace} has no PersistentVolumeClaim {name!r}"
+        lookup.problems[f"claim/{name}"] = ObjectProblem("ClaimNotFound", text, "", "`kubectl get pvc` lists the PVCs.")
     return lookup
 
 

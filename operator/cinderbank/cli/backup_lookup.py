@@ -89,7 +89,6 @@ def newest_backup(
 def _select_newest(
     bank: StoredBank, given: str, namespace: str, site: str | None, as_of: datetime | None
 ) -> SelectedBackup:
-    """Select the newest backup of a volume or PVC. A name that matches no volume is tried as a PVC name."""
     if given.startswith(PVC_PREFIXES):
         tags = _pvc_tags(bank, given.partition("/")[2], namespace, site, as_of)
         if tags is None:

@@ -49,7 +49,6 @@ def suggest(arguments: argparse.Namespace, *words: str) -> str:
 
 
 def print_labeled(lines: Iterable[tuple[str, object]], file: TextIO | None = None, width: int = LABEL_WIDTH) -> None:
-    """Print each non-empty value after its label. Lines are wrapped on a terminal."""
     file = file or sys.stdout
     columns = max(shutil.get_terminal_size().columns, 60) if file.isatty() else sys.maxsize
     wrapper = textwrap.TextWrapper(

@@ -68,7 +68,6 @@ class Option:
 
     @property
     def is_offered(self) -> bool:
-        """True if shell completion suggests the option."""
         return not self.successor and not self.is_hidden
 
 
@@ -109,11 +108,9 @@ def build_parser(program: str, description: str | None, declared: Sequence[Optio
     return parser
 
 
-def expand_abbreviations(
-    command: str, declared: Sequence[Option | Sequence[Option]], words: Sequence[str]
-) -> list[str]:
+def expand_abbreviations(command: str, declared: Sequence[Option | Sequence[Option]], argv: Sequence[str]) -> list[str]:
     original = [name for each in flatten_options(declared) for name in ((each.was,) if each.was else each.names)]
-    return abbreviations.expand(command, original, words)
+    return abbreviations.expand(command, original, argv)
 
 
 def parse(command: str, function: CommandFunction, words: Sequence[str]) -> argparse.Namespace:
@@ -143,7 +140,6 @@ def warn_deprecated(command: str, what: str, successor: str) -> None:
 
 
 def run_reporting_errors(command: str, work: Callable[[], int]) -> int:
-    """Call `work` and return its exit code. An error becomes one line on stderr and an exit code."""
     try:
         return work()
     except CinderbankError as error:
@@ -188,7 +184,6 @@ def duration_arg(given: str) -> timedelta:
 
 
 def argument_type(read: Callable[[str], T]) -> Callable[[str], T]:
-    """Wrap a parser that raises CinderbankError, so that argparse can use it as a `type`."""
 
     def convert(given: str) -> T:
         try:

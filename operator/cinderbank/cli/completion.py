@@ -39,7 +39,6 @@ def completion(arguments: argparse.Namespace) -> int:
 
 
 def complete(words: Sequence[str]) -> int:
-    """Print the completions of the last word, one per line."""
     *before, last = words or [""]
     with suppress(CinderbankError):
         for each in sorted(set(_list_candidates(before, last))):
@@ -76,7 +75,6 @@ def _without_aliases(words: Collection[str], aliases: Collection[str], typed: st
 
 
 def _names_in_cluster(option: str, words: list[str]) -> Iterable[str]:
-    """Return the possible values of an option, read from the cluster that the command line `words` selects."""
     # These are slow to import, and most completions do not need them.
     from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
     from cinderbank.cli.cluster import cluster_of

@@ -54,16 +54,14 @@ def describe(arguments: argparse.Namespace) -> int:
     with suppress(Forbidden):
         operator_absence = None if has_worked_lately(cluster) else operator_problem(cluster)
     for number, raw in enumerate(objects):
-        recent = [each for each in events if value_at(each, "regarding.uid") == view_by_kind(raw).metadata.uid][
-            -MAX_RECENT:
-        ]
+        recent = [it for it in events if value_at(it, "regarding.uid") == view_by_kind(raw).metadata.uid][-MAX_RECENT:]
         found, step = find_problems(raw), next_step_for(raw, arguments)
         if operator_absence and not has_ended(raw):  # its status may look healthy, but is stale
-            found = [explain_reason("NotSeen", operator_absence), *(each for each in found if each.reason != "NotSeen")]
+            found = [explain_reason("NotSeen", operator_absence), *(it for it in found if it.reason != "NotSeen")]
         items.append({"object": raw, "problems": list(map(asdict, found)), "next": step, "events": recent})
         if arguments.output != "json":
             print(end="\n" if number else "")
-            other_events = [each for each in recent if all(each.get("note") != problem.message for problem in found)]
+            other_events = [it for it in recent if all(it.get("note") != problem.message for problem in found)]
             print_labeled([*_describe_object(raw), *map(_describe_event, other_events)], width=17)
             for problem in found:
                 print()
@@ -110,11 +108,9 @@ def _describe_policy(policy: VolumeBackupPolicy) -> Iterator[tuple[str, object]]
 def _describe_run(run: RunView) -> Iterator[tuple[str, object]]:
     cloud, status = run.spec.cloud_credentials_ref, run.status
     yield "Cloud:", f"{cloud.cloud_name} in Secret {cloud.secret_name}{f': {status.cloud}' if status.cloud else ''}"
-    if isinstance(run, VolumeBackup) and (progress := status.progress):
-        written, reused, zero = map(
-            format_binary_size, (progress.bytes_stored, progress.bytes_reused, progress.bytes_zero)
-        )
-        read = "" if progress.bytes_read is None else f"{format_binary_size(progress.bytes_read)} read, "
+    if isinstance(run, VolumeBackup) and (counts := status.progress):
+        written, reused, zero = map(format_binary_size, (counts.bytes_stored, counts.bytes_reused, counts.bytes_zero))
+        read = "" if counts.bytes_read is None else f"{format_binary_size(counts.bytes_read)} read, "
         yield "Data:", f"{read}{written} stored, {reused} unchanged, {zero} of zeros"
     if isinstance(run, VolumeBackup):
         yield "Missed change:", run.status.missed_change

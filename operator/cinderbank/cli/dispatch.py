@@ -76,7 +76,6 @@ def _list_commands(name: str, word: str) -> int:
 
 
 def _help_sections(group: str) -> Iterator[str]:
-    """Yield the commands of a group under their headings, followed by the group's examples."""
     prefix = f"{group} ".lstrip()
     for heading, commands in registry.SECTIONS.items():
         if texts := {name.removeprefix(prefix): it.summary for name, it in commands.items() if name.startswith(prefix)}:

@@ -105,7 +105,6 @@ def _check_s3_permissions(place: ClusterBank) -> Iterator[Finding]:
 
 
 def print_findings(findings: Iterable[Finding], output: str) -> int:
-    """Print the findings, and return the exit code: `FAILED` if any of them is a problem."""
     found = []
     for each in findings:
         found.append(each)

@@ -1,7 +1,5 @@
 """Caches the help and options of all commands, because importing them takes ten times as long as printing the help.
-
-`make crds` writes help_cache.json from the commands, and a test fails if it is outdated.
-"""
+`make crds` writes help_cache.json, and a test fails if it is outdated."""
 
 from __future__ import annotations
 

@@ -188,7 +188,6 @@ def init(arguments: argparse.Namespace) -> int:
 
 
 def _fail_over(arguments: argparse.Namespace) -> int:
-    """Run `init --failover-from` and return the exit code. A failure in one namespace does not stop the others."""
     source, name = arguments.failover_from, arguments.bank or "main"
     if not arguments.site:
         raise InvalidSpec("--failover-from needs --site, with a name that no other site has")

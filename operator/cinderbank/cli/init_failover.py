@@ -26,7 +26,6 @@ from cinderbank.restore.standby_state import StandbyMode
 
 MAX_POLICY_IDS = 256
 START_TIMEOUT_SECONDS = 180.0
-"""How long a policy may take to create the backups of a run."""
 
 
 def restores_from(cluster: Cluster, bank: str, site: str, own_bank: str = "") -> list[Raw]:
@@ -89,15 +88,13 @@ def run_policies(
 
 
 def wait_for_backups(
-    started: Sequence[tuple[Cluster, list[Raw], argparse.Namespace]],
-    failed: Sequence[str],
-    arguments: argparse.Namespace,
+    runs: Sequence[tuple[Cluster, list[Raw], argparse.Namespace]], failed: Sequence[str], arguments: argparse.Namespace
 ) -> int:
     """Wait for the backups of each namespace and return the exit code. `failed` lists namespaces with a problem."""
     ended: list[Raw] = []
-    if started:
+    if runs:
         say(f"Waiting for the backups; {FIRST_BACKUP_IS_FULL}. They continue if you interrupt this command.")
-    for cluster, backups, options in started:
+    for cluster, backups, options in runs:
         ended += watch(cluster, backups, options, lambda raw: has_succeeded(raw) or is_stalled(raw))
     if ended:
         report_results(ended, arguments.output)

@@ -68,7 +68,6 @@ OK, REFUSED, TRY_AGAIN, TERMINATED = 0, 65, 75, 130
 
 
 def run(argv: Sequence[str]) -> NoReturn:
-    """Run `cinderbank job` with these arguments."""
     job(parse("job", job, argv))
 
 
@@ -164,27 +163,21 @@ def _limit_resources(job: Job) -> None:
 
 
 def _exit_on_timeout(seconds: float) -> None:
-    message = (
-        f"the job was not finished after {seconds / HOUR:.0f} h; check the speed of the cloud and the object store"
-    )
-    write_event(JobFailed("JobTooSlow", message, retryable=True))
+    text = f"the job was not finished after {seconds / HOUR:.0f} h; check the speed of the cloud and the object store"
+    write_event(JobFailed("JobTooSlow", text, retryable=True))
     os._exit(TRY_AGAIN)
 
 
 def run_job(job: Job, file: Path | None = None) -> Result | JobFailed:
     """Run the job and write its progress. S3 keys that are refused are read again from `file`. Raises CinderbankError.
-
-    Each kind of job imports what only it needs: this halves the start-up time and the memory of a process.
-    """
+    Each kind of job imports only what it needs, which halves the start-up time and the memory of a process."""
     deny_networks(job.access.denied_networks)
     with ExitStack() as stack:
 
-        def open_bank(position: int, limited: bool = False) -> StoredBank:
+        def open_bank(index: int, limited: bool = False) -> StoredBank:
             access = job.access
-            renewal = (
-                Renewal(partial(load_credentials, file, access, position), access.renewal_seconds) if file else None
-            )
-            return _open_bank(access.banks[position], stack, renewal, limited=limited)
+            renewal = Renewal(partial(load_credentials, file, access, index), access.renewal_seconds) if file else None
+            return _open_bank(access.banks[index], stack, renewal, limited=limited)
 
         match job.request:
             case CheckRequest() as request:
@@ -211,16 +204,11 @@ def _run_transfer(
         copy = run_copy(request, source, target, meter)
         return TransferSucceeded(meter.now(), copy.description.content_hash)
     bank = open_bank(0)
-    glance, key_manager = (None, None) if volume else _open_cloud(access, stack)
+    glance, keys = (None, None) if volume else _open_cloud(access, stack)
     match request:
         case BackupTransfer():
             content_hash = run_backup(
-                request,
-                bank,
-                glance,
-                meter,
-                Geometry(request.size_bytes, access.bank.chunk_bytes),
-                key_manager=key_manager,
+                request, bank, glance, meter, Geometry(request.size_bytes, access.bank.chunk_bytes), key_manager=keys
             )
             return TransferSucceeded(meter.now(), content_hash)
         case CompareTransfer():

@@ -61,7 +61,6 @@ def sort_time(raw: Raw) -> datetime:
 
 
 def names_of(raw: Raw) -> set[str]:
-    """Return the name of the object, and the names and IDs of its volume and PVC."""
     found, pvc = view_by_kind(raw), source_pvc_of(raw)
     names: list[str | None] = [found.metadata.name, pvc, pvc.partition("/")[2]]
     if isinstance(found, RunView) and (volume := found.status.source):

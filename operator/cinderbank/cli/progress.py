@@ -34,8 +34,7 @@ _STAGE_TEXTS: dict[str, str] = {
 
 
 class ProgressDisplay:
-    """Shows progress on stderr. A terminal gets one line for each object, which is redrawn. A log gets a new line for
-    each phase, each problem, and each tenth of the data."""
+    """Shows progress on stderr: redrawn on a terminal, else a line for each phase, problem and tenth of the data."""
 
     def __init__(self) -> None:
         self._drawn_lines = 0

@@ -1,8 +1,5 @@
-"""The table of all commands. Dispatch, help, completion and docs/reference/commands.md are derived from it.
-
-The table names modules, so that only the chosen command is imported. This saves memory in every job, which needs
-neither kopf nor the Kubernetes client.
-"""
+"""The table of all commands. Dispatch, help, completion and docs/reference/commands.md are derived from it. It names
+modules, so that only the chosen command is imported, and a job loads neither kopf nor the Kubernetes client."""
 
 from __future__ import annotations
 
@@ -88,10 +85,8 @@ SECTIONS = {
         "crds": CliCommand("crds", "print or write the CustomResourceDefinitions"),
     },
 }
-"""The commands under the headings of --help, with the everyday commands first."""
 
 ALIASES = {"files ls": "files list", "bank ls": "bank list", "bank key ls": "bank key list"}
-"""Other names of commands. They work without a warning."""
 
 COMMANDS = {name: command for section in SECTIONS.values() for name, command in section.items()}
 SECTIONS["Aliases"] = {alias: CliCommand(COMMANDS[name].module, f"same as {name}") for alias, name in ALIASES.items()}
@@ -150,19 +145,15 @@ GROUPS = {
 
 
 def documented_commands() -> list[str]:
-    """Return the commands that have a help text of their own, which excludes groups and aliases."""
     return [name for name in COMMANDS if name not in GROUPS and name not in ALIASES]
 
 
 def commands_in(group: str) -> dict[str, CliCommand]:
-    """Return the commands and groups in a group, at any depth, keyed by their names without the group's prefix."""
     prefix = f"{group} ".lstrip()
     return {name.removeprefix(prefix): each for name, each in COMMANDS.items() if name.startswith(prefix)}
 
 
 class CommandLine(NamedTuple):
-    """A command line, split after the name of its command."""
-
     name: str
     """A key of COMMANDS or GROUPS."""
     early: dict[str, list[str]]
@@ -191,7 +182,6 @@ def split(words: Sequence[str]) -> CommandLine:
 
 
 def load(command: str) -> CommandFunction:
-    """Import and return the function of a command."""
     module = COMMANDS[command].module
     function: CommandFunction = function_of(module, module.removesuffix(".command").rpartition(".")[2])
     return function

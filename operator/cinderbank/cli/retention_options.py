@@ -60,7 +60,6 @@ RETENTION_OPTIONS = (
 
 
 def retention_of(arguments: argparse.Namespace) -> dict[str, object]:
-    """Return the fields of `spec.retention` that the options set."""
     values = {f"keep{name.title()}": vars(arguments)[f"keep_{name}"] for name in ("last", *_PERIODS, "within")}
     return {field: value for field, value in values.items() if value is not None}
 

@@ -299,11 +299,9 @@ def _save_policy(backend: OperatorBackend, old: Raw | None, body: Raw, arguments
     """Create or change the policy, asking first if backups could be deleted. Return None if the user declines."""
     cluster, name = backend.cluster, body["metadata"]["name"]
     if old is None:
-        has_backups = "retention" in body["spec"] and any(cluster.all(VOLUME_BACKUP, f"{POLICY_LABEL}={name}"))
-        is_agreed = not has_backups or confirm(
-            f"An earlier policy {name} has backups. Apply these rules to them?", arguments
-        )
-        return cluster.create(body) if is_agreed else None
+        adopts = "retention" in body["spec"] and any(cluster.all(VOLUME_BACKUP, f"{POLICY_LABEL}={name}"))
+        agrees = not adopts or confirm(f"An earlier policy {name} has backups. Apply these rules to them?", arguments)
+        return cluster.create(body) if agrees else None
     if body["spec"] == old["spec"]:
         return old
     only_triggers_run = deep_merge(body["spec"], {"trigger": None}) == deep_merge(old["spec"], {"trigger": None})

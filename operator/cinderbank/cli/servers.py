@@ -33,8 +33,7 @@ BUILD_TIMEOUT_SECONDS = 1800.0
 
 
 def server_backups(names: Sequence[str], cloud: JobCloud) -> dict[str, Raw]:
-    """Return the VolumeBackup fields `source`, `server` and `set` for each volume of these servers. All volumes form
-    one set. Raises SourceGone, InvalidSpec, and Nova's errors."""
+    """Implement `Backend.server_backups`, with all volumes in one set. Raises SourceGone, InvalidSpec, Nova errors."""
     set_id = f"{run_label(datetime.now(UTC))}-{secrets.token_hex(4)}"
     with open_connection(cloud) as connection:
         nova = OpenStackNova(connection)
@@ -118,7 +117,6 @@ class ServerRestore(ServerPlanner):
         )
 
     def _create_server(self, server: NewServer, volume_ids: Sequence[str]) -> bool:
-        """Create the server and wait until Nova has built it. Return True if it is active."""
         try:
             with open_connection(self._cloud()) as connection:
                 creator = ServerCreator(connection)

@@ -139,7 +139,6 @@ def standby(arguments: argparse.Namespace) -> int:
 
 
 def _save_standby(cluster: Cluster, old: Raw | None, body: Raw, arguments: argparse.Namespace) -> Raw | None:
-    """Create the VolumeStandby, or change it after confirmation. Return None if the user declines."""
     if old is None:
         return cluster.create(body)
     before, after = (VolumeStandbySpec.read(each["spec"], "spec") for each in (old, body))

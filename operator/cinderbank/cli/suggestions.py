@@ -1,8 +1,5 @@
-"""Completes the commands that a message suggests, so that they can be pasted into a shell.
-
-A message writes a command in backticks and without the options for bank, cloud and cluster. The CLI adds those of the
-running command to everything that it prints.
-"""
+"""Completes the commands that a message suggests, so that they can be pasted into a shell. Messages write commands in
+backticks and without the options for bank, cloud and cluster, which the CLI adds to everything that it prints."""
 
 from __future__ import annotations
 
@@ -48,8 +45,7 @@ def _bytes_of(character: str) -> bytes:
 
 
 def complete_commands(advice: str, arguments: argparse.Namespace) -> str:
-    """Return `advice` with the bank, cloud, namespace and cluster of `arguments` added to each suggested command. Add
-    only options that the command accepts, and replace none that it already has."""
+    """Add the current bank, cloud and cluster options to each command in `advice` that accepts and lacks them."""
 
     def add_flags(found: re.Match[str]) -> str:
         words = found[2].split()

@@ -31,8 +31,7 @@ class VolumeLookup:
 
 
 def find_volumes(backend: Backend, command: str, names: Sequence[str]) -> VolumeLookup:
-    """Look up volumes by name or ID. Raises InvalidSpec if the first name is a verb and not a volume. Cloud errors are
-    raised only without a cluster."""
+    """Look up volumes by name or ID. Raises InvalidSpec if the first name is a verb, and as `project_if_reachable`."""
     project = project_if_reachable(backend)
     found = {name: matching_volumes(project.volumes, name) for name in names} if project else {}
     # Without the cloud this is a guess, and many volumes are named "logs".

@@ -1,8 +1,4 @@
-"""Reports what is wrong with an object, and what to do about it.
-
-`reasons.py` decides what is wrong. The advice for a reason is its row in docs/reference/reasons.md, to which the file
-of that name in this folder links.
-"""
+"""Reports what is wrong with an object (reasons.py), and what to do about it (docs/reference/reasons.md)."""
 
 from __future__ import annotations
 
@@ -67,13 +63,13 @@ class ObjectProblem:
 def advice_for(reason: str, of: str = "") -> Advice | None:
     """Return the advice for a reason, or None if there is none. `of` is a word such as restore or drill, or "in a
     shell" for a run without Kubernetes: a few reasons have a separate row for it."""
-    return _load_advice().get((reason, _LOCAL if of == "in a shell" else f"of a {of}")) or _load_advice().get(
+    return _advice_map().get((reason, _LOCAL if of == "in a shell" else f"of a {of}")) or _advice_map().get(
         (reason, "")
     )
 
 
 @cache
-def _load_advice() -> dict[tuple[str, str], Advice]:
+def _advice_map() -> dict[tuple[str, str], Advice]:
     found = {}
     for line in files(__package__).joinpath(_PAGE).read_text("utf-8").splitlines():
         cells = _LINK.sub(_link_as_text, line).strip("| ").split(" | ")
@@ -119,13 +115,12 @@ def policy_remarks(policy: VolumeBackupPolicy) -> list[ObjectProblem]:
 
 
 def _for_local_run(problem: ObjectProblem) -> ObjectProblem:
-    own = _load_advice().get((problem.reason, _LOCAL)) or Advice(problem.meaning, problem.action)
+    own = _advice_map().get((problem.reason, _LOCAL)) or Advice(problem.meaning, problem.action)
     meaning, action = advice_without_cluster(own.meaning), advice_without_cluster(own.action)
     return replace(problem, message=reword_for_local_run(problem.message), meaning=meaning, action=action)
 
 
 def kind_word(subject: ResourceView) -> str:
-    """Return the word for this object in messages, such as backup, restore or drill."""
     return "drill" if isinstance(subject, VolumeRestore) and subject.spec.drill else KIND_WORDS[subject.raw["kind"]]
 
 

@@ -16,7 +16,6 @@ _DEAD_END_REASONS = ("ClaimHasOtherVolume", "ClaimIncompatible")
 
 class CancelRefusal(Enum):
     ENDED = auto()
-    """It has an outcome."""
     SWAPPING = auto()
     """The rollback is confirmed, so a Pod may have started on a new volume. Only an undo reverts it."""
 
@@ -27,12 +26,8 @@ def cancel_refusal(raw: Raw) -> CancelRefusal | None:
         return CancelRefusal.ENDED if VolumeBackup(raw).status.outcome else None
     if VolumeRestore(raw).status.outcome:
         return CancelRefusal.ENDED
-    is_hopeless = VolumeRestore(raw).condition("Stalled").reason in _DEAD_END_REASONS
-    return (
-        CancelRefusal.SWAPPING
-        if PvcRestore(raw).swap.decision is RollbackDecision.CONFIRMED and not is_hopeless
-        else None
-    )
+    stuck = VolumeRestore(raw).condition("Stalled").reason in _DEAD_END_REASONS
+    return CancelRefusal.SWAPPING if PvcRestore(raw).swap.decision is RollbackDecision.CONFIRMED and not stuck else None
 
 
 def cancel(cluster: Cluster, raw: Raw) -> CancelRefusal | None:

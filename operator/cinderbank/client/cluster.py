@@ -108,7 +108,6 @@ def condition(raw: Raw, name: str) -> Raw:
 
 
 def has_ended(raw: Raw) -> bool:
-    """Return True for a backup or a restore that has ended."""
     found = view_by_kind(raw)
     return isinstance(found, RunView) and found.status.completed_at is not None
 

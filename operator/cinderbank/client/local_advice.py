@@ -42,6 +42,5 @@ def reword_for_local_run(text: str) -> str:
 
 
 def advice_without_cluster(advice: str) -> str:
-    """Reword advice for a run without Kubernetes, and drop the sentences that still need a cluster."""
     sentences = re.split(r"(?<=\.) (?=[A-Z`])", reword_for_local_run(advice))
     return " ".join(each for each in sentences if not _NEEDS_CLUSTER.search(each))

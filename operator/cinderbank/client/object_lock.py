@@ -17,7 +17,6 @@ def is_locked(until: datetime | None, now: datetime) -> bool:
 
 
 def format_lock(until: datetime | None, now: datetime) -> str:
-    """Return the end of a backup's lock, prefixed with "ended" if it is past, or "" if it never had a lock."""
     if until is None:
         return ""
     return format_utc(until) if is_locked(until, now) else f"ended {format_utc(until)}"

@@ -41,11 +41,9 @@ def projects_of(backups: Iterable[BackupRow]) -> set[str]:
 
 
 def recent_without_owner(backups: Iterable[BackupRow], now: datetime) -> list[BackupRow]:
-    recent = (each for each in backups if _is_recent(each, now) and not each.point.unreadable)
-    of_clouds = (each for each in recent if IMPORTER_TAG not in each.point.tags)
-    return [
-        each for each in of_clouds if not is_operator_backup(each) and not creator_from_tags(each.point.tags).project
-    ]
+    recent = (row for row in backups if _is_recent(row, now) and not row.point.unreadable)
+    of_clouds = (row for row in recent if IMPORTER_TAG not in row.point.tags)
+    return [row for row in of_clouds if not is_operator_backup(row) and not creator_from_tags(row.point.tags).project]
 
 
 def prune_refusals(backups: Sequence[BackupRow], pruner: PruneContext) -> dict[str, str]:
@@ -83,10 +81,8 @@ def prune_refusals(backups: Sequence[BackupRow], pruner: PruneContext) -> dict[s
 
 def _has_older_writer(backups: Sequence[BackupRow], now: datetime) -> bool:
     """Return True if a recent backup records no owner although an earlier one records its project."""
-    first = min(
-        (each.point.key.backup_id for each in backups if creator_from_tags(each.point.tags).project), default=None
-    )
-    return first is not None and any(each.point.key.backup_id > first for each in recent_without_owner(backups, now))
+    first = min((it.point.key.backup_id for it in backups if creator_from_tags(it.point.tags).project), default=None)
+    return first is not None and any(it.point.key.backup_id > first for it in recent_without_owner(backups, now))
 
 
 def _operator_refusal(namespace: str, pruner: PruneContext) -> str:

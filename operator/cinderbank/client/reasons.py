@@ -1,8 +1,5 @@
-"""Decides whether what a status says is a problem, a wait, or nothing to mention.
-
-The conditions decide first, and the tables here list only exceptions. So a reason that is missing from them, such as
-one of a newer operator, is a problem wherever a condition is not as it should be.
-"""
+"""Decides whether what a status says is a problem, a wait, or nothing to mention. The tables list only exceptions, so
+an unknown reason, such as one of a newer operator, is a problem wherever a condition is not as it should be."""
 
 from __future__ import annotations
 
@@ -45,7 +42,6 @@ FLAWED_SUCCESS = frozenset({"Salvaged", "DrillFoundDifference"})
 
 
 def classify_reason(reason: str) -> StatusVerdict:
-    """Classify the reason for an unmet condition as normal, transient or a problem. Unknown reasons are problems."""
     return (
         StatusVerdict.WELL
         if reason in ORDINARY_REASONS

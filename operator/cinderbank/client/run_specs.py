@@ -189,7 +189,6 @@ def _restore_source(arguments: UserRestoreRequest, bank: str, given: str) -> Raw
 
 
 def selector_source(arguments: UserRestoreRequest, bank: str, selector: Raw) -> Raw:
-    """Return the spec.source for this selector, with --site, --as-of and --tag."""
     as_of = arguments.as_of and arguments.as_of.isoformat()
     wanted = {"site": arguments.site, "asOf": as_of, "tags": dict(arguments.tag) or None}
     return {"bank": {"bankRef": {"name": bank}, "selector": deep_merge(wanted, selector)}}

@@ -42,8 +42,6 @@ _MAX_TEXT_CHARS = 100
 
 
 class ParsedTime(NamedTuple):
-    """The parts of a time that a user has typed, before the defaults of an option apply."""
-
     day: date
     clock: time | None
     zone: tzinfo | None
@@ -183,7 +181,6 @@ def _parse_clock(text: str, half: str) -> time:
 
 
 def parse_time_of_day(given: str) -> time:
-    """Parse a time such as 02:30 or 2am. Raises InvalidSpec."""
     with suppress(ValueError):
         if found := re.fullmatch(_CLOCK, given.strip().lower(), re.ASCII):
             return _parse_clock(found["clock"], found["half"] or "")

@@ -44,7 +44,7 @@ PROGRESS_STEP_PERCENT = 10
 
 @dataclass(frozen=True, slots=True)
 class _Backup:
-    """A Completed VolumeBackup at the start of a tick."""
+    """A Completed VolumeBackup at the start of a reconciliation."""
 
     key: Key
     raw: Raw
@@ -85,7 +85,7 @@ class BackupCopies:
         self._reconcile_backup = reconcile_backup
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
-        """Runs one tick; returns the seconds until the next one. Raises what `reconcile_backup` raises."""
+        """Reconcile once, and return the seconds until the next time. Raises what `reconcile_backup` raises."""
         has_copies = bool((raw.get("status") or {}).get("copies"))
         if "deletionTimestamp" in raw["metadata"]:
             return (self._delete_copies(self._read(key, raw)) if has_copies else None) or self._reconcile_backup(
@@ -94,7 +94,7 @@ class BackupCopies:
         seconds = self._reconcile_backup(key, raw)
         if not (has_copies or (raw.get("spec") or {}).get("copies")):
             return seconds
-        found = find_object(self._context.api, key)  # the tick may have written
+        found = find_object(self._context.api, key)  # the reconciliation may have changed the object
         if found is None or not owes_copies(found):
             return seconds
         return min((each for each in (seconds, self._copy(self._read(key, found))) if each is not None), default=None)
@@ -125,7 +125,7 @@ class BackupCopies:
         return min(waits, default=None)
 
     def _follow(self, backup: _Backup, copy: CopyStatus) -> CopyStatus:
-        """Returns the copy as its job has it now. Whether it is complete is for its bank to say."""
+        """Return the copy with the current state of its job. Only its bank shows whether it is complete."""
         transfers = self._context.transfers.of(backup.key, None)
         job = transfers.observe()
         if isinstance(job, JobRunning):
@@ -179,7 +179,7 @@ class BackupCopies:
         return "" if copies is not None and copies.reason else copy_to.name
 
     def _delete_copies(self, backup: _Backup) -> float | None:
-        """Returns None once the backup itself may go."""
+        """Delete the copies. Return the seconds until the next step, or None once the backup may be deleted."""
         context, key, before = self._context, backup.key, backup.status.copies or ()
         context.transfers.forget(key)
         if backup.spec.deletion_policy is not DeletionPolicy.DELETE or backup.spec.hold:

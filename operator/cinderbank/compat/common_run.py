@@ -1,7 +1,7 @@
-"""Finds the newest run that has a usable backup of every claim, and warns if backups are of different runs.
+"""Finds the newest run that has a usable backup of every PVC, and warns if backups are of different runs.
 
-Only dry runs ask the bank, so this needs neither VolumeBackups nor a catalogue. It begins with the newest backup of each
-claim, and takes each claim back in time that is ahead of the oldest.
+Only dry runs read the bank, so this needs neither VolumeBackups nor a catalogue. It begins with the newest backup of
+each PVC, and takes each PVC back in time that is ahead of the oldest.
 """
 
 from __future__ import annotations
@@ -24,17 +24,17 @@ LONGEST_RUN = timedelta(hours=1)
 """The search skips backups that are this much later than the oldest."""
 
 Planner = Callable[[Mapping[str, datetime | None]], list[PlannedRestore]]
-"""Plans the newest backup of each claim up to its time, or up to the user's if that is earlier or there is none. The
-label of a plan is its claim."""
+"""Plans the newest backup of each PVC up to its time, or up to the user's if that is earlier or there is none. The
+label of a plan is its PVC."""
 
 
 def run_of(planned: PlannedRestore) -> tuple[str, str]:
-    """Site and run. A backup that was made alone is a run of its own."""
+    """Return the site and the run of a plan's backup. A backup that was made alone is a run of its own."""
     return planned.resolved.site, or_empty(planned.restore.status.plan, PlanStatus).run or planned.resolved.backup_id
 
 
 def of_one_run(newest: Sequence[PlannedRestore], planner: Planner) -> list[PlannedRestore]:
-    """`newest` has a possible plan for each claim. Raises InvalidSpec (NoCommonRun)."""
+    """Return the plans of the newest common run, given each PVC's `newest` plan. Raises InvalidSpec (NoCommonRun)."""
     seen = {each.label: {run_of(each): each} for each in newest}
     last = {each.label: each for each in newest}
     for step in range(MOST_STEPS + 1):
@@ -62,7 +62,7 @@ def of_one_run(newest: Sequence[PlannedRestore], planner: Planner) -> list[Plann
 def in_same_run(
     chosen: Sequence[PlannedRestore], others: Iterable[PlannedRestore], planner: Planner
 ) -> list[PlannedRestore]:
-    """Returns a plan for those of the other claims that the chosen run has, too."""
+    """Returns a plan for those of the other PVCs that the chosen run has, too."""
     run, until = run_of(chosen[0]), max(map(_taken_at, chosen)) + SAME_RUN_WINDOW
     found = {each.label: each for each in others if not each.problem}
     if later := [claim for claim, each in found.items() if run_of(each) != run and _taken_at(each) > until]:

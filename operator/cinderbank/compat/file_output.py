@@ -10,7 +10,7 @@ from cinderbank.file_restore.extract import create_atomically
 
 
 def write_file(path: Path, pieces: Iterable[bytes]) -> None:
-    """Raises as `unfinished`."""
+    """Write a private file atomically. Raises as `create_atomically`."""
     with (
         create_atomically(path) as aside,
         open(aside, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file,

@@ -40,7 +40,7 @@ def _units(planned: Sequence[Child]) -> Iterator[list[Child]]:
 
 
 def _are_apart(unit: Sequence[Child], children: Iterable[Child]) -> bool:
-    """True if the run of one had the volume of another, whose backup is of another run."""
+    """Return True if the run of one backup included a volume whose chosen backup is from another run."""
     taken, runs = {each.volume_id: each.run_at for each in unit}, {each.run_at for each in unit}
     return any(each.run_at in runs and taken.get(each.volume_id, each.run_at) != each.run_at for each in children)
 

@@ -1,13 +1,6 @@
 """Distinguishes a new VolumeBackup from one that was applied again without its status, and tags backups for that.
 
-| the VolumeBackup | the bank has | result |
-|---|---|---|
-| belongs to a policy's run | a backup of its name | adopts the backup |
-| | none, and the run is over | fails: RunIsOver |
-| has a generated name | | takes a snapshot |
-| is the first of its name in a new namespace | an earlier backup of the same object name and source | adopts the backup |
-| | an uncertain match, or a match for an object that is a day late | fails: EarlierBackupExists |
-| any other | | takes a snapshot |
+docs/reference/gitops.md#rebuilt-clusters-and-namespaces describes when it adopts a backup or fails.
 """
 
 from __future__ import annotations

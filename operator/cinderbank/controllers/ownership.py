@@ -1,11 +1,8 @@
-"""Decides whether a namespace may delete a backup. Retention and the deletion of a VolumeBackup both use this.
+"""Decides whether a namespace may delete a backup, by the table in docs/reference/policies.md#ownership.
 
-The owner of a backup is the namespace whose uid is in its manifest. The status of an object proves nothing, because a
-copy of the cluster has the same one.
-
-docs/reference/policies.md#ownership has the table of who may delete. A cluster that has run at the same time as this one
-is not its predecessor, so its silence more likely means an outage: it counts as active for as long as its marker is kept.
-Nothing is stored about an adoption, so an owner that comes back is protected again.
+The owner is the namespace whose uid is in the manifest. A status proves nothing, as a copy of the cluster has it too. A
+cluster that has run at the same time as this one is not its predecessor and may only be down, so it counts as active
+while its marker is kept. An adoption is not stored, so an owner that comes back is protected again.
 """
 
 from __future__ import annotations
@@ -71,7 +68,6 @@ class Ownership:
         return "" if reason and state.has_tombstone(self._bank.store, site, backup_id) else reason
 
     def has_cached_origin(self, site: str, backup_id: BackupId) -> bool:
-        """Return True if `refusal` need not read the manifest."""
         return (*self._cache_prefix, site, backup_id) in self._context.origins
 
     @cached_property

@@ -78,9 +78,7 @@ def stream_tar(members: Iterable[TarMember]) -> Iterator[bytes]:
         for name in (info.name, *([info.linkname] if info.islnk() else [])):
             split_safe_path(name)
         # The name of a field must be UTF-8.
-        info.pax_headers = {
-            k: value for k, value in info.pax_headers.items() if k.startswith(_KEPT_FIELDS) and _is_utf8(k)
-        }
+        info.pax_headers = {k: it for k, it in info.pax_headers.items() if k.startswith(_KEPT_FIELDS) and _is_utf8(k)}
         # GNU tar warns about the pax header that marks a name as not UTF-8. The GNU format needs no such header.
         is_binary = not _is_utf8(info.name + info.linkname) and info.pax_headers.keys() <= {"mtime"}
         info.mtime = int(info.mtime) if is_binary else info.mtime

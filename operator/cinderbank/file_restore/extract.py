@@ -28,7 +28,6 @@ _DIRECTORY_FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
 
 
 def require_unused_path(path: Path) -> None:
-    """Raise InvalidSpec (TargetExists) if anything exists at `path`, even a dangling link."""
     if os.path.lexists(path):
         raise target_exists_error(path)
 
@@ -46,7 +45,7 @@ def temporary_name(path: Path) -> Path:
 
 
 def rename_without_replacing(source: Path, path: Path) -> None:
-    """Raises InvalidSpec (TargetExists), OSError."""
+    """Rename `source` to `path`. Raises InvalidSpec (TargetExists), OSError."""
     try:  # a rename alone would replace what has appeared meanwhile
         path.mkdir(0o700) if _is_real_directory(source) else path.touch(0o600, exist_ok=False)
     except FileExistsError:

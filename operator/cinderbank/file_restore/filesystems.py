@@ -69,7 +69,6 @@ class FileSystem:
 
     @property
     def caveat(self) -> str:
-        """A warning for users who read files from this file system, or ""."""
         if self.type != "ntfs":
             return ""
         return (
@@ -177,16 +176,14 @@ class GuestVolume:
 
     def _scan_file_systems(self) -> list[FileSystem]:
         partitions, found = self._output_lines("list-partitions"), []
-        for device in (*(partitions or self._output_lines("list-devices")), *self._output_lines("lvs")):
+        for path in (*(partitions or self._output_lines("list-devices")), *self._output_lines("lvs")):
             kind = label = b""
             with suppress(CommandFailed):
-                kind = self._fish.ask("vfs-type", device).strip()
-                label = self._fish.ask("vfs-label", device).removesuffix(b"\n")
+                kind = self._fish.ask("vfs-type", path).strip()
+                label = self._fish.ask("vfs-label", path).removesuffix(b"\n")
             with suppress(CommandFailed):  # a logical volume with extents on another volume
-                size_bytes = int(self._fish.ask("blockdev-getsize64", device))
-                found.append(
-                    FileSystem(device.removeprefix("/dev/"), escape_name(kind), escape_name(label), size_bytes)
-                )
+                size_bytes = int(self._fish.ask("blockdev-getsize64", path))
+                found.append(FileSystem(path.removeprefix("/dev/"), escape_name(kind), escape_name(label), size_bytes))
         return found
 
     def _output_lines(self, command: str) -> list[str]:
@@ -230,10 +227,8 @@ class GuestVolume:
         matches = [it for it in self.file_systems if name is None or name.removeprefix("/dev/") == it.name]
         matches = matches or [each for each in self.file_systems if each.label == name]
         if name is None and len(matches) > 1 and self._scan_error is not None:
-            message = (
-                f"{self._scan_error.message}. So a file system may be missing among {listed}; choose one by its name"
-            )
-            raise type(self._scan_error)(message, reason=self._scan_error.reason)
+            text = f"{self._scan_error.message}. So a file system may be missing among {listed}; choose one by its name"
+            raise type(self._scan_error)(text, reason=self._scan_error.reason)
         if usable := [each for each in matches if each.has_files]:
             return max(usable, key=lambda each: each.size_bytes)
         if self._scan_error is not None:

@@ -35,8 +35,6 @@ _SPECIAL = re.compile(rb'[\x00-\x1f\x7f"\\]')
 
 
 class GuestfishError(ResourceFailed):
-    """A failure to read files through libguestfs, usually with its message."""
-
     default_reason = "FilesUnreadable"
 
 
@@ -182,7 +180,6 @@ class Guestfish:
         return True
 
     def _mark_failed(self, message: str) -> GuestfishError:
-        """Mark this process as unusable, and return the error to raise."""
         self._fatal_message = message or self._fatal_message or "guestfish has ended"
         return GuestfishError(self._fatal_message, reason="GuestfishFailed")
 

@@ -1,8 +1,5 @@
-"""Limits the memory that a job loses to heap fragmentation.
-
-The plain, compressed and encrypted forms of a chunk differ in size, so glibc's malloc often cannot put one where
-another was. With many chunks in flight the heap then grows for as long as the job runs.
-"""
+"""Limits the memory that a job loses to heap fragmentation. The plain, compressed and encrypted forms of a chunk differ
+in size, so glibc often cannot reuse their space, and with many chunks in flight the heap keeps growing."""
 
 from __future__ import annotations
 
@@ -21,7 +18,6 @@ _M_MMAP_THRESHOLD = -3
 
 
 def start_trimming() -> None:
-    """Start a thread that calls `shrink_if_large` until the process ends. Do nothing without glibc."""
     if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "gnu_get_libc_version"):
         threading.Thread(target=_trim_forever, args=(libc,), name="heap", daemon=True).start()
 

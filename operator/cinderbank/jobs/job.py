@@ -51,8 +51,6 @@ Request = Transfer | CheckRequest | GcRequest
 
 @dataclass(frozen=True, slots=True)
 class JobCloud:
-    """One cloud of a clouds.yaml."""
-
     name: str
     clouds_yaml: bytes = field(repr=False)
     authorities: bytes | None = field(default=None, repr=False)
@@ -63,8 +61,6 @@ class JobCloud:
 
 @dataclass(frozen=True, slots=True)
 class JobAccess:
-    """The locations and credentials of the banks and the cloud that a job uses."""
-
     bank: BankConfig
     cloud: JobCloud | None = None
     """The cloud, for a backup, a restore or a comparison."""
@@ -98,8 +94,6 @@ class JobAccess:
 
 @dataclass(frozen=True, slots=True)
 class ObjectJobs:
-    """Implements `ports.Jobs` with the methods of a runner, bound to one object."""
-
     observe: Callable[[], Any]
     start: Callable[[Any], None]
     forget: Callable[[], None]
@@ -158,7 +152,6 @@ class Slots(Generic[K]):
         return notified
 
     def _eligible_keys(self, running: RunningJobs) -> list[K]:
-        """Return the waiting objects that may start a job now."""
         counts, ranks = Counter(namespace for namespace, _ in running), {}
         for key in self.waiting:
             namespace = self._namespace_of(key)
@@ -200,7 +193,6 @@ class Job(
     access: JobAccess
 
     def secrets(self) -> Iterator[str]:
-        """Yield the secrets of the access, and the Ceph keys of the request."""
         yield from self.access.secrets()
         if volume := job_volume(self.request):
             yield from volume.secrets()
@@ -307,7 +299,6 @@ class JobEventReader:
         self._secrets = tuple(dict.fromkeys((*self._secrets, *secrets)))
 
     def read(self, line: bytes) -> None:
-        """Parse one line; a line that is not an event is ignored."""
         try:
             event = self._redact(from_json(line, allow_inf_nan=False))
             match event["event"]:
@@ -339,7 +330,6 @@ class JobEventReader:
         self.facts = JobRunning(progress, self._progress_at)
 
     def _redact(self, data: Any) -> Any:
-        """Return JSON data with the job's secrets masked in all string values."""
         if isinstance(data, str):
             for secret in self._secrets:
                 data = data.replace(secret, "<secret>")

@@ -1,9 +1,7 @@
 """Runs each job as a child process of the operator.
 
-The command is `python -m cinderbank job --until-stdin-closes FILE`. A child gets a folder of its own (0700) with its
-job file, and a pipe as stdin that stays open: when the operator dies, the kernel closes the pipe, and the child ends.
-It gets no Kubernetes token, and no secret in its arguments or environment. A restarted operator does not find the
-children of its predecessor: it starts the next attempt.
+A child gets a private folder with its job file, no Kubernetes token, and no secret in its arguments or environment. It
+ends when its stdin closes, and so when the operator dies. A restarted operator starts the next attempt.
 """
 
 from __future__ import annotations
@@ -56,9 +54,8 @@ PASSED_ENVIRONMENT = (
 )  # fmt: skip
 
 MALLOC_ENV = {
-    # Chunks are allocated and freed all the time. Returning them to the kernel each time (a low mmap threshold) costs
-    # twice the CPU, because the kernel zeroes 1024 pages again; arenas for each thread would fragment. So there is one
-    # arena, and it keeps its free memory.
+    # Returning each freed chunk to the kernel (a low mmap threshold) costs twice the CPU, as its pages are zeroed
+    # again. An arena for each thread would fragment. So there is one arena, which keeps its free memory.
     "MALLOC_ARENA_MAX": "1",
     "MALLOC_MMAP_THRESHOLD_": str(32 << 20),
     "MALLOC_TRIM_THRESHOLD_": str(64 << 20),
@@ -74,7 +71,6 @@ def job_command(job_file: Path) -> list[str]:
 
 
 def job_environment(folder: Path) -> dict[str, str]:
-    """Return the environment of a job: only what Python and its network connections need."""
     passed = {name: os.environ[name] for name in PASSED_ENVIRONMENT if name in os.environ}
     return {**passed, "HOME": str(folder), "TMPDIR": str(folder), **TUNING_ENV}
 
@@ -82,9 +78,8 @@ def job_environment(folder: Path) -> dict[str, str]:
 class JobProcesses(Generic[K]):
     """Runs all jobs of one kind, as many at once as `Slots` allows. Thread-safe. Close it at the end.
 
-    `on_progress` is called with the key of an object whose job made progress. `on_end` is called with the key of an
-    object whose job has ended, or that waits for a slot when one becomes free. Both are called from internal
-    threads and must not block.
+    `on_progress` gets an object's key when its job makes progress, and `on_end` when its job has ended or a slot is
+    free for it. Both are called from internal threads and must not block.
     """
 
     def __init__(
@@ -150,11 +145,7 @@ class JobProcesses(Generic[K]):
         self._offer_slots()
 
     def _running_jobs(self) -> list[tuple[Hashable, Collection[str]]]:
-        return [
-            (self._namespace_of(each), child.access.places)
-            for each, child in self._children.items()
-            if child.is_running
-        ]
+        return [(self._namespace_of(key), job.access.places) for key, job in self._children.items() if job.is_running]
 
     def _spawn(self, key: K, access: JobAccess, request: Request) -> _JobProcess:
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -190,8 +181,7 @@ class JobProcesses(Generic[K]):
         self._offer_slots()
 
     def _offer_slots(self) -> None:
-        """Notify the objects that may start a job now. Repeat the offer later, because a notified object may be gone or
-        stuck, while others wait behind it."""
+        """Notify the objects that may start a job. Repeat that later, as one that is gone or stuck blocks others."""
         with self._lock:
             notified = self._slots.offer(self._running_jobs())
             if notified and not self._closed:
@@ -226,8 +216,6 @@ class JobProcesses(Generic[K]):
 
 
 class _JobProcess:
-    """One child process, and the threads that read its output."""
-
     def __init__(
         self, process: subprocess.Popen[bytes], events: JobEventReader, access: JobAccess, folder: Path
     ) -> None:
@@ -289,6 +277,5 @@ def describe_end(kind: JobKind, code: int, stderr_lines: Iterable[str]) -> str:
 
 
 def _read_lines(pipe: IO[bytes] | None) -> Iterator[bytes]:
-    """Yield lines of limited length until the other end closes."""
     assert pipe is not None
     return iter(lambda: pipe.readline(MAX_LINE_BYTES), b"")

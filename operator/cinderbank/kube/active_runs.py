@@ -1,8 +1,5 @@
-"""Writes into a ConfigMap how many backups and restores are not finished.
-
-An admission policy of the chart reads it, to warn whoever uninstalls the operator. Such a policy cannot look at the
-objects of other namespaces itself.
-"""
+"""Writes into a ConfigMap how many backups and restores are not finished. An admission policy of the chart, which
+cannot read other namespaces itself, uses it to warn whoever uninstalls the operator."""
 
 from __future__ import annotations
 

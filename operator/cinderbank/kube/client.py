@@ -1,8 +1,6 @@
-"""Sends requests to the Kubernetes API: dictionaries in and out, errors mapped in one place.
-
-The whole process shares one ApiClient, as one per call leaks its connection pool. There are no typed models: they cost
-more time and memory than the rest of a reconciliation.
-"""
+"""Sends requests to the Kubernetes API: dictionaries in and out, errors mapped in one place. The process shares one
+ApiClient, as one per call leaks its connection pool. There are no typed models: they cost more time and memory than the
+rest of a reconciliation."""
 
 from __future__ import annotations
 
@@ -58,10 +56,8 @@ _NOT_IN_YAML = re.compile(r"[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
 
 
 class KubeApi:
-    """Reads and writes whole objects by path; thread-safe.
-
-    Every method may raise Unavailable (no response, 408, 429, 5xx), AuthRefused (401), Forbidden (403).
-    """
+    """Reads and writes whole objects by path; thread-safe. Every method may raise Unavailable (no response, 408, 429,
+    5xx), AuthRefused (401), Forbidden (403)."""
 
     context: str | None = None
     """The kubeconfig context of a user's connection."""
@@ -83,17 +79,13 @@ class KubeApi:
         return str(urllib3.util.parse_url(self._client.configuration.host).netloc)
 
     def get(self, path: str) -> dict[str, Any] | None:
-        """Return the object, or None if it does not exist (404)."""
         try:
             return self._request("GET", path)
         except SourceGone:
             return None
 
     def list_all(self, path: str, label_selector: str = "", field_selector: str = "") -> Iterator[dict[str, Any]]:
-        """Yield the objects under `path` that match the selectors, fetching them in pages.
-
-        Also raises SourceGone if reading takes so long that the server drops the list's continue token.
-        """
+        """Yield the matching objects, read in pages. Also raises SourceGone if the list expires between two pages."""
         for page in self.pages(path, label_selector, field_selector):
             yield from page.get("items", ())
 
@@ -124,7 +116,6 @@ class KubeApi:
                 yield event["type"], event["object"]
 
     def has_any(self, path: str, label_selector: str) -> bool:
-        """Return True if any object under `path` matches `label_selector`."""
         query = [("limit", "1"), ("labelSelector", label_selector)]
         return bool(self._request("GET", path, query=query).get("items"))
 
@@ -133,15 +124,11 @@ class KubeApi:
         return self._request("POST", path, body=dict(body), content_type=JSON)
 
     def apply(self, path: str, body: Mapping[str, Any], field_manager: str) -> dict[str, Any]:
-        """Server-side apply; takes over fields that other managers own.
-
-        If `body` has metadata.resourceVersion, raises Conflict when the object has changed since; a metadata.uid is not
-        compared. Raises SourceGone if the object does not exist, but only if `path` is a subresource: an apply on a
-        main resource creates the object.
-        """
+        """Write by server-side apply, taking over the fields of other managers. Raises Conflict if `body` has an
+        outdated metadata.resourceVersion; a uid is not compared. A missing object is created, unless `path` is a
+        subresource: that raises SourceGone."""
         query = [("fieldManager", field_manager), ("force", "true")]
-        # The client would write characters beyond U+FFFF as two surrogate escapes. That is valid JSON but not valid YAML,
-        # as which the API server reads an apply.
+        # The client would escape characters beyond U+FFFF as surrogates, but an apply is YAML, which forbids them.
         client: Any = self._client
         text = json.dumps(client.sanitize_for_serialization(dict(body)), ensure_ascii=False)
         data = _NOT_IN_YAML.sub(lambda found: f"\\u{ord(found[0]):04x}", text).encode(errors="replace")
@@ -270,7 +257,6 @@ def find_object(api: KubeApi, key: Key) -> Raw | None:
 
 
 def create_object(api: KubeApi, kind: str, namespace: str, name: str, spec: Mapping[str, Any], **metadata: Any) -> Raw:
-    """Create one of our custom resources. Raises as `KubeApi.create`."""
     metadata = {"namespace": namespace, "name": name, **metadata}
     body = {"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": spec}
     return api.create(kind_path(kind, namespace), body)
@@ -298,10 +284,7 @@ def _describe_failure(error: Exception) -> str:
 
 
 def connect(connect_timeout_seconds: float, read_timeout_seconds: float, pool_size: int) -> KubeApi:
-    """Connect with the Pod's ServiceAccount (whose token is reloaded when it rotates), else with KUBECONFIG.
-
-    Raises InvalidSpec if there is neither.
-    """
+    """Connect with the Pod's ServiceAccount (a rotated token is reloaded), else KUBECONFIG, or raise InvalidSpec."""
     return _connect(*load_operator_configuration(), (connect_timeout_seconds, read_timeout_seconds), pool_size)
 
 
@@ -353,7 +336,6 @@ _POD_NAMESPACE = Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace")
 
 
 def is_in_pod() -> bool:
-    """Return True if `connect` uses the ServiceAccount of a Pod."""
     return "KUBERNETES_SERVICE_HOST" in os.environ and _POD_NAMESPACE.exists()
 
 
@@ -385,8 +367,6 @@ def api_error(status_code: int, data: bytes, method: str, path: str) -> Cinderba
 
 @dataclass(frozen=True, slots=True)
 class KubeSecret:
-    """One Secret. `resource_version` changes when its content does."""
-
     namespace: str
     name: str
     uid: str
@@ -413,7 +393,6 @@ class KubeSecrets:
         return 0.0 if entry is None else time.monotonic() - entry[1]
 
     def forget(self, namespace: str, name: str) -> None:
-        """Drop the recorded version of a Secret that no object waits for."""
         self._versions.pop((namespace, name), None)
 
     def _record_version(self, namespace: str, name: str, version: str) -> None:
@@ -446,11 +425,8 @@ class KubeSecrets:
         return KubeSecret(namespace, name, metadata["uid"], metadata["resourceVersion"], data)
 
 
-# Detects that a namespace or a CRD is being deleted. That is not a request to delete data in the bank.
-#
-# Kubernetes then deletes each object as if a user had deleted it, and the object itself does not show the difference.
-# But the finalizer controllers of namespaces and CRDs mark the namespace or CRD first, and delete its objects after
-# that.
+# Deleting a namespace or a CRD is not a request to delete data in the bank, but its objects look as if a user had
+# deleted them. The only difference is that Kubernetes marks the namespace or CRD first.
 
 DISCOVERY_LAG_SECONDS = 15.0
 """The age of a deletion from which discovery is trusted about the CRD. It far exceeds informer lag plus clock skew."""
@@ -466,11 +442,8 @@ def namespace_may_exist(api: KubeApi, namespace: str) -> bool:
 
 def is_torn_down(api: KubeApi, kind: str, namespace: str, deleting_for: timedelta) -> bool:
     """Return True if the namespace or the CRD of `kind` is being deleted or is gone. `deleting_for` is the time since
-    one of its objects was marked for deletion.
-
-    Never guesses: raises what `KubeApi.get` raises, Forbidden if the namespace may not be read, and Conflict with
-    `retry_after_seconds` while it is too early to know.
-    """
+    one of its objects was marked for deletion. Never guesses: raises what `KubeApi.get` raises, Forbidden if the
+    namespace may not be read, and Conflict with `retry_after_seconds` while it is too early to know."""
     if is_deleting_or_gone(api.get(namespace_path(namespace))):
         return True
     try:
@@ -490,10 +463,9 @@ def is_deleting_or_gone(raw: dict[str, Any] | None) -> bool:
 
 
 def _can_be_created(api: KubeApi, kind: str) -> bool:
-    """Return True if discovery, which everybody may read, allows creating `kind`. For a terminating CRD, it omits the
-    verbs create, update and patch (apiextensions-apiserver, customresource_discovery_controller.go). Objects are
-    deleted after the CRD gets the condition Terminating, and an informer carries that condition to discovery: within
-    milliseconds, but not at once (see `DISCOVERY_LAG_SECONDS`)."""
+    """Return True if discovery, which everybody may read, allows creating `kind`. It omits that verb for a terminating
+    CRD (apiextensions-apiserver, customresource_discovery_controller.go), but an informer delays that, so the objects
+    may be deleted a moment earlier (see `DISCOVERY_LAG_SECONDS`)."""
     found = api.get(GROUP_VERSION_PATH) or {}
     return any(
         each.get("name") == PLURALS[kind] and "create" in (each.get("verbs") or ())

@@ -97,31 +97,27 @@ class PodHooks:
         return pods, starting
 
     def check(self, token: str, hook: FreezeHook, targets: Sequence[HookContainer]) -> Sequence[HookState]:
-        return self._request_all("check", token, hook, targets)
+        return self._run_all("check", token, hook, targets)
 
     def freeze(self, token: str, hook: FreezeHook, targets: Sequence[HookContainer]) -> Sequence[HookState]:
         # The first Pod acts as a lock between two sets. If each set froze some of the Pods, both would fail.
-        first = self._request_all("freeze", token, hook, targets[:1])
+        first = self._run_all("freeze", token, hook, targets[:1])
         if first == [POD_BUSY]:
             return first * len(targets)
-        return first + self._request_all("freeze", token, hook, targets[1:])
+        return first + self._run_all("freeze", token, hook, targets[1:])
 
     def thaw(self, token: str, hook: FreezeHook, targets: Sequence[HookContainer]) -> Sequence[HookState]:
-        return self._request_all("thaw", token, hook, targets)
+        return self._run_all("thaw", token, hook, targets)
 
-    def _request_all(
-        self, request: str, token: str, hook: FreezeHook, targets: Sequence[HookContainer]
-    ) -> list[HookState]:
+    def _run_all(self, request: str, token: str, hook: FreezeHook, targets: Sequence[HookContainer]) -> list[HookState]:
         pool = ThreadPoolExecutor(MAX_PODS_PER_HOOK, "hook")
-        futures = [pool.submit(self._request, request, token, hook, each) for each in targets]
+        futures = [pool.submit(self._run, request, token, hook, each) for each in targets]
         pool.shutdown(wait=False)  # a late request does no harm: a freeze after its thaw does nothing
         wait(futures, self.answer_seconds)
-        timed_out = HookState(
-            False, SnapshotProblem("HookUnreachable", f"no answer within {self.answer_seconds:.0f} s")
-        )
-        return [each.result() if each.done() else timed_out for each in futures]
+        timeout = HookState(False, SnapshotProblem("HookUnreachable", f"no answer within {self.answer_seconds:.0f} s"))
+        return [each.result() if each.done() else timeout for each in futures]
 
-    def _request(self, request: str, token: str, hook: FreezeHook, target: HookContainer) -> HookState:
+    def _run(self, request: str, token: str, hook: FreezeHook, target: HookContainer) -> HookState:
         path = f"{namespace_path(self.namespace)}/pods/{quote(target.pod, safe='')}"
         limits = (f"{each.total_seconds():.0f}" for each in (hook.timeout, hook.max_freeze))
         arguments = request, FOLDER, token, hook.name, *limits, hook.before, hook.after, hook.ready_line
@@ -135,9 +131,7 @@ class PodHooks:
                 return gone
             if request != "thaw" and (obstacle := _freeze_problem(pod, target.container)):
                 return HookState(has_begun, obstacle)
-            _allowed_container(
-                pod, target.container
-            )  # the target comes from a status, and the Pod may be another one by now
+            _allowed_container(pod, target.container)  # a status named the Pod, which may have been replaced
             state = self.api.execute(
                 path, target.container, ["sh", "-c", 'eval "$0"', _load_script(), *arguments]
             ).strip()
@@ -166,9 +160,7 @@ def _container_statuses(pod: Raw) -> list[Raw]:
 def _may_write(pod: Raw) -> bool:
     """Return False for a Pod that has ended, or in which nothing runs yet. Init containers run in the phase Pending."""
     if pod["status"].get("phase") == "Pending":
-        return any(
-            "running" in (each.get("state") or {}) or each.get("restartCount") for each in _container_statuses(pod)
-        )
+        return any("running" in (it.get("state") or {}) or it.get("restartCount") for it in _container_statuses(pod))
     return pod["status"].get("phase") not in ("Succeeded", "Failed")
 
 
@@ -186,7 +178,6 @@ def _freeze_problem(pod: Raw, container: str) -> SnapshotProblem | None:
 
 
 def _allowed_container(pod: Raw, wanted: str) -> str:
-    """Return `wanted` or the default container. Raises InvalidSpec (HookNotAllowed) unless it allows hooks."""
     metadata = pod["metadata"]
     allowed: list[str] = (metadata.get("annotations") or {}).get(ANNOTATION, "").replace(",", " ").split()
     name = wanted or next(iter(allowed), pod["spec"]["containers"][0]["name"])

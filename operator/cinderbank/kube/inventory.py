@@ -1,9 +1,8 @@
 """An in-memory summary of all our custom resources, kept up to date by the watches.
 
-It serves metrics, wakes objects that wait for others, and finds deletions that a watch has missed. It may be out of
-date, so no irreversible decision relies on it: a reconciliation reads its object again, and a policy reads its backups
-again before it deletes one. Objects that a policy creates have names that follow from their purpose, so a late view
-creates nothing twice.
+It serves metrics, wakes waiting objects, and finds missed deletions. It may be out of date, so no irreversible decision
+relies on it: a reconciliation reads its object again, and a policy its backups before it deletes one. A policy gives
+its objects deterministic names, so a late view creates nothing twice.
 """
 
 from __future__ import annotations
@@ -210,7 +209,6 @@ class ResourceInventory:
             return tuple(self._children.get((kind, namespace, policy), {}).values())
 
     def select(self, key: Key, project: ProjectKey, volumes: frozenset[VolumeId]) -> None:
-        """Store which volumes a policy selects."""
         with self._lock:
             self._selected[key] = (project, volumes)
 
@@ -229,16 +227,14 @@ class ResourceInventory:
             self._selected.setdefault(key, (None, frozenset()))
 
     def deselect(self, key: Key) -> None:
-        """Remove the selection of a policy that is being deleted."""
         with self._lock:
             if self._selected.pop(key, None) is not None:
                 remaining = {project for project, _ in self._selected.values()}
                 self._unprotected = {owner: n for owner, n in self._unprotected.items() if owner in remaining}
 
     def unprotected(self, key: Key, project: ProjectKey, volumes: frozenset[VolumeId]) -> frozenset[VolumeId] | None:
-        """Return those of a project's `volumes` that no policy of the namespace selects. Returns None if the selection
-        of a policy in the namespace is not known yet. Only the first policy of a project, by name, gets a result, so
-        that it is reported once."""
+        """Return those of a project's `volumes` that no policy of the namespace selects. Return None while a selection
+        there is unknown, and for all but the project's first policy by name, so that the volumes are reported once."""
         with self._lock:
             selections = {each: ids for each, (owner, ids) in self._selected.items() if owner == project}
             if key.name != min((each.name for each in selections), default=None):
@@ -251,7 +247,6 @@ class ResourceInventory:
             return found
 
     def phases(self, kind: str) -> Counter[str]:
-        """Return the number of objects of a kind in each phase. An object without a phase counts as Pending."""
         found = Counter(summary.phase or "Pending" for _, summary in self._summaries(kind))
         # a phase without objects is reported as 0, or an alert on it would never end
         return Counter({**dict.fromkeys(map(str, Phase), 0), **found})
@@ -307,12 +302,8 @@ class ResourceInventory:
         return gauges
 
     def unprotected_counts(self) -> dict[tuple[str, str, str], int]:
-        """Return the number of unprotected volumes by namespace, Secret and cloud."""
         with self._lock:
-            return {
-                (owner.namespace, owner.secret_name, owner.cloud_name): count
-                for owner, count in self._unprotected.items()
-            }
+            return {(key.namespace, key.secret_name, key.cloud_name): count for key, count in self._unprotected.items()}
 
     def _summaries(self, kind: str) -> list[tuple[Name, ResourceSummary]]:
         with self._lock:

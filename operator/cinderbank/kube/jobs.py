@@ -136,22 +136,17 @@ class _TrackedJob:
         return self.failure or (self.pending if self.events is None else self.events.facts)
 
     def may_change_soon(self, now: float) -> bool:
-        """Return True if the Job's container may start or end soon."""
         state = self.state
         if not isinstance(state, JobRunning):
             return False
-        eta_seconds = state.progress.eta_seconds if isinstance(state.progress, TransferProgress) else None
-        return now - self.since < POD_POLL_WINDOW_SECONDS or (
-            eta_seconds is not None and eta_seconds < POD_POLL_WINDOW_SECONDS
-        )
+        seconds = state.progress.eta_seconds if isinstance(state.progress, TransferProgress) else None
+        return now - self.since < POD_POLL_WINDOW_SECONDS or (seconds is not None and seconds < POD_POLL_WINDOW_SECONDS)
 
 
 class KubeJobs:
-    """All Jobs of one kind, as many at once as `Slots` allows. Thread-safe. The Jobs continue after `close`.
-
-    `on_end` is called with the key of an object whose Job has started or ended, and of an object that waits for a slot once
-    one is free. It is called from another thread and must not block.
-    """
+    """All Jobs of one kind, as many at once as `Slots` allows. Thread-safe. The Jobs continue after `close`. `on_end`
+    gets the key of an object whose Job has started or ended, or that waits for a slot which is now free. It is called
+    from another thread and must not block."""
 
     def __init__(
         self,
@@ -385,7 +380,6 @@ class KubeJobs:
                 found = self._api.get(path)
 
     def _holds_nothing(self, job: Raw) -> bool:
-        """Return True if the Job's container has terminated, and its Pod has no device to release."""
         states = (
             []
             if VOLUME_ANNOTATION in job["metadata"].get("annotations", {})
@@ -458,9 +452,7 @@ class KubeJobs:
         """Poll the Jobs and call `on_end` until `close`. This only wakes objects; each observes its Job itself."""
         is_first = True
         while not self._closed.wait(self._watch_seconds()):
-            tracked = {
-                key: each.uid for key, each in self._tracked.copy().items() if isinstance(each.state, JobRunning)
-            }
+            tracked = {key: it.uid for key, it in self._tracked.copy().items() if isinstance(it.state, JobRunning)}
             if not tracked and not self._slots.waiting and not is_first:
                 continue
             try:
@@ -479,8 +471,8 @@ class KubeJobs:
             if is_first:  # the object of a Job may have been deleted while no operator was running
                 ended += [key for job in jobs if (key := _owner_key(job)) is not None and key not in self._tracked]
                 is_first = False
-            for each in (*ended, *notified):
-                self._on_end(each)
+            for it in (*ended, *notified):
+                self._on_end(it)
 
     def _watch_seconds(self) -> float:
         """Return the poll interval. It is shortest for a single young Job, where a delay would matter most."""
@@ -488,7 +480,6 @@ class KubeJobs:
         return min(sum(waits), WATCH_SECONDS / 2) if waits else WATCH_SECONDS
 
     def _jobs_changing_soon(self) -> dict[str, tuple[Key, _TrackedJob]]:
-        """Return the Jobs whose container may start or end soon, by their uid."""
         now = self._clock()
         return {each.uid: (key, each) for key, each in self._tracked.copy().items() if each.may_change_soon(now)}
 

@@ -18,7 +18,7 @@ from cinderbank.text_files import read_text
 
 _MAX_FILE_BYTES = 16 << 20
 _KINDS = ("context", "cluster", "user")
-_CREDENTIALS = (
+_AUTH_KEYS = (
     "auth-provider",
     "token",
     "tokenFile",
@@ -108,7 +108,7 @@ class Kubeconfig:
         if name not in self._entries["user"]:
             problem = f"names the unknown user {name!r}" if name else "names no user"
             return f"{problem}; the users are: {_format_names(self._entries['user'])}"
-        found = ", ".join(key for key in _CREDENTIALS if key in self._section("user", name))
+        found = ", ".join(key for key in _AUTH_KEYS if key in self._section("user", name))
         if has_credentials:
             return f"has the user {name!r}, with {found}; log in again if that has expired"
         return f"has the user {name!r}, " + (f"whose {found} gave no credentials" if found else "without credentials")
@@ -122,8 +122,8 @@ class Kubeconfig:
             if configuration.cert_file:
                 tls.load_cert_chain(configuration.cert_file, configuration.key_file, password="")
         except OSError as error:
-            why = hint if isinstance(error, ssl.SSLError) else f"a certificate or key cannot be read: {error.strerror}"
-            raise self._error(f"context {self._name!r}: {why}") from None
+            text = hint if isinstance(error, ssl.SSLError) else f"a certificate or key cannot be read: {error.strerror}"
+            raise self._error(f"context {self._name!r}: {text}") from None
 
     def _merge_entries(self, kind: str) -> dict[str, Any]:
         """Return the first entry of each name with its file, to which its paths are relative. Record conflicts."""

@@ -41,11 +41,8 @@ REQUEST_TIMEOUT_SECONDS = 2.0
 
 
 def may_hold(holder: str | None, me: str, *, leads: bool, unchanged_seconds: float) -> bool:
-    """Return True if `me` may write its name into the Lease. `holder` is None if there is no Lease, empty if it was
-    released.
-
-    `unchanged_seconds` is how long this process has seen the Lease as it is, by its own monotonic clock.
-    """
+    """Return True if `me` may write its name into the Lease. `holder` is None without a Lease, and empty for a released
+    one. `unchanged_seconds` is how long this process has seen the Lease as it is, by its own monotonic clock."""
     if holder == me:
         return True
     if holder is None:  # somebody deleted it: its leader creates it again, everybody else waits for that
@@ -54,11 +51,8 @@ def may_hold(holder: str | None, me: str, *, leads: bool, unchanged_seconds: flo
 
 
 def end_process_after(seconds: float) -> None:
-    """End this process with exit code 14 (SIGALRM) after `seconds`, unless it is called again before; 0 cancels.
-
-    The kernel does it: no blocked thread can delay it, and a process that was stopped for longer (SIGSTOP, a frozen
-    container) ends when it continues.
-    """
+    """End this process with exit code 14 (SIGALRM) after `seconds`, unless it is called again before; 0 cancels. The
+    kernel does it: no blocked thread can delay it, and a process that was stopped for longer ends when it continues."""
     # Python would run a handler of its own only in the main thread, between two bytecodes. And without any handler the
     # signal has no effect on process 1 of a container.
     libc = ctypes.CDLL(None)
@@ -71,10 +65,7 @@ def _holder(lease: Raw | None) -> str | None:
 
 
 class LeaderLease:
-    """The Lease as one process sees it. Only one thread at a time may call `hold`.
-
-    `end_after` ends this process after so many seconds, unless it is called again before; 0 cancels.
-    """
+    """The Lease as one process sees it. Only one thread at a time may call `hold`."""
 
     def __init__(
         self,
@@ -99,11 +90,8 @@ class LeaderLease:
         self._thread = threading.Thread(target=self._renew_until_released, name="lease", daemon=True)
 
     def hold(self) -> bool:
-        """Take or renew the Lease. Return False if another process holds it.
-
-        Raises what requests to the API server raise, Conflict if another process was faster. The Lease may be taken all
-        the same; the next call finds that out.
-        """
+        """Take or renew the Lease. Return False if another process holds it. Raises API errors, and Conflict if another
+        process was faster. The Lease may have been taken despite an error; the next call finds that out."""
         lease = self._api.get(self._path)
         version = None if lease is None else lease["metadata"]["resourceVersion"]
         if version != self._version:

@@ -28,9 +28,7 @@ CHECK_SECONDS = 10.0
 
 class ServedNamespaces:
     """Tracks lost (unreadable) namespaces. Thread-safe. Without `names`, the whole cluster is served and none is lost.
-
-    `on_change` is called with a namespace that was lost or is back; before that, `on_listed` gets its objects.
-    """
+    `on_change` gets a namespace that was lost or is back. Before one is back, `on_listed` gets its objects."""
 
     def __init__(
         self,

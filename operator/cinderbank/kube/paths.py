@@ -29,12 +29,10 @@ def secret_path(namespace: str, name: str) -> str:
 
 
 def pvc_path(namespace: str, name: str = "") -> str:
-    """Return the path of a PVC, or without a name that of all PVCs in the namespace."""
     return f"{namespace_path(namespace)}/persistentvolumeclaims/{quote(name, safe='')}".rstrip("/")
 
 
 def persistent_volume_path(name: str = "") -> str:
-    """Return the path of a PersistentVolume, or without a name that of all PersistentVolumes."""
     return f"/api/v1/persistentvolumes/{quote(name, safe='')}".rstrip("/")
 
 

@@ -28,9 +28,7 @@ def standbys_of(api: KubeApi, namespace: str, bank_name: str) -> list[VolumeStan
     def bank_id(name: str) -> str:
         return BackupBank(api.get(object_path(BACKUP_BANK, namespace, name))).status.bank_id or name
 
-    return [
-        each for each in found if (name := each.spec.bank_ref.name) == bank_name or bank_id(name) == bank_id(bank_name)
-    ]
+    return [it for it in found if (name := it.spec.bank_ref.name) == bank_name or bank_id(name) == bank_id(bank_name)]
 
 
 def recovery_points(api: KubeApi, namespace: str, bank_name: str, backup_id: str = "") -> Iterator[BackupDescription]:

@@ -1,7 +1,4 @@
-"""Watches VolumeStandbys.
-
-kopf does not run this watch, because a 403 ends all of its own, and a Role of an earlier release lacks this kind.
-"""
+"""Watches VolumeStandbys. kopf is not used: an older Role lacks this kind, and a 403 would end all its watches."""
 
 from __future__ import annotations
 

@@ -61,7 +61,6 @@ def apply_status(api: KubeApi, target: Mapping[str, Any], status: Mapping[str, A
 
 
 def _owned_fields(raw: Mapping[str, Any]) -> set[str]:
-    """Return the status fields that any field manager owns."""
     owned = (each.get("fieldsV1", {}).get("f:status", {}) for each in raw["metadata"].get("managedFields", ()))
     return {name.removeprefix("f:") for names in owned for name in names} & set(raw.get("status", {}))
 
@@ -128,7 +127,6 @@ class StatusWriter:
         self._count = count
         self._clock = clock
         self._written_at: dict[str, float] = {}
-        """When the status of an object was last written, by uid."""
         self._refusal_counts: dict[str, int] = {}
         """How often in a row the status of an object was refused, by uid."""
         self._lock = threading.Lock()
@@ -157,7 +155,6 @@ class StatusWriter:
             self._refusal_counts.pop(uid, None)
 
     def _progress_is_due(self, target: Mapping[str, Any], status: Mapping[str, Any]) -> bool:
-        """Return True if the progress interval has passed, and either 30 s have too or the progress grew by 1 %."""
         with self._lock:
             last = self._written_at.get(target["metadata"]["uid"])
         if last is None:

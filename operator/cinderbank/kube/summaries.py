@@ -1,7 +1,5 @@
-"""Summarizes our custom resources for the inventory. Pure functions.
-
-Anybody may have written their fields, so an unexpected value is ignored and never an error.
-"""
+"""Summarizes our custom resources for the inventory. Pure functions. Anybody may have written their fields, so an
+unexpected value is ignored and never an error."""
 
 from __future__ import annotations
 
@@ -66,8 +64,6 @@ _parse_run_time = lru_cache(maxsize=256)(read_run_label)
 
 @dataclass(frozen=True, slots=True)
 class ResourceSummary:
-    """What the inventory stores of one object."""
-
     generation: int
     deleting: bool
     phase: str
@@ -315,7 +311,6 @@ def is_late(policy: Mapping[str, Any], now: datetime) -> bool:
 
 
 def exceeds_rpo(figures: Mapping[str, float | None], now: datetime) -> bool:
-    """Return True if the oldest recovery point in a policy's metrics (`figures`) is older than its RPO."""
     limit_seconds, oldest = figures[RPO_METRIC], figures[OLDEST_POINT_METRIC]
     return limit_seconds is not None and oldest is not None and now.timestamp() - oldest > limit_seconds
 

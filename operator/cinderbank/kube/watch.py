@@ -26,15 +26,9 @@ from cinderbank.model import GROUP, VERSION
 log = logging.getLogger(__name__)
 
 
-# kopf serves as an informer only: its events put keys into the work queue, and it never changes an object.
-#
-# Why kopf does not run our work: after a failed delete handler it releases the object, it drops errors of event
-# handlers, its timers and daemons put a finalizer on every object (also on finished ones), and it sends changes as a
-# merge patch after the handler has returned.
-#
-# A watch that was interrupted for too long starts again with a list, and reports no deletion of objects that vanished
-# in between. Without our own full list these objects would stay in the inventory, and their transfers would keep
-# running.
+# kopf serves only as an informer that fills the work queue, and never changes an object. It cannot run our work: it
+# releases an object after a failed delete handler, drops errors of event handlers, puts a finalizer on every object for
+# its timers and daemons, and sends changes as a merge patch only after the handler has returned.
 
 HEARTBEAT_SECONDS = 1.0
 FIRST_LIST_RETRY_SECONDS = 5.0
@@ -111,9 +105,7 @@ class Informer:
 
     async def _run_kopf(self, namespaces: Sequence[str], stop: threading.Event) -> None:
         settings = build_settings()
-        if (
-            stop is not self._stop
-        ):  # it will be started again; by default kopf kills the process some time after an error
+        if stop is not self._stop:  # kopf will be restarted, but by default it kills the process after an error
             settings.process.ultimate_exiting_timeout = None
         await kopf.operator(
             registry=build_registry(self._on_event),
@@ -183,7 +175,6 @@ class Informer:
 
 
 def _find_stream_module() -> ModuleType | None:
-    """Return kopf's private module with `infinite_watch`, or None if this version lacks it."""
     try:
         module = importlib.import_module(STREAM_MODULE)
     except ImportError:
@@ -263,7 +254,8 @@ def build_registry(on_event: OnEvent = lambda is_gone, raw: None) -> kopf.Operat
 
 
 class Resync:
-    """Lists all objects at an interval, in a separate thread."""
+    """Lists all objects at an interval, in its own thread. After a long interruption, a watch does not report the
+    objects that were deleted meanwhile. They would stay in the inventory, and their transfers would keep running."""
 
     def __init__(
         self,
@@ -291,7 +283,6 @@ class Resync:
         self._thread.start()
 
     def age_seconds(self) -> float | None:
-        """Return the seconds since the last successful full list; None if there was none."""
         return None if self._listed_at is None else time.monotonic() - self._listed_at
 
     def run_once(self) -> None:

@@ -42,11 +42,8 @@ Work = Callable[[Key, Raw], float | None]
 
 
 def is_within_share(held: int, free: int) -> bool:
-    """Return True if a namespace that holds `held` shared slots may take another one: at least as many must be free.
-
-    Of 8 slots the first namespace gets 5, the next one 2 and a third one 1, so a late namespace need not wait until the
-    work of the first one has ended.
-    """
+    """Return True if a namespace that holds `held` shared slots may take another one. Of 8 slots the first namespace
+    gets 5, the next 2 and a third 1, so a late namespace need not wait until the work of the first has ended."""
     return held <= free
 
 
@@ -157,7 +154,6 @@ class WorkQueue(Generic[K]):
             self._changed.notify_all()
 
     def depth(self) -> int:
-        """Return the number of keys that are due and wait for a thread."""
         with self._changed:
             now, waiting = self._clock(), (each for each in self._entries.values() if not each.running)
             return sum(each.due_at is not None and each.due_at <= now for each in waiting)
@@ -191,7 +187,6 @@ class WorkQueue(Generic[K]):
         heapq.heappush(self._later, (due_at, self._sequence, key))
 
     def _next_due_at(self) -> float | None:
-        """Return the earliest time at which another key becomes due, or None."""
         while self._later:
             due_at, _, key = self._later[0]
             if _is_current(self._entries.get(key), due_at):
@@ -206,10 +201,8 @@ def _is_current(entry: _Entry | None, due_at: float) -> TypeGuard[_Entry]:
 
 
 class Workers(Generic[K]):
-    """The worker threads. Each takes a key, calls `work` and returns the key to the queue, also after an error.
-
-    `work` returns the seconds until the next reconciliation, or None. `count` gets the reason of each of its errors.
-    """
+    """The worker threads. Each takes a key, calls `work` and returns the key to the queue, also after an error. `work`
+    returns the seconds until the next reconciliation, or None. `count` gets the reason of each of its errors."""
 
     def __init__(
         self,
@@ -334,7 +327,6 @@ class RunQueue:
             return {each.key: self._sizes_gib[each.key] for each in queue if each.created <= created}
 
     def leave(self, key: Key) -> None:
-        """Remove an object from its queue, and wake the next objects."""
         with self._lock:
             if key in self._runs:
                 del self._sizes_gib[key]

@@ -127,10 +127,8 @@ def _repeats_backup(run: FileRecords, other: FileRecords) -> bool:
 
 
 def reconcile_runs(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[None]:
-    """Reconcile at most `at_once` runs at a time, and yield after each round. The caller may then cancel runs.
-
-    Closing the iterator ends the jobs. Raises Unavailable if a record cannot be written.
-    """
+    """Reconcile at most `at_once` runs at a time, and yield after each round, so that the caller can cancel runs.
+    Closing the iterator ends the jobs. Raises Unavailable if a record cannot be written."""
     scheduler, clock = _RunScheduler(runs, at_once), SystemClock()
     due_at: dict[FileRecords, float] = {}
     canceled: dict[FileRecords, bool] = {}

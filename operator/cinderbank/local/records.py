@@ -93,7 +93,6 @@ class FileRecords:
         return spec in (self.raw.get("asked"), self.raw["spec"]) and not self.is_over
 
     def is_fresh(self, now: datetime) -> bool:
-        """Return True if the run began within `MAX_FRESH_AGE`, or has not begun."""
         started_at = self.memory.started_at
         return started_at is None or abs(now - started_at) <= MAX_FRESH_AGE
 
@@ -149,8 +148,6 @@ class FileRecords:
 
 
 class CommandRuns(NamedTuple):
-    """The runs that a command has found or created."""
-
     own: Sequence[FileRecords]
     """The runs that deliver what the user requested."""
     outdated: Sequence[FileRecords] = ()
@@ -162,10 +159,8 @@ class CommandRuns(NamedTuple):
 
 
 class RunFolder:
-    """The runs between one cloud and one bank. Those that it takes stay locked until `close`.
-
-    Its methods raise InvalidSpec if a record is damaged, Unavailable, OSError.
-    """
+    """The runs between one cloud and one bank. Those that it takes stay locked until `close`. Methods raise
+    Unavailable, OSError, and InvalidSpec for a damaged record."""
 
     def __init__(self, path: Path) -> None:
         self._path = path

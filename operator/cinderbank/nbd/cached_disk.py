@@ -29,7 +29,6 @@ MAX_CACHED_PARTS = 3
 MIN_HOLE_BYTES = 4096
 """Smaller pieces of a chunk are not reported as holes."""
 MAX_EXTENT_CHUNKS = 1024
-"""The number of chunks that one call of `extents` examines at most."""
 
 
 class NbdExtent(NamedTuple):
@@ -85,8 +84,7 @@ class CachedDisk:
             self._slots.clear()
 
     def read(self, offset: int, length_bytes: int) -> Iterator[memoryview | int]:
-        """Yield a range in order, as data or counts of zero bytes. Raises DataCorrupt for lost data, or store
-        errors."""
+        """Yield a range in order, as data or counts of zero bytes. Raises DataCorrupt, and what the store raises."""
         end = offset + length_bytes
         while offset < end:
             index, start = divmod(offset, self._geometry.chunk_bytes)

@@ -208,19 +208,15 @@ class NbdSession:
             self._on_error(error)
             self._send_error(cookie, EIO)
 
-    def _read_structured(self, cookie: int, offset: int, length: int) -> None:
-        end = offset + length
-        for piece in self._disk.read(offset, length):
+    def _read_structured(self, cookie: int, at: int, length: int) -> None:
+        end = at + length
+        for piece in self._disk.read(at, length):
             if isinstance(piece, int):
-                self._send_chunk(
-                    cookie, ReplyChunk.HOLE, struct.pack(">QI", offset, piece), is_last=offset + piece == end
-                )
-                offset += piece
+                self._send_chunk(cookie, ReplyChunk.HOLE, struct.pack(">QI", at, piece), is_last=at + piece == end)
+                at += piece
             else:
-                self._send_chunk(
-                    cookie, ReplyChunk.DATA, struct.pack(">Q", offset), piece, is_last=offset + len(piece) == end
-                )
-                offset += len(piece)
+                self._send_chunk(cookie, ReplyChunk.DATA, struct.pack(">Q", at), piece, is_last=at + len(piece) == end)
+                at += len(piece)
 
     def _read_simple(self, cookie: int, offset: int, length: int) -> None:
         with _LARGE_REPLY_LOCK if length > SMALL_REPLY_BYTES else nullcontext():

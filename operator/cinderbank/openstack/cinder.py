@@ -338,7 +338,6 @@ class OpenStackCinder:
     def _read_if_supported(
         self, path: str, call: Call, params: Mapping[str, str] | None = None, microversion: str | None = None
     ) -> Mapping[str, Any] | None:
-        """Send a GET. Return None if this cloud does not support the request, or does not allow it."""
         try:
             return read(self._cinder, path, call, params=params, microversion=microversion)
         except (SourceGone, Unsupported, Forbidden):
@@ -369,15 +368,10 @@ class OpenStackCinder:
         return parse_created(response, call, lambda body: read_volume(body.get("volume"), call))
 
     def _post_action(
-        self,
-        volume_id: VolumeId,
-        action: str,
-        arguments: Mapping[str, Any],
-        call: Call,
-        microversion: str | None = None,
+        self, volume_id: VolumeId, action: str, body: Mapping[str, Any], call: Call, microversion: str | None = None
     ) -> requests.Response:
         path = f"/volumes/{require_uuid(volume_id, 'volume')}/action"
-        return write(self._cinder, "POST", path, call, {action: arguments}, microversion)
+        return write(self._cinder, "POST", path, call, {action: body}, microversion)
 
     def _delete(self, path: str, resource: str) -> None:
         """Delete the resource if it exists. Raises Conflict if its status, a snapshot or a clone prevents that."""
@@ -401,7 +395,6 @@ def _list_tagged(
 
 
 def read_volume(content: object, call: Call) -> VolumeFacts:
-    """Parse the response to GET /v3/{project}/volumes/{id} or to a create, or an entry of the detailed list."""
     body = JsonBody(content, call)
     snapshot_id = body.optional_id("snapshot_id")
     return VolumeFacts(
@@ -440,7 +433,6 @@ def read_volume_encryption(content: object, call: Call) -> VolumeEncryption | No
 
 
 def read_snapshot(content: object, call: Call) -> SnapshotFacts:
-    """Parse the response to GET /v3/{project}/snapshots/{id} or to a create, or an entry of the detailed list."""
     body = JsonBody(content, call)
     return SnapshotFacts(
         id=SnapshotId(body.id()),
@@ -472,7 +464,6 @@ def read_availability_zones(content: Mapping[str, Any], call: Call) -> list[str]
 
 
 def read_message(content: object, call: Call) -> UserMessage:
-    """Parse one entry of GET /v3/{project}/messages."""
     body = JsonBody(content, call)
     return UserMessage(
         event_id=body.needed_text("event_id"),

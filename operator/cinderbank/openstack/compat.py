@@ -17,8 +17,6 @@ SNAPSHOTS_MICROVERSION = "3.29"
 
 
 class OpenStackGroups:
-    """The groups of one project."""
-
     def __init__(self, connection: Connection) -> None:
         self._cinder = connection.block_storage
 

@@ -55,12 +55,9 @@ def sanitize(text: str) -> str:
 
 
 def error_text(response: requests.Response) -> str:
-    """Return a response's error message: Cinder's {"badRequest": {"message"}}, Keystone's {"error": ...}, Glance's
-    {"message"} or HTML, or the list of the API guidelines. Otherwise the start of the body.
-
-    If the response is not from an OpenStack service, only the reason phrase is returned. The project's clouds.yaml
-    chooses the host, and a project must not be able to read the responses of other servers in the operator's network.
-    """
+    """Return the error message in a response, or else the start of its body. Unless it is from an OpenStack service,
+    return only the reason phrase: a project's clouds.yaml chooses the host, and must not give it access to the
+    responses of other servers in the operator's network."""
     if request_id(response) is None:
         return sanitize(response.reason or "")
     try:
@@ -76,6 +73,7 @@ def error_text(response: requests.Response) -> str:
 
 
 def _message_in(body: object) -> str:
+    """Find the message in Glance's {"message"}, the API guidelines' list, or the wrapper of Cinder and Keystone."""
     if isinstance(body, dict):
         if isinstance(body.get("message"), str):
             return str(body["message"])
@@ -129,7 +127,7 @@ _FORMAT_TEXTS = re.compile(r"disk.?format|does not match schema 'image'|is not o
 """A 400 about the disk_format: Glance's own texts, which Cinder repeats."""
 _IMAGE_GONE_TEXTS = re.compile(r"invalid image identifier|unable to access requested image", re.IGNORECASE)
 _PROTECTED_TEXTS = re.compile(r"(property|attribute)\b.{0,300}\b(protected|reserved|read-?only)", re.IGNORECASE)
-"""Glance's property protections, in its 403 or in the 400 that Cinder makes of it. A role in the project does not help against them."""
+"""Glance's property protections, in its 403 or in Cinder's resulting 400. No role in the project overrides them."""
 _TYPE_GONE_TEXTS = re.compile(r"volume type .*could not be found|volume type .*not found", re.IGNORECASE)
 
 _NEVER_SENT = (
@@ -181,7 +179,6 @@ def translate_errors(call: Call) -> Iterator[None]:
 
 
 def error_for_exception(exc: Exception, call: Call) -> CinderbankError:
-    """Return the most specific error of errors.py for an exception of the SDK or of the libraries below it."""
     response = getattr(exc, "response", None)
     if isinstance(response, requests.Response):
         return error_for_response(response, call)
@@ -202,11 +199,8 @@ def error_for_exception(exc: Exception, call: Call) -> CinderbankError:
 
 
 def _no_response_error(exc: Exception, call: Call) -> CinderbankError:
-    """Return OutcomeUnknown if a request that is not idempotent may have been sent, and otherwise Unavailable.
-
-    keystoneauth reports a read timeout as ConnectTimeout, and a reset after the request as ConnectFailure. So its class
-    does not tell them apart, but the exception that caused it does.
-    """
+    """Return OutcomeUnknown if a request that is not idempotent may have been sent, and otherwise Unavailable. Only the
+    causes show that: keystoneauth reports a read timeout as ConnectTimeout, and a later reset as ConnectFailure."""
     chain = list(_exception_chain(exc))
     if any(isinstance(link, ssl.SSLCertVerificationError) for link in chain):
         return Unavailable(
@@ -223,7 +217,6 @@ def _no_response_error(exc: Exception, call: Call) -> CinderbankError:
 
 
 def _exception_chain(exc: BaseException) -> Iterator[BaseException]:
-    """Yield the exception and all its causes, including those that urllib3 keeps in `reason` and `args`."""
     pending: list[object] = [exc]
     seen_ids: set[int] = set()
     while pending and len(seen_ids) < 50:
@@ -236,8 +229,7 @@ def _exception_chain(exc: BaseException) -> Iterator[BaseException]:
 
 
 def error_for_response(response: requests.Response, call: Call, *, quotes_us: bool = False) -> CinderbankError:
-    """Return the error for a response with an unexpected status. `quotes_us` omits the text of the response, because it
-    may quote a secret of the request."""
+    """Return the error for an unexpected status. `quotes_us` omits the response's text, which may quote a secret."""
     status = response.status_code
     text = error_text(response)
     error, reason = _classify(status, text, call, from_service=request_id(response) is not None)
@@ -315,7 +307,6 @@ def is_uuid(text: str) -> bool:
 
 
 def require_uuid(text: str, what: str) -> str:
-    """Return `text`, the id of a resource of the kind `what`. Raises InvalidSpec if it is not a UUID."""
     if not is_uuid(text):
         raise InvalidSpec(f"{what} id {text[:80]!r} is not a UUID")
     return text
@@ -358,12 +349,8 @@ def _get(proxy: Proxy, path: str, call: Call, **options: Any) -> requests.Respon
 def list_items(
     proxy: Proxy, path: str, call: Call, *, key: str, params: Mapping[str, str], microversion: str | None = None
 ) -> Iterator[Mapping[str, Any]]:
-    """Yield all items of a list, page by page.
-
-    A link to the next page only means that there is one. It is not followed, because behind a proxy it often has a host
-    or scheme that cannot be reached from outside (Cinder's public_endpoint, Glance's
-    oslo_middleware.enable_proxy_headers_parsing).
-    """
+    """Yield all items of a list, page by page. The link to the next page is not followed, because behind a proxy its
+    host or scheme is often unreachable (Cinder's public_endpoint, Glance's enable_proxy_headers_parsing)."""
     marker: str | None = None
     seen_markers: set[str] = set()
     remaining_bytes = MAX_LISTING_BYTES
@@ -447,7 +434,6 @@ def parse_created(response: requests.Response, call: Call, parse: Callable[[Any]
 
 
 def protocol_error(call: Call, what: str) -> Unavailable:
-    """Return the error for a valid HTTP response that does not match the API reference."""
     return Unavailable(f"{call}: unexpected response: {what}", reason=UNEXPECTED_ANSWER)
 
 
@@ -491,11 +477,9 @@ class JsonBody:
         return JsonBody(self._content.get(key), self._call)
 
     def names(self) -> list[str]:
-        """Return the keys whose values are not empty."""
         return [key for key, value in self._content.items() if value]
 
     def objects(self, key: str) -> list[JsonBody]:
-        """Return the list of objects under `key`; empty for null and for a missing key."""
         value = self._content.get(key) or []
         if not isinstance(value, list) or len(value) > MAX_ENTRIES:
             raise protocol_error(self._call, f"`{key}` is not a list of at most {MAX_ENTRIES} entries")
@@ -564,7 +548,6 @@ class JsonBody:
         return moment.replace(tzinfo=UTC) if moment.tzinfo is None else moment.astimezone(UTC)
 
     def texts(self, key: str) -> dict[str, str]:
-        """Return the mapping of strings under `key`. A null value in it becomes an empty string."""
         value = self._content.get(key)
         if value is None:
             return {}
@@ -589,6 +572,5 @@ Timestamped = TypeVar("Timestamped", VolumeFacts, SnapshotFacts, ImageFacts)
 
 
 def oldest_first(things: list[Timestamped]) -> list[Timestamped]:
-    """Sort by creation time, then by id. Resources without a creation time come last."""
     latest = datetime.max.replace(tzinfo=UTC)
     return sorted(things, key=lambda each: (each.created_at or latest, each.id))

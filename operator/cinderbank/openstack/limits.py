@@ -15,7 +15,6 @@ from cinderbank.openstack.http import Call, JsonBody, is_uuid, optional_service,
 
 
 def newest_microversions(connection: Connection) -> dict[str, tuple[int, ...]]:
-    """Return the newest microversions of Cinder and Nova, if the cloud has these services and they report them."""
     versions = {}
     for name, proxy in (("Cinder", connection.block_storage), ("Nova", optional_service(connection, "compute"))):
         with suppress(CinderbankError), translate_errors(Call("read", f"the versions of {name}")):
@@ -26,7 +25,6 @@ def newest_microversions(connection: Connection) -> dict[str, tuple[int, ...]]:
 
 
 def roles(connection: Connection) -> list[str]:
-    """Return the sorted roles of these credentials in their project; empty if Keystone does not report them."""
     with suppress(KeyError, TypeError):
         return sorted(sanitize(each) for each in _access_info(connection).role_names or ())
     return []

@@ -28,8 +28,7 @@ class QuotaReader:
         """Cached, because it can be inferred only while the project has a snapshot."""
 
     def left(self) -> FreeQuota | None:
-        """Return the free quota from os-quota-sets, or else from /limits, which lacks the quotas of volume types.
-        Return None if the cloud shows neither."""
+        """Return the free quota, or None if the cloud hides it. The fallback, /limits, lacks per-type quotas."""
         call = Call("read", "the quota of this project")
         try:
             return self._read_quota_set(call)
@@ -86,7 +85,6 @@ class QuotaReader:
 
 
 def read_limits(content: Any, call: Call) -> FreeQuota:
-    """Parse the response to GET /v3/{project}/limits."""
     JsonBody(content, call).inner("limits").inner("absolute")  # raises if it is missing
     value = content["limits"]["absolute"].get
     return FreeQuota(

@@ -128,11 +128,8 @@ class _ListBatch(Generic[T]):
 
 
 class SharedList(Generic[T]):
-    """Shares one list request among all threads that need one at the same time. Thread-safe.
-
-    The request is sent after each caller has arrived, so its response is as fresh as that to a separate request. A
-    caller that finds nothing in it sends its own request, because absence must be proven.
-    """
+    """Shares one list request among concurrent callers. Thread-safe. It is sent after all of them have arrived, so it
+    is as fresh as a separate one. A caller that finds nothing sends its own request, because absence must be proven."""
 
     def __init__(self, count: Callable[[str], None] = lambda outcome: None) -> None:
         self._count = count
@@ -171,8 +168,6 @@ class SharedList(Generic[T]):
 
 
 class ProjectLists:
-    """The shared lists of one project."""
-
     def __init__(self, count: Callable[[str], None] = lambda outcome: None) -> None:
         self.volumes: SharedList[VolumeFacts] = SharedList(count)
         self.snapshots: SharedList[SnapshotFacts] = SharedList(count)

@@ -70,10 +70,8 @@ class ServerCreator:
 
     def resolve(self, server: NewServer) -> dict[str, Any]:
         """Return the request for Nova, without volumes. Raises InvalidSpec for a name that this cloud lacks."""
-        networks = [{"uuid": self._find_id("network", "network", "/v2.0", each)} for each in server.networks]
-        groups = [
-            {"name": self._find_id("security-group", "network", "/v2.0", each)} for each in server.security_groups
-        ]
+        networks = [{"uuid": self._find_id("network", "network", "/v2.0", it)} for it in server.networks]
+        groups = [{"name": self._find_id("security-group", "network", "/v2.0", it)} for it in server.security_groups]
         request = {
             "name": server.name,
             "flavorRef": self._find_id("flavor", "compute", "", server.flavor),
@@ -88,8 +86,7 @@ class ServerCreator:
         """Create the server and return its id without waiting. Not idempotent. The volumes outlive the server."""
         call = Call("create", f"server {server.name!r}", makes=True, bad_request=InvalidSpec)
         disks: list[dict[str, Any]] = [
-            {"uuid": each, "source_type": "volume", "destination_type": "volume", "boot_index": -1}
-            for each in volume_ids
+            {"uuid": it, "source_type": "volume", "destination_type": "volume", "boot_index": -1} for it in volume_ids
         ]
         request = self.resolve(server)
         if server.image:
@@ -100,7 +97,6 @@ class ServerCreator:
         return parse_created(response, call, lambda found: JsonBody(found, call).inner("server").id())
 
     def status(self, server_id: str) -> str:
-        """Return the server's status, followed by Nova's fault message if it has one."""
         call = Call("read", f"server {server_id}")
         server = JsonBody(read(self._nova, f"{self._endpoint('compute', call)}/servers/{server_id}", call), call).inner(
             "server"

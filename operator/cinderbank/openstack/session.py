@@ -150,7 +150,6 @@ def load_clouds(content: bytes) -> dict[str, Any]:
 
 
 def parse_clouds_text(text: str, where: str, *, ignores_tags: bool = False) -> dict[str, Any]:
-    """Parse like `load_clouds`, but from text. `where` names the file in errors."""
     if text.lstrip().startswith(("#!", "export ", "unset ")) and "OS_AUTH_URL=" in text:
         raise InvalidSpec(f"{where}: this is an openrc, not a clouds.yaml; `source` it, and name no file")
     if re.search(r"(?m)^\[Global\]", text):
@@ -170,7 +169,6 @@ def recognized_keys(keys: Iterable[str], known: Iterable[str]) -> list[str]:
 
 
 def _found_keys_hint(auth: Mapping[str, object]) -> str:
-    """Return the end of a message about a missing key, which lists the recognized keys that `auth` has."""
     names = recognized_keys(islice(auth, 50), auth_keys())
     return f"; found: {', '.join(f'auth.{name}' + ' (empty)' * (not auth[name]) for name in names)}" if names else ""
 
@@ -191,11 +189,9 @@ def _parse_entry(name: str, entry: Mapping[str, object], where: str) -> CloudEnt
         if key in entry:
             raise InvalidSpec(f"{where}: `{key}` names a file; client certificates are not supported")
     overrides = {service: entry[key] for key, service in ENDPOINT_OVERRIDES.items() if key in entry}
-    derived = {"name": name, "auth": auth, "auth_url": auth["auth_url"], "endpoint_overrides": overrides}
+    fields = {"name": name, "auth": auth, "auth_url": auth["auth_url"], "endpoint_overrides": overrides}
     try:
-        return CloudEntry.model_validate(
-            entry | {"auth_type": entry["auth_type"] or _implied_auth_type(auth)} | derived
-        )
+        return CloudEntry.model_validate(entry | {"auth_type": entry["auth_type"] or _implied_auth_type(auth)} | fields)
     except ValidationError as exc:
         # Not the text of the exception, which repeats the value.
         error = exc.errors(include_url=False, include_context=False, include_input=False)[0]
@@ -205,10 +201,7 @@ def _parse_entry(name: str, entry: Mapping[str, object], where: str) -> CloudEnt
 
 
 def auth_keys() -> set[str]:
-    """Return the keys of `auth` that any of the supported types has."""
-    loaders: list[BaseLoader[BaseAuthPlugin]] = [
-        loading.get_plugin_loader(auth_type) for auth_type in get_args(AuthType)
-    ]
+    loaders: list[BaseLoader[BaseAuthPlugin]] = [loading.get_plugin_loader(name) for name in get_args(AuthType)]
     options = [option for loader in loaders for option in loader.get_options()]
     return {each.dest for option in options for each in (option, *option.deprecated)}
 
@@ -299,14 +292,11 @@ SERVICES = {"block-storage": "block_storage", "image": "image"}
 API_VERSIONS = {"block-storage": "3", "image": "2"}
 
 LOGIN_BACKOFF = BackoffCurve(300, 3600)
-"""The wait between logins with credentials that Keystone refuses. It prevents five failures within 30 minutes, after
-which Keystone usually locks an account."""
+"""The wait after a refused login. Keystone usually locks an account after five failures within 30 minutes."""
 
 
 @dataclass
 class _LoginState:
-    """The failed logins of one set of credentials, which several Secrets may contain."""
-
     lock: threading.Lock = field(default_factory=threading.Lock)
     last_error: AuthRefused | None = None
     refusals: int = 0
@@ -409,11 +399,8 @@ def _login_call(cloud: CloudEntry) -> Call:
 
 
 def _log_in_through(anonymous: keystone_session.Session, plugin: Any, cloud: CloudEntry) -> None:
-    """Make the plugin send every login through a session that cannot request a token from the plugin.
-
-    The plugin holds its lock during a login. After a 401, keystoneauth repeats the version discovery with a token, for
-    which the plugin's own session would wait forever.
-    """
+    """Make the plugin log in through an anonymous session. Its own session would deadlock: the plugin holds its lock
+    during a login, and after a 401 keystoneauth requests a token from it to repeat the version discovery."""
     get_auth_ref = plugin.get_auth_ref
 
     def log_in(session: keystone_session.Session, **options: Any) -> Any:
@@ -433,11 +420,8 @@ def _log_in_through(anonymous: keystone_session.Session, plugin: Any, cloud: Clo
 
 
 def _discover(connection: Connection, service: str) -> None:
-    """Create the proxy of a service. Raises Unavailable unless the URL of its API version is known.
-
-    keystoneauth discards the errors of version discovery, and the SDK then reports an outage as an unsupported service.
-    So that report proves nothing, and one more request finds the cause.
-    """
+    """Create the proxy of a service. Raises Unavailable if its version discovery fails. keystoneauth discards that
+    error, and the SDK then reports an outage as an unsupported service, so one more request finds the cause."""
     with suppress(NotSupported):
         getattr(connection, SERVICES[service])
         return
@@ -500,7 +484,7 @@ class _BoundedAdapter(keystone_session.TCPKeepAliveAdapter):
     """Limits the size of responses that are read into memory, refuses redirects, and connects to no denied address."""
 
     def __init__(self, rate_limited_send: RateLimitedSend) -> None:
-        self._rate_limited_send = rate_limited_send
+        self._throttle = rate_limited_send
         super().__init__()
 
     def init_poolmanager(self, *args: Any, **kwargs: Any) -> None:
@@ -509,9 +493,7 @@ class _BoundedAdapter(keystone_session.TCPKeepAliveAdapter):
 
     def send(self, request: Any, *args: Any, **kwargs: Any) -> requests.Response:
         try:
-            response = self._rate_limited_send(
-                request.url, lambda: super(_BoundedAdapter, self).send(request, *args, **kwargs)
-            )
+            response = self._throttle(request.url, lambda: super(_BoundedAdapter, self).send(request, *args, **kwargs))
         except requests.exceptions.ConnectionError as error:
             # It wraps the error of urllib3.
             reason = getattr(error.args[0] if error.args else None, "reason", None)
@@ -527,7 +509,6 @@ class _BoundedAdapter(keystone_session.TCPKeepAliveAdapter):
 
 
 def _read_limited_body(response: requests.Response) -> bytes:
-    """Read the body like `Response.content`, but with limits for length, time and memory."""
     body, deadline = bytearray(), time.monotonic() + BODY_SECONDS
     try:
         while block := response.raw.read1(1 << 16, decode_content=True):
@@ -586,8 +567,7 @@ def _tls_verify_option(cloud: CloudEntry, cacert: Path | None) -> bool | str:
 
 
 def _cloud_region(cloud: CloudEntry, session: keystone_session.Session) -> CloudRegion:
-    """Return the configuration for a Connection: the SDK's defaults without its automatic retries, because its
-    image_status_code_retries of 5 would also repeat PUTs."""
+    """Return the SDK's default configuration without retries, because image_status_code_retries would repeat PUTs."""
     config: dict[str, Any] = {key: value for key, value in get_defaults().items() if not key.endswith("_retries")}
     config["interface"] = cloud.interface
     for service, url in cloud.endpoint_overrides.items():
@@ -605,7 +585,6 @@ def _with_api_version(url: str, version: str | None) -> str:
 
 
 def _check_catalog(cloud: CloudEntry, session: keystone_session.Session) -> None:
-    """Require a token for a project, both Cinder and Glance, and a region name if there are several regions."""
     auth: Any = session.auth
     access = auth.get_access(session)
     if not access.project_id:

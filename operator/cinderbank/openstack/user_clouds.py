@@ -84,7 +84,7 @@ def find_cloud(path: Path | None, name: str | None) -> UserCloud:
     if "auth_url" in variables and not (cloud_name or path):
         with prefix_errors(VARIABLES):
             return UserCloud("openrc", _apply_variables("openrc", {}, variables), None)
-    file = path or _find_config_file("clouds", variables.get("client_config_file"))
+    file = path or _find_config("clouds", variables.get("client_config_file"))
     if file is None:
         raise InvalidSpec(
             f"there is no clouds.yaml in any of the directories {' '.join(FOLDERS)}; name it with --clouds-file, or"
@@ -97,11 +97,9 @@ def find_cloud(path: Path | None, name: str | None) -> UserCloud:
     return UserCloud(chosen, combined, file, warning and f"{warning}: the cloud is {chosen!r} of {file}")
 
 
-def _find_config_file(
-    stem: str, explicit_path: str | None = None, folders: tuple[str, ...] | None = None
-) -> Path | None:
-    if explicit_path:
-        return Path(os.path.expanduser(explicit_path))
+def _find_config(stem: str, given_path: str | None = None, folders: tuple[str, ...] | None = None) -> Path | None:
+    if given_path:
+        return Path(os.path.expanduser(given_path))
     # The first folder of the SDK is the one that was current when it was imported.
     for folder in folders or (FOLDERS[0], *loader.CONFIG_SEARCH_PATH[1:], *FOLDERS):
         for suffix in (*loader.YAML_SUFFIXES, *loader.JSON_SUFFIXES):
@@ -119,9 +117,7 @@ def _load_entry(path: Path, name: str | None, secure_file: str | None, *, search
     if name is None or not isinstance(clouds.get(name), dict):
         problem = f"{path} has no cloud {name!r}" if name else f"{path} has {len(clouds)} clouds"
         raise InvalidSpec(f"{problem}; choose one with --os-cloud: {', '.join(clouds)}")
-    secure = _find_config_file("secure", secure_file, (str(path.parent),)) or (
-        _find_config_file("secure") if searches else None
-    )
+    secure = _find_config("secure", secure_file, (str(path.parent),)) or (_find_config("secure") if searches else None)
     secure_clouds = _read_config_file(secure).get("clouds") if secure else None
     secure_entry = secure_clouds.get(name) if isinstance(secure_clouds, dict) else None
     return name, _deep_merge(clouds[name], secure_entry if isinstance(secure_entry, dict) else {})
@@ -216,7 +212,7 @@ def _apply_variables(name: str, entry: Entry, variables: Mapping[str, str]) -> E
 
 
 def _resolve_with_sdk(name: str, entry: Entry, overrides: Mapping[str, Any]) -> Entry:
-    public = _find_config_file("clouds-public") if entry.keys() & {"profile", "cloud"} else None
+    public = _find_config("clouds-public") if entry.keys() & {"profile", "cloud"} else None
     files = {"clouds.json": {"clouds": {name: entry}}, "public.json": _read_config_file(public) if public else {}}
     contents = {file: json.dumps(content).encode() for file, content in files.items()}
     try:

@@ -98,11 +98,9 @@ def find_probably_held(
 ) -> set[str]:
     """Return the names of the orphaned backups (`left`) that retention would have deleted before their VolumeBackups
     were lost. Something has kept them, probably a hold."""
-    before = [*left, *(each for each in children if each.is_adopted)]
+    before = [*left, *(it for it in children if it.is_adopted)]
     rules = replace(retention, max_deletes_per_run=len(before), prunes_adopted=True, expired=frozenset())
-    return {each.child.name for each in evaluate_retention(rules, before, zone) if not each.kept} & {
-        each.name for each in left
-    }
+    return {it.child.name for it in evaluate_retention(rules, before, zone) if not it.kept} & {it.name for it in left}
 
 
 def previous_owner_deadline(rules: RunRules, backups: Iterable[Child]) -> datetime | None:

@@ -14,7 +14,6 @@ AGE_ADVICE = "must be an age in h, d, w, mo (months) and y, such as 36h, 90d or 
 
 
 def parse_age(text: str, field: str) -> timedelta:
-    """Parse an age such as `90d`. Raise InvalidSpec, naming `field` and the value, if it is malformed."""
     found = read_duration(text) if re.fullmatch(AGE_PATTERN, text) else None
     if found is None:
         raise InvalidSpec(f"{field} is {short_repr(text)}: {AGE_ADVICE}")

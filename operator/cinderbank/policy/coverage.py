@@ -52,10 +52,10 @@ def evaluate_coverage(
 ) -> Coverage:
     """Classify the volumes that the policy no longer selects as lost (they still need backups) or released. `listed`
     are the volumes that the status names as selected or lost; they may have no backup."""
-    usable, selected = protectable_ids(volumes), {each.id for each in selection.volumes}
-    present = {each.id: each for each in volumes if each.id in usable}
+    usable, selected = protectable_ids(volumes), {it.id for it in selection.volumes}
+    present = {it.id: it for it in volumes if it.id in usable}
     identities, last_run = _identities_and_last_runs(children, listed, present, claims)
-    first_run = {each.volume_id: each.run_at for each in sorted(children, key=lambda c: c.run_at, reverse=True)}
+    first_run = {it.volume_id: it.run_at for it in sorted(children, key=lambda c: c.run_at, reverse=True)}
     bound = {pvc: volume_id for volume_id, pvc in claims.items()}
     restored: dict[str, list[VolumeFacts]] = defaultdict(list)
     for volume in present.values():
@@ -67,19 +67,17 @@ def evaluate_coverage(
         if RESTORE_UID in volume.metadata and RESTORED_FROM not in volume.metadata and volume.name:
             restored_by_name[volume.name].append(volume)
 
-    lineages, wanted = {each: each for each in selected}, set[VolumeId]()
+    lineages, wanted = {it: it for it in selected}, set[VolumeId]()
     for volume_id, identity in identities.items():
         in_pvc = bound.get(identity.claim)
         if in_pvc is not None and volume_id not in released:
             wanted.add(in_pvc)
         if volume_id in selected:
             continue
-        related = {each.id: each for source in (identity.origin, volume_id) for each in restored.get(source, ())}
+        related = {it.id: it for source in (identity.origin, volume_id) for it in restored.get(source, ())}
         # A volume that is still bound to a PVC is in use, even if it has restored copies.
-        copies = [] if volume_id in claims else [each for each in related.values() if each.id != volume_id]
-        new_ids = [
-            each.id for each in copies if each.id in selected and identity.is_called(_current_identity(each, claims))
-        ]
+        copies = [] if volume_id in claims else [it for it in related.values() if it.id != volume_id]
+        new_ids = [it.id for it in copies if it.id in selected and identity.is_called(_current_identity(it, claims))]
         is_idle = volume_id not in present or present[volume_id].status == "available"
         at, new_id = (
             last_run.get(volume_id),
@@ -88,7 +86,7 @@ def evaluate_coverage(
         # If both were backed up side by side, a backup of the old volume could displace one of the new.
         if include_replaced and new_id and at is not None and (new_id not in first_run or first_run[new_id] > at):
             lineages[volume_id] = new_id
-        later = {each.id for each in copies if at is None or each.created_at is None or each.created_at >= at}
+        later = {it.id for it in copies if at is None or it.created_at is None or it.created_at >= at}
         is_replaced = new_id is not None or in_pvc not in (None, volume_id) or (is_idle and bool(later & selected))
         # An undo has rebound the PVC to the source of this restored volume, before this volume had a backup.
         parent = present[volume_id].metadata.get(RESTORED_FROM) if volume_id in present else None
@@ -101,17 +99,17 @@ def evaluate_coverage(
         # A PVC has one volume at a time, so an earlier copy is no successor. Two volumes can share a name for days.
         candidates = (*copies, *restored_by_name.get(identity.name, ()))
         same_name = {
-            each.id
-            for each in candidates
-            if _has_same_name(identity, _current_identity(each, claims)) and (each.id in later or not identity.claim)
+            it.id
+            for it in candidates
+            if _has_same_name(identity, _current_identity(it, claims)) and (it.id in later or not identity.claim)
         }
         if not same_name & selected:
             wanted |= same_name
 
     unselected = (wanted | identities.keys()) - selected
     lost = (wanted & unselected & usable).difference(released, selection.excluded)
-    now_released = frozenset(each for each in unselected - lost if each in present or each in released)
-    return Coverage(lineages, tuple(present[each] for each in sorted(lost)), now_released, claims)
+    now_released = frozenset(it for it in unselected - lost if it in present or it in released)
+    return Coverage(lineages, tuple(present[it] for it in sorted(lost)), now_released, claims)
 
 
 def _has_same_name(one: VolumeIdentity, other: VolumeIdentity) -> bool:

@@ -71,7 +71,7 @@ def plan_drills(
 ) -> DrillPlan:
     """Decide which drills to create and to delete. With `most_at_once` 0, none is created."""
     # Ignore objects from the future, which were created while the clock was wrong.
-    children, drills = ([each for each in objects if each.run_at <= now] for objects in (children, drills))
+    children, drills = ([it for it in objects if it.run_at <= now] for objects in (children, drills))
     last = last_by_volume(drills)
     per_volume: dict[VolumeId, list[Child]] = defaultdict(list)
     for child in children:
@@ -85,24 +85,21 @@ def plan_drills(
             is_due = drill is None or child.run_at - drill.run_at >= interval
         if is_due and volume_id in selected and not child.encrypted:
             due.append((drill is not None and drill.run_at.timestamp(), volume_id, child))
-    working = sum(each.state is ChildState.WORKING for each in drills)
+    working = sum(it.state is ChildState.WORKING for it in drills)
     busy = {volume_id for volume_id, drill in last.items() if drill.state is ChildState.WORKING}
     startable = [child for _, volume_id, child in sorted(due) if volume_id not in busy]
     start = tuple(startable[: max(0, min(MAX_DRILL_BATCH, most_at_once - working))])
-    ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
-    kept = {each.name for each in last_by_volume(ended).values()}
+    ended = [it for it in drills if it.state in (ChildState.GOOD, ChildState.FAILED)]
+    kept = {it.name for it in last_by_volume(ended).values()}
     counts: Counter[tuple[VolumeId, ChildState]] = Counter()
-    for each in sorted(ended, key=lambda drill: drill.run_at, reverse=True):
-        counts[each.volume_id, each.state] += 1
-        if counts[each.volume_id, each.state] <= (history.passed if each.state is ChildState.GOOD else history.failed):
-            kept.add(each.name)
-    return DrillPlan(
-        start, len(due) - len(start), tuple(each for each in ended if each.name not in kept)[:MAX_DRILL_BATCH]
-    )
+    for it in sorted(ended, key=lambda drill: drill.run_at, reverse=True):
+        counts[it.volume_id, it.state] += 1
+        if counts[it.volume_id, it.state] <= (history.passed if it.state is ChildState.GOOD else history.failed):
+            kept.add(it.name)
+    return DrillPlan(start, len(due) - len(start), tuple(it for it in ended if it.name not in kept)[:MAX_DRILL_BATCH])
 
 
 def drilled_condition(drills: Sequence[Child], selected: Collection[VolumeId], waiting: int) -> Condition:
-    """Return the Drilled condition, from each selected volume's last drill and all drills that found a difference."""
     different = [each for each in drills if each.state is ChildState.DIFFERENT]
     ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
     last = [each for each in last_by_volume(ended).values() if each.volume_id in selected]

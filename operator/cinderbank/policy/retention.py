@@ -1,25 +1,13 @@
 """Decides which backups are kept or deleted, and why. Pure functions.
 
-Each volume is evaluated separately, by the snapshot times of its backups. Only Completed backups count as copies. The
-current time plays no role, so nothing is deleted just because time passes without a new backup. The exception is
-expireGoneAfter (`policy.deleted_volumes`).
+Each volume is evaluated separately, by the snapshot times of its backups. Only Completed backups that are neither lost
+nor damaged count as copies. Nothing is deleted just because time passes without a new backup, except by expireGoneAfter
+(`policy.deleted_volumes`). docs/reference/policies.md explains each `RetentionReason`.
 
-| a good backup is kept as | because |
-|---|---|
-| `Held` | its `spec.hold` is true |
-| `MinGood` | it is among the newest minGood |
-| `Last` `Hourly` `Daily` `Weekly` `Monthly` `Yearly` | it is among the newest keepLast, or the newest of its hour (day, ...), for the newest keepHourly (keepDaily, ...) hours that have one |
-| `Within` | it is at most keepWithin older than the newest |
-| `Adopted` | it was found in the bank, and may have had a hold, or be another cluster's (`policy.adoption`) |
-| `NotOwner` | another namespace or cluster owns it (`controllers.ownership`) |
-| `WholeServer` `WholeSet` `Consistent` | it is in a group that is kept (`backups_in_kept_groups`) |
-| `NewestFailed` | the last finished backup of its volume failed or was lost, so the older ones stay |
-| `NoRule` | the policy has no keep rule, so nothing is deleted |
-| `DeletesLimited` | it is deleted after a later run (maxDeletesPerRun) |
-
-A failed backup has no data in the bank. The newest failedLast are kept for users to read, and the newest one always
-until there is a newer good backup (`NewestFailed`). A running backup is left alone (`Working`), and so is one whose
-data is lost or damaged (`Lost`): neither counts as good.
+keepHourly, keepDaily and so on keep the newest backup of each period, and count only periods that have one. keepWithin
+counts back from the newest backup. An adopted backup is kept because it may have had a hold, or belong to another
+cluster (`policy.adoption`). If the last finished backup of a volume failed or was lost, the older good ones stay.
+Failed backups have no data in the bank, and are kept only for users to read.
 """
 
 from __future__ import annotations
@@ -79,8 +67,7 @@ PERIOD_FORMATS: Mapping[RetentionReason, str] = {
     RetentionReason.MONTHLY: "%Y%m",
     RetentionReason.YEARLY: "%Y",
 }
-"""Formats that give the period of a time in the policy's time zone. The UTC offset distinguishes the two hours that a
-clock shows twice."""
+"""Formats that give the period of a local time. The UTC offset distinguishes the two hours that a clock shows twice."""
 
 STATE_REASONS = {ChildState.WORKING: RetentionReason.WORKING, ChildState.LOST: RetentionReason.LOST}
 GROUP_REASONS = {
@@ -161,11 +148,8 @@ def backups_in_kept_groups(
     retention: RetentionRules, children: Iterable[Child], zone: ZoneInfo, lines: Lineages
 ) -> dict[str, RetentionReason]:
     """Return the reason to keep each backup, by name, that a complete group needs. The kept groups are each volume's
-    newest of every kind, and the server and hook groups that the rules keep.
-
-    Otherwise, after a run in which one volume failed, the per-volume rules would keep backups of different
-    runs.
-    """
+    newest of every kind, and the server and hook groups that the rules keep. Without this, the per-volume rules would
+    keep backups of different runs after a run in which one volume failed."""
     groups = complete_groups(children, lines)
     by_volume = group_histories(groups, lines)
     bound = [
@@ -189,7 +173,6 @@ def backups_in_kept_groups(
 
 
 def with_delete_limit(retention: RetentionRules, volumes: int) -> RetentionRules:
-    """Return the rules with max_deletes_per_run set; its default depends on the number of volumes."""
     if retention.max_deletes_per_run is not None:
         return retention
     return replace(retention, max_deletes_per_run=max(MIN_DELETES_PER_RUN, 2 * volumes))

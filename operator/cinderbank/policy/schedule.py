@@ -19,17 +19,8 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.facts import VolumeId
 from cinderbank.policy.volume_selection import Child, ChildState, trigger_digest
 
-# Converts a cron expression in a time zone to points in time.
-#
-# `cronsim` returns the matching wall clock times. This module converts them to points in time, also around changes to
-# and from daylight saving time:
-#
-# | the hour field | a time that the clock skips | a time that occurs twice |
-# |---|---|---|
-# | names hours (`3`, `1,13`, `*/2`, `2-4`) | runs once, when the gap ends | runs once, the first time |
-# | `*`: every hour | does not run | runs both times |
-#
-# So a nightly backup is neither skipped nor made twice, and a schedule of every 15 minutes keeps its interval.
+# `cronsim` returns wall clock times. This module converts them so that daylight saving time neither skips nor repeats a
+# daily backup, and a schedule for every hour keeps its interval (docs/reference/policies.md has the rules).
 #
 # Why cronsim (2.8): it has no dependencies, has types, is maintained for Healthchecks and used by Home Assistant. It
 # can handle daylight saving time itself, but only for fields without a star (`*/30 2 * * *` is skipped in the gap), so
@@ -217,8 +208,6 @@ def evaluate_schedule(
     return ScheduleResult(last, missed, last, following)
 
 
-# Runs of a policy: decides when one starts, which backups it still has to create, and when it is done.
-#
 # A run is written to the status before its first VolumeBackup is created, and the name of a VolumeBackup follows from
 # policy, volume and run. So after a restart the missing ones are created, and none twice.
 
@@ -286,9 +275,8 @@ def decide_run(
     *,
     selected: bool = True,
 ) -> RunDecision:
-    """Decide whether a run starts now. While a run is active no other one starts, and the schedule is evaluated again
-    when it is done. If no volume is `selected` none starts: a scheduled run is missed, and a trigger waits until there
-    is a volume."""
+    """Decide whether a run starts now. While one is active, the schedule is not evaluated. If no volume is `selected`,
+    a scheduled run is missed, and a trigger waits until there is a volume."""
     memory = _recover_state(rules, memory, children, created_at, now)
     until, ahead_until = memory.judged_until, None
     assert until is not None
@@ -340,8 +328,6 @@ def _recover_state(
 
 @dataclass(frozen=True, slots=True)
 class RunPlan:
-    """What the current run still has to do."""
-
     create: tuple[VolumeId, ...]
     left_out: tuple[VolumeId, ...]
     """Volumes that are skipped because an earlier backup is still running. Otherwise a schedule that is faster than its

@@ -15,11 +15,6 @@ from cinderbank.facts import BackupId, ServerFacts, VolumeFacts, VolumeId
 from cinderbank.lineage import origin_volume_id, source_pvc
 from cinderbank.runs.intents import is_temporary
 
-# Selection of volumes.
-#
-# A volume is selected if any part of the selector matches it and no part of `exclude` does. Temporary volumes of our
-# backups and drills are never selected, nor are volumes that are being created or deleted.
-
 MAX_SELECTED_PVCS = 5000
 """If a selector matches more PVCs, the first by name are used and the status reports it."""
 
@@ -69,13 +64,13 @@ class Selection:
     """Selected PVCs whose volumes the project does not have, by volume."""
 
     def server_of(self, volume_id: VolumeId) -> ServerFacts | None:
-        """Return the first selected server that has this volume."""
         return next((each for each in self.servers if volume_id in each.volume_ids), None)
 
 
 def select_volumes(
     volumes: Iterable[VolumeFacts], include: Pattern, exclude: Pattern, *, claims_cut: bool = False
 ) -> Selection:
+    """Select what `include` matches and `exclude` does not. Skip temporary volumes and those in a transient status."""
     present: set[VolumeId] = set()
     chosen, excluded = [], []
     for volume in volumes:
@@ -93,24 +88,19 @@ def select_volumes(
 
 
 def limit_volumes(volumes: Iterable[VolumeFacts], most: int, known: Collection[VolumeId]) -> tuple[VolumeId, ...]:
-    """Return the ids of at most `most` volumes. `known` volumes, which have backups already, come first, so that new
-    volumes never displace them; then the first by id."""
+    """Return up to `most` IDs. Prefer `known` volumes, which have backups, so that new ones never displace them."""
     ids = sorted((each.id for each in volumes), key=lambda each: (each not in known, each))
     return tuple(sorted(ids[:most]))
 
 
 def protectable_ids(volumes: Iterable[VolumeFacts]) -> frozenset[VolumeId]:
     """Return all volumes that a policy could select; the report of unprotected volumes is based on them."""
-    return frozenset(
-        volume.id for volume in volumes if not is_temporary(volume) and volume.status not in TRANSIENT_STATUSES
-    )
+    return frozenset(each.id for each in volumes if not is_temporary(each) and each.status not in TRANSIENT_STATUSES)
 
 
-# The VolumeBackups and restore drills of a policy (its children): their names, labels and states.
-#
-# A child has three labels (policy, volume, time of its run), and its name is derived from them: both together prove
-# that the policy created it. So a policy can be deleted and created again by a GitOps tool, or lose its status, and
-# still continue. And an object of a user with our labels is not mistaken for a child and deleted.
+# A policy's children are its VolumeBackups and drills. Three labels (policy, volume, time of the run) and a name
+# derived from them prove that the policy created one. So a policy continues after a GitOps tool recreates it or its
+# status is lost, and a user's object with our labels is not mistaken for a child and deleted.
 
 POLICY_LABEL = "cinderbank.io/policy"
 VOLUME_LABEL = "cinderbank.io/volume-id"
@@ -317,7 +307,6 @@ def last_by_volume(children: Iterable[Child]) -> dict[VolumeId, Child]:
 
 
 def newest_good_backups(children: Iterable[Child]) -> dict[VolumeId, Child]:
-    """Return the good backup of each volume with the newest recovery point."""
     found: dict[VolumeId, Child] = {}
     for child in children:
         if child.state is ChildState.GOOD:

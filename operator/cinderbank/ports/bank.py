@@ -56,11 +56,10 @@ class BackupDescription:
     encryption: VolumeEncryption | None = None
     """Set for an encrypted volume. Its key is then in the manifest, and the data is ciphertext."""
     server: str | None = None
-    """The server that had the volume: the JSON text of a backup.server_metadata.Server."""
+    """The server that had the volume: the JSON text of a `ServerDescription`."""
 
 
 def source_volume_facts(found: BackupDescription) -> VolumeFacts:
-    """Return the backed-up volume as it was at the time of the backup, with an empty status."""
     return VolumeFacts(
         id=found.volume_id,
         name=found.volume_name,
@@ -123,25 +122,17 @@ class Bank(Protocol):
         (BackupNotFound, or EncryptionKeyNotFound if the backup has no key)."""
 
     def open_session(self, site: str, backup_id: BackupId, volume_id: VolumeId, *, incremental: bool = True) -> None:
-        """Write the session's intent, which must exist before any chunk is written (rule W1 in docs/bank-format.md).
-
-        With `incremental`, pin this site's newest usable backup of the volume, whose unchanged chunks are then reused.
-        An existing intent is not changed. Idempotent until the session ends.
-        """
+        """Write the session's intent, which must precede any chunk (rule W1 in docs/bank-format.md). With
+        `incremental`, pin this site's newest usable backup of the volume, whose unchanged chunks are then reused. An
+        existing intent is not changed. Idempotent until the session ends."""
 
     def seal(self, site: str, backup_id: BackupId, volume_id: VolumeId) -> str:
-        """Commit a session whose manifest exists (rules W5 to W7). Return `sha256:<hex>` of the manifest.
-
-        Idempotent: an existing commit record that names the same manifest counts as success. Raise SourceGone
-        (SessionBroken) if neither the intent nor a commit record exists.
-        """
+        """Commit a session whose manifest exists (rules W5 to W7), and return `sha256:<hex>` of the manifest.
+        Idempotent for the same manifest. Raise SourceGone (SessionBroken) without an intent or a commit record."""
 
     def discard(self, site: str, backup_id: BackupId) -> bool:
-        """Delete the intent, chunks, index parts and manifest of an uncommitted session. Idempotent.
-
-        Each call does a bounded amount of work. Return True if done, or False if the caller should call again. Raise
-        BrokenInvariant for a committed backup.
-        """
+        """Delete the intent, chunks, index parts and manifest of an uncommitted session. Idempotent. The work per call
+        is bounded: return False if another call is needed. Raise BrokenInvariant for a committed backup."""
 
     def delete(self, site: str, backup_id: BackupId) -> bool:
         """Write the tombstone of a committed backup, then delete the chunks that no other backup uses. Idempotent.
@@ -186,9 +177,8 @@ class Bank(Protocol):
         if the bank is ReadOnly or full. Idempotent."""
 
     def heartbeat(self, session: str, site: str | None = None) -> None:
-        """Write a heartbeat for a session (a backup id and its site) or for a reader (its uid). Without one for a day,
-        maintenance considers it abandoned. Does nothing if the bank is ReadOnly. Idempotent, and at most one request a
-        minute for each session."""
+        """Write a heartbeat for a session (backup ID and site) or a reader (UID), at most once a minute, unless the
+        bank is ReadOnly. Idempotent. After a day without one, maintenance considers the session or reader abandoned."""
 
     def unpin(self, reader: str) -> None:
         """Remove the protection that `pin` wrote. Idempotent."""
@@ -211,8 +201,6 @@ class CatalogFilter:
 
 @dataclass(frozen=True, slots=True)
 class NewestBackups:
-    """The newest backups of a bank."""
-
     keys: tuple[PointKey, ...]
     """Newest first. Backups whose ID has a time in the future come last."""
     backups: int

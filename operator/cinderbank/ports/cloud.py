@@ -92,7 +92,7 @@ class Cinder(Protocol):
         """Replace the name and all metadata. Idempotent. Also raises SourceGone, and InvalidSpec for an entry."""
 
     def set_description(self, volume_id: VolumeId, description: str) -> None:
-        """Idempotent. Also raises SourceGone."""
+        """Replace the volume's description. Idempotent. Also raises SourceGone."""
 
     def add_metadata(self, volume_id: VolumeId, metadata: Mapping[str, str]) -> None:
         """Set these entries and keep the others. `updated_at` does not change. Idempotent. Also raises SourceGone."""
@@ -187,11 +187,8 @@ class Glance(Protocol):
 
 
 class ReplayableBody(Protocol):
-    """A request body that can be sent more than once.
-
-    keystoneauth handles a 401 by sending the same object again. A generator would be exhausted by then, and Glance
-    would create an active image of 0 bytes.
-    """
+    """A request body that can be sent more than once, as keystoneauth does after a 401. A generator would be exhausted
+    by then, and Glance would create an active image of 0 bytes."""
 
     def __len__(self) -> int: ...
 
@@ -233,16 +230,12 @@ class Nova(Protocol):
         becomes part of `Attachment.whole_server`."""
 
 
-# The key manager (Barbican).
-
 MAX_PAYLOAD_BYTES = 20_000
 """Barbican's default limit (max_allowed_secret_in_bytes)."""
 
 
 @dataclass(frozen=True, slots=True)
 class KeyManagerSecret:
-    """A key, with its attributes in the key manager."""
-
     payload: bytes = field(repr=False)
     """1 to MAX_PAYLOAD_BYTES bytes. Never write it to a log, a message, a status or a file."""
     secret_type: str
@@ -253,11 +246,8 @@ class KeyManagerSecret:
 
 
 class KeyManager(Protocol):
-    """The secrets of one project in the key manager.
-
-    Errors are as in `Cinder`, and InvalidSpec (KeyManagerNotFound) if the cloud's catalogue has no key manager. No
-    message repeats a payload, or a response that may quote one.
-    """
+    """The secrets of one project in Barbican. Errors are as in `Cinder`, and InvalidSpec (KeyManagerNotFound) if the
+    cloud's catalog has no key manager. No message repeats a payload, or a response that may quote one."""
 
     def read_secret(self, secret_id: str) -> KeyManagerSecret:
         """Return the secret with its payload. Idempotent. Also raises SourceGone (EncryptionKeyNotFound), Forbidden

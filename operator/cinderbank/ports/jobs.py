@@ -123,7 +123,6 @@ def job_volume(request: object) -> Device | RbdVolume | None:
 
 
 def job_device(request: object) -> Device | None:
-    """Return the block device that a job works on, or None."""
     found = job_volume(request)
     return found if isinstance(found, Device) else None
 
@@ -221,11 +220,8 @@ Facts = TypeVar("Facts", covariant=True)
 
 
 class Jobs(Protocol[Request, Facts]):
-    """The jobs of one custom resource, at most one at a time.
-
-    Some runners end their jobs when the operator stops, others find them again after a restart. Callers must handle
-    both: after a restart `observe` returns JobAbsent, or what the job has done in the meantime.
-    """
+    """The jobs of one custom resource, at most one at a time. Only some runners keep their jobs when the operator
+    restarts, so `observe` then returns either JobAbsent or what the job has done in the meantime."""
 
     def observe(self) -> Facts:
         """Return the state or result of the latest job. Raise Unavailable if that is unknown: it may still run."""

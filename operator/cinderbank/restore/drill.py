@@ -53,8 +53,6 @@ class StartComparison(Effect):
 
 @dataclass(frozen=True, slots=True)
 class Compared(Step):
-    """Record the result of the comparison, which is the outcome of the drill."""
-
     outcome: RunOutcome
     different: LostRanges | None
 
@@ -64,8 +62,6 @@ class Compared(Step):
 
 @dataclass(frozen=True, slots=True)
 class ReportDifference(Effect):
-    """Report in the bank that the restored data differs from the backup."""
-
     intent = intents.REPORT
 
     def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
@@ -89,18 +85,15 @@ class ReportDifference(Effect):
 
 
 def scratch_bytes(memory: RestoreMemory) -> int:
-    """Return the size of the scratch volume: that of the backup, rounded up to a multiple of 1 GiB."""
     return size_gib(required(memory.size_bytes)) * GIB
 
 
 def with_drill_images(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
-    """Add the drill's images, and excludes volumes that are not its scratch volume. A scratch volume has our name in
+    """Add the drill's images, and exclude volumes that are not its scratch volume. A scratch volume has our name in
     addition to our tags: the copy of a volume may inherit its metadata, and must not be deleted."""
     uid = seen.identity.uid
     volumes = [
-        volume
-        for volume in seen.volumes
-        if volume.name == intents.drill_volume_name(uid) and intents.DRILL_TAG in volume.metadata
+        it for it in seen.volumes if it.name == intents.drill_volume_name(uid) and intents.DRILL_TAG in it.metadata
     ]
     seen, name = replace(seen, volumes=volumes), intents.drill_image_name(uid)
     if traits_of(seen.memory.transport).opens_storage and intents.find(seen.memory, intents.DRILL_IMAGE) is None:
@@ -109,7 +102,6 @@ def with_drill_images(seen: RestoreObserved, context: ReconcileContext) -> Resto
 
 
 def as_scratch_volume(o: RestoreObserved, volume: CreateVolume) -> CreateVolume:
-    """Return the creation step with the name, description and metadata of a scratch volume."""
     identity = o.identity
     return replace(
         volume,

@@ -29,8 +29,6 @@ from cinderbank.runs.transport.traits import traits_of
 
 @dataclass(frozen=True, slots=True)
 class CreateSecret(Effect):
-    """Store the key of the encrypted volume in this site's key manager."""
-
     intent = intents.SECRET
     durable = True
 
@@ -69,7 +67,6 @@ def is_encrypted(o: RestoreObserved) -> bool:
 
 
 def require_encryption_status(o: RestoreObserved) -> None:
-    """Raise ResourceFailed if the status no longer records how the backed-up volume was encrypted."""
     source = o.memory.source
     if source is None or not source.encrypted or source.encryption is not None:
         return
@@ -117,34 +114,28 @@ def check_volume_encryption(o: RestoreObserved, volume: VolumeFacts) -> None:
     """Raise InvalidSpec if the new volume is encrypted differently from the backed-up one, or may be truncated."""
     if volume.encrypted and not (is_encrypted(o) or o.request.drill or o.memory.is_direct):
         require_header_space(volume.size_gib, required(o.memory.size_bytes))
-    expected, actual = (
-        required(o.memory.source).encryption or o.memory.required_encryption,
-        o.encryptions.get(volume.id),
-    )
-    if expected is None:
+    wanted, found = (required(o.memory.source).encryption or o.memory.required_encryption, o.encryptions.get(volume.id))
+    if wanted is None:
         return
-    if actual is None or not volume.encrypted:
+    if found is None or not volume.encrypted:
         raise InvalidSpec(
             f'the new volume {volume.id} of type "{volume.volume_type[:255]}" is not encrypted, but the '
-            f"backed-up one was: set spec.target.volumeType to a type with {expected} in a new VolumeRestore",
+            f"backed-up one was: set spec.target.volumeType to a type with {wanted} in a new VolumeRestore",
             reason="VolumeNotEncrypted",
         )
-    if str(expected) == str(actual):
+    if str(wanted) == str(found):
         return
     raise InvalidSpec(
-        f'the volume type "{volume.volume_type[:255]}" encrypts with {actual}, but the backed-up '
-        f"volume has {expected}: set spec.target.volumeType to a type with the same encryption in a new "
+        f'the volume type "{volume.volume_type[:255]}" encrypts with {found}, but the backed-up '
+        f"volume has {wanted}: set spec.target.volumeType to a type with the same encryption in a new "
         "VolumeRestore",
         reason="EncryptionDiffers",
     )
 
 
 def require_header_space(volume_gib: int, size_bytes: int) -> None:
-    """Raise InvalidSpec unless Cinder can encrypt a plain image of this size into the volume.
-
-    Its Ceph driver writes header and data, and then cuts the result to the volume's size. The volume becomes `available`
-    without its last 2 MiB (measured, cinder 29).
-    """
+    """Raise InvalidSpec unless Cinder can encrypt a plain image of this size into the volume. Its Ceph driver truncates
+    header and data to the volume's size, and silently loses the last 2 MiB (measured with Cinder 29)."""
     if volume_gib * GIB < size_bytes + MAX_LUKS_HEADER_BYTES:
         raise InvalidSpec(
             f"the new volume is encrypted and has {volume_gib} GiB. When Cinder creates it from an image, the"

@@ -167,9 +167,7 @@ _SIGNATURE_KEY = "signature_verified"
 
 def restorable_metadata(metadata: Mapping[str, str]) -> dict[str, str]:
     """Return the metadata without the keys of cinderbank, Cinder, the CSI driver and the storage driver."""
-    drivers = [
-        f"{own}|{other}" for own, other in DRIVER_KEY_PATTERNS if any(re.fullmatch(own, key) for key in metadata)
-    ]
+    drivers = [f"{own}|{rest}" for own, rest in DRIVER_KEY_PATTERNS if any(re.fullmatch(own, key) for key in metadata)]
     return {
         key: value
         for key, value in without_tags(metadata).items()

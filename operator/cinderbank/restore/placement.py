@@ -1,14 +1,4 @@
-"""Chooses volume type and availability zone of the new volume, and writes the plan of a dry run.
-
-| set in spec.target | set in spec.mappings | the cloud has the old name | choice |
-|---|---|---|---|
-| yes | | | that name, or an error that lists the existing ones |
-| no | yes | | the mapped name, or the same error |
-| no | no | yes | the old name |
-| no | no | no | the cloud's default, with a warning |
-
-If the chosen type is not allowed in a zone, the cloud counts as not having that zone.
-"""
+"""Chooses the volume type and availability zone of the new volume, and writes the plan of a dry run."""
 
 from __future__ import annotations
 
@@ -59,13 +49,12 @@ class PlacementRequest:
     volume_type: str | None = None
     availability_zone: str | None = None
     volume_types: Mapping[str, str] | None = None
-    """Old name to new name."""
     availability_zones: Mapping[str, str] | None = None
 
 
 def choose_placement(wanted: PlacementRequest, source: VolumeFacts, offered: PlacementOptions) -> VolumePlacement:
-    """Choose the volume type and the zone: the requested name, else the mapped one, else the original if it exists,
-    else the default. Raise InvalidSpec if a requested or mapped name does not exist."""
+    """Choose the type and zone: the requested name, else the mapped one, else the original if it exists (for a zone, if
+    the type allows it), else the default, with a warning. Raise InvalidSpec for an unknown requested or mapped name."""
     names = [each.name for each in offered.volume_types]
     ids = frozenset(each.id for each in offered.volume_types)  # Cinder takes either
     volume_type, type_reason = _choose_name(wanted.volume_type, wanted.volume_types, source.volume_type, names)
@@ -146,7 +135,6 @@ class DryRunPlan:
     """What a restore would do. Its backup, placement and transport are in `RestoreMemory`."""
 
     size_gib: int
-    """The size of the new volume."""
     bytes_to_move: int
     """Bytes to transfer from the bank into Glance, before compression."""
     quota_left: FreeQuota | None

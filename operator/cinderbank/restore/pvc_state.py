@@ -83,7 +83,6 @@ class PeerRestore:
     name: str
     uid: str
     created: str
-    """Its creationTimestamp."""
     claim: str
     mode: PvcMode = PvcMode.CREATE
     set: RollbackSet | None = None

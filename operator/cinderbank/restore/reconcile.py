@@ -153,25 +153,22 @@ def _observe_rollback(seen: RestoreObserved, context: ReconcileContext, stage: R
 
 
 def _read_unless_reverting(
-    read: Callable[[RestoreObserved, ReconcileContext], RestoreObserved],
-    seen: RestoreObserved,
-    context: ReconcileContext,
+    read: Callable[[RestoreObserved, ReconcileContext], RestoreObserved], o: RestoreObserved, context: ReconcileContext
 ) -> RestoreObserved:
     """Call `read` unless the rollback is being reverted, and record repeated failures as a cause to revert. A revert
     needs no cloud access: the CSI driver attaches the old volumes with its own credentials."""
-    if should_revert(seen):
-        return seen
+    if should_revert(o):
+        return o
     try:
-        return read(seen, context)
+        return read(o, context)
     except CinderbankError as error:
-        failed = replace(seen, cloud_failure=f"the new volume cannot be read: {error.message}")
-        if seen.memory.failures < MIN_FAILURES_TO_REVERT or not should_revert(failed):
+        failed = replace(o, cloud_failure=f"the new volume cannot be read: {error.message}")
+        if o.memory.failures < MIN_FAILURES_TO_REVERT or not should_revert(failed):
             raise
         return failed
 
 
 def _observe_plan(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
-    """Observe everything that is checked before the backup is pinned."""
     seen = _with_pvc_plan(with_pvc(_observe_backup(seen, context), context), context)
     if seen.found is None or seen.survey is None or seen.survey.chunks is not _UNCHECKED:
         return seen
@@ -192,7 +189,6 @@ def _with_pvc_plan(seen: RestoreObserved, context: ReconcileContext) -> RestoreO
 
 
 def _observe_work(seen: RestoreObserved, context: ReconcileContext, *, cleaning: bool) -> RestoreObserved:
-    """Add the transfer and what the restore has created."""
     request, memory, uid = seen.request, seen.memory, seen.identity.uid
     seen = try_observe(seen, lambda o: replace(o, transfer=context.transfers.observe()))
     # A resource cannot exist before its intent is recorded, so it is not listed until then.

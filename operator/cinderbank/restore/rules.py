@@ -227,9 +227,8 @@ def _restored_volume(o: RestoreObserved) -> list[VolumeFacts]:
 
 
 def _duplicate_volumes(o: RestoreObserved) -> list[VolumeFacts]:
-    """Return the extra volumes created by requests whose response was lost. They are unfinished or have our image's
-    metadata; other volumes with our tag are users' copies. A copy can have that metadata too, so nothing is returned
-    unless a response was lost."""
+    """Return the extra volumes from requests whose response was lost: they are unfinished or have our image's metadata.
+    Users' copies can have our tag and that metadata too, so return nothing unless a response was lost."""
     if not intents.has_lost(o.memory):
         return []
     proven = o.memory.image_proven
@@ -259,12 +258,9 @@ def clean_up_after_success(o: RestoreObserved) -> Step | None:
 
 
 def _delete_image(o: RestoreObserved) -> Step | None:
-    """Delete the temporary image, for as long as the VolumeRestore exists.
-
-    Glance refuses while the new volume is a clone of the image (docs/adr/0014-images-in-ceph.md). If the VolumeRestore
-    is deleted in the meantime, onDelete Delete deletes the volume first. With onDelete Detach, Glance is asked once
-    more, and then the image stays; the Event of that refusal says how to delete it later.
-    """
+    """Return the step that deletes the temporary image, which Glance refuses while the new volume is its clone
+    (docs/adr/0014-images-in-ceph.md). If the VolumeRestore is deleted meanwhile, onDelete Delete deletes the volume
+    first. Detach tries once more, and then leaves the image with an Event that explains how to delete it."""
     step = delete_uploaded_images(o)
     refusal = o.memory.last_error
     if step is None or refusal is None or refusal.reason != IMAGE_IN_USE:
@@ -279,12 +275,9 @@ def _delete_image(o: RestoreObserved) -> Step | None:
 
 
 def clean_up_everything(o: RestoreObserved) -> Step | None:
-    """Clean up after a failed or canceled restore, and after every drill.
-
-    Volumes come first: a volume may be a clone of the image, which cannot be deleted before it. A volume that still
-    copies from the image cannot be deleted, but fails at once when the image is deleted. For a drill, the image that
-    reads the scratch volume back comes before everything else, because the volume is `uploading` until then.
-    """
+    """Return the next clean-up step of a failed or canceled restore, or of any drill. A drill's read-back image goes
+    first, as its volume is `uploading` until then. Volumes precede the uploaded image, as they may be its clones. But a
+    volume that still copies from the image cannot be deleted until the image's deletion has made it fail."""
     if o.memory.outcome is None:
         return None
     pvc_step = clean_up_rollback(o) or (None if must_leave_volume(o) else clean_up_pvc(o))
@@ -418,7 +411,6 @@ def _with_standby_and_plan(o: RestoreObserved, step: PinBackup, gib: int) -> Pin
 
 
 def _backup_warnings(found: BackupDescription, gib: int) -> Iterator[RunWarning]:
-    """Yield warnings about how any volume from this backup differs from the backed-up one."""
     # `encrypted_placement` warns about an encrypted volume's size, and an imported disk had no size in Cinder.
     if found.encryption is None and not found.tags.keys() & {ENCRYPTION_TAG, IMPORTER_TAG}:
         yield from size_warnings(found.size_bytes, gib)

@@ -1,4 +1,4 @@
-"""What a restore asks for, remembers and sees when it uses the volume of a VolumeStandby."""
+"""The request, persisted state and observations of a restore that uses the volume of a VolumeStandby."""
 
 from __future__ import annotations
 

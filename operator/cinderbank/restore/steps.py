@@ -90,7 +90,6 @@ class RestoreRequest(Request):
     metadata: Mapping[str, str] = field(default_factory=dict)
     bootable: bool | None = None
     bank_name: str = ""
-    """The BackupBank to read from."""
     site: str | None = None
     """The site that wrote the backup, and the volume, if the source names them."""
     volume_id: VolumeId | None = None
@@ -139,7 +138,6 @@ class RestoreMemory(Memory):
     target_gib: int | None = None
     """Size of the new volume, if its PVC needs more than was requested."""
     is_empty: bool | None = None
-    """True if the PVC gets an empty volume."""
     standby: StandbyMemory | None = field(default=None, kw_only=True)
 
     @property
@@ -169,8 +167,6 @@ class RollbackContext(RestoreContext):
 
 @dataclass(frozen=True, slots=True)
 class ClusterFacts:
-    """The StorageClass and the node zones that apply to a PVC."""
-
     storage_class: StorageClassFacts | None = None
     is_class_hidden: bool = False
     """True if the operator may not read the StorageClass."""
@@ -185,7 +181,7 @@ class RestoreObserved(RunObserved):
     request: RestoreRequest
     memory: RestoreMemory
     selected: Selection | None = None
-    """Result of spec.source.bank.selector. Observed only until it is in memory."""
+    """Result of spec.source.bank.selector. Observed only until it is persisted."""
     found: BackupDescription | None = None
     """The description of the backup. Observed only until a transport is chosen."""
     offered: PlacementOptions | None = None
@@ -199,7 +195,6 @@ class RestoreObserved(RunObserved):
     secrets: Sequence[str] = ()
     """The IDs of our secrets in the key manager. Like the next two fields, observed only for encrypted volumes."""
     encryptions: Mapping[VolumeId, VolumeEncryption | None] = field(default_factory=dict)
-    """How the new volumes are encrypted."""
     secrets_error: CinderbankError | None = None
     """Why secrets and encryptions could not be read. The clean-up continues without them as far as possible."""
     claim: PvcFacts | None = None
@@ -284,8 +279,6 @@ def require_backup_content(o: RestoreObserved, ended: TransferSucceeded) -> None
 
 @dataclass(frozen=True, slots=True)
 class Resolve(Step):
-    """Record which backup the selector found."""
-
     chosen: SelectedBackup
 
     def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
@@ -360,8 +353,6 @@ class PinReader(Effect):
 
 @dataclass(frozen=True, slots=True)
 class UnpinReader(Effect):
-    """Remove the pin that protects the backup's data in the bank."""
-
     intent = intents.UNPIN
     is_optional: bool = False
     """True if the pin may be left to garbage collection when the bank keeps failing."""

@@ -1,8 +1,6 @@
-"""Marks the empty volume into which a direct transport writes.
-
-Cinder calls the volume `available` from the start. So until all of it is written and it is detached, it has a name of
-its own and the tag UNFINISHED. A volume with either is never handed over, whatever the status of the restore says.
-"""
+"""Marks the empty volume into which a direct transport writes, as Cinder calls it `available` from the start. Until it
+is written and detached, it has a temporary name and the tag UNFINISHED. A volume with either is never handed over,
+whatever the restore's status says."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ def is_leaving(memory: Memory) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class ReturnToDevice(Step):
-    """Continue with a device, and with all tries. `undone` are the steps whose resources were deleted."""
+    """Continue with a device, and reset the retry counts. `undone` are the steps whose resources were deleted."""
 
     undone: tuple[str, ...]
 

@@ -1,20 +1,10 @@
 """Computes the phase and the conditions that users see in the status of a VolumeBackup or VolumeRestore.
 
-kubectl, Argo CD and Flux read them; the operator never reads them back. Ready, Reconciling and Stalled follow
-kstatus, which evaluates Reconciling first, then Stalled:
+kubectl, Argo CD and Flux read them; the operator never reads them back. Ready, Reconciling and Stalled follow kstatus,
+which evaluates Reconciling first, then Stalled. docs/reference/gitops.md lists the states.
 
-| situation | Ready | Reconciling | Stalled | kstatus says |
-|---|---|---|---|---|
-| in progress, or backing off after an outage | False | True | False | InProgress |
-| someone has to correct something, or a delay lasts; retried automatically | False | False | True | Failed |
-| being deleted, and something is unreachable or spec.hold is set | False | False | True | (Terminating) |
-| committed, clean-up in progress | False | True | False | InProgress |
-| committed, clean-up fails repeatedly or lasts | True | False | False | Current |
-| Completed | True | False | False | Current |
-| Failed, Canceled | False | False | True | Failed |
-
-In the fifth row the backup or the restored volume can be used, whatever is left behind. The condition CleanedUp is
-False then.
+A long delay or a blocked deletion is Stalled too, although it is retried. A committed run whose clean-up keeps failing
+or takes long is Ready, because the backup or the restored volume can be used, whatever is left behind.
 """
 
 from __future__ import annotations
@@ -147,7 +137,6 @@ def retrying_conditions(error: CinderbankError) -> tuple[Condition, ...]:
 
 
 def error_conditions(error: CinderbankError) -> tuple[Condition, ...]:
-    """Return the conditions for an error: Stalled if someone has to correct something, else Reconciling."""
     if needs_human(error.reason, retryable=isinstance(error, Retryable)):
         return stalled_conditions(error.reason, error.message)
     return retrying_conditions(error)
@@ -165,22 +154,20 @@ def accepted_condition(s: ConditionInputs) -> Condition:
 
 
 def cleaned_up_condition(s: ConditionInputs) -> Condition:
-    outcome, remaining = s.memory.outcome, ", ".join(f"{t.kind} {t.id}" for t in s.temporaries)
+    outcome, leftover = s.memory.outcome, ", ".join(f"{t.kind} {t.id}" for t in s.temporaries)
     if s.memory.is_final and intents.has_lost(s.memory):
         message = "the cloud did not answer a request. If it still takes effect within an hour, its result is deleted"
-        return Condition(
-            "CleanedUp", "False", "Settling", f"{message}. Remaining: {remaining}" if remaining else message
-        )
+        return Condition("CleanedUp", "False", "Settling", f"{message}. Remaining: {leftover}" if leftover else message)
     if s.memory.is_final:
         return Condition("CleanedUp", "True", "CleanedUp", "no temporary resource is left in the cloud")
     if outcome is None:
-        if not remaining and not s.is_observed and any(intents.find(s.memory, step) for step in intents.MADE_IN_CLOUD):
+        if not leftover and not s.is_observed and any(intents.find(s.memory, step) for step in intents.MADE_IN_CLOUD):
             return Condition(
                 "CleanedUp", "Unknown", "NotObserved", "the cloud cannot be read, and a resource may have been created"
             )
-        if not remaining:
+        if not leftover:
             return Condition("CleanedUp", "True", "NothingTemporary", "there are no temporary resources")
-        return Condition("CleanedUp", "False", "InUse", f"in use: {remaining}")
+        return Condition("CleanedUp", "False", "InUse", f"in use: {leftover}")
     delay = s.memory.delay  # if the run timed out, its delay predates the clean-up
     is_late = (
         delay is not None
@@ -188,5 +175,5 @@ def cleaned_up_condition(s: ConditionInputs) -> Condition:
         and is_long_delayed(s.memory)
     )
     reason = "CleanUpFailing" if is_cleanup_failing(s.memory) or is_late else "CleaningUp"
-    parts = (f"remaining: {remaining}" if remaining else "", _current_activity(s)[1])
+    parts = (f"remaining: {leftover}" if leftover else "", _current_activity(s)[1])
     return Condition("CleanedUp", "False", reason, "; ".join(part for part in parts if part))

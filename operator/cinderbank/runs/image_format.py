@@ -1,23 +1,8 @@
 """Chooses the image format in which a volume goes through Glance: raw, VDI or qcow2.
 
-A backup reads a VDI or a raw image, a restore writes a qcow2 or a raw one. docs/transport.md explains why.
-
-For a backup the newest usable backup of the same volume at this site decides:
-
-| spec.transport | that backup | choice |
-|---|---|---|
-| Raw, Vdi | any | as requested: Requested |
-| Auto | does not exist, or has no figure for its used data | Vdi: FirstBackup |
-| Auto | its content looks like a disk image | Raw: ContentIsImage |
-| Auto | at least nine tenths of it were used | Raw: MostlyUsed |
-| Auto | less | Vdi: MostlyEmpty |
-
-A restore uses Qcow2, unless the backup has so much data that its qcow2 image would be larger than the new volume, which
-Cinder refuses, or its size is no multiple of 512 bytes. Then it uses Raw. A content that looks like a disk image
-(REFUSED_AS_RAW, which excludes LUKS) is restored only if Qcow2 was requested.
-
-All this applies if no device is used (runs/transport/device.py); Glance chooses like Auto. Auto falls back to Raw if
-the cloud does not support the other format.
+A backup reads a VDI or a raw image, and a restore writes a qcow2 or a raw one. docs/reference/transports.md has the
+rules and their reasons. Content that looks like a disk image (`REFUSED_AS_RAW`) is restored only if Qcow2 was
+requested.
 """
 
 from __future__ import annotations
@@ -90,15 +75,13 @@ def choose_restore_format(
         return TransportChoice(Transport.RAW, "SizeNotInSectors", message)
     if fits:
         return TransportChoice(Transport.QCOW2, "OnlyUsedData", "only used data is transferred")
-    problem = (
+    cause = (
         f"the backup has so much data that its qcow2 image may need {needed_gib} GiB, and Cinder creates no "
         f"volume of {target_gib} GiB from it"
     )
     if asked is Transport.QCOW2:
-        raise InvalidSpec(
-            f"spec.transport is Qcow2: {problem}. {advice[0].upper()}{advice[1:]}", reason="TargetTooSmall"
-        )
-    return TransportChoice(Transport.RAW, "NearlyFull", problem)
+        raise InvalidSpec(f"spec.transport is Qcow2: {cause}. {advice[0].upper()}{advice[1:]}", reason="TargetTooSmall")
+    return TransportChoice(Transport.RAW, "NearlyFull", cause)
 
 
 def _requested_choice(requested: Transport) -> TransportChoice:
@@ -130,7 +113,6 @@ def is_glance_shortcut(memory: Memory) -> bool:
 
 
 def with_transport_advice(message: str, asked: Transport) -> str:
-    """Return the error message, with advice to use another transport if the user requested a sparse format."""
     if asked.is_sparse:
         return f"{message}. spec.transport is {asked}: create a new object with transport Raw or Auto"
     return message

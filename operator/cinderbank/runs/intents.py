@@ -122,9 +122,7 @@ def has_lost(memory: Memory) -> bool:
 
 def lost_requests(memory: Memory, now: datetime) -> tuple[StepIntent, ...]:
     """Return the intents of unanswered requests that may still take effect."""
-    return tuple(
-        each for each in memory.intents if each.step.startswith(LOST) and age_seconds(each, now) < LATE_SECONDS
-    )
+    return tuple(it for it in memory.intents if it.step.startswith(LOST) and age_seconds(it, now) < LATE_SECONDS)
 
 
 def _update(memory: M, step: str, **changes: Any) -> M:
@@ -138,12 +136,10 @@ def record_id(memory: M, step: str, resource_id: str) -> M:
 
 
 def mark_done(memory: M, step: str) -> M:
-    """Return the state in which the effect of `step` is confirmed."""
     return _update(memory, step, seen=True)
 
 
 def is_for(memory: Memory, step: str, resource_id: str | None) -> bool:
-    """Return True if the latest intent of `step` names this resource."""
     intent = find(memory, step)
     return intent is not None and intent.resource_id == resource_id
 
@@ -291,7 +287,6 @@ def drill_image_name(uid: str) -> str:
 
 
 def persistent_volume_name(uid: str) -> str:
-    """Return the name of the PersistentVolume that a restore creates."""
     return f"restored-{uid}"
 
 

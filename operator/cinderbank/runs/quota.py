@@ -59,7 +59,6 @@ class QuotaNeed:
     """True for the volume of a restore, which keeps using quota after the run."""
 
     def with_volume(self, state: Allocation) -> QuotaNeed:
-        """Return the need with its volume in this state, unless it needs no volume."""
         return self if self.volume is Allocation.NONE else replace(self, volume=state)
 
 
@@ -89,8 +88,6 @@ class QuotaState:
 
 @dataclass(frozen=True, slots=True)
 class QuotaRequest:
-    """A run's request for the quota that it still needs."""
-
     project: str
     standing: QuotaState
     now: datetime
@@ -169,7 +166,6 @@ def find_shortage(
 
 
 def _sum_amounts(needs: Iterable[QuotaNeed], quota: FreeQuota, *states: Allocation) -> Amounts:
-    """Return the total quota use of the snapshots and volumes that are in one of these states."""
     total = Amounts()
     for need in needs:
         snapshots, volumes = int(need.snapshot in states), int(need.volume in states)

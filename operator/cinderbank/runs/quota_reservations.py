@@ -42,7 +42,7 @@ class _RunEntry:
     age: tuple[str, int]
     is_granted: bool = False
     """True if its volume is reserved."""
-    last_state: tuple[QuotaNeed | None, bool] = (None, False)
+    previous: tuple[QuotaNeed | None, bool] = (None, False)
     """Its need, and whether it waited, after its last reconciliation. Within one, both may change and change back."""
 
     @property
@@ -120,8 +120,11 @@ class Reservations(Generic[K]):
             for name, state in by_name.items():
                 project = self._store(key, name, state)
                 entry = project.entries[key]
-                before, entry.last_state = entry.last_state, (entry.need if entry.is_active else None, key in project.waiters)
-                if before != entry.last_state:
+                old, entry.previous = (
+                    entry.previous,
+                    (entry.need if entry.is_active else None, key in project.waiters),
+                )
+                if old != entry.previous:
                     self._wake_first(project)
 
     def forget(self, key: K, now: datetime) -> None:

@@ -1,9 +1,7 @@
 """Requests quota for a backup or restore, and decides how it waits during a shortage.
 
-| the shortage | status |
-|---|---|
-| ends with other runs | WaitingForQuota, which is no error |
-| does not | Stalled with QuotaTooSmall; the run does not block the queue |
+A shortage that ends when other runs finish is shown as WaitingForQuota, which is no error. Any other makes the run
+Stalled with QuotaTooSmall, and the run then does not block the queue.
 """
 
 from __future__ import annotations
@@ -72,10 +70,8 @@ def states_by_project(standing: QuotaState, memory: Memory, project: str) -> dic
     if is_moved:
         held = Allocation.HELD if memory.outcome is None else Allocation.LEAVING
         at_nodes = replace(at_nodes, need=replace(at_nodes.need, volume=held), has_begun=True)
-    if need.volume is Allocation.HELD and intents.find(memory, intents.MOVE):
-        need = replace(
-            need, volume=Allocation.WANTED if need.stays else Allocation.LEAVING
-        )  # a restored volume returns
+    if need.volume is Allocation.HELD and intents.find(memory, intents.MOVE):  # a restored volume moves back
+        need = replace(need, volume=Allocation.WANTED if need.stays else Allocation.LEAVING)
     return {memory.nodes_project: at_nodes, project: replace(standing, need=need)}
 
 

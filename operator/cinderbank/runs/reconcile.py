@@ -187,13 +187,11 @@ def _perform(step: Step, observed: RunObserved, context: OfflineContext, memory:
 
 def _build_report(kind: RunKind[L], initial: L, memory: Memory, observed: L | None, waiting: Wait | None) -> RunReport:
     phase = phase_of(memory, initial.identity.deleting, kind.phases)
-    resources = (
-        _recorded_temporaries(memory) if observed is None else kind.temporaries(replace(observed, memory=memory))
-    )
+    resources = _saved_temporaries(memory) if observed is None else kind.temporaries(replace(observed, memory=memory))
     if observed is not None and observed.unread is not None:
         listed = {each.id for each in resources}
         resources += tuple(
-            t for t in _recorded_temporaries(memory) if t.kind in observed.unread_kinds and t.id not in listed
+            t for t in _saved_temporaries(memory) if t.kind in observed.unread_kinds and t.id not in listed
         )
     inputs = ConditionInputs(
         memory=memory,
@@ -209,7 +207,7 @@ def _build_report(kind: RunKind[L], initial: L, memory: Memory, observed: L | No
     return RunReport(phase, kind.conditions(inputs, initial.request), progress, resources)
 
 
-def _recorded_temporaries(memory: Memory) -> tuple[TempResource, ...]:
+def _saved_temporaries(memory: Memory) -> tuple[TempResource, ...]:
     """Return the temporary resources that the intents name, for use when the cloud cannot be read."""
     is_restored = memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
     restored_id = getattr(memory, "created_volume_id", None) if is_restored else None

@@ -55,7 +55,6 @@ def to_recorded_error(error: CinderbankError, now: datetime, *, retryable: bool)
 
 
 def as_cinderbank_error(error: Exception) -> CinderbankError:
-    """Return a CinderbankError unchanged. Any other exception is a bug, and becomes BrokenInvariant."""
     if isinstance(error, CinderbankError):
         return error
     return BrokenInvariant(
@@ -117,8 +116,6 @@ def reset_backoff(memory: M, now: datetime) -> M:
 
 @dataclass(frozen=True, slots=True)
 class BackoffCurve:
-    """How a wait grows: it starts at first_seconds and doubles with each further failure, up to cap_seconds."""
-
     first_seconds: float
     cap_seconds: float
 
@@ -162,7 +159,6 @@ def delay_seconds(error: BaseException, failures: int, seed: str) -> float:
 
 
 def repeat_delay_seconds(tries: int, seed: str) -> float:
-    """Return the wait before a create or delete is repeated after this many tries."""
     return with_jitter(REPEAT_BACKOFF.seconds(tries), f"{seed}:{tries}")
 
 
@@ -216,7 +212,6 @@ def cinder_failure(o: RunObserved, what: str, reason: str, resource_id: str, *ac
 
 
 def has_message_about(o: RunObserved, resource_id: str, action: str) -> bool:
-    """Return True if Cinder has a message that `action` failed for this resource."""
     return any(m.resource_id == resource_id and _action_and_detail(m)[0] == action for m in o.messages)
 
 

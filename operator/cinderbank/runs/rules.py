@@ -1,46 +1,16 @@
 """The rules that backups and restores share: waits, retries, the transfer, clean-up and the finalizer.
 
-Each rule is a pure function. It returns a step, or None if it does not apply, or raises the error that ends the run as
-Failed.
+Each rule is a pure function. It returns a step, or None if it does not apply, or raises the error that fails the run.
 
-The clean-up of a backup deletes in this order: image, volume, snapshot. For a restore, see restore/rules.py.
+The clean-up of a backup deletes the image, then the volume, then the snapshot; for a restore, see restore/rules.py.
+Ceph requires this order, because a snapshot with a clone is busy. Cinder accepts its delete with 202, and the snapshot
+becomes `available` again with only a user message. So a delete is repeated, with growing waits and without limit, until
+a listing no longer shows the resource. A stuck clean-up ignores the order (runs/cleanup.py).
 
-| resource | may be deleted in | otherwise |
-|---|---|---|
-| image | every status except `deleted` and `pending_delete`, which count as gone | |
-| volume | DELETABLE_VOLUME | wait: Cinder responds with 400 |
-| snapshot | DELETABLE_SNAPSHOT, once none of our volumes is left and the source is not busy | wait |
-
-The order is that of Ceph: a snapshot with a clone is busy. Cinder accepts its delete with 202, and the snapshot becomes
-`available` again with only a user message. So a delete counts as done only once a listing no longer shows the resource.
-Until then it is repeated, with growing waits and without limit. A stuck clean-up ignores the order (runs/cleanup.py).
-
-A transfer that runs, or has ended:
-
-| transfer | step |
-|---|---|
-| absent | None: the earlier stage decides whether the next attempt starts |
-| its Pod has not started | wait, and report why |
-| running | wait; without progress for too long: discard it, counted as a failure |
-| succeeded | None: what it created is checked |
-| failed because a permission is missing, or the bank's ID differs | discard it, not counted, retried every 5 minutes |
-| failed, and not retryable for another reason | Failed |
-| failed because of an outage | discard it, not counted: retried with back-off, as long as runs/wait_limits.py allows |
-| failed for another reason | discard it, counted; Failed after `retry_limit` more attempts |
-
-The finalizer and `kubectl delete`:
-
-| object | deletionTimestamp | what happens |
-|---|---|---|
-| in progress | no | the finalizer is added before the first effect |
-| in progress | yes | canceled, cleaned up, then the finalizer is removed |
-| ended, and deleting it deletes its result (deletionPolicy Delete, onDelete Delete) | no | the finalizer stays |
-| same | yes | the result is deleted, unless spec.hold is set, then the finalizer is removed |
-| ended, otherwise | any | the finalizer is removed: the object can be deleted at once |
-
-None of this needs the source volume to exist. The cloud and the bank must be reachable while resources of this object
-may exist there. Until then the finalizer stays, and a condition names what cannot be reached. Only an object whose
-namespace is being deleted is released earlier (controllers/context/orphans.py).
+The finalizer is added before the first effect. A run that is deleted while in progress is canceled and cleaned up;
+`finalizer_step` handles a finished one. The source volume need not exist for that, but the cloud and the bank must be
+reachable while the object may have resources there. Until then the finalizer stays, and a condition names what cannot
+be reached. Only an object whose namespace is being deleted is released earlier (controllers/context/orphans.py).
 """
 
 from __future__ import annotations
@@ -129,7 +99,6 @@ def wait_in_queue(o: RunObserved) -> Step | None:
 
 
 def age_seconds(o: RunObserved, step: str) -> float:
-    """Return the seconds since `step` began, or 0 if it never did."""
     intent = intents.find(o.memory, step)
     return 0.0 if intent is None else intents.age_seconds(intent, o.now)
 
@@ -212,21 +181,23 @@ SILENT_SECONDS = 25.0
 
 
 def transfer_step(o: RunObserved) -> Step | None:
-    """Return the step for a running or failed job: wait, or discard it for a retry. Raise if the run must fail."""
+    """Return the step for a running or failed job: wait, or discard it for a retry. Raise if the run must fail.
+
+    Return None if the job is absent or has succeeded: other rules start it or check its result. Outages and correctable
+    errors do not count towards `retry_limit`; runs/wait_limits.py limits their retries.
+    """
     match o.transfer:
         case JobRunning(waiting=waiting) as job if waiting:
             reason = "JobSuspended" if job.is_suspended else "Starting" if job.is_starting else "PodNotStarted"
             return Wait(POLL_SECONDS, reason, f"the Job has not started yet: {waiting}")
-        case JobRunning(moved_at=moved_at):
+        case JobRunning(moved_at=moved_at):  # the runner wakes the run when the job ends
             if moved_at is not None and o.now - moved_at > o.request.timeouts.no_progress:
                 message = (
                     f"the transfer made no progress since {moved_at:%Y-%m-%dT%H:%M:%SZ}, longer than "
                     "spec.timeouts.noProgress; it was stopped"
                 )
                 return retry_transfer(o, Retryable(message, reason="NoProgress"))
-            return Wait(
-                POLL_SECONDS, "Transferring", _progress_message(moved_at, o.now)
-            )  # the runner wakes it at the end
+            return Wait(POLL_SECONDS, "Transferring", _progress_text(moved_at, o.now))
         case JobFailed(reason=reason, message=message, retryable=retryable):
             if reason in CORRECTABLE_REASONS:
                 return ForgetTransfer(Forbidden(message, reason=reason), counts=False)
@@ -239,7 +210,7 @@ def transfer_step(o: RunObserved) -> Step | None:
             return None
 
 
-def _progress_message(moved_at: datetime | None, now: datetime) -> str:
+def _progress_text(moved_at: datetime | None, now: datetime) -> str:
     if moved_at is None:
         return "the Job is running, but its progress is not known: the log of its Pod cannot be read"
     if is_silent(moved_at, now):
@@ -284,7 +255,7 @@ def retry_transfer(o: RunObserved, error: CinderbankError) -> ForgetTransfer:
 DELETABLE_VOLUME = frozenset(
     {"available", "error", "error_deleting", "error_restoring", "error_extending", "error_managing"}
 )
-"""From `delete` of Cinder's volume API. Cinder refuses error_deleting today; the delete is tried anyway."""
+"""Cinder's volume API refuses a delete in other statuses with 400. It also refuses error_deleting, but we still try."""
 
 GONE_IMAGE = frozenset({"deleted", "pending_delete"})
 LATE_POLL_SECONDS = 300.0
@@ -301,7 +272,6 @@ def end_transfer(o: RunObserved) -> CancelTransfer | None:
 
 
 def delete_images(o: RunObserved, images: Iterable[ImageFacts]) -> DeleteImage | Wait | None:
-    """Return the step that deletes the first existing image, or None if there is none."""
     remaining = existing_images(images)
     return throttle_delete(o, DeleteImage(remaining[0].id)) if remaining else None
 
@@ -351,7 +321,6 @@ def clean_up_late(o: RunObserved, clean: Callable[[], Step | None]) -> Step | No
 
 
 def is_cleanup_failing(memory: Memory) -> bool:
-    """Return True if the clean-up has failed so often that the user should know."""
     repeats = [each.tries for each in memory.intents if each.step.startswith("delete-")]
     return max(memory.failures, *repeats, 0) >= FAILING_CLEANUP_TRIES
 
@@ -398,11 +367,9 @@ def ensure_finalizer(o: RunObserved) -> Step | None:
 
 
 def finalizer_step(o: RunObserved, *, keeps_end_product: bool, delete_end_product: Callable[[], Step | None]) -> Step:
-    """Return the next step of a finished object, which has the finalizer only if `keeps_end_product` is true.
-
-    That flag means that deleting the object also deletes its result, the backup or the restored volume. During such a
-    deletion, `delete_end_product` supplies the steps, until it returns None.
-    """
+    """Return the next step of a finished object. It keeps the finalizer only with `keeps_end_product`, which means that
+    deleting the object also deletes its backup or restored volume (deletionPolicy or onDelete Delete).
+    `delete_end_product` then supplies the steps, until it returns None."""
     identity = o.identity
     if identity.deleting:
         if not identity.has_finalizer:

@@ -96,8 +96,6 @@ _THROUGH_GLANCE = (Transport.AUTO, Transport.GLANCE, Transport.RAW, Transport.QC
 
 @dataclass(frozen=True, slots=True)
 class TransportChoice:
-    """The chosen transport, and why it was chosen."""
-
     transport: Transport
     reason: str
     """One stable CamelCase word."""

@@ -49,14 +49,11 @@ from cinderbank.runs.state import (
 
 
 class Records(Protocol):
-    """Reads and writes the stored state of one object, as it was when this reconciliation began.
-
-    `remember` writes an intent. It must be durable before it returns. It must raise Conflict if anyone has changed the
-    object since the reconciliation began (resourceVersion), so that of two operators only one continues with a create.
-    """
+    """Reads and writes the stored state of one object, as it was when this reconciliation began."""
 
     def remember(self, memory: Memory, report: RunReport) -> None:
-        """Write the status now, with the optimistic lock. Raise Conflict, Unavailable, or SourceGone if deleted."""
+        """Write the status durably before returning. Raise Conflict if the object's resourceVersion has changed, so
+        that of two operators only one continues with a create. Also raises Unavailable, or SourceGone if deleted."""
 
     def publish(self, memory: Memory, report: RunReport) -> None:
         """Write the status at the end of a reconciliation, if it has changed. Rate-limit writes that change only the
@@ -82,8 +79,6 @@ class OfflineContext:
 
 @dataclass(frozen=True, slots=True)
 class ReconcileContext(OfflineContext):
-    """The context of a reconciliation: the clients of one cloud and one bank, and the record of one object."""
-
     cinder: Cinder
     glance: Glance
     bank: Bank
@@ -190,8 +185,6 @@ class AddFinalizer(Step):
 
 @dataclass(frozen=True, slots=True)
 class RemoveFinalizer(Step):
-    """Remove the finalizer, once nothing remains that has to be deleted with the object."""
-
     def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         context.records.remove_finalizer()
         return memory

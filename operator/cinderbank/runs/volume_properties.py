@@ -29,7 +29,6 @@ _SETTABLE = re.compile(r"[a-zA-Z0-9_:. /-]{1,255}")
 
 
 def is_restored_property(key: str) -> bool:
-    """Return True if a restore sets the image property with this key."""
     return bool(_SETTABLE.fullmatch(key)) and not NEVER_RESTORED_KEYS.match(key)
 
 
@@ -52,7 +51,6 @@ def _trim_entries(entries: Mapping[str, str]) -> dict[str, str]:
 
 
 def describe_omissions(tags: Mapping[str, str]) -> str:
-    """Return a message about the properties that a backup with these tags lacks, or an empty string."""
     keys = tags.get(LEFT_OUT_TAG, "")[:MAX_TAG_CHARACTERS]
     return keys and f"the backup lacks metadata or image properties that are too long for it ({keys})"
 

@@ -56,7 +56,6 @@ BLOCKED_STATES = frozenset({DelayState.UNOBSERVED, DelayState.FAILING, DelayStat
 
 
 def current_delay(memory: Memory) -> RunDelay | None:
-    """Return the delay that blocks the run now, or None if the run is working or queued."""
     delay = memory.delay
     return delay if delay is not None and delay.state in BLOCKED_STATES else None
 
@@ -110,19 +109,16 @@ def with_delay(memory: M, o: RunObserved, step: Step | None, error: CinderbankEr
     processed = job.progress.bytes_processed if isinstance(job, JobRunning) and job.progress else 0
     if outcome is None and processed > (memory.furthest_bytes or 0):
         memory = replace(memory, delay=None, furthest_bytes=processed)
-    delay = _classify_delay(memory, o, step, error)
+    delay = _detect_delay(memory, o, step, error)
     if delay is None or (delay.state is DelayState.QUEUED and not intents.has_created(memory)):
         return replace(memory, delay=None)  # thousands may be queued, so that must cost no write
     delay = replace(delay, worked_seconds=worked_seconds(memory, o.now) if delay.state in BLOCKED_STATES else 0)
     if memory.delay is None:
         return memory if delay.state is DelayState.WORKING else replace(memory, delay=delay)
-    return replace(
-        memory, delay=_accumulate_delay(memory.delay, delay, o.now, has_failed=isinstance(step, ForgetTransfer))
-    )
+    return replace(memory, delay=_extend_delay(memory.delay, delay, o.now, has_failed=isinstance(step, ForgetTransfer)))
 
 
 def _is_progress(before: Memory, step: Step | None) -> bool:
-    """Return True if the success of this step advances the run."""
     if step is None or isinstance(step, Wait) or (isinstance(step, Effect) and not step.intent):
         return False
     if isinstance(step, DeleteImage) and before.outcome is None:
@@ -130,9 +126,7 @@ def _is_progress(before: Memory, step: Step | None) -> bool:
     return not step.intent.startswith(REPEATABLE_STEPS) or intents.find(before, step.intent) is None
 
 
-def _classify_delay(
-    memory: Memory, o: RunObserved, step: Step | None, error: CinderbankError | None
-) -> RunDelay | None:
+def _detect_delay(memory: Memory, o: RunObserved, step: Step | None, error: CinderbankError | None) -> RunDelay | None:
     """Return the state and the cause of the delay that this reconciliation shows, or the earlier delay if unchanged."""
     before, working = memory.delay, RunDelay(DelayState.WORKING, "", "", o.now)
     if error := error or (step.error if isinstance(step, ForgetTransfer) else None):
@@ -164,7 +158,7 @@ def _is_retry_unproven(before: RunDelay | None, o: RunObserved) -> bool:
     return intents.age_seconds(begun, job.moved_at or o.now) < TRIAL_SECONDS
 
 
-def _accumulate_delay(before: RunDelay, delay: RunDelay, now: datetime, *, has_failed: bool) -> RunDelay:
+def _extend_delay(before: RunDelay, delay: RunDelay, now: datetime, *, has_failed: bool) -> RunDelay:
     """Return `delay` with the counters of `before`, plus the time that has elapsed since."""
     elapsed = int((now - before.at).total_seconds())
     is_same = (before.state, before.reason, before.message) == (delay.state, delay.reason, delay.message)

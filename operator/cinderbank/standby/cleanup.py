@@ -18,7 +18,7 @@ from cinderbank.standby.state import BEING_WRITTEN, EntryState, copy_with, state
 from cinderbank.standby.steps import DeleteUpdate, StandbyStep, TagVolume
 
 HEARTBEAT_TAG = f"{STANDBY_TAG}-heartbeat"
-"""When the owner was last alive. The bank cannot tell that, because it may be read-only."""
+"""When the owner was last alive. The bank cannot record that, because it may be read-only."""
 RETAINED_TAG = f"{STANDBY_TAG}-retained"
 """Cinder's `updated_at` when the owner gave up the volume. If it has changed since, the volume may be in use."""
 _HEARTBEAT_INTERVAL = timedelta(minutes=2)
@@ -81,7 +81,7 @@ def cleanup_steps(entries: Sequence[StandbyVolume], o: StandbyObserved) -> Itera
 def _renew_heartbeat(entries: Sequence[StandbyVolume], o: StandbyObserved) -> Iterator[TagVolume]:
     """Keep a recent heartbeat on one volume. A released volume is skipped, because the user may have it by now."""
     kept = [it for each in entries if (it := o.volume(each)) and state_of(each) is not EntryState.RELEASED]
-    beats = (parse_time_or_none(each.metadata.get(HEARTBEAT_TAG)) for each in kept)
-    if kept and not any(at and abs(o.now - at) < _HEARTBEAT_INTERVAL for at in beats):
+    heartbeats = (parse_time_or_none(each.metadata.get(HEARTBEAT_TAG)) for each in kept)
+    if kept and not any(at and abs(o.now - at) < _HEARTBEAT_INTERVAL for at in heartbeats):
         volume = min(kept, key=lambda each: each.status != "available")
         yield TagVolume(volume.id, {HEARTBEAT_TAG: kubernetes_time(o.now.replace(second=0))})

@@ -57,11 +57,8 @@ def has_newer_data(entry: StandbyVolume, snapshot_at: datetime) -> bool:
 
 
 def why_protected(entry: StandbyVolume, entries: Sequence[StandbyVolume], backup_id: str, snapshot_at: datetime) -> str:
-    """Why a hold keeps the volume from a restore of this backup; empty if none does.
-
-    Volumes that advance alone may still belong to one application. So none goes back in time past data that only the
-    standby has.
-    """
+    """Return why a hold denies the volume to a restore of this backup, or "". Volumes that advance alone may still
+    belong to one application, so none may go back in time past data that only the standby has."""
     has_backup = entry.content is not None and entry.content.backup_id == backup_id
     if entry.hold and (entry.hold.reason == AHEAD_OF_BANK or not has_backup):
         return entry.hold.message
@@ -80,11 +77,7 @@ def only_copy_message(entry: StandbyVolume, held: StandbyBackup) -> str:
 
 def is_unrelated(entry: StandbyVolume, backup: BackupDescription) -> bool:
     """True if the entry has data, and no restore or rollback connects its source with the volume of this backup."""
-    metadata = backup.volume_metadata
-    ancestors = {
-        backup.volume_id,
-        lineage.origin_volume_id(backup.volume_id, metadata),
-        metadata.get(lineage.RESTORED_FROM),
-    }
+    marks = backup.volume_metadata
+    ancestors = {backup.volume_id, lineage.origin_volume_id(backup.volume_id, marks), marks.get(lineage.RESTORED_FROM)}
     own = {entry.source_volume_id, entry.origin_id or entry.source_volume_id}
     return bool(entry.content or entry.recovery_point) and own.isdisjoint(ancestors)

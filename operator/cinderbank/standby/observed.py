@@ -87,7 +87,6 @@ class BankScan:
 
 
 def selects(selector: StandbySelector, namespace: str, source: str, volume_id: str, volume_name: str) -> bool:
-    """True if the selector of a VolumeStandby in `namespace` includes this source."""
     volume = {volume_id, volume_name}
     pvc = {source, source.removeprefix(f"{namespace}/")} if "/" in source else set()
     if not (volume | pvc).isdisjoint(selector.exclude):
@@ -228,8 +227,8 @@ class StandbyObserved:
         """True if the volume may be created or updated now."""
         if self.scan is None or entry.source not in self.scan.newest or entry.target is None or entry.handover:
             return False
-        left_seconds = (entry.failure.retry_at - self.now).total_seconds() if entry.failure else 0
-        return not 0 < left_seconds <= RETRY_BACKOFF.cap_seconds and not self.is_deselected(entry)
+        remaining_seconds = (entry.failure.retry_at - self.now).total_seconds() if entry.failure else 0
+        return not 0 < remaining_seconds <= RETRY_BACKOFF.cap_seconds and not self.is_deselected(entry)
 
     def token(self, entry: StandbyVolume, volume_id: str) -> str | None:
         return _digest(self.scan.bank_id, tag_of(self.key), entry.source, volume_id)[:32] if self.scan else None

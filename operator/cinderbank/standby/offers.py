@@ -15,7 +15,7 @@ from cinderbank.standby.state import is_same
 
 
 def is_same_project(one: str | None, other: str) -> bool:
-    """Compares id and region. Two Secrets may spell the URL of one Keystone differently, and may omit the only region."""
+    """Compare only ID and region. Secrets may spell one Keystone's URL differently, and may omit the only region."""
     pairs = zip((one or "?").split(" ")[:2], other.split(" "), strict=False)
     return all(first == second for first, second in pairs if first and second)
 
@@ -72,7 +72,7 @@ def _refusals(
 
 
 def unverified_message(entry: StandbyVolume) -> str:
-    """Why a restore with AsIs is refused, and how to get the data all the same."""
+    """Return why a restore with AsIs is refused, and how to get the data anyway."""
     why = f"volume {entry.volume_id} may have been written by somebody else, and cannot be verified without the bank"
     if not entry.snapshot_id and not is_same(entry.content, entry.recovery_point):
         return why

@@ -94,7 +94,7 @@ def _assign(entry: StandbyVolume, peers: Sequence[StandbyVolume], o: StandbyObse
 
 
 def _why_refused(entry: StandbyVolume, entries: Sequence[StandbyVolume], o: StandbyObserved) -> str:
-    """Why a restore from the bank has to create a new volume; empty if it may have this one."""
+    """Return why a restore from the bank has to create a new volume, or "" if it may have this one."""
     failover = required(o.failover(entry))
     snapshot_at = required(failover.snapshot_at)
     if why := why_protected(entry, entries, failover.backup_id, snapshot_at):
@@ -173,14 +173,14 @@ def _adopt(entry: StandbyVolume, volume: VolumeFacts, o: StandbyObserved) -> Ent
     """Take over the volume of another VolumeStandby once its heartbeat has stopped. The first update compares all of
     the volume. Its snapshot stays until then, because it may have the only consistent data."""
     if volume.id in o.owned_volumes:
-        # Only the actual type and zone count, unless the cloud's default was asked for.
+        # Only the actual type and zone count, unless the cloud's default was requested.
         entry = copy_with(entry, requested_type=entry.requested_type and volume.volume_type)
         entry = copy_with(entry, requested_zone=entry.requested_zone and volume.availability_zone)
         snapshot_id = next((each.id for each in o.snapshots_of(volume.id) if each.status == "available"), None)
         return with_volume(entry, volume, has_snapshots=True, failure=None, snapshot_id=snapshot_id), None
     owner = volume.metadata.get(OWNER_TAG)
-    beats = (it.metadata.get(HEARTBEAT_TAG) for it in o.volumes.values() if it.metadata.get(OWNER_TAG) == owner)
-    if owner and any(at and o.now - at < HEARTBEAT_TIMEOUT for at in map(parse_time_or_none, beats)):
+    heartbeats = (it.metadata.get(HEARTBEAT_TAG) for it in o.volumes.values() if it.metadata.get(OWNER_TAG) == owner)
+    if owner and any(at and o.now - at < HEARTBEAT_TIMEOUT for at in map(parse_time_or_none, heartbeats)):
         message = (
             f"volume {volume.id} belongs to a VolumeStandby of the same name in another cluster. It is adopted once that"
             f" has been silent for {HEARTBEAT_TIMEOUT.seconds // 60} minutes; to keep separate volumes, use another name"
@@ -200,7 +200,7 @@ def _update(entry: StandbyVolume, volume: VolumeFacts, o: StandbyObserved) -> En
     if not o.is_due(entry):
         return entry, None
     if state_of(entry) is EntryState.UNTESTED:
-        return _take_snapshot(entry, volume, o)  # a test: Cinder does not tell whether a backend has snapshots
+        return _take_snapshot(entry, volume, o)  # a test: Cinder does not report whether a backend has snapshots
     if entry.update is None:
         entry = copy_with(entry, update=o.next_name(entry), sequence=entry.sequence + 1)
     return entry, CreateUpdate(required(entry.update), target.backup_id, entry.volume_type, entry.availability_zone)
@@ -289,8 +289,8 @@ def _lease(entry: StandbyVolume, volume: VolumeFacts, restore: WatchedRestore, o
         data_time = kubernetes_time(required(restore.snapshot_at).replace(microsecond=0))
         tags = {LEASE_TAG: uid, DATA_TIME_TAG: data_time, DATA_ORIGIN_TAG: entry.origin_id or ""}
         return entry, TagVolume(volume.id, tags)
-    about = {"restore": restore.key.name, "uid": uid, "mode": restore.mode.value, "backupID": restore.backup_id}
-    lease = StandbyLease.read({**about, "skipsVerification": _skips_verification(entry, restore, o)}, "lease")
+    fields = {"restore": restore.key.name, "uid": uid, "mode": restore.mode.value, "backupID": restore.backup_id}
+    lease = StandbyLease.read({**fields, "skipsVerification": _skips_verification(entry, restore, o)}, "lease")
     return copy_with(entry, lease=lease, sequence=entry.sequence + 1, failure=None, cloned_for=None), None
 
 

@@ -44,7 +44,7 @@ def _summarize(entry: StandbyVolume, o: StandbyObserved) -> _Summary:
 
 
 def _skipped_runs_message(entries: Sequence[StandbyVolume], o: StandbyObserved) -> str:
-    """Names the volumes that the newer runs in the bank lack. Empty if no run is skipped."""
+    """Name the volumes that the newer runs in the bank lack. Empty if no run is skipped."""
     held_back = o.scan.held_back if o.scan else {}
     return "; ".join([*dict.fromkeys(held_back[it.source] for it in entries if it.source in held_back)][:3])
 
@@ -164,7 +164,6 @@ def _needs_person(entry: StandbyVolume, o: StandbyObserved) -> bool:
 
 
 def _unmatched_names(entries: Sequence[StandbyVolume], o: StandbyObserved) -> Iterator[str]:
-    """Yield the names in spec.selector that select no entry."""
     for field in ("volumes", "pvcs", "namespaces"):
         for name in (each for each in getattr(o.spec.selector, field) if each not in o.spec.selector.exclude):
             only = copy_with(StandbySelector(), **{field: (name,)})

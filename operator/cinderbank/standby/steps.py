@@ -1,7 +1,5 @@
-"""The requests of a VolumeStandby. Volumes and snapshots are created and deleted with the steps of backups and restores.
-
-Each step may be repeated: what it creates is found again by its name, and cleanup.py deletes a duplicate.
-"""
+"""The requests of a VolumeStandby, in addition to the volume and snapshot steps of backups and restores. Each may be
+repeated: what it creates is found again by its name, and cleanup.py deletes a duplicate."""
 
 from __future__ import annotations
 

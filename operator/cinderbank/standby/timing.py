@@ -106,7 +106,6 @@ class StandbyTimers:
 
 
 def waiting_failovers(entries: Sequence[StandbyVolume], o: StandbyObserved) -> set[Key]:
-    """Return the failovers from the bank that request a volume which has no lease."""
     return {it.key for each in entries if not each.lease and (it := o.failover(each)) and it.mode is StandbyMode.AUTO}
 
 

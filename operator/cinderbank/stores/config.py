@@ -17,19 +17,14 @@ from cinderbank.stores.s3.web_identity import WebIdentity
 
 @dataclass(frozen=True, slots=True)
 class Directory:
-    """The location of a bank in a file system."""
-
     path: str
     """Absolute, so that it means the same in every process."""
 
 
 @dataclass(frozen=True, slots=True)
 class BankConfig:
-    """A bank, with everything that is needed to open it.
-
-    This is also its form in a job file. Jobs outlive an upgrade of the operator and refuse unknown fields, so the form
-    for a bucket must not change.
-    """
+    """Everything that is needed to open a bank. This is also its form in a job file, which must not change for a
+    bucket: jobs outlive an upgrade of the operator, and refuse unknown fields."""
 
     location: S3Location | Directory
     credentials: S3Credentials | WebIdentity | None

@@ -174,8 +174,7 @@ class FilesystemStore:
                 raise translate_os_error(error, self.path, key) from error
 
     def _sorted_names(self, folder: int, base: str, name_prefix: str, after: str) -> Iterator[str]:
-        """Yield the names that can lead to keys above `after`. A directory's name ends with a slash, so that names sort
-        like full keys."""
+        """Yield the names that can lead to keys above `after`. Directories end with a slash, to sort like keys."""
         last = ""
 
         def matching_names() -> Iterator[str]:
@@ -236,7 +235,7 @@ class FilesystemStore:
             for _ in range(MAX_PLACE_ATTEMPTS):
                 with ExitStack() as attempt, suppress(FileNotFoundError):
                     path = self._open_path(attempt, names[:-1], creates=True)
-                    is_stored = self._move_into_place(lock, (folder, temporary), (path[-1], names[-1]), if_absent)
+                    is_stored = self._place_file(lock, (folder, temporary), (path[-1], names[-1]), if_absent)
                     # Also if the object existed: its writer may have been killed before this step.
                     self._sync_path(path)
                     if key in HEADER_KEYS:
@@ -245,9 +244,7 @@ class FilesystemStore:
                 self._require_root()
             raise OSError(errno.ENOENT, "its directory or its temporary file is repeatedly deleted")
 
-    def _move_into_place(
-        self, lock: HostLock, source: tuple[int, str], target: tuple[int, str], if_absent: bool
-    ) -> bool:
+    def _place_file(self, lock: HostLock, source: tuple[int, str], target: tuple[int, str], if_absent: bool) -> bool:
         """Link or rename a file, given as (directory, name). Return False if `if_absent` and the target exists."""
         if if_absent and self._has_links:
             try:
@@ -308,7 +305,6 @@ class FilesystemStore:
 
     @contextmanager
     def _operation(self, key: str, *, writes: bool = False) -> Iterator[ExitStack]:
-        """Yield a stack for open files, and translate the errors of the block."""
         try:
             with ExitStack() as stack:
                 yield stack
@@ -409,7 +405,6 @@ def _read_exactly(file: int, size_bytes: int) -> bytes:
 
 
 def _write_durably(name: str, folder: int, body: Body, root: int) -> None:
-    """Create a durable file. The pieces of the body are not copied."""
     file = os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666, dir_fd=folder)
     try:
         match_bank_owner(file, root)

@@ -49,7 +49,6 @@ class Host(NamedTuple):
 
     @classmethod
     def for_directory(cls, path: str) -> Host:
-        """Return this host, as the writer of a directory."""
         boot_id = ""
         with suppress(OSError):
             boot_id = Path("/proc/sys/kernel/random/boot_id").read_text()

@@ -38,7 +38,6 @@ def parse(table: str) -> list[Mount]:
 
 
 def read(table: str) -> list[Mount]:
-    """Return the rows of the file `PROC_MOUNTS` or `FSTAB`; none if it cannot be read."""
     try:
         return parse(os.fsdecode(Path(table).read_bytes()))
     except OSError:

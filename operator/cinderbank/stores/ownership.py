@@ -11,10 +11,8 @@ from cinderbank.bank import layout
 
 
 def match_bank_owner(descriptor: int, root: int) -> None:
-    """Give an open file or directory to the owner of the bank in the open directory `root`. Only root does this.
-
-    The bank belongs to the owner of its header, because its directory may be a mount point that belongs to root.
-    """
+    """If running as root, give an open file or directory to the owner of the bank in the open directory `root`. That is
+    the owner of its header, because the directory may be a mount point that belongs to root."""
     if os.geteuid() == 0:
         try:
             reference = os.stat(layout.BANK, dir_fd=root, follow_symlinks=False)

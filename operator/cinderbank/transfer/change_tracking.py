@@ -55,24 +55,20 @@ class ChangeTracker:
             self._attempt.stamps.add(stamp)
             old_stamp, entry = next(previous, (None, None))
             length, read = self._geometry.chunk_length(index), partial(self._read, index)
-            unchanged = entry if stamp == old_stamp and entry and not entry.is_hole else None
+            same = entry if stamp == old_stamp and entry and not entry.is_hole else None
             # Where the base has found data in a supposed hole, no stamp would ever show a change.
-            is_false_hole = stamp == HOLE_STAMP and unchanged is not None
+            is_false_hole = stamp == HOLE_STAMP and same is not None
             if self._reads_everything or is_false_hole or stamp not in (HOLE_STAMP, old_stamp):
                 yield UnreadChunk(index, length, 0, None, read)
             elif (index - self._sequence) % VERIFIED_WITHIN_BACKUPS == 0:
                 yield UnreadChunk(
-                    index, length, 0, None, partial(self._read_and_verify, index, unchanged.hash if unchanged else None)
+                    index, length, 0, None, partial(self._read_and_verify, index, same.hash if same else None)
                 )
-            elif unchanged is None:
+            elif same is None:
                 yield Holes(index, 1)
             else:
                 yield UnreadChunk(
-                    index,
-                    length,
-                    unchanged.allocation,
-                    unchanged.hash,
-                    partial(self._read_and_verify, index, unchanged.hash),
+                    index, length, same.allocation, same.hash, partial(self._read_and_verify, index, same.hash)
                 )
 
     def _read_and_verify(self, index: int, expected: bytes | None) -> Buffer:

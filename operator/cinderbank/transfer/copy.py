@@ -1,14 +1,8 @@
 """Copies a backup into another bank and encrypts it with the keys of that bank.
 
-    pin at the source ─► session at the target ─► chunks ─► index, manifest ─► commit ─► unpin
-                         (base: an earlier backup of the volume there)
-
-A copy is written like any backup (docs/bank-format.md, W1 to W7): an incomplete one is not a backup, no garbage
-collection deletes it while it is written, and an interrupted attempt is resumed. It uses the same chunk size as the
-original, so its content hash is the same when both banks are not encrypted.
-
-The memory is that of a backup (`pipeline`): encoded chunks take the place of the blocks that wait for the image's hash.
-The number of chunks in flight depends on the latency of both banks.
+The original is pinned, and the copy is written and resumed like any backup (rules W1 to W7 in docs/bank-format.md),
+with the same memory (`pipeline`). Its base is an earlier backup of the volume in the target. It keeps the chunk size,
+so its content hash is the same if neither bank is encrypted.
 """
 
 from __future__ import annotations
@@ -111,7 +105,6 @@ class _CopyAttempt:
         return state.read_committed_manifest(self._target.store, found, self._target.keys)
 
     def _require_readable(self) -> None:
-        """Raise DataCorrupt if the committed copy is known not to be restorable."""
         found = self._target.find_chunks(*self._session)
         if found.problem or found.missing:
             problem = found.problem or f"{found.missing} of its chunks are missing"
@@ -134,18 +127,16 @@ class _CopyAttempt:
         self._target.open_session(site, copy_id, self._original.description.volume_id)
         # Write one at once: garbage collection may end a resumed session whose last heartbeat is a day old.
         self._target.heartbeat(copy_id, site)
-        manifest = existing_manifest(
-            self._target.store, self._session, self._original.description.volume_id, self._keys
-        )
-        if manifest is None:
-            manifest = self._write_copy()
-            self._require_matching_copy(manifest)
+        copy = existing_manifest(self._target.store, self._session, self._original.description.volume_id, self._keys)
+        if copy is None:
+            copy = self._write_copy()
+            self._require_matching_copy(copy)
         else:
-            self._accept_existing(manifest)
+            self._accept_existing(copy)
         # Deleted only now: an attempt that finds the manifest needs no journal any more.
         delete_journal(self._target.store, self._session)
         self._target.seal(site, copy_id, self._original.description.volume_id)
-        return manifest
+        return copy
 
     def _write_copy(self) -> Manifest:
         original, store = self._original, self._target.store
@@ -186,15 +177,12 @@ class _CopyAttempt:
                 yield Holes(entry.index - holes, holes)
                 holes = 0
             length = self._reader.geometry.chunk_length(entry.index)
-            known_hash = entry.hash if comparable else None
-            yield UnreadChunk(
-                entry.index, length, entry.allocation, known_hash, partial(self._reader.read_chunk, entry)
-            )
+            digest = entry.hash if comparable else None
+            yield UnreadChunk(entry.index, length, entry.allocation, digest, partial(self._reader.read_chunk, entry))
         if holes:
             yield Holes(self._reader.geometry.chunk_count - holes, holes)
 
     def _require_matching_copy(self, manifest: Manifest) -> None:
-        """Raise DataCorrupt unless `manifest`, from the target bank, describes a copy of the original."""
         source, copy = self._original.description, manifest.description
         if self._keys is not None and manifest.hash_key is None and not self._transfer.allow_plain:
             # Only the keys distinguish our copy from an object that anybody with write access to the bucket has added.
@@ -218,7 +206,6 @@ class _CopyAttempt:
 
 
 def require_copyable(site: str, source: StoredBank, target: StoredBank) -> None:
-    """Raise unless backups of `site` may be copied from `source` into `target`."""
     bank_id = target.open().bank_id
     if source.open().bank_id == bank_id:
         raise InvalidSpec(

@@ -100,7 +100,6 @@ def _chunk_from_buffer(buffer: bytearray, index: int, geometry: Geometry) -> Pla
 
 
 def raw_extents(blocks: Iterable[bytes], size_bytes: int) -> Iterator[DataExtent]:
-    """Yield the bytes of a raw image as extents. Raises DataCorrupt when there are fewer or more than `size_bytes`."""
     total = 0
     for block in blocks:
         if total + len(block) > size_bytes:
@@ -135,8 +134,7 @@ class ImageHash:
             self._hasher.update(block)
 
     def compare(self) -> SourceHash:
-        """Return the hash that Glance states, and whether the bytes match it. Raises DataCorrupt when they do not. An
-        image without a hash, or with an unknown algorithm, is recorded as not verified."""
+        """Return Glance's hash, unverified if absent or of an unknown algorithm. Raises DataCorrupt on a mismatch."""
         image = self._image
         if image.hash_value is None or self._hasher is None:
             return SourceHash(image.hash_algo, image.hash_value, verified=False)
@@ -206,12 +204,8 @@ class HashThread:
                 self._changed.notify_all()
 
 
-# Reads a VDI image as extents of the volume. Cinder creates VDI images without compression, and their only table comes
-# first.
-#
-# The layout is that of QEMU (block/vdi.c, which Cinder uses): a header of 512 bytes, a map with one number for each MiB
-# of the disk, then the MiBs that are not all zeros, in the order in which they were written.
-# docs/adr/0008-vdi-for-backups.md explains the choice of this format.
+# Cinder writes VDI images as QEMU's block/vdi.c does, without compression: a header, a map with one number for each MiB
+# of the disk, then the MiBs that are not all zeros, in the order of writing (docs/adr/0008-vdi-for-backups.md).
 
 VDI_HEADER_BYTES = 512
 VDI_BLOCK_BYTES = 1 << 20
@@ -226,14 +220,11 @@ _NO_UUID = bytes(16)
 
 
 def decode_vdi(blocks: Iterable[Buffer], image_bytes: int, size_bytes: int) -> Iterator[DataExtent]:
-    """Yield the extents of a volume of `size_bytes`, from a VDI image of `image_bytes` whose bytes are `blocks`.
+    """Yield the extents of a volume of `size_bytes`, as slices of the `blocks` of a VDI image of `image_bytes`.
 
-    They are ascending and never overlap; the gaps are zeros. Data are slices of the blocks, which must not be changed
-    while they are used. After the iteration the stream was read to its end, and its length was checked.
-
-    Raises DataCorrupt (ImageSizeMismatch right after the header; ImageCorrupt), Unsupported (ImageUnsupported, also
-    when the MiBs are not in the order of the volume, as `qemu-img convert` writes them), and what `blocks` raises.
-    Memory: a few copies of the map, with 4 bytes for each MiB of the volume.
+    The blocks are read to their end, and must not change while in use. Raises DataCorrupt (ImageSizeMismatch right
+    after the header; ImageCorrupt) and Unsupported (ImageUnsupported, also for data that is not in the order of the
+    volume). Memory: a few copies of the map, with 4 bytes for each MiB of the volume.
     """
     stream = _require_length(blocks, image_bytes)
     buffer = _read_until(stream, bytearray(), VDI_HEADER_BYTES)
@@ -249,7 +240,6 @@ def decode_vdi(blocks: Iterable[Buffer], image_bytes: int, size_bytes: int) -> I
 
 
 def _require_length(blocks: Iterable[Buffer], total_bytes: int) -> Iterator[Buffer]:
-    """Yield the blocks that are not empty. Raises DataCorrupt when they have fewer or more bytes than `total_bytes`."""
     received = 0
     for block in blocks:
         received += len(block)
@@ -349,8 +339,6 @@ TRANSPORTS = {"raw": "Raw", "vdi": "Vdi"}
 
 
 class ImageSource:
-    """The Glance image of a volume of `size_bytes`."""
-
     def __init__(self, glance: ImageData, image: ImageFacts, size_bytes: int) -> None:
         """Check that the image is active, in format raw or vdi, and (raw) has exactly the size of the volume. Raises
         Unavailable, SourceGone, Forbidden, Unsupported, DataCorrupt (ImageSizeMismatch)."""

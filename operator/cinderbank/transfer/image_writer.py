@@ -55,7 +55,6 @@ class RangeCollector:
         self._lost_bytes += length
 
     def lost(self) -> LostRanges | None:
-        """Return the lost or different ranges; None when there are none."""
         if not self._count:
             return None
         return LostRanges(self._count, self._lost_bytes, tuple(self._ranges))
@@ -147,8 +146,6 @@ class ImageBody(ABC):
 
 
 class RawBody(ImageBody):
-    """A raw image: the bytes of the volume, including all zeros."""
-
     def __len__(self) -> int:
         return self._geometry.size_bytes
 
@@ -160,11 +157,9 @@ class RawBody(ImageBody):
                 yield plain
 
 
-# Builds a qcow2 image of a backup: all tables first, then the data in the order of the volume.
-#
-# It has version 3, clusters of 1/64 chunk but at most 64 KiB (so the bitmap of a chunk describes each of them),
-# reference counts of 16 bits, and no optional feature. The same bitmaps and chunks produce the same bytes, and their
-# number is known before the first. The format is described in docs/interop/qcow2.txt of QEMU.
+# A qcow2 image (QEMU's docs/interop/qcow2.txt) has all tables first, then the data in the order of the volume. It has
+# version 3, clusters of 1/64 chunk but at most 64 KiB (so the bitmap of a chunk describes each of them), reference
+# counts of 16 bits, and no optional feature.
 
 _V2 = struct.Struct(">4sIQIIQIIQQIIQ")
 _V3 = struct.Struct(">QQQII")
@@ -182,19 +177,12 @@ MAX_QCOW2_CHUNKS = 8 << 20
 
 
 class Qcow2Layout:
-    """Computes the layout of the qcow2 image of one backup. Memory: the bitmaps (8 bytes for each chunk), 16 bytes for
-    each L2 table, and one table while it is sent.
-
-    The image consists of `metadata()`, then for each chunk in order the bytes of its `runs`, then `padding_bytes`
-    zeros: `length_bytes` altogether.
-    """
+    """Lays out a qcow2 image of `length_bytes`: `metadata()`, the `runs` of each chunk, then `padding_bytes` zeros.
+    Memory: 8 bytes for each chunk, 16 for each L2 table, and one table while it is sent."""
 
     def __init__(self, size_bytes: int, chunk_bytes: int, maps: AllocationMaps) -> None:
-        """`maps` has the allocation bitmap of each chunk (bank.format.index.Entry.allocation), 0 for a hole.
-
-        Raises DataCorrupt for an impossible geometry, Unsupported (SizeNotInSectors) for a size that qcow2 cannot
-        represent, BrokenInvariant when the number of bitmaps is wrong.
-        """
+        """`maps` has each chunk's `Entry.allocation`. Raises DataCorrupt for an impossible geometry, and Unsupported
+        (SizeNotInSectors) for a size that qcow2 cannot represent."""
         geometry = Geometry(size_bytes, chunk_bytes)
         if size_bytes % SECTOR_BYTES:
             raise Unsupported(
@@ -236,7 +224,6 @@ class Qcow2Layout:
         self._l2_offset = self._l1_offset + self._l1_clusters * cluster
         self._data_offset = self._l2_offset + tables * cluster
         self.length_bytes = self._data_offset + data * cluster
-        """The size of the whole image."""
         self.data_bytes = data * cluster
         """The size of its data clusters, including the zeros at the end of the last one."""
         last = bool(self._cluster_mask(len(self._maps) - 1, len(self._maps))[-1])
@@ -313,11 +300,8 @@ class Qcow2Layout:
 
 
 class Qcow2Body(ImageBody):
-    """A qcow2 image. The same backup produces the same bytes each time.
-
-    The index is read twice: by the constructor, for the allocation bitmaps (8 bytes for each chunk, kept in memory),
-    and again with the data. Only the allocated clusters of a chunk are sent, but all of it is read and checked.
-    """
+    """A qcow2 image, which has the same bytes each time. The index is read twice: for the layout, and with the data.
+    Only the allocated clusters of a chunk are sent, but all of it is read and checked."""
 
     def __init__(self, reader: BackupReader, meter: ProgressMeter, salvage: bool = False) -> None:
         """Read the index and compute the layout. Raises what reading the index raises (with `salvage` only outages:

@@ -252,11 +252,9 @@ class Pipeline:
                 self._add_holes(Holes(chunk.index, 1))
                 return None
             digest = envelope.digest(chunk.plain)
-            if self._try_reuse(
-                [each for each in stored if each.entry.hash == digest], allocation, length, group, padded
-            ):
+            if self._try_reuse([it for it in stored if it.entry.hash == digest], allocation, length, group, padded):
                 return None
-            base = next((each for each in stored if each.hashes), None)
+            base = next((it for it in stored if it.hashes), None)
             if group is None or base is None:
                 return self._encode_full(envelope, chunk, allocation, digest, group)
         old = group.old_row(base)  # sends a request, so it must not hold a compute slot
@@ -265,16 +263,14 @@ class Pipeline:
             patch = old and patch_for(envelope, chunk.index, digest, padded, old, base.objects)
             if not patch or not self._writer.makes_room(base):
                 return self._encode_full(envelope, chunk, allocation, digest, group)
-        journaled = [each for each in stored if each.session == self._writer.session and each.packs]
+        journaled = [it for it in stored if it.session == self._writer.session and it.packs]
         return partial(self._add_patch, group, PendingPatch(*patch, base, allocation), journaled, length)
 
     def _encode_full(
-        self, envelope: Envelope, chunk: PlainChunk, allocation: int, digest: bytes, group: PackWriter | None
+        self, envelope: Envelope, chunk: PlainChunk, bitmap: int, digest: bytes, group: PackWriter | None
     ) -> Callable[[], None]:
         row = hash_full_chunk(self._pad(chunk.plain), self._geometry.block_bytes) if group else None
-        encoded = encode_chunk(
-            envelope, chunk.index, chunk.plain, allocation, self._writer.chunk_key(chunk.index), digest
-        )
+        encoded = encode_chunk(envelope, chunk.index, chunk.plain, bitmap, self._writer.chunk_key(chunk.index), digest)
         return partial(self._upload, encoded, len(chunk.plain), group, row)
 
     def _upload(self, encoded: EncodedChunk, length: int, group: PackWriter | None, row: BlockHashes | None) -> None:
@@ -288,10 +284,8 @@ class Pipeline:
                 self._writer.add(stored)
             self._add_progress(length, stored=encoded.stored_bytes)
 
-    def _add_patch(
-        self, group: PackWriter, patched: PendingPatch, journaled: Sequence[StoredChunk], length: int
-    ) -> None:
-        group.add_patch(patched, journaled)
+    def _add_patch(self, group: PackWriter, patched: PendingPatch, earlier: Sequence[StoredChunk], length: int) -> None:
+        group.add_patch(patched, earlier)
         self._add_progress(length, reused=max(0, length - patched.patch.plain_bytes))
 
     def _put(self, number: int, body: Body) -> StoredObject:
@@ -345,7 +339,6 @@ class UploadSlots(RequestLimiter):
         return self.pace.allowed
 
     def slot(self) -> AbstractContextManager[object]:
-        """Wait for a free slot, and hold it during one upload."""
         return self.request()
 
     def slow_down(self) -> None:
@@ -405,7 +398,6 @@ class BackupAttempt:
         self.stamps = StampWriter(store, CommitKey(*session, about.volume_id), number, geometry, keys)
 
     def stamps_of_base(self) -> Iterator[tuple[bytes, Entry]]:
-        """Yield the stamp and the index entry of each chunk of the base, if there is a base."""
         return iter(()) if self.base is None else stamped_entries(self._store, self.base.reader)
 
     def _find_stored_chunks(self, index: int) -> Sequence[StoredChunk]:
@@ -416,7 +408,6 @@ class BackupAttempt:
         return stored if base_chunk is None else [*stored, base_chunk]
 
     def store(self, pieces: Iterable[PlainChunk | UnreadChunk | Holes]) -> None:
-        """Store all chunks, as `Pipeline.run`."""
         self._pipeline.run(pieces)
         if self._journal_reader.ignored:
             log.warning("%d journal objects could not be used", self._journal_reader.ignored)
@@ -435,7 +426,6 @@ class BackupAttempt:
         content_format: str | None,
         stamps: StampsRef | None = None,
     ) -> Manifest:
-        """Write the manifest, as `BackupWriter.finish`."""
         description = replace(
             self._description,
             stored_bytes=self._pipeline.stored_bytes,

@@ -57,7 +57,6 @@ def run_restore(
 
 @contextmanager
 def open_backup_reader(bank: StoredBank, site: str, backup_id: BackupId) -> Iterator[BackupReader]:
-    """Open the bank and yield a reader for one of its backups. The block runs within `detect_deletion`."""
     with run_in_background(partial(state.read_live_commit, bank.store, site, backup_id)) as committed:
         bank.open()
     with detect_deletion(bank, site, backup_id):

@@ -52,8 +52,6 @@ class BackupToRestore(BackupLocation):
 
 
 class RestoreForm(ApiModel):
-    """The form of a restore. The API server checks the values."""
-
     backup: BackupToRestore
     credentials: str
     name: str = ""
@@ -140,7 +138,6 @@ class Actions:
             return self._cached_lists[1]
 
     def prepare(self, request: object) -> Raw:
-        """Return whether the user may restore this backup, and the suggested cloud credentials."""
         backup = BackupToRestore.read(request, "request")
         cluster = replace(self._cluster, namespace=backup.namespace)
         is_allowed = not missing_permission(cluster, [("create", VOLUME_RESTORE)])

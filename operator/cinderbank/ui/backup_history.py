@@ -18,7 +18,7 @@ PROOFS = ("consistent", "checked", "drilled")
 
 _Backup = Mapping[str, Any]
 """A row of the list of backups."""
-_MARK_SCORES = {"bad": -1, "": 0, "partly": 1, "good": 2}
+_SCORES = {"bad": -1, "": 0, "partly": 1, "good": 2}
 _LEVEL_MARKS = {CheckLevel.FULL: "good", CheckLevel.SAMPLE: "partly", CheckLevel.EXISTENCE: "partly"}
 """Level Manifest looks at no chunk, so it proves nothing about the data."""
 
@@ -106,9 +106,7 @@ def _summarize_day(backups: Sequence[_Backup], states: set[str], proofs: Verific
     """Return the marks and totals of one day. The good marks come from a single backup, so that they do not add up to a
     backup that does not exist. A bad mark of any backup is shown."""
     marks = [proofs.of(each) for each in backups]
-    best = max(
-        marks, key=lambda each: sum(map(_MARK_SCORES.__getitem__, each.values())), default=dict.fromkeys(PROOFS, "")
-    )
+    best = max(marks, key=lambda each: sum(map(_SCORES.__getitem__, each.values())), default=dict.fromkeys(PROOFS, ""))
     usable = sum(not each["fault"] for each in backups)
     if "failed" in states or usable < len(backups):
         day_mark = "partly" if usable else "bad"

@@ -69,7 +69,6 @@ class Downloads:
         self._tickets: dict[str, _TicketState] = {}
 
     def issue(self, download: Download) -> str:
-        """Return a ticket that works once, and only for a short time."""
         ticket = secrets.token_urlsafe(32)
         with self._lock:
             for old in [key for key, each in self._tickets.items() if each.state != "running"][:-MAX_KEPT_TICKETS]:

@@ -26,8 +26,6 @@ WAIT_SECONDS = 1.0
 
 
 class BackupLocation(ApiModel):
-    """A backup in one bank."""
-
     namespace: ObjectName
     bank: ObjectName
     site: str
@@ -44,7 +42,6 @@ class _PathRequest(_VisitRequest):
     start: Annotated[int, Field(ge=0)] = 0
 
     def raw_path(self) -> bytes:
-        """Decode and join the components of the path. Raises InvalidSpec."""
         try:
             parts = [base64.b64decode(each, validate=True) for each in self.path]
         except ValueError:

@@ -262,7 +262,6 @@ class VolumeSummary:
 def _collect_volumes(
     by_kind: Mapping[str, list[CachedObject]], backups: Sequence[Row], now: float
 ) -> dict[Name, VolumeSummary]:
-    """Return each volume that any object names, by namespace and id."""
     volumes: dict[Name, VolumeSummary] = defaultdict(VolumeSummary)
     for item in sorted((each for each in by_kind[VOLUME_BACKUP] if each.volume_id), key=lambda each: each.created_at):
         volume = volumes[item.namespace, item.volume_id]
@@ -307,11 +306,8 @@ def _count_unprotected(policy: CachedObject, ignored: set[Name]) -> int:
 
 
 def _is_superseded(volume: VolumeSummary, replaced: _ReplacedVolumes) -> bool:
-    """Return True if a bank with the volume's newest backup shows that a restored volume has replaced it.
-
-    In a bank, a volume whose backups fail while a restored copy is backed up looks the same. So a volume that a policy
-    still selects counts as in use, unless that policy is suspended.
-    """
+    """Return True if a bank with the volume's newest backup shows that a restored volume has replaced it. A volume that
+    an unsuspended policy selects is still in use: its backups may just fail while a restored copy is backed up."""
     backups = volume.counted
     return all(policy.is_suspended for policy in volume.policies) and any(
         (row["site"], row["volumeID"]) in replaced.get((row["namespace"], row["bank"]), ())
@@ -374,8 +370,6 @@ def _volume_order(row: Row) -> tuple[Any, ...]:
 
 
 class _PolicyCoverage(NamedTuple):
-    """What a policy promises to the volumes that it selects."""
-
     name: str
     rpo_seconds: float
     is_running: bool
@@ -408,9 +402,7 @@ def _completeness_notes(by_kind: Mapping[str, list[CachedObject]]) -> Iterator[s
                 f"The catalog of bank {name} leaves out the {count} oldest backups. They are missing here unless"
                 " they have a VolumeBackup. Raise `spec.catalog.maxEntries` to see them."
             )
-    without = {each.namespace for each in by_kind[BACKUP_BANK]} - {
-        each.namespace for each in by_kind[VOLUME_BACKUP_POLICY]
-    }
+    without = {it.namespace for it in by_kind[BACKUP_BANK]} - {it.namespace for it in by_kind[VOLUME_BACKUP_POLICY]}
     if without:
         names = ", ".join(sorted(without)[:5]) + (", ..." if len(without) > 5 else "")
         yield f"Only a policy finds volumes that were never backed up. There is none in namespace {names}."
@@ -453,9 +445,7 @@ def _problem_rows(by_kind: Mapping[str, list[CachedObject]], now: float) -> Iter
     retried successfully."""
     succeeded = (item for kind in RUN_KINDS for item in by_kind[kind] if item.ready)
     succeeded_at = {
-        task: item.created_at
-        for item in sorted(succeeded, key=lambda each: each.created_at)
-        for task in _task_keys(item)
+        key: item.created_at for item in sorted(succeeded, key=lambda each: each.created_at) for key in _task_keys(item)
     }
     for kind in (
         BACKUP_BANK,
@@ -486,9 +476,7 @@ def _task_keys(item: CachedObject) -> list[tuple[Any, ...]]:
     else:  # an undo and an empty volume have no backup, but a PVC
         pvc = VolumeRestore(item.raw).spec.target.persistent_volume_claim
         subjects = [item.backup_id, pvc and pvc.mode and pvc.name]
-    return [
-        (item.namespace, _kind_label(item), item.bank, each) for each in list(filter(None, subjects)) or [item.name]
-    ]
+    return [(item.namespace, _kind_label(item), item.bank, it) for it in list(filter(None, subjects)) or [item.name]]
 
 
 def _group_problems(rows: Iterable[Row], max_objects: int) -> list[Row]:
@@ -507,11 +495,9 @@ def _policy_row(item: CachedObject, now: float) -> Row:
     spec, status = policy.spec, policy.status
     is_current = status.observed_generation == policy.metadata.generation
     next_run = unix_time(status.next_run_time) if is_current and not spec.suspend else 0
-    problem = next(
-        (it for it in find_problems(item.raw or {}, datetime.fromtimestamp(now, UTC)) if not it.passes), None
-    )
-    if problem:
-        state, severity = problem.reason, "bad"
+    fault = next((it for it in find_problems(item.raw or {}, datetime.fromtimestamp(now, UTC)) if not it.passes), None)
+    if fault:
+        state, severity = fault.reason, "bad"
     elif spec.suspend:
         state, severity = "Suspended", "warning"
     elif not (item.ready and is_current):

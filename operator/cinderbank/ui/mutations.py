@@ -55,9 +55,7 @@ class Mutations:
     def propose(self, request: object) -> Raw:
         """Return the plan of a mutation. If it is possible, the response has an ID for `confirm`."""
         mutation, cluster = self._parse_request(request)
-        if denial := missing_permission(
-            cluster, mutation.rights()
-        ):  # with partial permissions, a deletion would stop halfway
+        if denial := missing_permission(cluster, mutation.rights()):  # checked first, so no deletion stops halfway
             raise Forbidden(denial)
         plan = mutation.plan(cluster, self._lists())
         if isinstance(plan, ObjectProblem):

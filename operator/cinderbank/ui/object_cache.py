@@ -1,7 +1,5 @@
-"""Keeps a summary of each of our objects in memory, and follows their changes with one watch for each kind.
-
-So the web UI never waits for the API server, and still shows the last known state while the API server is unreachable.
-"""
+"""Keeps a summary of each of our objects in memory, and follows their changes with one watch for each kind. So the web
+UI never waits for the API server, and shows the last known state during an outage."""
 
 from __future__ import annotations
 
@@ -87,7 +85,6 @@ class CachedObject:
 
 
 def unix_time(value: object) -> float:
-    """Return the Unix time of a datetime or a timestamp string, and 0 for anything else."""
     found = value if isinstance(value, datetime) else parse_time_or_none(value)
     return found.timestamp() if found else 0
 
@@ -281,7 +278,6 @@ class ObjectCache:
         return [item for each in self._caches for item in each.items.copy().values()]
 
     def state(self) -> Raw:
-        """Return how complete and how current the cache is."""
         served = [each for each in self._caches if each.is_served]
         allowed = [each for each in served if not isinstance(each.error, Forbidden)]
         failing = [(each.current_at, error) for each in allowed if (error := each.error)]
@@ -295,12 +291,10 @@ class ObjectCache:
             "objects": sum(len(each.items) for each in allowed),
             "outage": _describe_outage(failing[0][1]) if failing else None,
             "currentAt": min((since for since, _ in failing), default=None),
-            "forbidden": list(self._missing_permissions(served, allowed, everywhere)),
+            "forbidden": list(self._permission_notes(served, allowed, everywhere)),
         }
 
-    def _missing_permissions(
-        self, served: list[KindCache], allowed: list[KindCache], everywhere: bool
-    ) -> Iterator[str]:
+    def _permission_notes(self, served: list[KindCache], allowed: list[KindCache], everywhere: bool) -> Iterator[str]:
         namespace = self._cluster.namespace
         if kinds := ", ".join(PLURALS[each.kind] for each in served if each not in allowed):
             yield (

@@ -138,7 +138,5 @@ class DeleteObject(_ObjectMutation):
 def _last_backup_warnings(lists: Lists, rows: Sequence[Row]) -> Iterator[str]:
     for row in rows:
         counted = lists.volumes[row["namespace"], row["volumeID"]].counted
-        if {each["backupID"] for each in counted if not each["fault"]} == {
-            row["backupID"]
-        }:  # its copies are deleted too
+        if {it["backupID"] for it in counted if not it["fault"]} == {row["backupID"]}:  # its copies are deleted too
             yield "This is the only usable backup of the volume that the web UI knows of."

@@ -36,7 +36,6 @@ def done_response(text: str, view: str = "", search: str = "") -> Raw:
 
 
 def created_response(runs: Sequence[Raw]) -> Raw:
-    """Return the response that reports the creation of these backups or restores."""
     search = runs[0]["metadata"]["name"] if len(runs) == 1 else ""
     return done_response(f"Created {format_names([title(each) for each in runs])}.", "activity", search)
 
@@ -96,7 +95,6 @@ class Plans:
         self._plans: dict[str, _StoredPlan] = {}
 
     def keep(self, start: Callable[[], Raw], plan_id: str = "") -> str:
-        """Store a plan's start function, and return the plan's ID, which is random by default."""
         plan_id = plan_id or secrets.token_hex(16)
         self._plans[plan_id] = _StoredPlan(start)
         return plan_id

@@ -74,10 +74,7 @@ class RunNow(_PolicyMutation):
         policy = VolumeBackupPolicy(raw := self.load(cluster))
         cluster.require_writable([raw["spec"]["template"]["spec"]])
         spec = raw["spec"] | {"trigger": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}-{secrets.token_hex(2)}"}
-        lines = {
-            **_summary_lines(spec),
-            "Hooks that run": [each.name for each in policy.spec.template.spec.hooks or ()],
-        }
+        lines = {**_summary_lines(spec), "Hooks that run": [it.name for it in policy.spec.template.spec.hooks or ()]}
         warnings = [*_readiness_warnings(policy)]
         if policy.spec.trigger and policy.spec.trigger != policy.status.last_trigger:
             warnings.append("The previously requested run has not created its backups yet.")

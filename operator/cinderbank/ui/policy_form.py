@@ -41,7 +41,6 @@ _FIELDS: Mapping[str, tuple[str, Callable[[str], object]]] = {
     "volumeNames": ("selector.volumeNames", _parse_names),
     "volumeIDs": ("selector.volumeIDs", _parse_names),
 }
-"""The path of each field in the spec, and the parser of its text."""
 
 
 def form_of(spec: Raw) -> dict[str, str]:

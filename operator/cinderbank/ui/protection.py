@@ -88,9 +88,7 @@ def _describe_cloud(cluster: Cluster, credentials: str) -> str:
             for raw in islice(cluster.all(VOLUME_BACKUP), LIST_PAGE_SIZE)
             if credentials_of(raw) == credentials
         )
-        clouds = [
-            (each.metadata.creation_timestamp or EPOCH, each.status.cloud) for each in backups if each.status.cloud
-        ]
+        clouds = [(it.metadata.creation_timestamp or EPOCH, it.status.cloud) for it in backups if it.status.cloud]
         if clouds:
             return f"{max(clouds)[1]}, as of an earlier backup"
     return "not known before the first backup"
@@ -177,13 +175,10 @@ class Protect(_VolumeMutation):
         return MutationPlan(lines, effect, start, [*self.existence_warnings(lists), *self._warnings(lists)])
 
     def _selector(self, lists: Lists) -> Raw:
-        """Return a selector by name, which also matches a restored volume that takes over the name. Use the ID only if
-        the name is ambiguous or not known exactly."""
+        """Select by name, which also matches a restored volume, or by ID if the name is ambiguous or not known."""
         name = self.summary(lists).cinder_name
-        namesakes = sum(
-            key[0] == self.namespace and name in (it.name, it.cinder_name) for key, it in lists.volumes.items()
-        )
-        is_unique = name and namesakes == 1 and not is_uuid(name.lower())
+        count = sum(key[0] == self.namespace and name in (it.name, it.cinder_name) for key, it in lists.volumes.items())
+        is_unique = name and count == 1 and not is_uuid(name.lower())
         return selector_of([name if is_unique else self.volume], are_patterns=False)
 
     def _warnings(self, lists: Lists) -> Iterator[str]:

@@ -91,7 +91,6 @@ class RollBack(Mutation):
         raise SourceGone(f"bank {self.namespace}/{self.bank} shows no backup {self.backup_id!r} of site {self.site!r}")
 
     def _pvc_name(self, row: Row) -> str:
-        """Return the name of the backup's PVC; empty unless that is in this namespace."""
         namespace, _, name = str(row["claim"]).partition("/")
         return name if namespace == self.namespace else ""
 

@@ -112,7 +112,7 @@ def test_it_ends_in_the_middle_of_a_request(tmp_path: Path, silence: socket.sock
 
 @pytest.mark.parametrize(
     ("limit", "reason"),
-    [("LONGEST_OF_OTHERS_SECONDS = 0.1", "JobTooSlow"), ("MOST_OF_OTHERS_BYTES = -(24 << 20)", "OutOfMemory")],
+    [("DEFAULT_MAX_SECONDS = 0.1", "JobTooSlow"), ("DEFAULT_MAX_MEMORY_BYTES = -(24 << 20)", "OutOfMemory")],
 )
 def test_a_bank_without_an_end_ends_the_job_alone(tmp_path: Path, limit: str, reason: str) -> None:
     """The listing never repeats itself, and never says that it was the last page."""

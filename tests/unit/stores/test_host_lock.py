@@ -40,13 +40,13 @@ def test_another_host_may_read_but_not_write_until_all_writers_have_ended(on):
         each.close()
     other.delete_many(["k"])
     with pytest.raises(Forbidden, match="host lyon is writing"):
-        on(PARIS).claim()
+        on(PARIS).acquire_host_lock()
 
 
 def test_two_machines_of_one_name_are_two_hosts(on):
-    on(PARIS).claim()
+    on(PARIS).acquire_host_lock()
     with pytest.raises(Forbidden):
-        on(PARIS._replace(boot_id="3")).claim()
+        on(PARIS._replace(boot_id="3")).acquire_host_lock()
 
 
 def test_reading_writes_nothing(on, tmp_path):
@@ -62,13 +62,15 @@ def test_a_killed_writer_needs_no_unlocking_and_its_temporary_file_is_removed(on
 
     assert forked(write)() == -signal.SIGKILL
     assert len(os.listdir(tmp_path / TEMP_DIRECTORY)) == 1 and list(on(successor).list_keys("")) == []
-    on(successor).claim()
+    on(successor).acquire_host_lock()
     assert os.listdir(tmp_path / TEMP_DIRECTORY) == []
 
 
 def test_the_temporary_file_of_a_running_writer_stays(on, monkeypatch):
     rename = os.rename
-    monkeypatch.setattr(os, "rename", lambda *more, **options: (on(PARIS).claim(), rename(*more, **options)))
+    monkeypatch.setattr(
+        os, "rename", lambda *more, **options: (on(PARIS).acquire_host_lock(), rename(*more, **options))
+    )
     assert on(PARIS).put("k", b"x")
 
 
@@ -78,7 +80,7 @@ def test_without_shared_locks_a_person_hands_the_bank_over(on, first, second):
         with closing(on(Host("paris", boot_id, first))) as store:
             store.put("k", b"")
     with pytest.raises(Forbidden, match="host paris was the last to write") as caught:
-        on(Host("lyon", "3", second)).claim()
+        on(Host("lyon", "3", second)).acquire_host_lock()
     with closing(on(Host("paris", "2", first))) as store:
         store.put("k", b"")
     command, record = shlex.split(caught.value.message.rpartition("run: ")[2])
@@ -89,7 +91,7 @@ def test_without_shared_locks_a_person_hands_the_bank_over(on, first, second):
 def test_a_host_that_has_lost_its_locks_stops_when_another_has_taken_over(on, tmp_path):
     (first := on(PARIS)).put("k", b"")
     (tmp_path / LOCK_FILE).unlink()  # as when its NFS lease expires
-    on(LYON).claim()
+    on(LYON).acquire_host_lock()
     with pytest.raises(Forbidden, match="handed over to host lyon"):
         first.delete_many(["k"])
 

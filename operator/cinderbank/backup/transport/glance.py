@@ -48,11 +48,11 @@ def prepare(o: BackupObserved) -> Step:
     volume = read_image(o) or ensure_clone(o)
     if isinstance(volume, Step):
         return volume
-    return upload_step(o, UploadToImage(volume, intents.image_name(required(o.memory.backup_id)), _upload_settings(o)))
+    return upload_step(o, UploadToImage(volume, intents.image_name(required(o.memory.backup_id)), _upload_spec(o)))
 
 
 def check_job(o: BackupObserved) -> Step | None:
-    return handle_wrong_image(o, _upload_settings(o))
+    return handle_wrong_image(o, _upload_spec(o))
 
 
 def clean_up(o: BackupObserved) -> Step | None:
@@ -61,12 +61,10 @@ def clean_up(o: BackupObserved) -> Step | None:
 
 def read_image(o: BackupObserved) -> Step | None:
     """Return the next step towards a job that reads the image, or None if there is no image."""
-    image = await_image(o, _upload_settings(o), o.images)
+    image = await_image(o, _upload_spec(o), o.images)
     if not isinstance(image, ImageFacts):
         return image
-    if step := retry_missing_manifest(o) or check_image_size(
-        o, _upload_settings(o), image, required(o.memory.size_bytes)
-    ):
+    if step := retry_missing_manifest(o) or check_image_size(o, _upload_spec(o), image, required(o.memory.size_bytes)):
         return step
     if required(o.memory.source).encryption is not None and image.encryption_key_id is None:
         message = f"image {image.id} of the encrypted volume names no key, so the backup could not be decrypted"
@@ -74,5 +72,5 @@ def read_image(o: BackupObserved) -> Step | None:
     return StartTransfer(image)
 
 
-def _upload_settings(o: BackupObserved) -> ImageUpload:
+def _upload_spec(o: BackupObserved) -> ImageUpload:
     return ImageUpload(intents.IMAGE, intents.TRANSFER, o.request.transport, required(o.memory.transport))

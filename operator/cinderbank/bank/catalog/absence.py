@@ -34,7 +34,6 @@ from cinderbank.facts import VolumeId
 
 MAX_MIDDLE_MANIFESTS = 2_000
 MAX_MOVED_MANIFESTS = 20_000
-"""Limit for the manifests that are read of volumes that have moved between PVCs."""
 READERS = 16
 
 PvcKey = tuple[str, str]
@@ -56,9 +55,7 @@ class AbsenceProof:
     def doubt(self) -> str:
         """Return why the PVC may have a backup, or "" if it has none. Failures of the store itself are raised."""
         try:
-            self._check_volumes(
-                [volume for site in state.list_sites(self.store) for volume in self._list_and_check_site(site)]
-            )
+            self._check_volumes([volume for site in state.list_sites(self.store) for volume in self._check_site(site)])
         except _DoubtError as doubt:
             return str(doubt)
         except SiteTooLargeError as error:
@@ -67,7 +64,7 @@ class AbsenceProof:
             return f"the bank was not searched completely: {error.message}"
         return ""
 
-    def _list_and_check_site(self, site: str) -> Iterable[VolumeListing]:
+    def _check_site(self, site: str) -> Iterable[VolumeListing]:
         """Return the committed backups of a site by volume, after checking that no uncommitted one names the PVC."""
         # List in the order of a session's writes, so one that ends meanwhile is seen as running, committed or deleted.
         stored = list(_list_stored_sessions(self.store, site))

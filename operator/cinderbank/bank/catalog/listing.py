@@ -1,11 +1,7 @@
-"""Lists and counts the backups of a bank, at constant memory.
+"""Lists and counts the backups of a bank.
 
-A backup has a commit record and no tombstone. The store lists both in the order of their IDs, which is the order of
-time, and `list_backup_keys` joins the two lists, so memory holds one page of each. Only a list of the newest N needs
-memory for N entries, because S3 lists from the oldest on.
-
-The operator calls `count_backups` every few minutes. A commit record states the stored size and never changes, so it is
-read once and cached (`BackupSizeCache`). One call reads at most `MAX_READS_PER_COUNT` records, the newest first.
+A backup has a commit record and no tombstone. The store lists both by ID, which is the order of time, so joining the
+lists takes one page of each in memory. Only the newest N need memory for N entries: S3 lists from the oldest on.
 """
 
 from __future__ import annotations
@@ -145,7 +141,6 @@ def read_entry(store: ObjectStore, key: CommitKey) -> CatalogEntry | None:
 
 
 def list_oldest_first(store: ObjectStore, wanted: BackupFilter = BackupFilter()) -> Iterator[CatalogEntry]:
-    """Yield all backups at constant memory, with one GET for each."""
     yield from filter(None, (read_entry(store, key) for key in list_backup_keys(store, wanted)))
 
 
@@ -185,9 +180,9 @@ class BankCounts:
 def count_backups(
     store: ObjectStore, site: str, sizes: BackupSizeCache, keys: Keyring | None = None, seals: ObjectStore | None = None
 ) -> BankCounts:
-    """Count the backups of all sites, and those of our `site`. `sizes` is the cache of earlier calls and is updated.
-    Commit records are read through the store `seals`, if given: a `TimedStore` limits the time, and the next call
-    continues there. Raises what the store raises."""
+    """Count the backups of all sites and of our `site`. Raises what the store raises. Commit records never change, so
+    `sizes` caches them between calls. They are read through the store `seals`, if given: a `TimedStore` limits the
+    time, and the next call continues there."""
     listed, is_complete = _list_keys_to_count(store)
     sizes.known = {key: sizes.known[key] for key in listed if key in sizes.known}
     unknown = sorted((key for key in listed if key not in sizes.known), key=_BY_START_TIME, reverse=True)

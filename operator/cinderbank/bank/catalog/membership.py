@@ -1,8 +1,5 @@
-"""Defines runs, consistency groups and completeness, for restores and for retention. Pure functions.
-
-Volumes form a consistency group through hooks, spec.group, one server, or a set that no policy made. The set that a policy
-forms automatically is not one.
-"""
+"""Defines runs, consistency groups and completeness, for restores and for retention. Pure functions. A group is formed
+by hooks, spec.group, one server, or a set that no policy made; a policy's automatic set is no group."""
 
 from __future__ import annotations
 

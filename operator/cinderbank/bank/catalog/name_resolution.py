@@ -37,8 +37,6 @@ NEVER = datetime.min.replace(tzinfo=UTC)
 
 
 class DataState(NamedTuple):
-    """The data of a volume or server in one backup."""
-
     at: datetime
     fingerprint: str
     """See `Manifest.fingerprint`. Empty if it is not known."""
@@ -131,10 +129,10 @@ def link_lineages(namesakes: Iterable[Namesake]) -> list[Namesake]:
     joins the lineage that had the name before, if there is exactly one."""
     found = sorted(namesakes, key=_creation_order)
     for orphan in [each for each in found if each.has_unknown_source]:
-        before = [
+        prior = [
             it.origins for it in found if is_younger(orphan, it) and it.born_at - orphan.born_at <= SAME_RUN_WINDOW
         ]
-        if before and (origins := frozenset.intersection(*before)):
+        if prior and (origins := frozenset.intersection(*prior)):
             found = [replace(it, origins=it.origins | origins) if it.origins & orphan.origins else it for it in found]
     older: dict[str, Namesake] = {}
     for index, each in enumerate(found):
@@ -251,7 +249,6 @@ def is_successor(one: Namesake, other: Namesake) -> bool:
 
 
 def _has_coexisted(older: Namesake, younger: Namesake) -> bool:
-    """Return True if the older one was backed up while the younger one existed."""
     if younger.restored_at is None:
         return younger.born_at - older.last_at <= SAME_RUN_WINDOW
     return older.last_at.replace(microsecond=0) > younger.born_at

@@ -1,5 +1,4 @@
-"""Chooses the backups to restore together, or for a standby. Pure functions. docs/reference/runs.md has the rules, and
-membership.py the definitions."""
+"""Chooses the backups to restore together, or for a standby, by the rules in docs/reference/runs.md. Pure functions."""
 
 from __future__ import annotations
 
@@ -72,7 +71,6 @@ def choose_backups(histories: Histories, mode: RunChoiceMode = RunChoiceMode.GRO
 
 
 def _current_groups(histories: Histories) -> dict[str, set[Hashable]]:
-    """Return the consistency groups to which each volume still belongs."""
     last_complete = {(each.site, each.group): each for each in _complete_backups(histories)}
     found: dict[str, set[Hashable]] = {name: set() for name in histories}
     for name, history in histories.items():
@@ -187,7 +185,6 @@ def _count_runs_back(histories: Histories, run: Mapping[str, RunBackup]) -> int:
 
 
 def _complete_backups(histories: Histories) -> list[RunBackup]:
-    """Return the backups whose run is complete, oldest first."""
     return sorted((it for each in histories.values() for it in each if it.is_complete), key=lambda it: it.snapshot_at)
 
 
@@ -205,7 +202,6 @@ def _connected_names(links: Mapping[str, set[Hashable]]) -> Iterator[list[str]]:
 
 
 def describe_mixed_runs(backups: Mapping[str, RunBackup]) -> str:
-    """Return a warning if the backups are of different runs, and otherwise ""."""
     runs: dict[Hashable, list[str]] = defaultdict(list)
     for name in sorted(backups, key=lambda name: backups[name].snapshot_at):
         runs[backups[name].run_key].append(name)

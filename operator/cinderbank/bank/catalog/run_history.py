@@ -1,8 +1,5 @@
-"""Reads the recent backups of a volume, and checks in the bank whether their runs are complete.
-
-A bank has no index of runs. The members of a run begin at about the same time, so they are searched among the backups with
-the nearest IDs, until the run is complete.
-"""
+"""Reads the recent backups of a volume, and checks whether their runs are complete. A bank has no index of runs, but a
+run's members begin at about the same time, so they are searched among the backups with the nearest IDs."""
 
 from __future__ import annotations
 

@@ -73,8 +73,7 @@ CLOCK_SKEW = timedelta(hours=1)
 """Tolerance for `asOf`: the id of a backup has the time of our clock, its snapshot that of the cloud's clock."""
 
 
-class _LimitReachedError(Exception):
-    """The search has reached `MAX_KEYS`, `MAX_MANIFESTS` or `MAX_VERIFIED`."""
+class _LimitReachedError(Exception): ...
 
 
 def read_point(store: ObjectStore, keyring: Keyring | None, key: CommitKey) -> tuple[Point, str]:
@@ -205,7 +204,7 @@ class BackupSearch:
             if listed_at is not None:
                 self._kept[site] = found, listed_at
             if volume_id is None:
-                listed |= {(site, each): stored for each, stored in found.volumes.items()}
+                listed |= {(site, each): own for each, own in found.volumes.items()}
             else:
                 listed[site, volume_id] = (
                     refresh_volume(self.store, found, volume_id) if listed_at else found.shelf(volume_id)
@@ -213,9 +212,7 @@ class BackupSearch:
         for site, backup_id, damaged_id in damage_reports.damaged_keys(self.store, self.here):
             if site in self._sites and (site in self._kept or backup_id in self._sites[site].shelf(damaged_id).ids):
                 self._damaged.add((site, backup_id))
-        self._volumes = {
-            volume: stored for volume, stored in listed.items() if stored.ids[0] and stored.ids[0] < self._end_id
-        }
+        self._volumes = {key: own for key, own in listed.items() if own.ids[0] and own.ids[0] < self._end_id}
 
     def _positions(self, stored: VolumeListing) -> Iterator[int]:
         """Return the positions of the backups up to asOf, the last begun first. IDs from the future come last."""
@@ -224,11 +221,9 @@ class BackupSearch:
         return chain(reversed(range(present)), reversed(range(present, end)))
 
     def _read_oldest(self, volume: VolumeKey) -> Point | None:
-        stored = self._volumes[volume]
-        end = stored.ids.before(self._end_id)
-        return self._load_point(
-            stored.key(stored.ids.before(self._future_id) if stored.ids[end - 1] >= self._future_id else 0)
-        )
+        own = self._volumes[volume]
+        end = own.ids.before(self._end_id)
+        return self._load_point(own.key(own.ids.before(self._future_id) if own.ids[end - 1] >= self._future_id else 0))
 
     def _count_backups(self) -> int:
         return sum(each.ids.before(self._end_id) for each in self._volumes.values())
@@ -349,7 +344,8 @@ class BackupSearch:
         return any(_map_reads(lambda volume: any(not each.unreadable for each in self._points_as_of(volume)), readable))
 
     def _doubtful_keys(self, chosen: Point | None) -> Iterator[CommitKey]:
-        """Yield the unread backups that may match and be newer than `chosen`, the last begun first."""
+        """Yield the unread backups that may match and be newer than `chosen`, the last begun first. Volumes that have
+        another PVC now come last: they may have had the wanted one."""
         volumes = selector.group_by_volume(each for each in self._points() if selector.is_in_time(each, self.selector))
         pvc, likely, unlikely = self._pvc, [], []
         for volume, stored in self._volumes.items():
@@ -361,9 +357,7 @@ class BackupSearch:
             elif is_chosen or selector.matches_volume(own[0], self.selector):
                 likely.append(self._unread_keys(stored, chosen, by_commit=True))
             elif pvc and (chosen is None or own[0].origin == chosen.origin):
-                unlikely.append(
-                    self._unread_keys(stored, chosen)
-                )  # it has another PVC now, but may have had the wanted one
+                unlikely.append(self._unread_keys(stored, chosen))
         for each in (likely, unlikely):
             yield from heapq.merge(
                 *each, key=lambda key: (key.backup_id < self._future_id, key.backup_id), reverse=True
@@ -443,12 +437,12 @@ class BackupSearch:
         key = CommitKey(*point.key)
         if key in self._unconfirmed:
             try:
-                committed = state.read_ok_commit(self.store, *key)
-                if committed is None or self._was_deleted(key):
+                commit = state.read_ok_commit(self.store, *key)
+                if commit is None or self._was_deleted(key):
                     self._read[key] = None
-                elif committed.seal.manifest_digest != self._unconfirmed[key]:
+                elif commit.seal.manifest_digest != self._unconfirmed[key]:
                     manifest = state.read_committed_manifest(
-                        self.store, committed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES
+                        self.store, commit, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES
                     )
                     point = Point.of(manifest.description, fingerprint=manifest.fingerprint)
                     self._read[key] = self._with_faults(selector.trim_point(point, self.selector.tags))
@@ -516,11 +510,9 @@ class BackupSearch:
 
     def _read_member(self, key: PointKey) -> RunMember | None:
         try:
-            if (committed := state.read_ok_commit(self.store, *key)) is None:
+            if (commit := state.read_ok_commit(self.store, *key)) is None:
                 return None
-            manifest = state.read_committed_manifest(
-                self.store, committed, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES
-            )
+            manifest = state.read_committed_manifest(self.store, commit, self.keyring, state.MAX_CATALOG_MANIFEST_BYTES)
         except CinderbankError as error:
             if state.is_store_failure(error):
                 raise
@@ -561,7 +553,6 @@ class BackupSearch:
         )
 
     def _describe_closest(self) -> str:
-        """Describe the newest backup that nearly matches, and why it does not."""
         wanted = self.selector
         for point in sorted(self._points(), key=lambda each: each.rank, reverse=True):
             if selector.matches_volume(point, wanted) and selector.has_tags(point, wanted, selector.wanted_pvc(wanted)):

@@ -38,7 +38,6 @@ MAX_CACHED_POINTS = 20_000
 MAX_POINT_CHARS = 1000
 """Limit for the total text of a cached backup. The text comes from its manifest, and can have any length."""
 MAX_NEW_BACKUPS = 200
-"""After more new backups the site is listed anew."""
 
 
 @dataclass(frozen=True, slots=True)

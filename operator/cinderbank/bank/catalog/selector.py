@@ -156,7 +156,6 @@ def matches_volume(newest: Point, wanted: BackupSelector) -> bool:
 
 
 def group_by_volume(points: Iterable[Point]) -> dict[VolumeKey, list[Point]]:
-    """Return the readable backups of each volume, the newest first."""
     found: dict[VolumeKey, list[Point]] = {}
     for point in sorted((each for each in points if not each.unreadable), key=lambda each: each.rank, reverse=True):
         found.setdefault(point.volume, []).append(point)
@@ -346,7 +345,6 @@ def _superseded_warning(namesake: Namesake, by: Point) -> RunWarning:
 
 
 def superseded_warnings(points: Iterable[Point]) -> dict[VolumeKey, RunWarning]:
-    """Return a warning for each volume whose place a restored one has taken."""
     volumes = group_by_volume(points)
     groups: dict[object, list[Namesake]] = {}
     for own in volumes.values():

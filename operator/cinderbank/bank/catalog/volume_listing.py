@@ -1,8 +1,5 @@
-"""Lists the backups of a site by volume, in 34 bytes for each.
-
-Commit records are in the order of time, and a LIST returns 1000. A listing that turns out to be long is cut into ranges
-of ids, which are listed in parallel.
-"""
+"""Lists the backups of a site by volume, in 34 bytes for each. A LIST returns only 1000 commit records, so a long
+listing is split into ranges of IDs, which are listed in parallel."""
 
 from __future__ import annotations
 
@@ -30,7 +27,6 @@ MAX_SITE_BACKUPS = 1_000_000
 MAX_SITE_VOLUMES = 20_000
 """A search needs about 2 kB for each volume."""
 SMALL_SITE_BACKUPS = 2_000
-"""Up to this many backups are listed as one range."""
 PARALLEL_RANGES = 8
 MAX_RANGE_BACKUPS = 25_000
 """After this many backups, the rest of a range is split again."""
@@ -84,7 +80,6 @@ class VolumeListing:
         return CommitKey(self.site, self.ids[place], self.volume_id)
 
     def newest_first(self, before: str = END_ID) -> Iterator[CommitKey]:
-        """Return the keys of the backups whose IDs sort before `before`, the newest first."""
         return map(self.key, reversed(range(self.ids.before(before))))
 
     def sealed_at(self, place: int) -> datetime | None:
@@ -232,5 +227,4 @@ def _to_timestamp(moment: datetime | None) -> float:
 
 
 def running_sessions(store: ObjectStore, site: str) -> frozenset[BackupId]:
-    """Return the IDs of the site's sessions that have an intent."""
     return frozenset(BackupId(name) for name, _ in state.list_intents(store, site) if layout.is_backup_id(name))

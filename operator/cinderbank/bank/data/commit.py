@@ -1,17 +1,8 @@
 """Starts and commits the session that writes a backup (rules W1 to W7 in docs/bank-format.md).
 
-    W1 PUT the intent             before any chunk; it pins the base (`choose_base`)
-    W2 check the base             it is reused only if it is committed, intact and not deleted (`open_base`)
-    W3 PUT chunks                 the transfer; chunks that the base has are not stored again (`BaseBackup.lent`)
-    W4 PUT index parts, manifest  the transfer
-    W5 GET the intent             missing, or another one: the session was ended, never commit it
-       GET the tombstone          present: the same
-    W6 PUT the commit record      create-only; then read back the record and the manifest, and check for a tombstone
-    W7 DELETE the intent
-
 To end a session, its tombstone is written before its intent is deleted. So a missing intent may be created, unless
-there is a tombstone. A writer first pins its base and then checks it; a deletion first writes the tombstone and then
-looks for pins: at least one of the two sees the other.
+there is a tombstone. A writer first pins its base and then checks it (`open_base`); a deletion first writes the
+tombstone and then looks for pins: at least one of the two sees the other.
 """
 
 from __future__ import annotations
@@ -99,18 +90,14 @@ def commit_backup(
 def ensure_locked(
     store: ObjectStore, manifest: Manifest, keys: Keyring | None, lock: LockSetting | None, now: Callable[[], datetime]
 ) -> DeclaredLock | None:
-    """Ensure that the backup has the Object Lock that `lock` requires, and return the declaration for its commit
-    record. Usually the transfer has locked all objects. If that was too long ago, in another bucket, or before the bank
-    had `lock`, lock each object now."""
+    """Ensure that the backup has the Object Lock `lock`, and return the declaration for its commit record. Lock each
+    object now if the transfer ran too long ago, in another bucket, or before the bank had `lock`."""
     if lock is None:
         return None
     if declared := reliable_lock(as_versioned(store), manifest, lock.least(now()), locks_new_keys=True):
         return declared
-    description = manifest.description
-    retention, reader = (
-        lock.of_backup(description.volume_id, now()),
-        BackupReader(store, description.site, manifest, keys),
-    )
+    backup = manifest.description
+    retention, reader = (lock.of_backup(backup.volume_id, now()), BackupReader(store, backup.site, manifest, keys))
     shared = lock_entire_backup(as_versioned(store), manifest, reader.entries(), retention, keys)
     return DeclaredLock(retention, now(), shared)
 
@@ -149,7 +136,6 @@ def _require_pins(store: ObjectStore, key: CommitKey, intent_id: str | None) -> 
 
 
 def _verify_manifest(key: CommitKey, name: str, digest: str, body: bytes | None) -> bytes:
-    """Return the manifest `body`. Raises SourceGone if it is missing, DataCorrupt if it does not match `digest`."""
     if body is None:
         raise _session_error(key.backup_id, "its manifest is gone")
     if object_digest(body) != digest:
@@ -196,11 +182,8 @@ class HeartbeatWriter:
         self._written_at: dict[str, float] = {}
 
     def heartbeat(self, site: str, session: str) -> None:
-        """Write the heartbeat of a session or reader, unless one was written within the heartbeat interval.
-
-        Idempotent. The heartbeat is deleted with the intent, or by garbage collection if it is orphaned. On a full
-        store none is written, and no error is raised: running work must be able to finish there.
-        """
+        """Write the heartbeat of a session or reader, at most once per interval. It is deleted with the intent, or by
+        garbage collection. A full store raises no error, because running work must be able to finish there."""
         key, now = layout.heartbeat(site, session), self._monotonic_seconds()
         pause_seconds = VERSIONED_HEARTBEAT_SECONDS if keeps_versions(self._store) else HEARTBEAT_SECONDS
         with self._lock:

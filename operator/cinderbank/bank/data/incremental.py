@@ -124,14 +124,12 @@ class BaseBackup:
     def lent(self) -> Iterator[StoredChunk | None]:
         """Yield, for chunk 0, 1, ..., the stored chunk that can be reused if its bytes are the same; None for holes,
         for lost chunks, and where the length of the chunk has changed."""
-        for _, group in groupby(self._reusable_by_index(), key=lambda each: each[0] // GROUP_CHUNKS):
+        for _, group in groupby(self._reusable_by_index(), key=lambda it: it[0] // GROUP_CHUNKS):
             chunks = [chunk for _, chunk in group]
-            merged = layers_to_merge(pack for each in chunks if each for pack in each.packs)
-            for each in chunks:
+            merged = layers_to_merge(pack for it in chunks if it for pack in it.packs)
+            for it in chunks:
                 yield (
-                    replace(each, merges=len(each.packs) - count_kept_patches(each.packs, merged))
-                    if each and merged
-                    else each
+                    replace(it, merges=len(it.packs) - count_kept_patches(it.packs, merged)) if it and merged else it
                 )
 
     def _reusable_by_index(self) -> Iterator[tuple[int, StoredChunk | None]]:

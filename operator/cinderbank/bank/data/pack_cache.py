@@ -64,9 +64,7 @@ class PackCache:
             yield futures
 
     def _is_full(self) -> bool:
-        return (
-            len(self._futures) > MAX_CACHED_PACKS or sum(each.stored_bytes for each in self._futures) > self.most_bytes
-        )
+        return len(self._futures) > MAX_CACHED_PACKS or sum(it.stored_bytes for it in self._futures) > self.most_bytes
 
     def _fetch_into(self, pack: StoredObject, future: Future[Pack], fetch: FetchPack) -> None:
         try:

@@ -1,7 +1,5 @@
-"""Writes what the chunks of one group share in a backup with patches: packs, and the hashes of their blocks.
-
-An index entry names both, so the entries of a group are added when its last chunk is done and both are stored.
-"""
+"""Writes what the chunks of one group share in a backup with patches: packs, and the hashes of their blocks. Index
+entries name both, so they are added only when the group is complete."""
 
 from __future__ import annotations
 

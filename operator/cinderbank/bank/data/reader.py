@@ -171,11 +171,8 @@ class BackupReader:
         return ChunkPool(self.lines, self.geometry.chunk_bytes, min(least, max(2, max_chunks)), max_chunks)
 
     def entries(self) -> Iterator[Entry]:
-        """Yield all entries in order. Memory: one index part, whatever the size of the volume.
-
-        Raises DataCorrupt (ContentHashMismatch) before the entries of the last part when the index does not match the
-        manifest's content hash: so a caller that forwards the data never completes a wrong volume.
-        """
+        """Yield all entries in order, with one index part in memory. If the index does not match the content hash,
+        raise DataCorrupt (ContentHashMismatch) before the last part, so that no wrong volume is ever completed."""
         summary = ContentSummary(self.geometry)
         for number in range(len(self.manifest.parts)):
             body, key = self.part_body(number)

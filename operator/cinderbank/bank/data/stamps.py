@@ -1,9 +1,5 @@
-"""Stores and reads the stamps of a backup, by which the next one finds unchanged chunks without reading them.
-
-A stamp is a short hash of what the storage system reports about a chunk, and changes with every write to it. Stamps are
-only a hint: no restore needs them, and they have no second copy and no lock. They are divided into parts like the
-index, and the manifest has the hash of each part. docs/bank-format.md describes the form.
-"""
+"""Stores and reads stamps (docs/bank-format.md), by which a backup finds unchanged chunks without reading them. A stamp
+hashes what the storage system reports about a chunk, and changes with every write. No restore needs it."""
 
 from __future__ import annotations
 
@@ -42,7 +38,6 @@ class StampWriter:
         self.parts: list[PartRef] = []
 
     def add(self, stamp: bytes) -> None:
-        """Add the stamp of the next chunk. Raises what the store raises."""
         self._pending += stamp
         if len(self._pending) == self._geometry.part_length(len(self.parts)) * STAMP_BYTES:
             plain, envelope = bytes(self._pending), Envelope(self._keys)

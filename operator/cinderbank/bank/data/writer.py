@@ -1,13 +1,8 @@
-"""Writes the chunks, the index and the manifest of one backup, so that a later attempt can resume.
+"""Writes the chunks, the index and the manifest of one backup (rules W3 and W4 in docs/bank-format.md).
 
-These are rules W3 and W4 in docs/bank-format.md. Each attempt keeps a journal of the chunks that it has stored. A
-journal object holds their index entries, sorted, each in one object only. Its key contains the lowest chunk number: so
-no object is written twice, and all of them can be read in the order of the volume, in step with the source (chunks are
-stored out of order, but not by much).
-
-A backup can be read without its journal. It serves one purpose: a chunk need not be stored again when the
-source has the same bytes now, and the store still returns it. So a journal that is lost, damaged, or of another session
-or source costs time and nothing else.
+Each attempt keeps a journal of the chunks that it has stored, so that a later one can resume; an unusable journal only
+costs time. The key of a journal object contains its lowest chunk number. So no object is written twice, and all can be
+read in step with the source (chunks are stored out of order, but not by much).
 """
 
 from __future__ import annotations
@@ -84,7 +79,6 @@ class StoredChunk:
 
     @property
     def objects(self) -> tuple[StoredObject, ...]:
-        """The chunk's full object, followed by its packs."""
         entry = self.entry
         return StoredObject(AttemptRef(*self.session, entry.attempt), entry.index, entry.stored_bytes), *self.packs
 
@@ -168,11 +162,8 @@ class BackupWriter:
             first += rest_of_part
 
     def reuse(self, known: StoredChunk, allocation: int) -> bool:
-        """Add an index entry for a stored chunk instead of storing it again; the caller has compared its hash.
-
-        Returns False, and adds nothing, when the manifest cannot list another session. Sends no request: the
-        caller that found `known` has made sure that it is not deleted.
-        """
+        """Add an index entry for a stored chunk; the caller has compared its hash and ensured that it is not deleted.
+        Return False, and add nothing, if the manifest cannot list another session."""
         if not self.makes_room(known):
             return False
         self.add(replace(known, entry=replace(known.entry, allocation=allocation)))
@@ -292,9 +283,8 @@ class BackupWriter:
         return earlier
 
     def _verify_stored_index(self, parts: Sequence[PartRef]) -> ContentSummary:
-        """Compute the summary of the stored index, and check that every chunk exists: an attempt relies on the journals
-        of earlier ones, and the bucket may have been emptied since. Memory: 4 bytes for each chunk. Sends one request
-        for 1000 chunks."""
+        """Summarise the stored index, and check that this session's chunks exist, as those of earlier attempts may have
+        been deleted. Takes 4 bytes of memory for each chunk, and one LIST for 1000."""
         summary = ContentSummary(self.geometry)
         stored: dict[int, array[int]] = {}
         for attempt, chunk_number in _list_objects(self._store, layout.session_chunks_prefix(*self.session)):
@@ -335,7 +325,6 @@ def _list_objects(store: ObjectStore, prefix: str) -> Iterator[tuple[int, int]]:
 def existing_manifest(
     store: ObjectStore, session: SessionRef, volume_id: VolumeId, keys: EnvelopeKeys | None = None
 ) -> Manifest | None:
-    """Return the manifest that an earlier attempt of this session has written, if any."""
     key = layout.manifest(session.site, BackupId(session.backup_id), volume_id)
     body = store.get(key, manifests.MAX_MANIFEST_BYTES)
     return None if body is None else manifests.parse(body, key, keys)
@@ -420,7 +409,6 @@ class JournalReader:
     _keys: EnvelopeKeys | None = None
 
     def __post_init__(self) -> None:
-        """List the journal objects. A first attempt has nothing to resume, and sends no request."""
         self._envelope = Envelope(self._keys)
         self._loaded: dict[int, list[StoredChunk]] = {}
         """Entries that were read and not returned yet, by chunk number."""
@@ -428,18 +416,16 @@ class JournalReader:
         """The last chunk number of each journal object in use."""
         listed = _list_objects(self._store, layout.journal_prefix(*self._session)) if self._attempt > 1 else ()
         # In descending order, so that the next one is popped from the end.
-        self._unread_objects = sorted(
-            ((first, number) for number, first in listed if number != self._attempt), reverse=True
-        )
+        self._unread = sorted(((first, number) for number, first in listed if number != self._attempt), reverse=True)
         self.ignored = 0
         """The number of journal objects that were damaged, of a newer version, or of another source."""
 
     def at(self, index: int) -> list[StoredChunk]:
         """Return the stored chunks that can replace chunk `index` if their bytes are equal; usually none or one. A
         result with a pack represents a patch (`BackupWriter.note_patch`)."""
-        while self._unread_objects and self._unread_objects[-1][0] <= index:
+        while self._unread and self._unread[-1][0] <= index:
             self._loaded = {number: each for number, each in self._loaded.items() if number >= index}
-            first, attempt = self._unread_objects.pop()
+            first, attempt = self._unread.pop()
             try:
                 entries = self._read_entries(first, attempt)
             except redundancy.DAMAGE_ERRORS:

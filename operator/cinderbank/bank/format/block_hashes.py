@@ -61,13 +61,11 @@ def hash_blocks(key: bytes, padded: Buffer, block_bytes: int) -> bytes:
 
 
 def hash_full_chunk(padded: Buffer, block_bytes: int) -> BlockHashes:
-    """Return the block hashes of a chunk without patches, under a new random key."""
     key = os.urandom(16)
     return BlockHashes(key, hash_blocks(key, padded, block_bytes), bytes(len(padded) // block_bytes))
 
 
 def row_name(chunk_hash: bytes, objects: Sequence[StoredObject]) -> bytes:
-    """Return the name of the row for a chunk with this hash that consists of these objects."""
     return digest(chunk_hash + " ".join(each.key for each in objects).encode("ascii"))
 
 

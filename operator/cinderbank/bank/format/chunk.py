@@ -61,17 +61,14 @@ def may_be_chunk(stored_bytes: int | None, plain_bytes: int) -> bool:
 
 
 def max_object_bytes(plain_bytes: int) -> int:
-    """Return the maximum size of a valid object that holds `plain_bytes` of payload."""
     return HEADER_BYTES + plain_bytes + TAG_BYTES
 
 
 def digest(plain: Buffer, hash_key: bytes | None = None) -> bytes:
-    """Return the BLAKE3-256 hash of the plain bytes; keyed when the backup is encrypted."""
     return blake3(plain).digest() if hash_key is None else blake3(plain, key=hash_key).digest()
 
 
 def is_envelope(body: bytes) -> bool:
-    """Return True when the object starts with the magic number of an envelope. Nothing else is checked."""
     return body.startswith(MAGIC)
 
 

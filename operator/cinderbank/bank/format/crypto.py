@@ -144,10 +144,8 @@ MAX_KEY_OBJECTS = 100_000
 
 
 def parse_kek(content: bytes, where: str) -> KeyEncryptionKey:
-    """Parse a key from a file or a Secret: 32 raw bytes, or base64 of them. `where` names the source in messages.
-
-    Raises InvalidSpec (BankKeyInvalid), also for 32 printable characters: a password is not a key.
-    """
+    """Parse a key from a file or a Secret, which `where` names: 32 raw bytes, or base64 of them. Raises InvalidSpec
+    (BankKeyInvalid), also for 32 printable characters: a password is not a key."""
     if len(content) == KEY_BYTES:
         secret = content
     else:
@@ -195,7 +193,6 @@ def parse_kek_file(content: bytes, where: str) -> KeyEncryptionKey:
 
 
 def encode_kek(kek: KeyEncryptionKey) -> bytes:
-    """Return the key as `parse_kek` reads it: base64 and a line feed."""
     return base64.b64encode(kek.secret) + b"\n"
 
 
@@ -287,7 +284,6 @@ class KeyListing:
 
 
 def key_created_seconds(data_key_id: str) -> float:
-    """Return the creation time of a data key, in seconds since 1970."""
     return int(data_key_id[:12], 16) / 1000
 
 
@@ -344,8 +340,7 @@ def unwrap_body(body: bytes, bank_id: str | None, data_key_id: str, kek: KeyEncr
 
 
 def _other_bank_error(key: str, other_id: str, our_id: str) -> InvalidSpec:
-    """Return the error for a key of another bank. Either two banks were copied to one location, or a new bank was
-    created there before a copy arrived."""
+    """Return the error for two banks copied to one location, or a bank created before a copy arrived."""
     return InvalidSpec(
         f"{key} belongs to bank {other_id}, but bank.json here to bank {our_id}: encrypted backups can be read in their"
         f" own bank only. They are not lost, so delete none of them: copy bank {other_id} to an empty location,"
@@ -355,11 +350,8 @@ def _other_bank_error(key: str, other_id: str, our_id: str) -> InvalidSpec:
 
 
 def put_wrapped(store: ObjectStore, data_key: DataKey, kek: KeyEncryptionKey, *, reads_only: bool) -> list[str]:
-    """Store the data key wrapped by this KEK, in two copies, and read it back. Returns the keys of the objects written.
-
-    An existing wrapped key is kept; only a lost or damaged copy is replaced. Idempotent. Raises DataCorrupt. The caller
-    must call `undo_retired_wraps` afterwards.
-    """
+    """Store both copies of the data key wrapped by this KEK, keeping intact ones, and read it back. Return the object
+    keys written, which the caller must pass to `undo_retired_wraps`. Idempotent. Raises DataCorrupt."""
     written = []
     data_key_id = data_key.id.hex()
     key = layout.wrapped_key(data_key_id, kek.id)
@@ -402,7 +394,6 @@ def format_kek_ids(kek_ids: Iterable[str]) -> str:
 
 
 def key_missing_error(store: ObjectStore, what: str) -> InvalidSpec:
-    """Return the error for the encrypted data `what` if no key is configured. It lists the KEKs that open the bank."""
     return InvalidSpec(
         f"{what} is encrypted, but no key is configured; the bank at {store.where()} is opened by key(s)"
         f" {format_kek_ids(list_keys(store).kek_ids)}: name a Secret with one of them in the BackupBank's"

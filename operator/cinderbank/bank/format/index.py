@@ -1,11 +1,7 @@
 """The index of a backup: how the volume is cut into chunks, and the hash and location of each chunk.
 
-All chunks of a volume have the same size, except the last. The index has an entry of 64 bytes for each, or of
-128 in a backup with patches (docs/bank-format.md lists the fields). It is stored in parts, so that memory does not grow with the volume.
-
-The content hash is the SHA-256 over the hashes of all chunks in order, with zeros for a hole. Its cost follows the size
-of the index, not of the volume, and it does not depend on how the bytes were transferred. Two backups can be compared
-by it when they have the same chunk size and the same hash key.
+It is stored in parts, so that memory does not grow with the volume. docs/bank-format.md defines its fields and the
+content hash, which is computed from the index alone and so does not depend on the transport.
 """
 
 from __future__ import annotations
@@ -81,7 +77,6 @@ class Geometry:
         return -(-self.chunk_count // self.part_entries)
 
     def chunk_length(self, index: int) -> int:
-        """Return the size of this chunk in bytes: only the last one may be short."""
         return min(self.chunk_bytes, self.size_bytes - index * self.chunk_bytes)
 
     def most_plain_bytes(self, index: int, *, is_pack: bool) -> int:
@@ -93,17 +88,13 @@ class Geometry:
         return min(self.part_entries, self.chunk_count - part * self.part_entries)
 
     def byte_range(self, index: int) -> str:
-        """Return the byte range of the volume that this chunk holds, for messages: `first-last`."""
         first = index * self.chunk_bytes
         return f"{first}-{first + self.chunk_length(index) - 1}"
 
 
 def allocation_map(padded_chunk: Buffer) -> int:
-    """Return a bitmap with one bit for each 1/64 of a chunk, bit 0 first: set where any byte is not zero.
-
-    `padded_chunk` has the full chunk size: a short last chunk is padded with zeros. The result is 0 when the whole
-    chunk is zero. It takes one pass at memory speed; numpy does it without the GIL.
-    """
+    """Return a bitmap with one bit for each 1/64 of a chunk, bit 0 first: set where any byte is not zero. The chunk
+    must be padded with zeros to the full size. It takes one pass, without the GIL."""
     words = np.frombuffer(padded_chunk, np.uint64).reshape(ALLOCATION_BITS, -1)
     used = np.bitwise_or.reduce(words, axis=1) != 0
     return int.from_bytes(np.packbits(used, bitorder="little").tobytes(), "little")
@@ -141,7 +132,6 @@ WIDE_ENTRY_COLUMNS = np.dtype([*ENTRY_COLUMNS.descr, ("patches", _PATCH_COLUMNS,
 
 
 def entry_columns(part: Buffer, entry_bytes: int = ENTRY_BYTES) -> npt.NDArray[np.void]:
-    """Return a view of the plain bytes of a part, one row for each entry."""
     return np.frombuffer(part, ENTRY_COLUMNS if entry_bytes == ENTRY_BYTES else WIDE_ENTRY_COLUMNS)
 
 
@@ -192,10 +182,8 @@ class IndexedObject(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """The index entry of one chunk. `allocation` is 0 if and only if the chunk is a hole (all zeros).
-
-    `hash` and `allocation` describe the chunk after its patches; the next three fields describe its full object.
-    """
+    """The index entry of one chunk. `hash` and `allocation` describe the chunk after its patches, and the next three
+    fields its full object. `allocation` is 0 if and only if the chunk is a hole (all zeros)."""
 
     index: int
     hash: bytes
@@ -290,11 +278,8 @@ class PartBuilder:
 def read_part(
     body: bytes | bytearray | memoryview, geometry: Geometry, part: int, sessions: int, where: str
 ) -> Iterator[Entry]:
-    """Yield the entries of one part, each of them checked. The caller has compared the hash of the part.
-
-    `sessions` is the number of sessions in the manifest. Raises DataCorrupt, or Unsupported for flags and fields of a
-    newer version.
-    """
+    """Validate and yield the entries of a part whose hash the caller has compared. `sessions` is the number of sessions
+    in the manifest. Raises DataCorrupt, or Unsupported for flags and fields of a newer version."""
     length = geometry.part_length(part)
     if len(body) != length * geometry.entry_bytes:
         raise DataCorrupt(f"{where}: {len(body)} bytes, expected {length} entries of {geometry.entry_bytes}")
@@ -341,7 +326,6 @@ def _parse_packs(
 
 
 def allocation_column(part: Buffer, entry_bytes: int = ENTRY_BYTES) -> npt.NDArray[np.uint64]:
-    """Return the allocation bitmaps in the plain bytes of a part, in order."""
     return entry_columns(part, entry_bytes)["allocation"].astype(np.uint64)
 
 
@@ -382,7 +366,6 @@ class ContentSummary:
         self._last_allocation = 0
 
     def add(self, part: Buffer) -> None:
-        """Add the plain bytes of the next part, as the bank holds it."""
         self._sha256.update(entry_columns(part, self._geometry.entry_bytes)["hash"].tobytes())
         maps = allocation_column(part, self._geometry.entry_bytes)
         self._pieces += int(np.bitwise_count(maps).sum())

@@ -97,8 +97,6 @@ class PartRef:
 
 @dataclass(frozen=True, slots=True)
 class StampsRef:
-    """The stamps of a backup (`bank.data.stamps`)."""
-
     parts: tuple[PartRef, ...]
     sequence: int
     """The number of earlier backups in a row that have stamps. It selects the chunks to verify."""

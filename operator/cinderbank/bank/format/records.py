@@ -1,14 +1,8 @@
 """Reads and writes the JSON objects of a bank, such as intent, commit record, tombstone and deletion record.
 
-Writing: keys are sorted, without white space, in ASCII, so that equal content is equal bytes. Reading: sizes are
-limited, duplicate keys and NaN are refused, and every field is checked by name, type and range; failures are
-DataCorrupt and name the object's key and the field. An object ends with the SHA-256 of everything before it (`sum`), so
-that a changed byte is found without any other object.
-
-An unknown major version or an unknown required feature is refused; unknown optional features and fields are ignored.
-
-Commit records and tombstones contain nothing random, and no time of their own, so that writing one again writes the
-same bytes: a retry can compare them and recognise its own first attempt.
+docs/bank-format.md has their fields and limits. An invalid object raises DataCorrupt with its key and the field. Each
+ends with a checksum (`sum`), so that a changed byte is found without any other object. Commit records and tombstones
+contain nothing random and no time of their own, so that a retry can recognise the bytes of its first attempt.
 """
 
 from __future__ import annotations
@@ -62,7 +56,6 @@ def to_json(fields: Mapping[str, Any], name: str, *required: str) -> bytes:
 
 
 def with_sum(document: Mapping[str, Any]) -> bytes:
-    """Return the canonical bytes of a non-empty object, with `sum` as its last field."""
     text = canonical_json(document)[:-1]
     return text + _SUM + hashlib.sha256(text).hexdigest().encode("ascii") + b'"}'
 
@@ -131,7 +124,6 @@ class Fields:
             )
 
     def bad(self, name: str, why: str) -> DataCorrupt:
-        """Return the error for an invalid field; the caller raises it."""
         return DataCorrupt(f"{self.where}: field {name}: {why}")
 
     def _get(self, name: str) -> Any:
@@ -140,7 +132,6 @@ class Fields:
         return self._fields[name]
 
     def optional(self, name: str, read: Callable[[str], T]) -> T | None:
-        """Return the field as `read` parses it; None when it is null or absent."""
         return None if self._fields.get(name) is None else read(name)
 
     def text(self, name: str, longest: int = MAX_TEXT_CHARS) -> str:
@@ -175,7 +166,6 @@ class Fields:
         return value
 
     def moment(self, name: str) -> datetime:
-        """Return an ISO 8601 field as a time in UTC."""
         try:
             moment = datetime.fromisoformat(self.text(name, 64))
             if moment.tzinfo is not None:

@@ -1,8 +1,7 @@
 """Finds out from the versions in a bucket which backups were deleted or damaged, and until when each was intact.
 
-It reads each manifest and index as it was first written, and lists the versions of the chunks that these name. It reads
-chunks only to compare two versions of the same size. Memory: 12 bytes for each stored chunk of one volume, and a row for
-each backup.
+It reads the first version of each manifest and index, and lists the versions of their chunks. It reads chunks only to
+compare versions of equal size. Memory: 12 bytes for each stored chunk of one volume, and a row for each backup.
 """
 
 from __future__ import annotations
@@ -162,12 +161,12 @@ class BankHistory:
     def __init__(self, originals: FirstVersionView, keks: Sequence[KeyEncryptionKey]) -> None:
         self._originals, self._store, self._keks = originals, originals.inner, keks
         self._is_same = partial(has_same_bytes, self._store)
-        self._header_versions = [
+        self._headers = [
             list(_limit_versions(versions_of_key(self._store, each))) for each in redundancy.both_keys(layout.BANK)
         ]
-        headers = {it: originals.header_of(it) for copy in self._header_versions for it in copy if not it.is_marker}
-        self._bank_id_by_version = {version: header.bank_id for version, header in headers.items() if header}
-        self.bank_ids = list(dict.fromkeys(reversed(self._bank_id_by_version.values())))
+        headers = {it: originals.header_of(it) for copy in self._headers for it in copy if not it.is_marker}
+        self._bank_id_of = {version: header.bank_id for version, header in headers.items() if header}
+        self.bank_ids = list(dict.fromkeys(reversed(self._bank_id_of.values())))
         """The IDs of all banks that have existed at this location."""
         # Unencrypted backups are reported too, even if they may not be restored.
         self._keyrings = [Keyring(originals, each, keks, accepts_plain=True) for each in self.bank_ids if keks]
@@ -219,7 +218,6 @@ class BankHistory:
         return None
 
     def _trace_backup(self, key: CommitKey, committed_at: datetime, commit: CommitRecord) -> BackupHistory:
-        """Determine whether and when a backup was damaged or deleted, and until when it can be restored."""
         history, manifest = partial(BackupHistory, key, committed_at, commit.locked_until), layout.manifest(*key)
         try:
             reader = self._open_reader(key, commit)
@@ -300,22 +298,11 @@ class BankHistory:
             bank_id = next(iter(self.bank_ids), "")
         # Readers take the first copy that can be read.
         if (
-            next(
-                (
-                    self._bank_id_by_version[copy[0]]
-                    for copy in self._header_versions
-                    if copy and copy[0] in self._bank_id_by_version
-                ),
-                None,
-            )
+            next((self._bank_id_of[copy[0]] for copy in self._headers if copy and copy[0] in self._bank_id_of), None)
             == bank_id
         ):
             return NO_LOSS
-        since = (
-            _bad_since(copy, lambda each: self._bank_id_by_version.get(each) == bank_id)
-            for copy in self._header_versions
-            if copy
-        )
+        since = (_bad_since(copy, lambda each: self._bank_id_of.get(each) == bank_id) for copy in self._headers if copy)
         return ObjectLoss(min(since, default=ALWAYS), layout.BANK)
 
     def _data_key_loss(self, key: str) -> ObjectLoss:

@@ -217,7 +217,6 @@ class PointInTimeStore(VersionView):
     """Shows the bank as it was at a given time, by the clock of the store."""
 
     def __init__(self, store: VersionedStore, at: datetime, now: datetime) -> None:
-        """Raises InvalidSpec for a time in the future."""
         super().__init__(store)
         if at > now + MAX_S3_CLOCK_SKEW:
             raise InvalidSpec(

@@ -8,9 +8,8 @@
 Garbage collection deletes the rest: what is much work, what is pinned, and what cannot be decided now. A full store
 accepts no tombstone: there the commit record is deleted first, which ends the backup as well.
 
-Deletion and garbage collection complete a plan before they delete anything. A dry run shows the plan, and the share of
-deleted chunks is computed from it. It holds 8 bytes for each chunk to delete, up to `MAX_PLANNED_CHUNKS`; the next run
-deletes the others.
+Deletion and garbage collection first complete a plan, which gives the dry run and the share of deleted chunks. It takes
+8 bytes for each chunk, up to `MAX_PLANNED_CHUNKS`; the next run deletes the others.
 """
 
 from __future__ import annotations
@@ -63,7 +62,6 @@ PARALLEL_DELETES = 4
 
 class GarbageReason(StrEnum):
     DELETED = "Deleted"
-    """Its backup was deleted."""
     ABANDONED = "Abandoned"
     """Its session never became a backup, and ended long ago."""
     SUPERSEDED = "Superseded"
@@ -72,8 +70,6 @@ class GarbageReason(StrEnum):
 
 @dataclass(slots=True)
 class SessionGarbage:
-    """The objects of one session that are to be deleted."""
-
     key: CommitKey
     why: GarbageReason
     objects: int = 0
@@ -106,10 +102,8 @@ class SweepPlan:
 
 @dataclass(eq=False, repr=False)
 class SweepPlanner:
-    """Lists the objects of sessions, compares them with what live backups name, and plans what to delete.
-
-    With `counts_all` it continues to count when the plan is full, so that the share covers all chunks.
-    """
+    """Plans the deletion of those objects that no live backup names. With `counts_all` it continues to count when the
+    plan is full, so that the share covers all chunks."""
 
     _store: ObjectStore
     _inventory: BankInventory
@@ -223,7 +217,6 @@ class SweepPlanner:
                 self._count_object(key, needs, size_bytes).others.append(name)
 
     def _count_object(self, key: CommitKey, needs: ChunkReferences, size_bytes: int) -> SessionGarbage:
-        """Count one more object to delete, and return the session's entry in the plan."""
         deletable = self.plan.deletable.get(key.session)
         if deletable is None:
             reason = GarbageReason.ABANDONED if key.backup_id in needs.ended else GarbageReason.SUPERSEDED
@@ -352,11 +345,9 @@ def _delete_in_full_store(store: ObjectStore, key: CommitKey, keys: Keyring | No
 
 
 def discard(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None = None) -> bool:
-    """Delete a session that never became a backup; see `ports.Bank.discard`.
-
-    Deletes only what it lists before it reads the tombstone. That stays as long as one of these objects exists, so
-    the session cannot be committed meanwhile, however long this process is suspended.
-    """
+    """Delete a session that never became a backup; see `ports.Bank.discard`. Delete only what was listed before the
+    tombstone is read. The tombstone stays as long as one of these objects exists, so the session cannot be committed
+    meanwhile, however long this process is suspended."""
     volume_id = _find_volume(store, site, backup_id)
     key = None if volume_id is None else CommitKey(site, backup_id, volume_id)
     prefixes = [layout.journal_prefix(site, backup_id), layout.session_chunks_prefix(site, backup_id)]
@@ -412,11 +403,9 @@ def _read_tombstone(store: ObjectStore, site: str, backup_id: BackupId) -> Tombs
 
 
 def _may_be_reused(store: ObjectStore, key: CommitKey) -> bool:
-    """Return True if other backups may have reused chunks of this session, which has a tombstone.
-
-    A writer reads the commit record of its base before the tombstone. So without a commit record nothing was reused,
-    unless a deletion removed it. In that case a deletion record names the session as long as it has a chunk.
-    """
+    """Return True if other backups may have reused chunks of this session, which has a tombstone. A writer reads its
+    base's commit record before the tombstone, so without that record nothing was reused, unless a deletion removed it.
+    A deletion record then names the session as long as it has a chunk."""
     return state.may_be_committed(store, key) or state.has_manifest(store, key) or _is_recorded_as_deleted(store, key)
 
 

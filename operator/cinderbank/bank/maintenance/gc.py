@@ -1,20 +1,8 @@
 """Collects garbage: deletes what no backup needs any more, while backups, restores and deletions run.
 
-    restore lost copies of metadata                    bank.maintenance.repair
-    end sessions without a heartbeat                   this module
-    list the objects of the bank                       bank.metadata.inventory
-    decide per volume what may be deleted, and why     bank.maintenance.references, which all deletions use
-    compare it with what is stored, and delete         bank.maintenance.deletion
-    delete manifests and index parts without chunks    bank.maintenance.deletion; the tombstones are kept for a while
-
-No object is deleted because another one is missing, so garbage collectors need no lock and no order between them:
-docs/adr/0015, docs/concurrency.md, tests/model. A collector may be killed or suspended between any two requests. Each
-step ends before the next one begins; within a step, volumes and sessions are processed in parallel.
-
-To end a dead session, the collector writes a VOID commit record, create-only, and then deletes the intent. So a
-suspended collector cannot end a session that was committed in the meantime. On a store that ignores If-None-Match,
-writers' sessions are not ended, and their space is not freed. If a session is ended although its backup is running,
-only that backup fails (its commit is refused).
+`bank.maintenance.references` decides what may be deleted, by the rules in docs/bank-format.md. No object is deleted
+because another one is missing, so collectors need no lock, and may be killed or suspended between any two requests
+(docs/adr/0015, docs/concurrency.md, tests/model). Each step ends before the next; within one, work runs in parallel.
 """
 
 from __future__ import annotations
@@ -57,7 +45,6 @@ PARALLEL_VOLUME_SCANS = 3
 """The number of volumes whose manifests are read at once. Indexes take more memory, and are read volume by volume."""
 
 Progress = Callable[[str], None]
-"""Called with a short text about the current step."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,13 +124,9 @@ def collect(
     rules: GcRules | None = None,
     progress: Progress = lambda text: None,
 ) -> GcReport:
-    """Delete what no backup needs; `site` is our own site. The bank must have been opened.
-
-    Idempotent, and may be killed at any moment. Memory: some KiB for each backup, 8 bytes for each chunk to delete (32
-    MiB at most), and the chunk bitmaps of one volume (`bank.maintenance.references`). A volume that cannot be checked is skipped and
-    reported in `kept`; what affects the whole bank is reported as `refusal`. Raises what the store raises (Unavailable,
-    Forbidden, AuthRefused).
-    """
+    """Delete what no backup needs from an opened bank; `site` is our own. Idempotent. Raises what the store raises. A
+    volume that cannot be checked is reported in `kept`, and a problem of the whole bank as `refusal`. Memory: some KiB
+    for each backup, 8 bytes for each chunk to delete (32 MiB at most), and the chunk bitmaps of one volume."""
     collector = GarbageCollector(store, site, keys, rules or GcRules(), progress)
     try:
         collector.collect()
@@ -263,7 +246,6 @@ class GarbageCollector:
             raise Unavailable("this garbage collection was suspended for weeks; run it again", reason="BankUnavailable")
 
     def _is_dead(self, moment: datetime | None) -> bool:
-        """Return True if a heartbeat, intent or probe written at `moment` is older than `dead_after`."""
         return is_older(moment, self._rules.dead_after, self._now)
 
     def _end_dead_sessions(self) -> tuple[set[SessionRef], list[str]]:
@@ -309,7 +291,8 @@ class GarbageCollector:
         return is_ended
 
     def _end_writer(self, key: CommitKey) -> bool:
-        """Write a VOID commit record. Return False if the session was committed first, or must be kept."""
+        """Write a VOID commit record; return False if the session was committed first, or must be kept. The write is
+        create-only, so a suspended collector cannot void a backup. A writer that still runs only fails to commit."""
         if self._store.head(layout.manifest(*key)) is not None:
             self.report.unsealed_backups += 1
             return False
@@ -352,17 +335,17 @@ class GarbageCollector:
         """Delete the planned objects, the `stale` heartbeats, and the metadata that is then obsolete."""
         self._progress(f"deleting {self.report.freed_objects} objects")
         sweeper = Sweeper(self._store)
-        for session, deletable in plan.deletable.items():
+        for session, each in plan.deletable.items():
             log.info(
                 "deleting %d objects of session %s of site %s: %s",
-                deletable.objects,
+                each.objects,
                 session.backup_id,
                 session.site,
-                deletable.why,
+                each.why,
             )
         unfinished = sweeper.delete_planned(plan.deletable.values())
-        unfinished |= {session for session, deletable in plan.deletable.items() if deletable.postponed}
-        freed_bytes = sum(deletable.bytes for session, deletable in plan.deletable.items() if session not in unfinished)
+        unfinished |= {session for session, each in plan.deletable.items() if each.postponed}
+        freed_bytes = sum(each.bytes for session, each in plan.deletable.items() if session not in unfinished)
         sweeper.delete(stale)
         sweeper.delete(self._stale_probes())
         sweeper.delete(bank_compat.take_over_proofs(self._store, known, self._now))

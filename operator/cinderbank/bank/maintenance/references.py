@@ -1,15 +1,7 @@
 """Decides which chunks of a volume may be deleted. Garbage collection, deletion and repair all use it.
 
-A chunk is deleted only when existing objects prove that no backup needs it. For the chunks of deleted backups the proof
-is a deletion record (`bank.metadata.inventory`): all of its `live` sessions must be found, each with a manifest that
-lists what it needs, or still open with bases that do. These may also be deleted:
-
-    a backup's own chunks that its manifest does not name, after a month    their attempt was abandoned
-    all chunks of a session with an old VOID commit record and no manifest  it cannot become a backup any more
-    all chunks of a discarded session without commit record and manifest    it never was a backup
-
-When a backup is missing or cannot be read, all chunks that it might need are kept. These are in its own volume only. A
-backup that exists (`state.exists`) keeps what it needs despite any deletion record: it may have been undeleted.
+A chunk is deleted only when existing objects prove that no backup needs it: see "Garbage collection" in
+docs/bank-format.md. When a backup is missing or unreadable, all chunks of its volume that it might need are kept.
 
 A bitmap marks the chunks that live backups name. A chunk has the same number (its position in the volume) in every
 backup that uses it; packs and block hashes count as chunks. So all backups of a volume are processed together, one
@@ -208,7 +200,7 @@ class ReferenceScanner:
         unrecorded = (stored - recorded).union(*(record.live for record in stored_records)) - self._deleting
         refs.unrolled = self._legacy.among(volume, unrecorded)
         waiting = stored & (recorded | refs.unrolled)
-        if refs.unrolled and (legacy := self._record_for_legacy_deletions(volume, refs.unrolled, reasons)) is not None:
+        if refs.unrolled and (legacy := self._make_legacy_record(volume, refs.unrolled, reasons)) is not None:
             records.append(legacy)
         for session in sorted(stored - waiting):
             key = CommitKey(site, session, volume_id)
@@ -251,12 +243,10 @@ class ReferenceScanner:
         tombstones = self._inventory.tombs
         return {key.backup_id for key in keys if key.session not in tombstones and state.exists(self._store, key)}
 
-    def _read_manifests(
-        self, volume: Volume, sessions: Iterable[BackupId], refs: ChunkReferences
-    ) -> dict[BackupId, str]:
+    def _read_manifests(self, volume: Volume, ids: Iterable[BackupId], refs: ChunkReferences) -> dict[BackupId, str]:
         """Fill `refs.live` from the manifests. Return the error message of each unreadable manifest."""
         errors: dict[BackupId, str] = {}
-        keys = [CommitKey(volume[0], each, volume[1]) for each in sorted(sessions)]
+        keys = [CommitKey(volume[0], each, volume[1]) for each in sorted(ids)]
         for key, read in zip(keys, map_parallel(self._read_manifest, keys), strict=True):
             if isinstance(read, str):
                 errors[key.backup_id] = read
@@ -286,7 +276,6 @@ class ReferenceScanner:
         return LiveBackup(key, it.geometry, it.parts, it.sessions, it.hash_key, is_sealed=digest is not None)
 
     def _was_discarded(self, key: CommitKey) -> bool:
-        """Return True for a session with a tombstone that was discarded and never was a backup."""
         tombstone = self._read_tombstone(key)
         return (
             tombstone is not None
@@ -339,9 +328,7 @@ class ReferenceScanner:
                 log.info("a deletion record could not be written: %s", error.message)
         return make_deletion_record(self._store, *volume, deleted)[0]
 
-    def _record_for_legacy_deletions(
-        self, volume: Volume, deleted: Set[BackupId], reasons: list[str]
-    ) -> DeletionRecord | None:
+    def _make_legacy_record(self, volume: Volume, deleted: Set[BackupId], reasons: list[str]) -> DeletionRecord | None:
         """Return a record for `LegacyDeletions`. While it might omit a backup, append to `reasons` instead."""
         if not self._legacy.is_record_due(volume[0], deleted):
             reasons.append(RECORD_NOT_DUE)
@@ -366,7 +353,6 @@ class ReferenceScanner:
             refs.ended.add(session)
 
     def _is_void(self, key: CommitKey) -> bool:
-        """Return True if the session has a VOID commit record and no manifest, not even a damaged one."""
         is_void = state.commit_state(self._store, key) == COMMIT_VOID
         return is_void and not state.has_manifest(self._store, key)
 

@@ -1,12 +1,8 @@
 """Finds lost or damaged objects other than chunks, and repairs them from what remains.
 
-    one copy of an object with two copies     restored from the other one
-    the commit record of a complete backup    written again
-    the deletion record of a deleted backup   written again: the caller asserts that the bank is complete
-    a tombstone that cannot be read           written again
-    anything else that is unknown             reported, with the command that deletes it
-
-It deletes no backup and no chunk. Idempotent, and safe during backups, restores, deletions and garbage collection.
+It rewrites copies, commit records, tombstones and deletion records; for the last, the caller asserts that the bank is
+complete. It deletes no backup or chunk. Idempotent, and safe during backups, restores, deletions and garbage
+collection.
 """
 
 from __future__ import annotations
@@ -118,12 +114,9 @@ CopySizes = tuple[int | None, int | None]
 
 @dataclass(eq=False, repr=False)
 class CopyComparer:
-    """Compares the two copies of every metadata object; with `mends` it restores one that is lost or damaged.
-
-    Listings alone show a lost copy, and one of another size; with `reads_all` both copies are also read and compared.
-    The backup may be deleted at the same time: so its tombstone is checked before and after, and a copy that was
-    restored too late is deleted again.
-    """
+    """Compares the two copies of every metadata object; with `mends` it restores one that is lost or damaged. It
+    compares listed sizes, and with `reads_all` also the content. The backup may be deleted at the same time, so its
+    tombstone is checked before and after, and a copy that was restored too late is deleted again."""
 
     _store: ObjectStore
     _keys: Keyring | None = None
@@ -149,7 +142,6 @@ class CopyComparer:
         yield from self._compare_below(layout.KEYS, self._compare_bank_object)
 
     def of_site(self, site: str) -> Iterator[Defect]:
-        """Compare commit records, manifests, index parts, deletion records and damage reports."""
         yield from self._compare_below(layout.folder(site, "seals"), self._compare_commit)
         yield from self._compare_below(layout.backups_prefix(site), self._compare_backup_object)
         yield from self._compare_below(layout.deletion_records_prefix(site), self._compare_deletion_record)
@@ -160,7 +152,6 @@ class CopyComparer:
         yield from self._compare_below(layout.backup_prefix(*key), self._compare_backup_object)
 
     def _compare_below(self, prefix: str, compare: Callable[[str, CopySizes], Iterator[Defect]]) -> Iterator[Defect]:
-        """Compare the copies of the objects below a prefix; in parallel with `reads_all`."""
         if self.reads_all:
             calls = (partial(lambda *each: list(compare(*each)), *args) for args in self._list_candidates(prefix))
             with closing(run_parallel(calls)) as found:
@@ -172,15 +163,13 @@ class CopyComparer:
 
     def _list_candidates(self, prefix: str) -> Iterator[tuple[str, CopySizes]]:
         """Yield the key and both sizes of each object whose copies must be compared. Holds a page of each listing."""
-        for name, rows in groupby(
-            list_both_copies(self._store, prefix, ""), key=lambda row: layout.first_copy(row.key)
-        ):
+        for key, rows in groupby(list_both_copies(self._store, prefix, ""), key=lambda row: layout.first_copy(row.key)):
             copies = list(rows)
-            found = {row.key == name: row.size_bytes for row in copies}
+            found = {row.key == key: row.size_bytes for row in copies}
             sizes = found.get(True), found.get(False)
             one_may_be_archived = len({row.storage_class in INSTANT_CLASSES for row in copies}) > 1
             if self.reads_all or sizes[0] != sizes[1] or one_may_be_archived:
-                yield name, sizes
+                yield key, sizes
 
     def _is_of_removed_kek(self, name: str) -> bool:
         pair = layout.parse_wrapped_key(name)
@@ -302,7 +291,7 @@ class CopyComparer:
             try:
                 sizes, part = manifest.geometry, manifest.parts[number]
                 decode_part(body, name, sizes.part_length(number), part, data_keys, sizes.entry_bytes)
-            except (Unsupported, InvalidSpec) as error:  # see redundancy.DAMAGE; the hash shows which copy is right
+            except (Unsupported, InvalidSpec) as error:  # see `DAMAGE_ERRORS`; the hash shows which copy is right
                 raise DataCorrupt(error.message) from error
 
         yield from self._compare(name, MAX_PART_BYTES, parse, key)
@@ -356,12 +345,9 @@ def _require_digest(name: str, digest: str, body: bytes) -> bytes:
 
 
 def repair_copies(store: ObjectStore, keys: Keyring | None = None) -> int:
-    """Restore every copy that is lost, is archived, or has another size than the other one. Returns their number.
-
-    Sends two LISTs for 1000 metadata objects, and some requests for each restored copy. Needs no key unless the size of
-    an index part differs. Copies that may not be written (of another site, on a full store) are skipped. Idempotent.
-    Outages of the store propagate.
-    """
+    """Restore every copy that is lost, archived, or of another size than the other, and return their number. Skip those
+    that may not be written (of another site, on a full store); outages propagate. Idempotent. Sends two LISTs for 1000
+    objects, and a few requests for each repair. Needs no key unless the size of an index part differs."""
     comparer, count = CopyComparer(store, keys, mends=True), 0
     for found in (comparer.of_bank(), *map(comparer.of_site, state.list_sites(store))):
         try:
@@ -514,12 +500,9 @@ class Repair:
         return {each for record in self._known.rolls.get(volume, {}).values() for each in record.deleted}
 
     def _check_uncommitted(self, key: CommitKey, needs: ChunkReferences) -> Defect | None:
-        """Return the defect of a session with a manifest but no commit record; None if it was deleted meanwhile.
-
-        The record was lost, or voided in an incomplete copy of the bank, or the operator died before writing it. With
-        `mends` the session is committed, but only if it can be restored now, and no garbage collection, even a running
-        one, may delete the chunks that it reuses (docs/adr/0015).
-        """
+        """Return the defect of a session whose commit record was lost, voided in an incomplete copy, or never written;
+        None if it was deleted meanwhile. With `mends`, commit it, but only if it can be restored now, and no garbage
+        collection, even a running one, may delete the chunks that it reuses (docs/adr/0015)."""
         name = layout.manifest(*key)
         try:
             read = state.read_manifest(self._store, *key, self._keys)
@@ -626,9 +609,7 @@ class Repair:
         left to garbage collection."""
         site, volume_id = volume
         tombstones = {each: self._tombs.get(SessionRef(site, each)) for each in uncovered}
-        lost = {
-            each for each, tombstone in tombstones.items() if tombstone and tombstone.cause is TombstoneCause.DELETED
-        }
+        lost = {each for each, it in tombstones.items() if it and it.cause is TombstoneCause.DELETED}
         lost |= deletions_to_record(self._store, self._known, volume, tombstones, inactive)
         if not lost:
             return

@@ -1,13 +1,8 @@
 """Finds out whether stored chunks exist and can be read, without reading their content.
 
-| question | answer |
-|---|---|
-| does it exist, and how large is it? | a listing |
-| does the store return it? | yes in one of INSTANT_CLASSES. In any other class its header is read |
-| do we have its data key? | the header of one chunk of each attempt is read: an attempt encrypts with one key |
-
-A storage class alone never makes a chunk count as unreadable: MinIO and Ceph let their administrators choose the names,
-and an object in an archive can be read while it is restored.
+A listing shows existence and size. Outside `INSTANT_CLASSES` the header is read, because the storage class proves
+nothing: MinIO and Ceph let administrators choose the names, and an archived object can be read while it is restored. To
+check the data key, one header of each attempt is read: an attempt encrypts with one key.
 """
 
 from __future__ import annotations
@@ -51,11 +46,8 @@ class ChunkAccess:
 
 
 class ChunkListing:
-    """Looks up stored chunks in cached listings. Not thread-safe. Holds a page per attempt, at 9 bytes a row.
-
-    Each attempt is listed only once if the groups of a volume are queried in ascending order; the order within a group
-    does not matter. Going back to a lower group takes a new listing, unless the attempt fits into one page.
-    """
+    """Looks up stored chunks in cached listings. Not thread-safe. Holds a page per attempt, at 9 bytes a row. Query a
+    volume's groups in ascending order: going back takes a new listing, unless the attempt fits into one page."""
 
     def __init__(self, store: ObjectStore) -> None:
         self._store = store

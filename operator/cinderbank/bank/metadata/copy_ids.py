@@ -11,15 +11,11 @@ from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.facts import BackupId
 
 MAX_COPY_IDS = 8
-"""Number of ids that copies of one backup can use, one after the other."""
 
 
 def copy_ids(backup_id: BackupId) -> Iterator[BackupId]:
-    """Yield the ids that a copy can have, in the order of their use. The first one is the id of the backup itself.
-
-    A bank never accepts an id twice. So if a copy was deleted there, or its session was ended, the new copy gets the
-    next id. All ids start with the time of the backup, and every operator computes the same ones.
-    """
+    """Yield the IDs that a copy can have, in the order of their use. A bank never accepts an ID twice, so after a
+    deleted or voided copy the next is used. All start with the backup's time, and are the same for every operator."""
     yield backup_id
     for number in range(1, MAX_COPY_IDS):
         digest = sha256(f"{backup_id}/{number}".encode()).digest()

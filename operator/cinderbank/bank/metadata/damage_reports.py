@@ -1,16 +1,10 @@
 """Reads and writes the damage reports of a bank: what checks and restore drills found damaged.
 
-A report lists lost chunks, and the backups that need them. The damage of a bank is the union of all reports, so their
-order, the clocks of the sites and an interrupted check do not matter. A later check removes what it has read and found
-intact, and what was deleted: it first writes the remaining damage into as few reports as possible, then deletes the old
-ones.
+The damage is the union of all reports, so their order, the clocks of the sites and an interrupted check do not matter.
+Memory holds one report, and the requested part of the damage.
 
-A restore drill whose volume differs from the backup writes a report too, at level `drill` and without chunks: the bank
-may have every byte, and the cloud may have changed them. So only a full check of that backup removes the report. A
-faulty cloud can return any bytes: the report counts at the site that wrote it, and at every site only when that site
-also wrote the backup.
-
-Memory holds one report, and the requested part of the damage, however much is damaged.
+A drill's report names no chunks: the bank may have every byte, and the cloud may have changed them. So only a full
+check removes it, and it counts at other sites only if its site also wrote the backup (docs/bank-format.md).
 """
 
 from __future__ import annotations
@@ -49,7 +43,6 @@ class RangeSet:
             self.add(first, last)
 
     def add(self, first: int, last: int | None = None) -> None:
-        """Add the numbers from `first` to `last` (only `first` when it is None)."""
         last = first if last is None else last
         # Ranges that overlap or touch are merged.
         left = bisect_left(self._lasts, first - 1)
@@ -79,7 +72,6 @@ class RangeSet:
         return f"Ranges({list(self)})"
 
     def count(self) -> int:
-        """Return the number of integers in the set."""
         return sum(last - first + 1 for first, last in self)
 
     def gaps(self) -> int:
@@ -87,7 +79,6 @@ class RangeSet:
         return len(self._firsts)
 
     def minus(self, other: RangeSet) -> RangeSet:
-        """Return the numbers that are in this set and not in `other`."""
         remaining = RangeSet()
         for first, last in self:
             at = first
@@ -200,11 +191,8 @@ class DamageReport:
 
 
 def read_reports(store: ObjectStore, here: str | None = None) -> Iterator[tuple[str, DamageReport | CinderbankError]]:
-    """Yield key and content of the damage reports of all sites; for one that cannot be read in either copy, its error.
-    With the site name `here`, drill reports are reduced to the damage that counts at that site.
-
-    Memory: one report. To limit the time, pass a TimedStore.
-    """
+    """Yield key and content of each damage report, one at a time, or its error if neither copy can be read. With the
+    site name `here`, drill reports are reduced to what counts there. To limit the time, pass a `TimedStore`."""
     for name in sorted({layout.first_copy(row.key) for row in store.list_keys(layout.SCRUBS)}):
         if (parsed := layout.parse_scrub(name)) is None:
             continue
@@ -237,12 +225,9 @@ def known_damage(
     *,
     skips_unreadable: bool = False,
 ) -> Damage:
-    """Return the known damage of these sessions, or of all: lost chunks that must not be reused (`has_chunk`), and
-    damaged backups. With the site name `here`, only the damage that counts at that site.
-
-    Raises the error of a report that cannot be read, because nothing may be reused when the damage is not fully known.
-    `skips_unreadable` ignores such reports, which is good enough to select a backup.
-    """
+    """Return the known damage of the sessions `among`, or of all; with `here`, only what counts at that site. Raise the
+    error of an unreadable report, because nothing may be reused unless the damage is fully known. `skips_unreadable`
+    ignores such reports, which is good enough to select a backup."""
     damage = Damage()
     for _, report in read_reports(store, here):
         if not isinstance(report, CinderbankError):
@@ -262,11 +247,7 @@ def report_drill(store: ObjectStore, here: str, drill: str, backup: layout.Commi
 
 
 def split_damage(damage: Damage) -> Iterator[Damage]:
-    """Split the damage into pieces that fit into one report each.
-
-    A session with more ranges than a report can hold is reported as a single range. That is safe: good chunks are then
-    not reused until a check has read them.
-    """
+    """Split the damage into pieces that fit into one report each. Too many ranges merge as in `Damage.add_chunk`."""
     chunks = [(ref, _limit_ranges(ranges)) for ref, ranges in damage.chunks.items() if ranges]
     backups = list(damage.backups.items())
     while chunks or backups:
@@ -337,7 +318,6 @@ class DamageLog:
 
     @property
     def is_full(self) -> bool:
-        """True if the new damage fills a report."""
         return len(self.fresh.backups) >= MAX_BACKUPS or len(self.fresh.chunks) >= MAX_SESSIONS
 
     def is_good(self, ref: AttemptRef, index: int) -> None:
@@ -369,13 +349,9 @@ class DamageLog:
     def settle(
         self, store: ObjectStore, *, covers_all: bool, reads_all: bool = False, put: Callable[[Damage], str]
     ) -> list[str]:
-        """Remove damage that does not exist any more, and merge reports: first write what is left, then delete the old
-        reports.
-
-        `covers_all`: every backup of the bank was checked. `reads_all`: every chunk of them was read, so the damage
-        listed in an unreadable report is known again. Returns the keys of reports that the store refused to delete;
-        they remain in force.
-        """
+        """Drop damage that no longer exists, and merge reports: first write the rest, then delete the old reports.
+        Return those that the store refused to delete, which remain in force. `covers_all`: every backup was checked.
+        `reads_all`: all their chunks were read, so the damage in an unreadable report is known again."""
         self.write(put)
         sees_all = covers_all and not self.is_blind
         refused = redundancy.delete(store, self._obsolete_drill_reports(store, sees_all=sees_all))

@@ -1,16 +1,11 @@
 """Lists the objects of a bank for garbage collection and deletions, and writes deletion records.
 
-Backups of one volume at one site share chunks, so a chunk may be deleted only when every backup that may name it is
-known. A missing backup may be lost, or not copied yet. So each deletion writes, after its tombstone, a deletion record:
-the remaining backups (`live`), and those whose chunks may be deleted (`over`). Garbage collection deletes chunks of
-`over` only if it finds all of `live` (proof: docs/adr/0015). An old or rewritten record is safe: less is then deleted.
+A missing backup may be lost, or not copied yet, and still need shared chunks. So a deletion records the volume's
+remaining backups (`live`) and the deleted ones (`over`). Garbage collection deletes chunks of `over` only if it finds
+all of `live` (proof: docs/adr/0015). An old or rewritten record is safe: less is then deleted.
 
-The order matters; each listing must end before the next one starts:
-
-    to write a deletion record   tombstones, intents, objects below backups/, tombstones again
-    to collect garbage           deletion records, intents, manifests (`bank.maintenance.references` reads these)
-
-A concurrent writer deletes its intent only after writing its manifest. The objects of one listing are read in parallel.
+Each listing must end before the next starts, in the order of docs/bank-format.md (rule D2, and "Garbage collection"),
+because a concurrent writer deletes its intent only after writing its manifest.
 """
 
 from __future__ import annotations
@@ -112,25 +107,20 @@ def _read_deletion_record(store: ObjectStore, name: str) -> DeletionRecord | Non
         return None
 
 
-def _has_new_tombstone(store: ObjectStore, site: str, volume_id: VolumeId, tombstones: Set[BackupId]) -> bool:
+def _has_new_tombstone(store: ObjectStore, site: str, volume_id: VolumeId, known: Set[BackupId]) -> bool:
     """Return True when this volume has a new tombstone: objects may have been deleted between two listings."""
 
-    def may_be_of_volume(session: BackupId) -> bool:
+    def may_be_ours(session: BackupId) -> bool:
         try:
             tombstone = state.read_tombstone(store, site, session)
         except DataCorrupt:
             return True
         return tombstone is None or tombstone.volume_id == volume_id
 
-    return any(
-        map_parallel(
-            may_be_of_volume, (each for each, _ in state.list_tombstones(store, site) if each not in tombstones)
-        )
-    )
+    return any(map_parallel(may_be_ours, (each for each, _ in state.list_tombstones(store, site) if each not in known)))
 
 
 def _open_sessions(store: ObjectStore, site: str, volume_id: VolumeId) -> Iterator[BackupId]:
-    """Yield the open sessions of the volume, and those whose intent cannot be read."""
     for session, intent in _read_intents(store, site):
         if layout.is_backup_id(session) and (intent is None or intent.volume_id == volume_id):
             yield BackupId(session)

@@ -1,17 +1,9 @@
 """Manages the encryption keys of a bank: data keys, and the key-encryption keys (KEKs) that unwrap them.
 
-    add      every data key is wrapped by one more KEK
-    remove   write the marker of the removal, mark its data keys as spent, create a new data key, delete what it wraps
-
-The cost of both depends on the number of data keys, not on the stored data: chunks are never rewritten.
-
-A removed KEK decrypts nothing in the bank. Somebody who has it, and a copy of the bank's `keys/` from before, can still
-decrypt what was encrypted until then. Later backups are safe because of the new data key, even when that person deletes
-and replays objects in the bucket:
-
-    a new KEK can use the old data keys for reading only                    (bank.format.crypto)
-    the newest data key, and removed KEKs, are recorded outside             (BackupBank status.encryption)
-    the markers in the bucket protect operators that have neither record    (these can be deleted)
+Adding or removing a KEK (docs/bank-format.md) never rewrites chunks. So a removed KEK with an earlier copy of `keys/`
+still decrypts older backups. Later ones get a new data key, and are safe even if objects are deleted and replayed: a
+new KEK can only read with old data keys, and the BackupBank's status.encryption records the newest data key and the
+removed KEKs. Operators without that record rely on the markers in the bucket, which can be deleted.
 """
 
 from __future__ import annotations
@@ -52,9 +44,8 @@ from cinderbank.bank.store.interface import DataWithheld, ObjectStore, delete_or
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull
 
 KEY_ROTATION_SECONDS = 90 * 24 * 3600
-"""The age after which new backups use a new data key, so that one lost data key exposes less. This is done only where
-all KEKs that unwrap the current one are configured: otherwise a recovery key kept in a safe could not open new backups,
-and nobody would notice."""
+"""The age after which new backups use a new data key, so that one leaked key exposes less. Rotation needs all KEKs of
+the current data key: otherwise a recovery key kept in a safe would silently fail to open new backups."""
 PLANTED_KEY_HINT = (
     "If the bank never had a key, an attacker has added this one: `cinderbank restore` and `cinderbank bank copy`"
     " with a bank configuration file and --bucket-time read unencrypted backups without it"
@@ -63,12 +54,9 @@ PLANTED_KEY_HINT = (
 
 @dataclass(eq=False, repr=False)
 class Keyring:
-    """The data keys of one bank that our key-encryption keys (KEKs, at least one) unwrap. Thread-safe.
-
-    `accepts_plain` allows reading unencrypted backups from this bank. It is off by default, because somebody with write
-    access to the bucket could substitute one for an encrypted backup. `newest_data_key` is the newest data key that
-    has encrypted, as recorded outside the bucket: an older one never encrypts again, whatever is missing in the bucket.
-    """
+    """The data keys of one bank that our KEKs (at least one) unwrap. Thread-safe. `accepts_plain` allows reading
+    unencrypted backups, which anybody who can write to the bucket could substitute for encrypted ones.
+    `newest_data_key` is the last that has encrypted, as recorded outside the bucket: no older one encrypts again."""
 
     store: ObjectStore
     bank_id: str
@@ -123,8 +111,7 @@ class Keyring:
         return None
 
     def opens_stored(self, data_key_id: str) -> bool:
-        """Return True if one of our KEKs unwraps this data key as stored now, ignoring the cache. Raises
-        DataCorrupt."""
+        """Return True if a KEK of ours unwraps this data key as stored now, ignoring the cache. Raises DataCorrupt."""
         return self._unwrap(data_key_id) is not None
 
     @staticmethod
@@ -153,11 +140,9 @@ class Keyring:
         return BackupKeys(self, None, hash_key_id, hash_key)
 
     def writing(self) -> BackupKeys:
-        """Return the keys for a new backup. Creates a data key if none may encrypt, or the current one is too old.
-
-        Also wraps every data key that we can unwrap by each KEK of ours, so that a KEK which was added to a Secret
-        opens all backups. Idempotent. Raises InvalidSpec (BankKeyWrong, BankKeyRetired).
-        """
+        """Return the keys for a new backup, creating a data key if none may encrypt or the current one is too old. Also
+        wrap every readable data key by each KEK of ours, so that a KEK added to a Secret opens all backups. Idempotent.
+        Raises InvalidSpec (BankKeyWrong, BankKeyRetired)."""
         listing = list_keys(self.store)
         opened = self.ensure_wrapped(listing)
         if listing.wrapped and not opened:
@@ -177,11 +162,8 @@ class Keyring:
         return BackupKeys(self, current, first.id.hex(), first.hash_key(), usable)
 
     def current(self, listing: KeyListing) -> DataKey | None:
-        """Return the data key that encrypts new backups; None when a new one must be created.
-
-        It is the newest one that was created for a KEK of ours, that no removed KEK could ever unwrap, and that is not
-        older than one that has encrypted before. Reads only.
-        """
+        """Return the data key for new backups; None if one must be created. It is the newest that was created for a KEK
+        of ours, that no removed KEK could ever unwrap, and that is not older than `newest_data_key`. Reads only."""
         for name in sorted(listing.wrapped, reverse=True):
             if name < (self.newest_data_key or ""):
                 return None
@@ -321,11 +303,8 @@ class KeyStatus:
 
 def check_keys(store: ObjectStore, keys: Keyring | None, remembered: str | None = None) -> KeyStatus:
     """Check that our keys open the bank. Reads only. `remembered` is the `data_key_id` that the last call returned.
-
-    Raises InvalidSpec: BankKeyMissing when the bank is encrypted and `keys` is None; BankKeyWrong when they
-    do not open its newest data key, BankKeyRetired when all of them were removed. A point-in-time view is read-only, so
-    there any data key is enough: an attacker may have added one, or have marked our keys as removed.
-    """
+    Raises InvalidSpec: BankKeyMissing, BankKeyWrong (for the newest data key), BankKeyRetired (all were removed). In a
+    point-in-time view any data key is enough: an attacker may have added one, or marked our keys as removed."""
     try:
         return _check_current_keys(store, keys, remembered)
     except (InvalidSpec, DataCorrupt) as error:
@@ -410,11 +389,8 @@ def data_key_rows(store: ObjectStore, keys: Keyring | None = None) -> list[dict[
 
 
 def add_kek(keys: Keyring, kek: KeyEncryptionKey) -> int:
-    """Wrap all data keys by one more KEK and return their number. Creates the first data key in a bank without any.
-
-    Idempotent. `keys` and `kek` together must unwrap all data keys: else it raises InvalidSpec (BankKeyWrong). Raises
-    BankKeyRetired when this KEK was removed before.
-    """
+    """Wrap all data keys by one more KEK, or create the first, and return their number. Idempotent. Raises InvalidSpec:
+    BankKeyWrong unless `keys` and `kek` together unwrap all, BankKeyRetired if `kek` was removed."""
     listing = list_keys(keys.store)
     if kek.id in listing.retired:
         raise InvalidSpec(
@@ -438,12 +414,9 @@ def add_kek(keys: Keyring, kek: KeyEncryptionKey) -> int:
 
 
 def remove_kek(keys: Keyring, kek_id: str) -> int:
-    """Remove a KEK: delete what it wraps, and return the number of wrapped keys deleted. Idempotent.
-
-    `keys` must contain another KEK that unwraps each of those data keys. This is tested first: InvalidSpec
-    (BankKeyInUse) if not, and nothing is deleted. New backups are then encrypted under a new data key. Raises Conflict
-    while another process still wraps by this KEK; call again.
-    """
+    """Remove a KEK, and return the number of wrapped keys deleted. New backups get a new data key. Idempotent. Raises
+    InvalidSpec (BankKeyInUse), before any deletion, unless another KEK in `keys` unwraps each of its data keys. Raises
+    Conflict while another process still wraps by this KEK; call again."""
     others = keys.holding([kek for kek in keys.keks if kek.id != kek_id])
     before = _require_known_kek(keys.store, kek_id)
     was_removed = kek_id in before.retired
@@ -472,10 +445,8 @@ def remove_kek(keys: Keyring, kek_id: str) -> int:
 
 
 def replace_kek(keys: Keyring, old_id: str, new: KeyEncryptionKey) -> int:
-    """Add a KEK, then remove another one, and return the number of data keys that the new one opens. Idempotent.
-
-    Raises as `add_kek` and `remove_kek`. Nothing is changed if the old KEK is unknown, or is the new one.
-    """
+    """Add a KEK, then remove another one, and return the number of data keys that the new one opens. Idempotent. Raises
+    as `add_kek` and `remove_kek`. Nothing is changed if the old KEK is unknown, or is the new one."""
     _require_known_kek(keys.store, old_id)
     if new.id == old_id:
         raise InvalidSpec(
@@ -524,10 +495,7 @@ def _require_known_kek(store: ObjectStore, kek_id: str) -> KeyListing:
 
 
 def generate_kek(path: Path) -> KeyEncryptionKey:
-    """Create a random key and write it as base64 to a new file that only its owner can read (0600).
-
-    Raises InvalidSpec (BankKeyFile) when the file exists, or cannot be written.
-    """
+    """Write a random key as base64 to a new file. Raises InvalidSpec (BankKeyFile), also if the file exists."""
     kek = KeyEncryptionKey(os.urandom(KEY_BYTES))
     try:
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)

@@ -1,7 +1,5 @@
-"""Reads whether a session is a backup: one that has a commit record and no tombstone (`exists`).
-
-When the first copy of an object is lost or damaged, the second one is read (`bank.store.redundancy`).
-"""
+"""Reads whether a session is a backup: one that has a commit record and no tombstone (`exists`). When the first copy of
+an object is lost or damaged, the second one is read (`bank.store.redundancy`)."""
 
 from __future__ import annotations
 
@@ -35,15 +33,13 @@ MAX_SITES = 4096
 MAX_COMMIT_KEYS = 1000
 """The maximum number of keys to list for one commit record: only one is ours, foreign ones are skipped."""
 MAX_CATALOG_MANIFEST_BYTES = 4 << 20
-"""The maximum size of a manifest that is read for a catalog: it is parsed within some 60 MiB of memory, and the
-maximum of 65,535 sessions fits."""
+"""A manifest of this size is parsed within some 60 MiB of memory, and fits the maximum of 65,535 sessions."""
 MAX_SITES_IN_MESSAGE = 5
 REPAIR = "`cinderbank bank repair --run`"
 RESTORE_SITE_HINT = "Name the site in spec.source.bank.site of a new VolumeRestore"
 
 
 def recovery_hint(site: str, backup_id: str) -> str:
-    """Return the commands that help with a backup that cannot be read, for messages."""
     return (
         f"{REPAIR} repairs it when enough of it is left; `cinderbank bank export {backup_id} FILE --site {site}"
         f" --salvage` writes what is left, and `cinderbank bank delete {backup_id} --site {site} --yes` deletes it."
@@ -121,7 +117,7 @@ def find_commit_key(store: ObjectStore, site: str, backup_id: str) -> CommitKey 
     """Return the key of the only commit record of this backup, damaged or not; None when it has none."""
     for prefix in redundancy.both_keys(layout.commit_record_prefix(site, backup_id)):
         keys = (
-            layout.parse_commit_key(layout.first_copy(row.key)) for row in list_bounded(store, prefix, MAX_COMMIT_KEYS)
+            layout.parse_commit_key(layout.first_copy(it.key)) for it in list_bounded(store, prefix, MAX_COMMIT_KEYS)
         )
         found = set(filter(None, keys))
         if len(found) > 1:
@@ -180,7 +176,6 @@ def was_voided(store: ObjectStore, key: CommitKey) -> bool:
 
 
 def may_be_committed(store: ObjectStore, key: CommitKey) -> bool:
-    """Return True if the commit record is OK or unreadable."""
     return commit_state(store, key) in (COMMIT_OK, COMMIT_DAMAGED)
 
 
@@ -191,7 +186,6 @@ def exists(store: ObjectStore, key: CommitKey) -> bool:
 
 
 def find_backup(store: ObjectStore, site: str, backup_id: BackupId) -> CommitKey | None:
-    """Return the key of a backup that `exists`, by its id."""
     key = find_commit_key(store, site, backup_id)
     return key if key is not None and exists(store, key) else None
 
@@ -210,11 +204,8 @@ def read_manifest(
     max_bytes: int = MAX_MANIFEST_BYTES,
     sealed_digest: str | None = None,
 ) -> tuple[Manifest, str] | None:
-    """Return the manifest and its digest; None when it does not exist. Raises DataCorrupt when it belongs to another
-    backup than its key says, is larger than `max_bytes`, or does not match `sealed_digest`.
-
-    `keys` decrypt an encrypted one. Raises InvalidSpec (BankKeyMissing, BankKeyWrong).
-    """
+    """Return the manifest and its digest, or None if it is absent. Raises DataCorrupt if it is another backup's,
+    exceeds `max_bytes` or does not match `sealed_digest`, and InvalidSpec (BankKeyMissing, BankKeyWrong)."""
 
     def parse(body: bytes) -> tuple[Manifest, str]:
         digest = object_digest(body)
@@ -228,7 +219,6 @@ def read_manifest(
 
 
 def _parse_own_manifest(store: ObjectStore, body: bytes, key: CommitKey, keys: Keyring | None) -> Manifest:
-    """Parse a manifest. Raises DataCorrupt if it belongs to another backup than `key`."""
     name = layout.manifest(*key)
     manifest = _parse_manifest(store, body, name, keys)
     if (owner := manifest.key) != key:
@@ -286,11 +276,8 @@ def refuse_plain(manifest: Manifest, keys: Keyring | None) -> None:
 
 
 def foreign_manifest_reason(key: str, keys: object | None, *, encrypted: bool) -> str:
-    """Return why we cannot have written the manifest at `key`, of a session of ours; an empty string when we may have.
-
-    With a key we never write plain objects; somebody who can write to the bucket, but has no key, can write nothing
-    else. `accepts_plain` does not matter here: it is about what may be read.
-    """
+    """Return why we cannot have written the manifest at `key`, or "". With a key we never write plain objects, and an
+    attacker without one can write nothing else. `accepts_plain` does not matter here: it applies only to reading."""
     if encrypted or keys is None:
         return ""
     return (
@@ -321,12 +308,9 @@ def list_sites(store: ObjectStore) -> Iterator[str]:
 
 
 def site_of(store: ObjectStore, backup_id: BackupId, *, way_out: str = RESTORE_SITE_HINT) -> str | None:
-    """Return the only site that has this backup; None when no site has it. Sends at least two requests for each site.
-
-    Ids are random, so two sites have the same one only when somebody copied or forged it. Whether a backup can be read
-    does not decide which one is right, because a forger controls that. So if several sites have it, this raises
-    SourceGone (BackupAmbiguous), with the hint `way_out` in the message.
-    """
+    """Return the only site that has this backup, or None. Sends at least two requests for each site. If several have
+    it, raise SourceGone (BackupAmbiguous) with the hint `way_out`: IDs are random, so one was copied or forged.
+    Readability does not decide which is right, because a forger controls that."""
     found = [site for site in list_sites(store) if _may_have_backup(store, site, backup_id)]
     if len(found) > 1:
         more = f" and {len(found) - MAX_SITES_IN_MESSAGE} more" if len(found) > MAX_SITES_IN_MESSAGE else ""

@@ -52,14 +52,12 @@ class RequiredKeys:
     def first_unmet(self, store: VersionedStore, objects: Iterable[NewestAndFirst]) -> str | None:
         """Return bank.json or the folder of a data key if no usable version of it has the lock, else None. The newest
         versions of `objects` must already be locked. Sends one GET for each required object, more if it was damaged."""
-        has_good = partial(self._has_usable_locked_version, store, {ends[0].key: ends for ends in objects})
-        if not has_good(layout.BANK, self._is_our_header):
+        is_met = partial(self._has_usable_locked_version, store, {ends[0].key: ends for ends in objects})
+        if not is_met(layout.BANK, self._is_our_header):
             return layout.BANK
         for name in sorted(self.data_key_ids):
             if not any(
-                has_good(
-                    layout.wrapped_key(name, kek.id), partial(unwrap_body, bank_id=None, data_key_id=name, kek=kek)
-                )
+                is_met(layout.wrapped_key(name, kek.id), partial(unwrap_body, bank_id=None, data_key_id=name, kek=kek))
                 for kek in (self.keys.keks if self.keys else ())
             ):
                 return f"{layout.KEYS}{name}/"

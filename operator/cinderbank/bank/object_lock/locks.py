@@ -1,13 +1,8 @@
 """Locks every object that a backup needs, so that nobody can delete it for a number of days.
 
-    new chunks, index, manifest, commit record   written with their lock
-    reused objects                               locked by version ID when their index part is complete, unless the
-                                                 base's lock is long enough
-    bank.json, keys/ (the "shared" objects)      the same, before the manifest
-
-The manifest and the commit record declare a lock only after it is set, so a writer may be killed at any moment. Locks
-are set in the order chunks, index, shared objects, manifest: a later attempt takes the lock of an index part or a
-manifest as proof of those before it.
+New objects are written with their lock; existing ones are locked by version ID, unless the base's lock is long enough.
+The order is chunks, index, "shared" objects (bank.json, keys/), manifest: a later attempt takes the lock of an index
+part or a manifest as proof of those before it. A lock is declared only once it is set, so a writer may die at any time.
 
 All locks of a volume's backups within one generation end at the same time, so a reused object needs one request per
 generation, not per backup. Volumes begin their generations at different times. See docs/adr/0038-locks.md.
@@ -206,7 +201,6 @@ def named_objects(
 
 
 def object_batches(entries: Iterable[Entry], sessions: Sequence[SessionRef]) -> Iterator[dict[str, bool]]:
-    """Yield the `named_objects` of one batch of entries at a time."""
     for batch in batched(entries, BATCH_ENTRIES):
         yield named_objects(batch, sessions)
 
@@ -232,26 +226,20 @@ def shared_versions(store: VersionedStore) -> list[Version]:
 
 
 def _lock_shared(
-    store: VersionedStore,
-    needs: RequiredKeys,
-    wanted: LockRetention,
-    began: datetime,
-    base_lock: DeclaredLock | None = None,
+    store: VersionedStore, needs: RequiredKeys, wanted: LockRetention, began: datetime, base: DeclaredLock | None = None
 ) -> str:
-    """Lock bank.json and keys/, except what `base_lock` covers. Return `DeclaredLock.shared`. Raises DataCorrupt.
-
+    """Lock bank.json and keys/, except what the lock `base` covers. Return `DeclaredLock.shared`. Raises DataCorrupt.
     The writer has had these objects in memory since it `began`, and cannot verify the keys of others. So if one was
-    deleted since then, or was ever overwritten, its first version is locked too.
-    """
+    deleted since then, or was ever overwritten, its first version is locked too."""
     found = [
         (new, first)
         for new, first in _list_shared(store)
         if not new.is_marker or new.last_modified >= began - MAX_S3_CLOCK_SKEW
     ]
     digest = _digest(newest for newest, _ in found if not newest.is_marker)
-    if base_lock is not None and base_lock.shared == digest:
+    if base is not None and base.shared == digest:
         return digest
-    locked = _versions_locked_by(base_lock, (newest for newest, _ in found)) if base_lock else set()
+    locked = _versions_locked_by(base, (newest for newest, _ in found)) if base else set()
     due = [ends for ends in found if ends[0] not in locked]
     extend_versions(store, (newest for newest, _ in due if not newest.is_marker), wanted)
     for newest, first in due:
@@ -319,7 +307,7 @@ def extend_lock(store: VersionedStore, version: Version, wanted: LockRetention) 
             f"the lock of {version.key} may not be extended to {wanted.until:%Y-%m-%d}, for example because the S3"
             " policy allows fewer days"
         )
-        raise _cannot_lock_error(store, reason)
+        raise _locking_error(store, reason)
     # A lock cannot change its mode, but a new version with the same bytes can have any.
     body = store.get_version(version, version.size_bytes)
     if body is None:
@@ -479,9 +467,7 @@ class AttemptLocks:
 def require_enabled(store: ObjectStore) -> None:
     """Raise Unsupported (BankCannotLock) unless the bucket has Object Lock; Forbidden if we may not query that."""
     if not (isinstance(store, VersionedStore) and store.bucket_lock().is_enabled):
-        raise _cannot_lock_error(
-            store, "S3 Object Lock is not enabled for the bucket, or the store does not support it"
-        )
+        raise _locking_error(store, "S3 Object Lock is not enabled for the bucket, or the store does not support it")
 
 
 def require_locking(store: ObjectStore, site: str, lock: LockSetting, now: datetime, *, tries: bool = False) -> None:
@@ -509,7 +495,7 @@ def _try_lock(store: VersionedStore, site: str, lock: LockSetting, now: datetime
                 raise Unsupported("the lock of an object could not be extended, which needs s3:PutObjectRetention")
     except CinderbankError as error:
         if _is_refusal(error):
-            raise _cannot_lock_error(store, error.message) from error
+            raise _locking_error(store, error.message) from error
         raise
 
 
@@ -517,7 +503,7 @@ def _is_refusal(error: CinderbankError) -> bool:
     return isinstance(error, Forbidden | Unsupported) or error.reason == "BankRefused"
 
 
-def _cannot_lock_error(store: ObjectStore, reason: str) -> Unsupported:
+def _locking_error(store: ObjectStore, reason: str) -> Unsupported:
     return Unsupported(
         f"the bank at {store.where()} cannot lock objects: {reason}. Use a bucket that was created with S3 Object Lock,"
         " and credentials with the permissions that `cinderbank bank policy` prints; or remove `lock`",

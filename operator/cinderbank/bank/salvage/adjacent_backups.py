@@ -40,8 +40,6 @@ class AdjacentBackup:
 
 
 class AdjacentBackups:
-    """The backups of the same volume before and after a damaged one, which show what it contained."""
-
     def __init__(self, store: ObjectStore, left: FoundSession, keys: Keyring | None, base_id: BackupId | None) -> None:
         """Open the neighbours of the damaged backup `left`. `base_id` is its base, if known."""
         self._before: AdjacentBackup | None = None
@@ -68,7 +66,6 @@ class AdjacentBackups:
 
     @property
     def size_bytes(self) -> int:
-        """The size of the volume in these backups; 0 when there are none."""
         return max((each.reader.geometry.size_bytes for each in self.all), default=0)
 
     @property
@@ -77,7 +74,6 @@ class AdjacentBackups:
 
     @property
     def sessions(self) -> list[BackupId]:
-        """The sessions whose chunks the adjacent backups use, newest first."""
         named = (session for each in self.all for session in each.reader.manifest.sessions)
         return sorted({session.backup_id for session in named}, reverse=True)
 
@@ -94,7 +90,6 @@ class AdjacentBackups:
         return self._before, None if self._before is None else self._before.at(index)
 
     def at(self, index: int) -> Iterator[tuple[AdjacentBackup, Entry]]:
-        """Yield each adjacent backup with its entry for chunk `index`; holes are skipped."""
         for each in self.all:
             entry = each.at(index)
             if entry is not None and not entry.is_hole:

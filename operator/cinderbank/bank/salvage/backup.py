@@ -45,7 +45,6 @@ class SalvagedChunk:
     is_unproven: bool = False
     """True when the original content may have been different."""
     is_lost: bool = False
-    """True when the content cannot be found."""
 
 
 class BackupSalvage:
@@ -137,11 +136,9 @@ class BackupSalvage:
             elif entry.is_hole:
                 yield SalvagedChunk(index)
             else:
-                yield (
-                    SalvagedChunk(index, partial(reader.read_chunk, entry)) if reader else self._chunk_from_entry(entry)
-                )
+                yield (SalvagedChunk(index, partial(reader.read_chunk, entry)) if reader else self._locate_chunk(entry))
 
-    def _chunk_from_entry(self, wanted: Entry) -> SalvagedChunk:
+    def _locate_chunk(self, wanted: Entry) -> SalvagedChunk:
         """Find the chunk of an index entry without the manifest, which named the session of each reused object. Use an
         adjacent backup with the same hash there, or look for the entry's last object in all possible sessions."""
         index, site, is_pack = wanted.index, self._session.site, bool(wanted.packs)

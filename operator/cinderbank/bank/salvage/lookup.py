@@ -1,7 +1,5 @@
-"""Finds a session by its ID and any object that remains of it, to salvage or delete it.
-
-That costs some LISTs for each volume of the site and a GET for each deletion record, so the operator does not use it.
-"""
+"""Finds a session by its ID and any object that remains of it, to salvage or delete it. That costs some LISTs for each
+volume of the site and a GET for each deletion record, so the operator does not use it."""
 
 from __future__ import annotations
 
@@ -90,11 +88,9 @@ def find_traces_anywhere(store: ObjectStore, backup_id: BackupId, site: str | No
 
 
 def begin_deletion(store: ObjectStore, left: FoundSession, keys: Keyring | None) -> VolumeId | None:
-    """Write a tombstone that names the volume, so that the session can be deleted like any backup. Returns the volume.
-
-    Returns None when no backup of this site uses its chunks: then the session can be discarded. Idempotent. Raises
-    Conflict (NeededPerhaps), with the remedy, while a backup that may need them cannot be read.
-    """
+    """Write a tombstone that names the volume, so that the session `left` can be deleted like any backup. Return the
+    volume, or None if no backup of this site uses its chunks: it can then be discarded. Idempotent. Raises Conflict
+    (NeededPerhaps) while a backup that may need them cannot be read."""
     volume_id = left.volume_id or volume_from_dependents(store, left, keys)
     if volume_id is None:
         return None

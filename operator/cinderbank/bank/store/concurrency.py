@@ -95,11 +95,8 @@ def record_success(pace: ConcurrencyState, seconds: float, moved_bytes: int) -> 
 
 
 def record_slow_down(pace: ConcurrencyState, now: float, began_at: float, at_once: int) -> ConcurrencyState:
-    """Return the state with a halved limit, after a SlowDown response to one of `at_once` concurrent requests.
-
-    A request that began before the last halving does not halve the limit again. Its retry does, so the five tries of
-    one request are enough to get from `MAX_POOL_CHUNKS` to four.
-    """
+    """Halve the limit after a SlowDown response to one of `at_once` requests, unless it began before the last halving.
+    Its retry counts again, so the five tries of one request can get from `MAX_POOL_CHUNKS` to four."""
     if began_at < pace.halved_at:
         return pace
     return pace._replace(allowed=max(min(MIN_REQUESTS, pace.most), min(pace.allowed, at_once) // 2), halved_at=now)

@@ -54,8 +54,6 @@ class ListingRow:
 
 @dataclass(frozen=True, slots=True)
 class PeekResult:
-    """The beginning of an object."""
-
     first_bytes: bytes
     expires: bool = False
     """True when it was restored from an archive for a limited time."""
@@ -70,7 +68,6 @@ class DeleteFailure:
 
 
 def join_body(body: Body) -> bytes:
-    """Return all bytes of a body; they are copied unless the body is a `bytes` object."""
     return b"".join(body) if isinstance(body, tuple) else bytes(body)
 
 
@@ -100,10 +97,9 @@ class ObjectStore(Protocol):
         """Return the size of the object in bytes, or None when it is absent."""
 
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
-        """Store the object atomically. Raises StoreFull when there is no free space. Returns False when `if_absent` is
-        set and the object exists: this very call may have written it, when a retry sent it twice, so the caller must
-        read and compare before it decides anything. A store that does not support the condition overwrites the object,
-        and True is returned."""
+        """Store the object atomically; raises StoreFull. Return False if `if_absent` is set and the object exists. A
+        retry of this very call may have written it, so the caller must read and compare. A store that does not support
+        the condition overwrites the object, and True is returned."""
 
     def delete_many(self, keys: Sequence[str]) -> list[DeleteFailure]:
         """Delete up to 1000 keys, and return the refused ones. Absent keys count as deleted. Works on a full store."""
@@ -115,8 +111,6 @@ class ObjectStore(Protocol):
 
 @runtime_checkable
 class PeekingStore(Protocol):
-    """A store that can return the beginning of an object alone."""
-
     def peek(self, row: ListingRow, count_bytes: int) -> PeekResult | None:
         """Return the first bytes of a listed object, or None if it is absent."""
 
@@ -137,7 +131,6 @@ def first_versions(store: ObjectStore) -> ObjectStore | None:
 
 
 def is_empty(store: ObjectStore, *prefixes: str) -> bool:
-    """Return True when no object exists under any of these prefixes. Sends one LIST for each."""
     return all(next(iter(store.list_keys(prefix)), None) is None for prefix in prefixes)
 
 

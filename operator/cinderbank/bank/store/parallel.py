@@ -1,8 +1,4 @@
-"""Keeps as many requests and chunks in flight as `bank.store.concurrency` allows.
-
-A store sends its requests through a `RequestLimiter`, which measures them. A `ChunkPool` works on the chunks of one transfer, check or
-export, and takes more of them at once if the limiters measure a high latency.
-"""
+"""Keeps as many requests and chunks in flight as `bank.store.concurrency` allows."""
 
 from __future__ import annotations
 
@@ -92,10 +88,8 @@ def run_in_background(call: Callable[[], T]) -> Iterator[Future[T]]:
 
 
 class ChunkPool(Executor):
-    """Works on `least` to `most` chunks at once, each in a thread that is started when it is needed.
-
-    `lines` are the stores' limiters. Use it once, from one thread, in a `with` block, which waits for running calls.
-    """
+    """Works on `least` chunks at once, each in a thread, or up to `most` if the stores' limiters (`lines`) measure a
+    high latency. Use it once, from one thread, in a `with` block, which waits for running calls."""
 
     def __init__(
         self, lines: Sequence[RequestLimiter], chunk_bytes: int, least: int, most: int, threads: int | None = None

@@ -1,8 +1,4 @@
-"""Keeps a second copy of small objects, so that the loss or damage of one object costs no backup.
-
-These objects have two copies: bank.json, wrapped keys, commit records, manifests, index parts, deletion records and
-damage reports. The second one has the same bytes at `layout.second_copy(key)`. It is read if the first is unusable.
-"""
+"""Keeps a second copy of small objects (listed in docs/bank-format.md), so that losing one costs no backup."""
 
 from __future__ import annotations
 
@@ -19,11 +15,8 @@ DAMAGE_ERRORS = (DataCorrupt, Unsupported, InvalidSpec)
 
 
 def read(store: ObjectStore, key: str, max_bytes: int, parse: Callable[[bytes], T]) -> T | None:
-    """Return the object at `key`, parsed by `parse`; None when neither copy exists.
-
-    Sends one request, and a second one only when the first copy is lost or `parse` raises one of `DAMAGE_ERRORS`.
-    Raises the error of the first copy when no copy can be read.
-    """
+    """Return the parsed object at `key`, or None if neither copy exists. Read the second copy only if the first is lost
+    or raises one of `DAMAGE_ERRORS`. Raises the first such error if no copy can be read."""
     damage: CinderbankError | None = None
     for copy_key in both_keys(key):
         try:
@@ -79,14 +72,12 @@ def check_copies(
 
 
 def both_keys(*keys: str) -> Iterator[str]:
-    """Yield each key, followed by the key of its second copy."""
     for key in keys:
         yield key
         yield layout.second_copy(key)
 
 
 def list_both(store: ObjectStore, *prefixes: str) -> Iterator[ListingRow]:
-    """List the first copies below each prefix, and then the second ones."""
     return (row for prefix in both_keys(*prefixes) for row in store.list_keys(prefix))
 
 
@@ -104,5 +95,4 @@ def delete(store: ObjectStore, keys: Iterable[str]) -> list[str]:
 
 
 def exists(store: ObjectStore, key: str) -> bool:
-    """Return True when at least one copy exists, damaged or not."""
     return any(store.head(copy_key) is not None for copy_key in both_keys(key))

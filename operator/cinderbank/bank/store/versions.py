@@ -1,7 +1,4 @@
-"""The interface to a store that keeps versions of objects and can lock them, and helpers to find versions in listings.
-
-Nothing in a bank needs such a store, except locks (`bank.object_lock.locks`) and reading the bank as it was (`bank.history.point_in_time`).
-"""
+"""The interface to a store that keeps and locks versions of objects, for Object Lock and point-in-time views."""
 
 from __future__ import annotations
 
@@ -29,7 +26,6 @@ HISTORY_ADVICE = (
     " directory, or, in a versioned bucket, with --bucket-time (spec.at of a new BackupBank) and a time from"
     " `cinderbank bank history`"
 )
-"""Ends the messages about a missing or damaged bank."""
 
 
 class LockMode(StrEnum):
@@ -53,8 +49,6 @@ class LockRetention:
 
 @dataclass(frozen=True, slots=True)
 class BucketLock:
-    """The object lock configuration of a bucket."""
-
     is_enabled: bool
     default_days: int = 0
     """The retention that the store gives to each new object by itself; 0 for none."""
@@ -111,7 +105,6 @@ class VersionedStore(ObjectStore, Protocol):
 
 
 def as_versioned(store: ObjectStore) -> VersionedStore:
-    """Return the store as a `VersionedStore`. Raises Unsupported if it does not implement that interface."""
     if not isinstance(store, VersionedStore):
         raise Unsupported(
             f"the store at {store.where()} has no object versions. Object Lock, --bucket-time and the history of a"

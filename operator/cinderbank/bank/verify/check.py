@@ -89,7 +89,6 @@ class CheckPlan:
         return self.backup_id is None and self.wanted == BackupFilter()
 
     def is_sampled(self, ref: AttemptRef, index: int) -> bool:
-        """Return True when this chunk is to be read."""
         if self.level is not Level.SAMPLE:
             return self.level is Level.FULL
         return self._is_in_sample(ref, index, self.sample_percent)
@@ -142,10 +141,8 @@ MIN_CHUNKS_FOR_LOST_KEY = 2
 changed bit in its header names another key, which may never have existed."""
 
 NEARBY_PARALLEL_READS = max(4, min(8, os.cpu_count() or 1))
-"""The number of chunks that are read at once from a nearby object store."""
 READ_AHEAD_BACKUPS = 8
-"""The number of backups that are opened while another one is checked: a bank with many small backups would otherwise
-wait for each of their small objects."""
+"""Backups that are opened while another is checked, so that the check does not wait for each small object."""
 INDEX_AHEAD_BYTES = 2 << 20
 """The index of a backup that is opened early is read ahead too, up to this size."""
 
@@ -339,14 +336,10 @@ class BackupCheck:
         return {each: pack_error for each, pack_error in of_packs if pack_error} or {objects[-1]: error}
 
     def _record_read(
-        self,
-        entry: Entry,
-        objects: Sequence[StoredObject],
-        sizes: Mapping[StoredObject, int],
-        result: Future[ReadErrors],
+        self, entry: Entry, objects: Sequence[StoredObject], sizes: Mapping[StoredObject, int], read: Future[ReadErrors]
     ) -> None:
         """Wait for the read of one chunk, and record which of its objects are intact and which are not."""
-        checker, shared, errors = self._checker, self._shared, result.result()
+        checker, shared, errors = self._checker, self._shared, read.result()
         full = self._reader.manifest.objects(entry)[0]
         for each in objects:
             checker.tally.chunks_read += each in sizes
@@ -361,7 +354,6 @@ class BackupCheck:
             shared.intact.add(self._reader.manifest.objects(entry)[-1].ref, entry.index)
 
     def _record_error(self, stored: StoredObject, index: int, error: CinderbankError) -> None:
-        """Record why a listed object cannot be read."""
         if error.reason == ARCHIVED_REASON or isinstance(error, InvalidSpec):
             self._shared.withheld.add_chunk(stored.ref, stored.number)
             self._withheld_reason = self._shared.why_withheld.setdefault(stored.ref, error.message)
@@ -416,11 +408,8 @@ class Checker:
         return [*self.ledger.unreadable.values(), *doubts, *(f"{key} {kept}" for key in self.reports_kept)]
 
     def run(self) -> CheckProgress:
-        """Check everything that the plan selects. Writes damage reports unless the bank is ReadOnly.
-
-        Idempotent. Raises SourceGone (BackupNotFound) when the selected backup does not exist, and what the store
-        raises: an incomplete check has no result.
-        """
+        """Check what the plan selects, and write damage reports unless the bank is ReadOnly. Idempotent. Raises
+        SourceGone (BackupNotFound), and what the store raises: an incomplete check has no result."""
         self.bank.open()
         self.ledger = DamageLog.read(self._store)
         keys = self._select_backups()

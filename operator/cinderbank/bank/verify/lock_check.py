@@ -1,7 +1,5 @@
-"""Checks that the objects of a backup have the lock that its commit record declares.
-
-A listing does not show locks, so each object costs a request. Levels below `full` therefore take a sample of the chunks.
-"""
+"""Checks that the objects of a backup have the lock that its commit record declares. A listing does not show locks, so
+each object costs a request. Levels below `full` therefore take a sample of the chunks."""
 
 from __future__ import annotations
 
@@ -35,10 +33,8 @@ MIN_CHECKED_CHUNKS = 1000
 
 
 class LockCheck:
-    """Checks the locks of a bank's backups, which should come grouped by volume. Not thread-safe.
-
-    `is_sampled` selects the chunks beyond `MIN_CHECKED_CHUNKS`; with None no chunk is checked.
-    """
+    """Checks the locks of a bank's backups, which should come grouped by volume. Not thread-safe. `is_sampled` selects
+    the chunks beyond `MIN_CHECKED_CHUNKS`; with None no chunk is checked."""
 
     def __init__(self, store: ObjectStore, now: datetime, is_sampled: Callable[[AttemptRef, int], bool] | None) -> None:
         self._store, self._now, self._is_sampled = store, now, is_sampled

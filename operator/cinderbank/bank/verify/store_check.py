@@ -70,13 +70,9 @@ def describe_active_writer(others: Mapping[str, datetime], site: str, now: datet
 
 
 def register_writer(store: ObjectStore, site: str, writer: str, spares_at: datetime | None = None) -> OtherWriters:
-    """Write our marker, and return the other operators. Sends three or four requests. Idempotent.
-
-    In a versioned bucket, which keeps every write, pass the current time as `spares_at`. The marker is then written
-    only twice a day, or once an hour in reply to another operator.
-
-    Raises Unavailable when the store does not say when an object was put, and what the store raises.
-    """
+    """Write our marker, and return the other operators. Sends three or four requests. Idempotent. A versioned bucket
+    keeps every write: pass the current time as `spares_at` to write only twice a day, or hourly in reply to another
+    operator. Raises Unavailable if the store reports no write times, and what the store raises."""
     ours = layout.writer(site, writer)
     found = list_writers(store, site)
     before = found.pop(writer, None)
@@ -100,8 +96,7 @@ RACED_KEYS = 3
 
 @dataclass(frozen=True, slots=True)
 class BankHealth:
-    """The result of the self-test. `problems` are for the user; whether the bank may be written depends on
-    `capabilities.fit` only."""
+    """The result of the self-test. `problems` are for the user; only `capabilities.fit` decides about writing."""
 
     capabilities: StoreCapabilities | None
     """None if the store has never been tested by writing."""
@@ -109,13 +104,9 @@ class BankHealth:
 
 
 def validate(bank: StoredBank, chunk_bytes: int = DEFAULT_CHUNK_BYTES) -> BankHealth:
-    """Test credentials, bucket, format, and the requests that a backup will send: some 40 small requests, and one chunk
-    of full size written and read.
-
-    Leaves no object behind. Raises what `validate_reads` raises; Forbidden (BankNotWritable) when the credentials may
-    read but not write; StoreFull; Unsupported (BankObjectTooLarge, BankCannotLock). Faults of the store itself are in
-    `problems`.
-    """
+    """Test credentials, bucket, format and a backup's requests: some 40 small ones, and one full chunk written and
+    read. Leaves no object behind. Faults of the store are in `problems`. Raises what `validate_reads` raises, Forbidden
+    (BankNotWritable), StoreFull, and Unsupported (BankObjectTooLarge, BankCannotLock)."""
     _probe_listing(bank)
     bank.store.get(layout.BANK, MAX_CONTROL_BYTES)
     # All reads have succeeded: a refusal from here on concerns a PUT or a DELETE.
@@ -130,10 +121,8 @@ def validate(bank: StoredBank, chunk_bytes: int = DEFAULT_CHUNK_BYTES) -> BankHe
 
 
 def validate_reads(bank: StoredBank, proven: StoreCapabilities | None) -> BankHealth:
-    """Test credentials, bucket and format with three reads; `proven` is the result of an earlier `validate`.
-
-    Raises what `StoredBank.open` raises (which creates a bank where there is none).
-    """
+    """Test credentials, bucket and format with three reads; `proven` is the result of an earlier `validate`. Raises
+    what `StoredBank.open` raises (which creates a bank where there is none)."""
     _probe_listing(bank)
     return _open_and_assess(bank, proven)
 
@@ -181,11 +170,8 @@ def explain_denied_writes(bank: StoredBank) -> Iterator[None]:
 
 
 def require_consistent_store(bank: StoredBank) -> None:
-    """Test the store before a command deletes or writes something.
-
-    Raises Unsupported (BankNotConsistent) when it returns stale reads or listings: the protocol is not safe on such a
-    store. A full store cannot be tested, and is accepted: it needs deletions.
-    """
+    """Raise Unsupported (BankNotConsistent) if the store returns stale reads or listings, which makes writing and
+    deleting unsafe. A full store cannot be tested, and is accepted: it needs deletions."""
     try:
         found = probe(bank.store, bank.site)
     except StoreFull:
@@ -226,24 +212,19 @@ def _describe_problems(store: ObjectStore, found: StoreCapabilities) -> list[str
 
 
 def probe(store: ObjectStore, site: str) -> StoreCapabilities:
-    """Test the store's consistency and create-only PUTs. Leaves no object behind unless the store loses the DELETE.
-
-    Raises what the store raises when a request fails. A request that succeeds with a wrong result is reported in the
-    returned value.
-    """
+    """Test the store's consistency and create-only PUTs. Leaves no object behind unless the store loses the DELETE. A
+    failed request raises the store's error; a wrong response is reported in the result."""
     keys = [layout.probe(site, str(uuid.uuid4())) for _ in range(1 + RACED_KEYS)]
     first, *raced = keys
     body = first.encode()
     with delete_on_exit(store, *keys):
         store.put(first, body)
         read = store.get(first, MAX_CONTROL_BYTES) == body
-        listed = any(row.key == first for row in store.list_keys(first))
+        listed = any(it.key == first for it in store.list_keys(first))
         created = store.put(first, body + b"2", if_absent=True)
         conditional = not created and store.get(first, MAX_CONTROL_BYTES) == body
         conditional = conditional and all(_is_create_atomic(store, key) for key in raced)
-    deleted = store.get(first, MAX_CONTROL_BYTES) is None and not any(
-        row.key == first for row in store.list_keys(first)
-    )
+    deleted = store.get(first, MAX_CONTROL_BYTES) is None and not any(it.key == first for it in store.list_keys(first))
     return StoreCapabilities(read, listed, deleted, conditional)
 
 

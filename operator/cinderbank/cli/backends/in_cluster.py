@@ -164,14 +164,12 @@ class OperatorBackend:
         if _has_selector(plans):
             with suppress(Forbidden):  # a restore does not need permission to list backups
                 lost = [
-                    each.point
-                    for each in from_cluster.volume_backup_rows(self.cluster, self.bank_name)
-                    if each.point.fault
+                    it.point for it in from_cluster.volume_backup_rows(self.cluster, self.bank_name) if it.point.fault
                 ]
                 lost += self._backups_elsewhere()
-                plans = [with_lost_warnings(each, lost) for each in plans]
+                plans = [with_lost_warnings(it, lost) for it in plans]
                 if self._is_without_bank or vars(self._arguments).get("site"):
-                    catalog = (each.point for each in from_cluster.list_in_cluster(self.cluster, self.bank_name))
+                    catalog = (it.point for it in from_cluster.list_in_cluster(self.cluster, self.bank_name))
                     selector = BackupSelector(tags=dict(self._arguments.tag), as_of=self._arguments.as_of)
                     plans = [*with_excluded_warnings(plans, catalog, selector)]
         return plans
@@ -226,7 +224,6 @@ def find_runs(cluster: Cluster, names: Sequence[str]) -> list[Raw]:
 
 
 def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace, finish: Finish | None = None) -> int:
-    """Create the objects, and follow them if --wait, --timeout or `finish` is given. Return the exit code."""
     if vars(arguments).get("dry_run"):
         return _print_dry_run(list(bodies), arguments)
     return _create_all(cluster, map(cluster.create, bodies), arguments, finish)
@@ -291,7 +288,6 @@ def watch(
     is_done: Callable[[Raw], bool],
     began: float | None = None,
 ) -> list[Raw]:
-    """Show the progress until every object is done or --timeout has passed, and return their last state."""
     for current in _poll_states(cluster, objects, arguments, began):
         if all(map(is_done, current)):
             break

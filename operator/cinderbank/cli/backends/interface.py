@@ -18,8 +18,6 @@ Finish = Callable[[Sequence[Raw]], int]
 
 
 class RunOrder(NamedTuple):
-    """A backup or restore to start."""
-
     asked: Raw
     """The spec that the user requested. It may have a selector where `body` names the backup by its ID."""
     body: Raw
@@ -49,11 +47,9 @@ class Backend(PlanningBackend, Protocol):
         """True if the command does the work itself."""
 
     @property
-    def listing_command(self) -> str:
-        """The command with which the user lists the backups."""
+    def listing_command(self) -> str: ...
 
-    def cloud(self) -> JobCloud:
-        """Return the cloud credentials, for requests that the command sends itself."""
+    def cloud(self) -> JobCloud: ...
 
     def project(self) -> ProjectVolumes:
         """List the project's volumes with a request from this machine. Does not create the bank."""

@@ -119,7 +119,6 @@ class LocalBackend:
         return self._stack.enter_context(open_connection(self._cloud))
 
     def _open(self, *, creates: bool = False) -> tuple[Site, RunFolder]:
-        """Open the cloud, the bank, and the folder with the run records for this pair. The result is cached."""
         if self._opened is None:
             connection = self._connection
             at = vars(self._arguments).get("at")
@@ -138,8 +137,7 @@ class LocalBackend:
         return self._opened
 
     def _lock_bank(self, *, backs_up: bool) -> tuple[Site, RunFolder]:
-        """Open the bank, and lock it if it is a directory. If locking fails, restores continue read-only without
-        pins."""
+        """Open the bank, and lock it if it is a directory. If locking fails, restores run read-only, without pins."""
         site, folder = self._open()
         if isinstance(self._store, FilesystemStore) and not site.bank.read_only:
             try:
@@ -286,7 +284,6 @@ def _take_named_runs(folder: RunFolder, names: Sequence[str]) -> list[FileRecord
 
 
 def _run_and_report(site: Site, folder: RunFolder, begun: CommandRuns, arguments: argparse.Namespace) -> int:
-    """Execute the runs, print their results, and return the exit code."""
     runs = list(dict.fromkeys([*begun.outdated, *begun.own]))
     skipped = {title(run.raw): _already_running_problem(run) for run in begun.busy}
     skipped |= {title(run.raw): _quota_problem(run) for run in begun.stuck}

@@ -69,7 +69,6 @@ RUN_OPTIONS = (SET, WAIT, TIMEOUT, BANK, *CLOUD, *CEPH, CREDENTIALS, *CLUSTER, O
 
 
 def request_of(kind: type[R], arguments: argparse.Namespace) -> R:
-    """Convert parsed options to the typed request that client/ takes."""
     return kind(**{each.name: vars(arguments)[each.name] for each in fields(kind) if each.name in vars(arguments)})
 
 

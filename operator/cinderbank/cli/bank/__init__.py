@@ -10,5 +10,4 @@ VERBS = {name: each for name, each in registry.commands_in("bank").items() if ea
 
 
 def run(argv: Sequence[str]) -> int:
-    """Run a subcommand of `cinderbank bank` and return its exit code."""
     return dispatch.run(["bank", *argv])

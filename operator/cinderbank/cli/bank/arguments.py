@@ -76,10 +76,8 @@ def build_filter(arguments: argparse.Namespace, bank: StoredBank | None = None) 
     """Return one filter. Without `bank`, --volume must be an ID. Raises SourceGone, or InvalidSpec if ambiguous."""
     if bank is None:
         return BackupFilter(arguments.site, arguments.volume, arguments.since, arguments.until)
-    first, *others = build_filters(arguments, bank)
-    if others:
-        ids = ", ".join(str(each.volume_id) for each in (first, *others[:9]))
-        raise InvalidSpec(
-            f"--volume {arguments.volume!r} names {len(others) + 1} volumes; specify one of the IDs: {ids}"
-        )
+    first, *rest = build_filters(arguments, bank)
+    if rest:
+        ids = ", ".join(str(each.volume_id) for each in (first, *rest[:9]))
+        raise InvalidSpec(f"--volume {arguments.volume!r} names {len(rest) + 1} volumes; specify one of the IDs: {ids}")
     return first

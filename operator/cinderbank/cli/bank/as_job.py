@@ -89,5 +89,4 @@ def run_gc(request: GcRequest, bank: StoredBank) -> GcEnded | JobFailed:
 
 
 def format_kept_volume(volume: SkippedVolume) -> str:
-    """Explain why garbage collection freed no space of a volume, and which command fixes that."""
     return f"no space of volume {volume.volume_id} at site {volume.site} was freed: {volume.message}"

@@ -41,7 +41,6 @@ POINT_IN_TIME_ADVICE = (
 
 
 def _parse_level(text: str) -> tuple[Level, float]:
-    """Parse --level into the level and the percentage of chunks to sample."""
     name, _, percent = text.partition("=")
     try:
         if name == Level.SAMPLE:

@@ -74,16 +74,14 @@ def copy(arguments: argparse.Namespace) -> int:
         open_store(arguments.target) as (file, store),
     ):
         # Everything is checked first, so that nothing is created or copied when one backup is refused.
-        originals = [open_backup(source, each, arguments.site).manifest for each in arguments.backup]
-        sites = dict.fromkeys(each.description.site for each in originals)
+        originals = [open_backup(source, it, arguments.site).manifest for it in arguments.backup]
+        sites = dict.fromkeys(it.description.site for it in originals)
         targets = {site: _open_target(file, store, site, originals, arguments) for site in sites}
         for site, target in targets.items():
             require_copyable(site, source, target)
         for target in targets.values():
             require_consistent_store(target)
-        copied = [
-            _copy_backup(each.description, source, targets[each.description.site], arguments) for each in originals
-        ]
+        copied = [_copy_backup(it.description, source, targets[it.description.site], arguments) for it in originals]
     columns = "backupID site volumeID sizeBytes storedBytes sharedBytes copyID"
     formats.print_result(arguments.output, {"backups": copied}, columns, copied)
     return OK

@@ -31,7 +31,7 @@ def delete(arguments: argparse.Namespace) -> int:
     """
     with open_bank(arguments.bank, writes=True) as bank:
         # All IDs are checked first, so that nothing is deleted when one is wrong.
-        found = [_find_backup_or_remains(bank, backup_id, arguments.site) for backup_id in arguments.backup]
+        found = [_find_backup(bank, backup_id, arguments.site) for backup_id in arguments.backup]
         _refuse_managed_backups(arguments)
         if arguments.yes:
             require_consistent_store(bank)
@@ -65,9 +65,7 @@ def _refuse_managed_backups(arguments: argparse.Namespace) -> None:
         raise InvalidSpec(f"{managed[0]} represents this backup; `cinderbank delete {managed[0]}` deletes both")
 
 
-def _find_backup_or_remains(
-    bank: StoredBank, backup_id: BackupId, site: str | None
-) -> tuple[dict[str, Any], FoundSession | None]:
+def _find_backup(bank: StoredBank, backup_id: BackupId, site: str | None) -> tuple[dict[str, Any], FoundSession | None]:
     """Return the output row of a backup, and its remains if it has no readable commit record."""
     row: dict[str, Any] = {"backupID": backup_id}
     try:

@@ -123,7 +123,6 @@ def _export(bank: StoredBank, destination: Destination, arguments: argparse.Name
 
 
 def _salvage(bank: StoredBank, destination: Destination, arguments: argparse.Namespace) -> int:
-    """Export what can still be read of a damaged backup. Return DAMAGED if any data is lost or unverified."""
     session = find_traces_anywhere(bank.store, arguments.backup, arguments.site)
     if session.volume_id is None:
         session = replace(session, volume_id=arguments.volume or _infer_volume_id(bank, session))
@@ -152,7 +151,6 @@ def _salvage_pool(bank: StoredBank, remains: BackupSalvage) -> ChunkPool:
 
 
 def _infer_volume_id(bank: StoredBank, session: FoundSession) -> VolumeId | None:
-    """Infer a session's volume from the backups that reuse its chunks. Print a hint and return None if that fails."""
     try:
         found = volume_from_dependents(bank.store, session, bank.keys)
     except Conflict:
@@ -228,7 +226,6 @@ def open_sink(name: str, size_bytes: int, overwrite: bool) -> AbstractContextMan
 
 
 def iter_pieces(backup: BackupReader) -> Iterator[SalvagedChunk]:
-    """Yield all chunks of an undamaged backup. Raises as `BackupReader.entries`."""
     for entry in backup.entries():
         yield SalvagedChunk(entry.index, None if entry.is_hole else partial(backup.read_chunk, entry))
 
@@ -247,8 +244,7 @@ class Export:
         self._written_bytes = 0
 
     def write_all(self, progress: Callable[[int], None]) -> None:
-        """Write everything; `progress` is called with the number of bytes written. Raises DataCorrupt, OSError of the
-        sink, and what the store raises."""
+        """Write all chunks, passing the byte count to `progress`. Raises DataCorrupt, and sink or store errors."""
         with self._pool:
             for piece, future in self._pool.ahead((piece, piece.read) for piece in self._pieces):
                 self._write(piece, future)

@@ -60,13 +60,11 @@ def history(arguments: argparse.Namespace) -> int:
             raise InvalidSpec(
                 f"--site {arguments.site}: no backup of that site has a version here; give one of {sites}"
             )
-        for each in scan.lives(keys):
-            histories.append(each)
+        for it in scan.lives(keys):
+            histories.append(it)
             bar.tell(100 * len(histories) / len(keys), f"{len(histories)} backups")
         omitted = scan.left_out(histories, at := best_recovery_time(histories))
-    affected = sorted(
-        (each for each in histories if each.fate is not BackupIntegrity.WHOLE), key=lambda each: each.key.backup_id
-    )
+    affected = sorted((it for it in histories if it.fate is not BackupIntegrity.WHOLE), key=lambda it: it.key.backup_id)
     damage = first_damaged_backup(histories)
     began = damage.hit_at if damage else None
     earlier = best_recovery_time(histories, began) if began else None
@@ -75,23 +73,23 @@ def history(arguments: argparse.Namespace) -> int:
         "firstObject": damage and damage.object_key,
         "wholeNow": len(histories) - len(affected),
         "at": at and format_exact_time(at),
-        "wholeThen": at and sum(each.is_whole_at(at) for each in histories),
+        "wholeThen": at and sum(it.is_whole_at(at) for it in histories),
         "beforeDamage": earlier and format_exact_time(earlier),
-        "wholeAtOtherTimes": sum(bool(each.whole_at and not (at and each.is_whole_at(at))) for each in affected),
-        "newestAtOtherTimes": [_history_row(each) for each in omitted],
-        "newerUnreadable": sum(bool(each.problem and at and each.sealed_at > at) for each in affected),
+        "wholeAtOtherTimes": sum(bool(it.whole_at and not (at and it.is_whole_at(at))) for it in affected),
+        "newestAtOtherTimes": [_history_row(it) for it in omitted],
+        "newerUnreadable": sum(bool(it.problem and at and it.sealed_at > at) for it in affected),
     }
-    if problems := [each.problem for each in affected if each.problem]:
+    if problems := [it.problem for it in affected if it.problem]:
         formats.say(f"{len(problems)} backups could not be read: {problems[0]}")
     if arguments.output == "json":
-        formats.print_json({"backups": [_history_row(each) for each in affected], **summary})
+        formats.print_json({"backups": [_history_row(it) for it in affected], **summary})
     else:
         if formats.print_table("backupID site volumeID sealed lockedUntil state since at", map(_history_row, affected)):
             print()
         _print_summary(summary)
     return (
         DAMAGED
-        if any(each.fate in (BackupIntegrity.DAMAGED, BackupIntegrity.LOST) for each in affected)
+        if any(it.fate in (BackupIntegrity.DAMAGED, BackupIntegrity.LOST) for it in affected)
         else UNCHECKED
         if problems
         else OK
@@ -113,26 +111,24 @@ def _history_row(backup: BackupHistory) -> dict[str, Any]:
     }
 
 
-def _print_summary(summary: dict[str, Any]) -> None:
-    if summary["damageBegan"]:
-        print(formats.clean("The damage began at {damageBegan}, with {firstObject}.".format(**summary)))
+def _print_summary(facts: dict[str, Any]) -> None:
+    if facts["damageBegan"]:
+        print(formats.clean("The damage began at {damageBegan}, with {firstObject}.".format(**facts)))
     else:
         print("No version shows that an object of a backup was overwritten, or deleted before the backup was.")
-    if summary["beforeDamage"] not in (None, summary["at"]):
+    if facts["beforeDamage"] not in (None, facts["at"]):
         print(
-            "Backups were still made after that. For earlier backups, use --bucket-time {beforeDamage}.".format(
-                **summary
-            )
+            "Backups were still made after that. For earlier backups, use --bucket-time {beforeDamage}.".format(**facts)
         )
-    print("Backups that are intact now: {wholeNow}.".format(**summary))
-    if summary["at"]:
+    print("Backups that are intact now: {wholeNow}.".format(**facts))
+    if facts["at"]:
         rest = "including the newest one"
-        if count := summary["newerUnreadable"]:
+        if count := facts["newerUnreadable"]:
             rest = f"but NOT the {count} newer ones that are Unreadable: try the bank's current key first"
-        print(f"Backups that are intact with --bucket-time {summary['at']}: {summary['wholeThen']}, {rest}.")
-    if summary["wholeAtOtherTimes"]:
-        print("Backups that need the time in their AT column: {wholeAtOtherTimes}.".format(**summary))
-    if newest := summary["newestAtOtherTimes"]:
+        print(f"Backups that are intact with --bucket-time {facts['at']}: {facts['wholeThen']}, {rest}.")
+    if facts["wholeAtOtherTimes"]:
+        print("Backups that need the time in their AT column: {wholeAtOtherTimes}.".format(**facts))
+    if newest := facts["newestAtOtherTimes"]:
         print(
             "\nEach of these is the newest backup of its volume, and `restore --all-volumes` misses it unless you use"
             " the time in its AT column:"

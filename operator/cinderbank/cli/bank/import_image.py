@@ -142,10 +142,7 @@ def import_image(arguments: argparse.Namespace) -> int:
 
 
 def _build_spec(arguments: argparse.Namespace) -> ImportSpec:
-    tags, properties = (
-        _validate_pairs("--tag", arguments.tag),
-        _validate_pairs("--image-property", arguments.image_property),
-    )
+    tags, properties = (_read_pairs("--tag", arguments.tag), _read_pairs("--image-property", arguments.image_property))
     if reserved := [name for name in tags if name.startswith("cinderbank.io/")]:
         raise InvalidSpec(f"--tag {reserved[0]}: the prefix cinderbank.io/ is reserved; choose another name")
     if bad := [name for name in properties if not is_restored_property(name)]:
@@ -153,13 +150,11 @@ def _build_spec(arguments: argparse.Namespace) -> ImportSpec:
             f"--image-property {bad[0]!r} cannot be set on a restored volume: it refers to a key or a signature, or has"
             " other characters than letters, digits, spaces and _:./-"
         )
-    owner, is_incremental = arguments.owner or default_owner(), not arguments.full
-    return ImportSpec(
-        owner, arguments.name, arguments.description, arguments.bootable, properties, tags, is_incremental
-    )
+    owner, incremental = arguments.owner or default_owner(), not arguments.full
+    return ImportSpec(owner, arguments.name, arguments.description, arguments.bootable, properties, tags, incremental)
 
 
-def _validate_pairs(option: str, given: list[tuple[str, str]]) -> dict[str, str]:
+def _read_pairs(option: str, given: list[tuple[str, str]]) -> dict[str, str]:
     if len(given) > MAX_PAIRS:
         raise InvalidSpec(f"{option} is given {len(given)} times; at most {MAX_PAIRS} are stored")
     try:

@@ -41,7 +41,6 @@ def default_owner() -> str:
 
 
 def _read_machine_id() -> bytes:
-    """Return the machine ID, or b"" if there is none, as in most containers."""
     for path in MACHINE_ID_FILES:
         with suppress(OSError):
             if found := path.read_bytes().strip():

@@ -1,4 +1,4 @@
-"""The command `cinderbank bank key ls`."""
+"""The command `cinderbank bank key list`."""
 
 from __future__ import annotations
 

@@ -13,7 +13,6 @@ from cinderbank.cli.output.formats import print_json
 
 
 def keyring_or_new(bank: StoredBank, new: KeyEncryptionKey) -> Keyring:
-    """Return the keyring of the configured keys or, if there are none, a keyring that holds only `new`."""
     return bank.keys or bank.keyring_of([new], bank.open().bank_id)
 
 

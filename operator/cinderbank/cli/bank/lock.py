@@ -43,7 +43,7 @@ def lock(arguments: argparse.Namespace) -> int:
         )
         for number, key in enumerate(keys):
             bar.tell(100 * number / len(keys), key.backup_id)
-            until = problem = None
+            until = damage = None
             try:
                 commit = state.read_live_commit(bank.store, *key)
                 if commit is None or commit.seal.lock is None or commit.seal.lock.retention.until <= bank.now():
@@ -56,10 +56,8 @@ def lock(arguments: argparse.Namespace) -> int:
                     retention = commit.seal.lock.retention
                     lock_entire_backup(store, reader.manifest, reader.entries(), retention, bank.keys)
             except DataCorrupt as error:
-                problem = error.message
-            rows.append(
-                {"backupID": key.backup_id, "volumeID": key.volume_id, "lockedUntil": until, "problem": problem}
-            )
+                damage = error.message
+            rows.append({"backupID": key.backup_id, "volumeID": key.volume_id, "lockedUntil": until, "problem": damage})
     if arguments.output == "json":
         formats.print_json({"ran": arguments.run, "backups": rows})
     elif formats.print_table("backupID volumeID lockedUntil problem", rows) == 0:

@@ -1,4 +1,4 @@
-"""The command `cinderbank bank ls`."""
+"""The command `cinderbank bank list`."""
 
 from __future__ import annotations
 

@@ -40,10 +40,7 @@ def policy(arguments: argparse.Namespace) -> int:
       cinderbank bank policy --bank 's3://backups/team-a?site=paris-1&lock.mode=Compliance&lock.days=30'
     """
     if isinstance(arguments.bank, ClusterBank):
-        from cinderbank.api.backup_bank import (  # the Kubernetes client takes a second to load
-            BackupBankSpec,
-            is_read_only,
-        )
+        from cinderbank.api.backup_bank import BackupBankSpec, is_read_only  # these are slow to import
         from cinderbank.cli.cluster import cluster_of
 
         spec = BackupBankSpec.read(cluster_of(arguments).bank(arguments.bank.name)["spec"], "spec")

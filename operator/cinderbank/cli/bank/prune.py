@@ -93,7 +93,7 @@ def prune(arguments: argparse.Namespace) -> int:
             for backup_id in to_delete:
                 delete_until_done(bank, bank.site, backup_id)
                 formats.say(f"deleted {backup_id}")
-    _print_verdicts(verdicts, backups, arguments)
+    _report(verdicts, backups, arguments)
     if to_delete and not (arguments.yes or arguments.dry_run):
         return USAGE
     unusable = [backups[each.child.name].point for each in verdicts if each.child.state is ChildState.LOST]
@@ -173,9 +173,7 @@ def _plan_retention(
         verdicts = retention_verdicts(list(backups.values()), rules, zone, bank.now())
 
 
-def _print_verdicts(
-    verdicts: Sequence[RetentionVerdict], backups: dict[str, BackupRow], arguments: argparse.Namespace
-) -> None:
+def _report(verdicts: Sequence[RetentionVerdict], backups: dict[str, BackupRow], arguments: argparse.Namespace) -> None:
     rows = [
         {
             "backupID": each.child.name,

@@ -53,7 +53,7 @@ def repair(arguments: argparse.Namespace) -> int:
     if rebuilt and not as_json:
         print("repaired: bank.json was rebuilt from the other objects")
     found: list[Defect] = []
-    header_defects = _find_header_defects(arguments.bank) if runs else []
+    earlier = _find_header_defects(arguments.bank) if runs else []
     with formats.ProgressBar() as bar, open_bank(arguments.bank, writes=runs) as bank:
         now = datetime.now(UTC)
         if runs:
@@ -61,9 +61,7 @@ def repair(arguments: argparse.Namespace) -> int:
             require_consistent_store(bank)
             now = probe_clock(bank.store, bank.site)[0]
         bar.tell(0, "comparing objects")
-        for defect in _merge_defects(
-            Repair(bank.store, bank.keys, now, mends=runs, lock=bank.lock).run(), header_defects
-        ):
+        for defect in _merge_defects(Repair(bank.store, bank.keys, now, mends=runs, lock=bank.lock).run(), earlier):
             found.append(defect)
             if not as_json:
                 bar.clear()
@@ -94,7 +92,6 @@ def _find_header_defects(place: BankPlace) -> list[Defect]:
 
 
 def _merge_defects(defects: Iterable[Defect], earlier: list[Defect]) -> Iterator[Defect]:
-    """Yield `defects`, and then those of `earlier` that were not found again."""
     remaining = {defect.key: defect for defect in earlier}
     for defect in defects:
         remaining.pop(defect.key, None)

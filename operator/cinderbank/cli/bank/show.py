@@ -32,15 +32,13 @@ def show(arguments: argparse.Namespace) -> int:
             backup.site, backup.backup_id
         )
     lock = {"lockedUntil": locking.retention.until, "lockMode": locking.retention.mode.value} if locking else {}
-    (formats.print_json if arguments.output == "json" else formats.print_fields)(
-        _manifest_document(manifest, degraded) | lock
-    )
+    (formats.print_json if arguments.output == "json" else formats.print_fields)(_document(manifest, degraded) | lock)
     if degraded:
         print("the backup is degraded: `cinderbank bank check` shows what is lost", file=sys.stderr)
     return OK
 
 
-def _manifest_document(manifest: Manifest, degraded: bool) -> dict[str, Any]:
+def _document(manifest: Manifest, degraded: bool) -> dict[str, Any]:
     backup, source = manifest.description, manifest.source_hash
     return {
         "backupID": backup.backup_id,

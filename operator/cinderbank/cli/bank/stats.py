@@ -93,7 +93,6 @@ def stats(arguments: argparse.Namespace) -> int:
 
 
 def _count_objects(store: ObjectStore, site: str | None) -> dict[str, dict[str, dict[str, int]]]:
-    """Return the `count` and `bytes` of the stored objects by site and folder, in key order."""
     found: dict[str, dict[str, dict[str, int]]] = {}
     for row in store.list_keys(layout.SITES if site is None else layout.site_prefix(site)):
         owner, kind = row.key.split("/")[1:3] if row.key.count("/") >= 3 else (FOREIGN, FOREIGN)

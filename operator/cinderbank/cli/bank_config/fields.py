@@ -93,12 +93,8 @@ def _with_query(fields: dict[str, Any], query: list[tuple[str, str]]) -> dict[st
     for name, text in query:
         if name == _LIST_FIELD:
             fields.setdefault(name, []).append(text)
-        elif (
-            (parent := name.partition(".")[0]) in _SECTIONS
-            and parent != name
-            and isinstance(fields.get(parent, {}), dict)
-        ):
-            fields.setdefault(parent, {})[name.partition(".")[2]] = text
+        elif (head := name.partition(".")[0]) in _SECTIONS and head != name and isinstance(fields.get(head, {}), dict):
+            fields.setdefault(head, {})[name.partition(".")[2]] = text
         elif name in _TYPED_FIELDS:
             fields[name] = int(text[:9]) if text.isdecimal() else {"true": True, "false": False}.get(text.lower(), text)
         else:

@@ -1,5 +1,4 @@
-"""Reads the bank configuration file, which says where a bank is and how to access it, and opens banks and their
-backups. The file never contains a secret, only the names of files with secrets."""
+"""Reads the bank configuration file, which names files with secrets but holds none, and opens banks and backups."""
 
 from __future__ import annotations
 
@@ -158,8 +157,7 @@ class BankFile(BaseModel):
 
     @classmethod
     def read(cls, path: Path | str) -> BankFile:
-        """Read a bank configuration file, a URL or the path of a directory. Raises InvalidSpec, which names the file
-        and the field, but not the value, because that may be a secret."""
+        """Read a configuration file, URL or directory path. Raises InvalidSpec, which quotes no (secret) value."""
         place = parse_path_or_url(str(path)) if isinstance(path, str) or os.path.isdir(path) else path
         origin = (
             f"bank configuration file {place}"
@@ -224,7 +222,6 @@ class BankFile(BaseModel):
             ) from None
 
     def _read_key(self, field: str) -> str | None:
-        """Read an S3 key from the file that `field` names. Return None if the field is not set."""
         if (name := getattr(self, field)) is None:
             return None
         where = f"{self._origin}: {camel_case(field)}: {name}"
@@ -291,7 +288,7 @@ class BankFile(BaseModel):
             PutOptions(*((sse.algorithm, sse.key_id) if sse else ("", "")), self.storage_class),
         )
 
-    def _to_config(self, *, with_credentials: bool) -> BankConfig:
+    def _config(self, *, with_credentials: bool) -> BankConfig:
         """Return the `BankConfig` without encryption keys. Credentials are optional: loading them may run a program."""
         return BankConfig(
             self._location(),
@@ -311,14 +308,12 @@ class BankFile(BaseModel):
         """Open the bank's store, which reloads rejected S3 credentials. Raises InvalidSpec (CredentialsMissing)."""
         if self._source:
             directories.remember_config(self._source)
-        return opening.open_store(
-            self._to_config(with_credentials=True), Renewal(self._reread or self._load_credentials)
-        )
+        return opening.open_store(self._config(with_credentials=True), Renewal(self._reread or self._load_credentials))
 
     def for_job(self, bank: StoredBank) -> BankConfig:
         """Return what a job needs to open `bank`, which is the bank of this file."""
         return replace(
-            self._to_config(with_credentials=True),
+            self._config(with_credentials=True),
             site=bank.site,
             read_only=bank.read_only,
             bank_id=bank.open().bank_id,
@@ -336,7 +331,7 @@ class BankFile(BaseModel):
 
     def bank(self, store: Store, *, writes: bool, at: datetime | None = None) -> StoredBank:
         """Return the bank, not yet opened. `at` overrides the file's `at`. Raises InvalidSpec (BankKeyInvalid)."""
-        config, read_only = self._to_config(with_credentials=False), self.read_only or not writes
+        config, read_only = self._config(with_credentials=False), self.read_only or not writes
         return opening.open_bank(replace(config, read_only=read_only, keks=self.keks(), at=at or self.at), store)
 
 
@@ -349,9 +344,7 @@ def open_store(path: BankPlace) -> Iterator[tuple[BankFile, Store]]:
     """Yield the configuration at `path` and its store, which need not contain a bank. Raises InvalidSpec."""
     with ExitStack() as stack:
         if isinstance(path, ClusterBank):
-            from cinderbank.cli.bank_config.from_cluster import (
-                load_bank_file,  # the Kubernetes client takes a second to load
-            )
+            from cinderbank.cli.bank_config.from_cluster import load_bank_file  # Kubernetes is slow to import
 
             found = stack.enter_context(load_bank_file(path))
             file = BankFile.model_validate(found.fields).holding(found.contents, found.title, found.reread)
@@ -373,7 +366,6 @@ def open_bank(
 def open_bank_in(
     file: BankFile, store: Store, *, writes: bool, creates: bool, at: datetime | None = None
 ) -> StoredBank:
-    """Open the bank in a store that is already open. The options and errors are those of `open_bank`."""
     bank = file.bank(store, writes=writes, at=at)
     if isinstance(store, FilesystemStore):
         directories.prepare_directory(store, creates=creates and not bank.read_only and file.bank_id is None)
@@ -416,7 +408,6 @@ def open_backup(bank: StoredBank, backup_id: BackupId, site: str | None) -> Back
 
 @contextmanager
 def add_damage_advice(site: str, backup_id: BackupId) -> Iterator[None]:
-    """Append the suggested recovery commands to the message of a DataCorrupt that the block raises."""
     try:
         yield
     except DataCorrupt as error:

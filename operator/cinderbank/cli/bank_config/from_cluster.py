@@ -117,7 +117,6 @@ def _read_secret(cluster: Cluster, name: str, *required: str, optional: str = ""
 
 
 def volume_backups_by_id(place: ClusterBank) -> Mapping[str, str]:
-    """Map backup IDs to the display names of their VolumeBackups in the bank's namespace."""
     found = ((VolumeBackup(raw).status.backup_id, title(raw)) for raw in _connect(place).all(VOLUME_BACKUP))
     return {backup_id: name for backup_id, name in found if backup_id}
 

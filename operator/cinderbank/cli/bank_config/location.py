@@ -31,7 +31,6 @@ BankPlace = Path | str | ClusterBank
 
 
 def is_path_or_url(given: str) -> bool:
-    """Return True if the form of `given` shows that it is a path or a URL, and not the name of a BackupBank."""
     return "/" in given or given.endswith((".yaml", ".yml", ".json")) or given in (".", "..", "~")
 
 

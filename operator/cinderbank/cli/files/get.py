@@ -63,24 +63,22 @@ def get(arguments: argparse.Namespace) -> int:
         found = [(path, file, top_name(path, backup_id)) for path, file in map(volume.find, paths)]
         if duplicates := [name for name, count in Counter(top for *_, top in found).items() if count > 1]:
             raise InvalidSpec(f"two paths end in {escape_name(duplicates[0])}; fetch them into different places")
-        tally = _FileCounter(
-            bar, sum(volume.used_bytes(path, file) for path, file, _ in found) if sys.stderr.isatty() else 0
-        )
-        streams = (tally.count_members(volume.members(*each)) for each in found)
+        tally = _Tally(bar, sum(volume.used_bytes(path, file) for path, file, _ in found) if sys.stderr.isatty() else 0)
+        streams = (tally.count_members(volume.members(*it)) for it in found)
         if destination and not arguments.tar:
             if (kind := found[0][1].kind) != "file":
                 raise InvalidSpec(f"--to - is for one file, and {escape_name(found[0][0])} is a {kind}; use --tar -")
             destination.write(piece for member in next(streams) for piece in member.content)
-            written = []
+            saved = []
         elif destination:
             destination.write(stream_tar(chain.from_iterable(streams)))
-            written = [Path(arguments.tar)]
+            saved = [Path(arguments.tar)]
         else:
-            written = [Path(arguments.to, os.fsdecode(top)) for *_, top in found]
-            for each in written:
-                require_unused_path(each)
+            saved = [Path(arguments.to, os.fsdecode(top)) for *_, top in found]
+            for it in saved:
+                require_unused_path(it)
             Path(arguments.to).mkdir(parents=True, exist_ok=True)
-            for target, members in zip(written, streams, strict=True):
+            for target, members in zip(saved, streams, strict=True):
                 write_tree(target, members, skipped.append)
     for path, file, _ in found:
         if file.target is not None:
@@ -88,10 +86,7 @@ def get(arguments: argparse.Namespace) -> int:
             print(f"{escape_name(path)} is a symbolic link, and was saved as a link; {hint}", file=sys.stderr)
     for name in skipped[:MAX_REPORTED_SKIPS]:
         print(f"Skipped, because it is a device or FIFO: {escape_name(name)}", file=sys.stderr)
-    names, out = (
-        [] if is_piped else [escape_name(bytes(each)) for each in written],
-        sys.stderr if is_piped else sys.stdout,
-    )
+    names, out = ([] if is_piped else [escape_name(bytes(it)) for it in saved], sys.stderr if is_piped else sys.stdout)
     if arguments.output == "json":
         counts = {"files": tally.files, "sizeBytes": tally.size_bytes, "leftOut": len(skipped)}
         print(formats.json_text({"backupID": backup_id, "written": names, **counts}), file=out)
@@ -101,7 +96,7 @@ def get(arguments: argparse.Namespace) -> int:
 
 
 def _check_target(arguments: argparse.Namespace, paths: list[bytes]) -> Destination | None:
-    """Check the target before libguestfs starts. Returns None for an extraction into a directory."""
+    """Check the target before libguestfs starts. Return None for an extraction into a directory."""
     if not paths:
         raise InvalidSpec(
             "name the files or directories to fetch, such as /etc/fstab; `cinderbank files list` lists them"
@@ -122,7 +117,7 @@ def _check_target(arguments: argparse.Namespace, paths: list[bytes]) -> Destinat
     return None
 
 
-class _FileCounter:
+class _Tally:
     def __init__(self, bar: formats.ProgressBar, expected_bytes: int) -> None:
         self._bar, self._expected_bytes = bar, expected_bytes
         self.files = self.size_bytes = 0

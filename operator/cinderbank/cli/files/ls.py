@@ -1,4 +1,4 @@
-"""The command `cinderbank files ls`."""
+"""The command `cinderbank files list`."""
 
 from __future__ import annotations
 

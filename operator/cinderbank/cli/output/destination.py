@@ -1,7 +1,5 @@
-"""Writes the data of a command to the file, device or pipe that the user has named.
-
-All checks precede the first byte, so a refusal changes nothing. A regular file is replaced only by a complete one.
-"""
+"""Writes the data of a command to the file, device or pipe that the user has named. All checks precede the first byte,
+so a refusal changes nothing. A regular file is replaced only by a complete one."""
 
 from __future__ import annotations
 
@@ -70,8 +68,6 @@ class _Stdout(Sink):
 
 
 class _NewFile(Sink):
-    """A sparse file, which gets its name when `keep` is called."""
-
     def __init__(self, descriptor: int, temporary: Path, rename: Callable[[], None]) -> None:
         super().__init__(descriptor, sync=True)
         self._temporary, self._rename = temporary, rename
@@ -125,7 +121,6 @@ class Destination:
         return sys.stderr if self._number == _STDOUT or self._is_shared_with(sys.stdout) else sys.stdout
 
     def write(self, pieces: Iterable[bytes]) -> None:
-        """Write and complete the output. Raises the same errors as `open`."""
         with self.open() as sink:
             for piece in pieces:
                 sink.write(piece)

@@ -46,7 +46,7 @@ def require_unused(path: str) -> None:
     Neither of them opens it exclusively."""
     status = os.stat(path)
     devices = _overlapping_devices(status.st_rdev) if stat.S_ISBLK(status.st_mode) else {}
-    loops = _backing_files()
+    loops = _loop_backing_files()
     target_stats = [status, *(loops.pop(name) for name in devices.values() if name in loops)]
     for name, backing in loops.items():
         if backing.st_rdev in devices or any(os.path.samestat(backing, each) for each in target_stats):
@@ -61,8 +61,7 @@ def require_unused(path: str) -> None:
                 ) from None
 
 
-def _backing_files() -> dict[str, os.stat_result]:
-    """Return the status of the file behind each loop device."""
+def _loop_backing_files() -> dict[str, os.stat_result]:
     found = {}
     for record in Path("/sys/block").glob("loop*/loop/backing_file"):
         with suppress(OSError):

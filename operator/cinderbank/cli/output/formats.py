@@ -38,7 +38,6 @@ def say(text: str) -> None:
 
 
 def print_result(output: str, document: Row, columns: str, rows: Iterable[Row]) -> None:
-    """Print the document for `--output json`, and otherwise the table."""
     if output == "json":
         print_json(document)
     else:
@@ -46,11 +45,8 @@ def print_result(output: str, document: Row, columns: str, rows: Iterable[Row]) 
 
 
 def print_table(columns: str, rows: Iterable[Row]) -> int:
-    """Print rows while they are read, aligned in blocks of 1000. Returns their number.
-
-    `columns` are keys of the rows, separated by spaces; the headings are made of them. Numbers are aligned to the right;
-    those whose key ends in Bytes are shown in KiB, MiB and so on.
-    """
+    """Print rows as they arrive, aligned in blocks, and return their number. `columns` are keys of the rows, separated
+    by spaces. Numbers are right-aligned, and shown in KiB, MiB and so on if their key ends in Bytes."""
     names = columns.split()
     headings = [_HEADINGS.get(name) or _SUFFIX.sub("", name).upper() for name in names]
     count, widths = 0, list(map(len, headings))
@@ -58,12 +54,10 @@ def print_table(columns: str, rows: Iterable[Row]) -> int:
     while block := list(islice(source, ROWS_PER_BLOCK)):
         cells = [[_format_cell(name, row[name]) for name in names] for row in block]
         widths = [max([w, *(len(r[i]) for r in cells)]) for i, w in enumerate(widths)]
-        numeric = {i for i, name in enumerate(names) if _is_number(name, block[0][name])}
+        right = {i for i, name in enumerate(names) if _is_number(name, block[0][name])}
         for row in cells if count else [headings, *cells]:
-            padded = (
-                c.rjust(w) if i in numeric else c.ljust(w) for i, (c, w) in enumerate(zip(row, widths, strict=True))
-            )
-            print(Verbatim("  ".join(padded).rstrip()))
+            texts = (c.rjust(w) if i in right else c.ljust(w) for i, (c, w) in enumerate(zip(row, widths, strict=True)))
+            print(Verbatim("  ".join(texts).rstrip()))
         count += len(cells)
     return count
 
@@ -85,7 +79,6 @@ def _format_cell(name: str, value: Any) -> str:
 
 
 def print_fields(document: Row) -> None:
-    """Print one object, with a line for each field that is set. The names are those in JSON, joined by dots."""
     fields = {clean(name): _format_cell(name, value) for name, value in _flatten(document)}
     width = max(map(len, fields)) + 1
     for name, value in fields.items():

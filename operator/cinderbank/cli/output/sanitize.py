@@ -51,7 +51,6 @@ class _FilteredStream:
 
 @contextmanager
 def filter_output(rewrite: Callable[[str], str] = str) -> Iterator[None]:
-    """Within the block, pass each line for stdout and stderr through `rewrite` and then `to_printable`."""
     out: Any = _FilteredStream(sys.stdout, rewrite)
     err: Any = _FilteredStream(sys.stderr, rewrite)
     with redirect_stdout(out), redirect_stderr(err):

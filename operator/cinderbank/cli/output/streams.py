@@ -1,7 +1,5 @@
 """Keeps a command working when its output cannot be written: a closed pipe or descriptor, a full disk, a lost terminal.
-
-A write that fails is dropped and recorded, so that no `print` can abort a backup or skip the code that reports a failure.
-"""
+A failed write is dropped and recorded, so that no `print` can abort a backup or skip the report of a failure."""
 
 from __future__ import annotations
 
@@ -19,8 +17,6 @@ from cinderbank.cli.exit_codes import INTERRUPTED
 
 
 class _DescriptorWriter(io.RawIOBase):
-    """Writes to a file descriptor, which it never closes."""
-
     def __init__(self, number: int) -> None:
         self._number = number
         self.error: OSError | None = None
@@ -113,8 +109,7 @@ def cleanup_on_termination() -> Iterator[None]:
 
 
 def _occupy_closed_descriptors() -> None:
-    """Open a placeholder for each closed standard descriptor, because otherwise the next file or socket would get its
-    number, and with it our output and that of child processes."""
+    """Open placeholders for closed standard descriptors, so that no file or socket gets their numbers and output."""
     for number in (0, 1, 2):
         try:
             os.fstat(number)

@@ -36,8 +36,6 @@ from cinderbank.kube.objects import VOLUME_RESTORE
 
 
 class _AsOfAction(argparse.Action):
-    """Stores the parsed time as `as_of`, and the original text as `as_of_text`."""
-
     def __call__(
         self, parser: object, namespace: argparse.Namespace, values: object, option_string: object = None
     ) -> None:

@@ -22,7 +22,7 @@ from cinderbank.kube.objects import Raw
 def agreed(
     specs: dict[str, Raw], planner: Callable[[dict[str, Raw]], list[PlannedRestore]], arguments: argparse.Namespace
 ) -> tuple[list[PlannedRestore], int]:
-    """Shows the plan and asks. Returns the restores to begin, and the exit code if all of them succeed."""
+    """Show the plan and ask for confirmation. Return the restores to start, and the exit code if all succeed."""
     require_one_volume(specs, request_of(UserRestoreRequest, arguments))
     plan = plan_from_dry_runs(planner(specs), allow_partial=vars(arguments).get("all", False))
     if (code := review_plan(plan, arguments)) is not None:
@@ -41,7 +41,7 @@ class _NothingToDo(Exception):
 def swap(
     cluster: Cluster, arguments: argparse.Namespace, propose: Callable[[NamespaceState], RollbackProposal | None]
 ) -> int:
-    """`propose` returns None after it has said that nothing is left to do. Returns the exit code."""
+    """Run a rollback and return the exit code. `propose` returns None after printing that there is nothing to do."""
 
     def proposal(now: NamespaceState) -> RollbackProposal:
         if (found := propose(now)) is None:

@@ -1,4 +1,4 @@
-"""Shows the plan of restores, and asks the user whether to begin them."""
+"""Shows the plan of restores, and asks for confirmation."""
 
 from __future__ import annotations
 

@@ -40,7 +40,6 @@ def undo_rollback(backend: OperatorBackend, arguments: argparse.Namespace) -> in
 
 
 def run_plan(cluster: Cluster, arguments: argparse.Namespace, planner: Callable[[], RestorePlan]) -> int:
-    """Plan and run a rollback or undo, or resume that of an earlier command. Return the exit code."""
     while (plan := planner()).earlier:
         earlier = RollbackRestores([*map(PvcRestore, plan.existing.values())])
         if plan.earlier is EarlierRollback.UNDONE:
@@ -72,7 +71,6 @@ def _resume(cluster: Cluster, arguments: argparse.Namespace, earlier: RollbackRe
 
 
 def _cancel_set(cluster: Cluster, arguments: argparse.Namespace, found: RollbackRestores) -> bool:
-    """Cancel the restores of an earlier rollback and wait for them. Return True if all have ended."""
     say(f"An earlier command has left a set that cannot continue. It is canceled first: {format_names(found.claims)}.")
     for each in found.members:
         if not each.has_ended and not each.is_given_up:

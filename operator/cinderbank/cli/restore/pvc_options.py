@@ -95,7 +95,6 @@ _ATTRIBUTES = {
 
 
 def used_flags(arguments: argparse.Namespace, *options: str) -> list[str]:
-    """Return the `options` that are set on the command line."""
     return [each for each in options if vars(arguments)[_ATTRIBUTES.get(each, each[2:].replace("-", "_"))]]
 
 
@@ -105,7 +104,6 @@ def label_of(option: str) -> str:
 
 
 def check_pvc_options(arguments: argparse.Namespace) -> None:
-    """Raise InvalidSpec for an invalid combination of options."""
     for option in used_flags(arguments, *_EXCLUDES):  # first, so that an undo is never told to add --replace
         if others := used_flags(arguments, *_EXCLUDES[option]):
             raise InvalidSpec(f"{option} cannot be combined with {others[0]}")
@@ -131,7 +129,5 @@ def _check_pvc_selection(arguments: argparse.Namespace, action: str) -> None:
         raise InvalidSpec(f"{action} is for PVCs, not for {names[0]!r}; select the backups with --as-of or --tag")
     elif arguments.replace and not has_pvcs:
         raise InvalidSpec(f"{action} needs {selectors}")
-    if fields := [
-        name for name, _ in arguments.set if name.removeprefix("spec.").startswith(("source", "drill", "dry"))
-    ]:
+    if fields := [key for key, _ in arguments.set if key.removeprefix("spec.").startswith(("source", "drill", "dry"))]:
         raise InvalidSpec(f"--set {fields[0]} cannot be combined with {action}")

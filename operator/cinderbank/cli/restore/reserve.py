@@ -23,7 +23,6 @@ from cinderbank.kube.objects import Raw
 
 
 def reserve(backend: OperatorBackend, arguments: argparse.Namespace) -> int:
-    """Plan, confirm and start restores that reserve their volumes for PVCs. Return the exit code."""
     request = request_of(ReserveRequest if arguments.claim else AllPvcsRequest, arguments)
     plan = plan_reservations(backend, request)
     shown = replace(plan, problems={**plan.problems, **assess_readiness(plan.namespaces, request).problems})
@@ -60,12 +59,12 @@ def _report_readiness(
         print_json({"items": restores})
     elif restores:
         print(*map(title, restores), sep="\n", flush=True)
-    outlook = assess_readiness(parts, request)
+    readiness = assess_readiness(parts, request)
     if restores:
         print_reminders(plan)
     if not all(map(_is_settled, restores)):
         say("The work continues in the cluster. Do not sync yet: run the same command with --wait first.")
-        return TRY_AGAIN if waits else FAILED if outlook.problems else code
+        return TRY_AGAIN if waits else FAILED if readiness.problems else code
     if other := [label for label, each in plan.problems.items() if each.reason == OTHER_BACKUP]:
         say(f"Do not sync yet: these PVCs have another backup than this command would restore: {format_names(other)}.")
         return FAILED
@@ -76,8 +75,8 @@ def _report_readiness(
         )
         return FAILED
     scope = " This applies only to the PVCs that you named." if request.claim else ""
-    say(f"Every volume is reserved for its PVC, or bound to it. {outlook.verdict()}{scope}")
-    return FAILED if outlook.problems else OK
+    say(f"Every volume is reserved for its PVC, or bound to it. {readiness.verdict()}{scope}")
+    return FAILED if readiness.problems else OK
 
 
 def _is_settled(raw: Raw) -> bool:

@@ -23,8 +23,6 @@ from cinderbank.ports.bank import CatalogFilter, ReadableBackup
 
 
 class BackupRow(NamedTuple):
-    """One row of a list of backups, whether it comes from a bank or from a cluster."""
-
     point: Point
     server: ServerDescription | None = None
     bootable: bool = True
@@ -40,11 +38,9 @@ def volumes_in_bank(bank: StoredBank, site: str | None) -> list[tuple[str, str]]
     def has_backup(volume: VolumeListing) -> bool:
         return any(read_entry(bank.store, key) for key in volume.newest_first())
 
-    def volumes(site_name: str) -> list[tuple[str, str]]:
-        listed = volume_listing.list_site(bank.store, site_name, bank.now()).volumes
-        return sorted(
-            (site_name, each) for each in compress(listed, map_parallel(has_backup, listed.values(), READERS))
-        )
+    def volumes(name: str) -> list[tuple[str, str]]:
+        listed = volume_listing.list_site(bank.store, name, bank.now()).volumes
+        return sorted((name, each) for each in compress(listed, map_parallel(has_backup, listed.values(), READERS)))
 
     sites = list(state.list_sites(bank.store))
     if site in sites and (own := volumes(site)):
@@ -66,10 +62,8 @@ def history_in_bank(bank: StoredBank, until: datetime | None) -> list[Point]:
             listed[site, volume.volume_id] = volume
             count = volume.ids.before(end)
             keys += (volume.key(index) for index in sorted({0, count - 2, count - 1}) if 0 <= index < count)
-    found = [each.point for each in read_rows(bank, keys)]
-    return found + [
-        each.point for each in read_rows(bank, sorted(keys_around_restores(found, listed).difference(keys)))
-    ]
+    found = [row.point for row in read_rows(bank, keys)]
+    return found + [row.point for row in read_rows(bank, sorted(keys_around_restores(found, listed).difference(keys)))]
 
 
 def read_rows(bank: StoredBank, keys: Sequence[PointKey]) -> list[BackupRow]:

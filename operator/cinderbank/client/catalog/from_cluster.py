@@ -75,7 +75,6 @@ def _backup_tags(backup: VolumeBackup) -> dict[str, str]:
 
 
 def volume_backup_rows(cluster: Cluster, bank: str) -> Iterator[BackupRow]:
-    """Yield the backups that the VolumeBackups of the namespace have made in this BackupBank."""
     return _to_rows(raw for raw in cluster.all(VOLUME_BACKUP) if VolumeBackup(raw).spec.bank_ref.name == bank)
 
 

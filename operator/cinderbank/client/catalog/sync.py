@@ -1,7 +1,5 @@
-"""Asks the operator to sync the catalog of a bank now, so that a plan does not rest on an old list of backups.
-
-The request is an annotation of the BackupBank, which the status repeats. It needs no access to the bank and no common clock.
-"""
+"""Asks the operator to sync the catalog of a bank now, so that a plan does not rest on an old list of backups. The
+request is an annotation that the BackupBank's status repeats, so it needs no bank access and no common clock."""
 
 from __future__ import annotations
 

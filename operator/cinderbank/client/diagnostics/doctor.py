@@ -59,9 +59,6 @@ def _format_few(names: Sequence[str]) -> str:
     return format_names(names, most=MAX_NAMES_SHOWN)
 
 
-# The cluster.
-
-
 def _check_crds(cluster: Cluster) -> Iterator[Finding]:
     mismatched = []
     for each in RESOURCES:
@@ -124,9 +121,6 @@ def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
         yield Finding(level, word, f"{_format_few([name for name, _ in found])}: {format_problem(found[0][1])}")
 
 
-# The cloud.
-
-
 def _check_clouds(cluster: Cluster, bank: str | None, credentials: Mapping[str, str] | None) -> Iterator[Finding]:
     banks = [cluster.bank(bank)] if bank else cluster.all(BACKUP_BANK)
     references = [credentials] if credentials else [cluster.credentials(raw) for raw in banks]
@@ -143,10 +137,8 @@ def _check_cloud(cluster: Cluster, credentials: Mapping[str, str]) -> Iterator[F
     with open_connection(cloud) as connection:
         entry = parse_cloud(cloud.clouds_yaml, cloud.name)
         yield from examine_project(connection, entry.auth_url)
-    nodes_cloud = replace(cloud, name=credentials.get("nodesCloudName", cloud.name))
-    yield from run_check(
-        "devices", _check_devices(cluster, nodes_cloud, entry.auth_url, bool(entry.endpoint_overrides))
-    )
+    nodes = replace(cloud, name=credentials.get("nodesCloudName", cloud.name))
+    yield from run_check("devices", _check_devices(cluster, nodes, entry.auth_url, bool(entry.endpoint_overrides)))
 
 
 def examine_project(connection: Connection, auth_url: str) -> Iterator[Finding]:
@@ -169,7 +161,6 @@ def examine_project(connection: Connection, auth_url: str) -> Iterator[Finding]:
 
 
 def versions_finding(newest: Mapping[str, tuple[int, ...]]) -> Finding:
-    """Check that Cinder and Nova are recent enough. `newest` has the highest microversion of each service."""
 
     def lacks(service: str, needed: str) -> bool:
         return service in newest and newest[service] < tuple(map(int, needed.split(".")))
@@ -199,16 +190,16 @@ def _permissions_finding(connection: Connection, cinder: OpenStackCinder) -> Fin
 
 
 def roles_finding(roles: Sequence[str]) -> Finding:
-    names, summary = (
+    names, intro = (
         {each.lower().strip("_") for each in roles},
         f"The credentials have the roles {_format_few(roles)}.",
     )
     if names & {"member", "admin"}:
-        return Finding("ok", "rights", summary)
+        return Finding("ok", "rights", intro)
     if names == {"reader"}:
-        return Finding("problem", "rights", f"{summary} They cannot create resources. Give them the role member.")
+        return Finding("problem", "rights", f"{intro} They cannot create resources. Give them the role member.")
     text = "Check that they have the permissions that docs/clouds.md lists; by default that requires the role member."
-    return Finding("note", "rights", f"{summary if roles else 'Keystone names no role of the credentials.'} {text}")
+    return Finding("note", "rights", f"{intro if roles else 'Keystone names no role of the credentials.'} {text}")
 
 
 def token_finding(lifetime: timedelta | None, volumes: Sequence[VolumeFacts]) -> Finding:
@@ -313,9 +304,7 @@ def _check_devices(cluster: Cluster, nodes_cloud: JobCloud, auth_url: str, has_o
     if has_overrides:
         causes.append("clouds.yaml overrides an endpoint")
     nodes = cluster.api.list_all("/apis/storage.k8s.io/v1/csinodes")
-    ids = [
-        each["nodeID"] for raw in nodes for each in value_at(raw, "spec.drivers") or () if each["name"] == CSI_DRIVER
-    ]
+    ids = [it["nodeID"] for raw in nodes for it in value_at(raw, "spec.drivers") or () if it["name"] == CSI_DRIVER]
     if not ids:
         causes.append(f"no node runs the CSI driver {CSI_DRIVER}")
     elif not _has_server(nodes_cloud, ids):

@@ -1,7 +1,5 @@
-"""Collects the files of a support bundle: our objects, their Events, and the Pods and logs of the operator.
-
-No Secret goes into it. Fields in which people keep passwords are removed, and all other texts are redacted like a log.
-"""
+"""Collects the files of a support bundle: our objects, their Events, and the Pods and logs of the operator. It has no
+Secrets. Fields in which people keep passwords are removed, and all other texts are redacted like a log."""
 
 from __future__ import annotations
 
@@ -74,9 +72,7 @@ def collect_bundle(cluster: Cluster) -> dict[str, str]:
         add(plural, partial(cluster.all, kind))
     events = api.list_all(events_path(cluster.namespace))
     add("events", lambda: (each for each in events if value_at(each, "regarding.kind") in PLURALS))
-    for namespace in {
-        value_at(raw, "metadata.namespace") for raw in add("operators", partial(find_operators, cluster))
-    }:
+    for namespace in {value_at(it, "metadata.namespace") for it in add("operators", partial(find_operators, cluster))}:
         pods = f"{namespace_path(namespace)}/pods"
         for pod in add(f"{namespace}/pods", partial(api.list_all, pods, APP_SELECTOR)):
             name = pod["metadata"]["name"]

@@ -20,7 +20,6 @@ _DAYS = ("Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Satu
 
 
 def describe_policy(spec: VolumeBackupPolicySpec) -> dict[str, str]:
-    """Return the lines that a plan shows of a policy, by their labels."""
     return {
         "Schedule": f"{schedule_in_words(spec.schedule)} ({spec.time_zone})",
         "Selects": selection_in_words(spec),
@@ -42,7 +41,6 @@ def schedule_in_words(cron: str) -> str:
 
 
 def _expand_field(field: str, first: int, last: int, names: Sequence[str] = ()) -> list[int]:
-    """Expand one field of a cron expression. Raises ValueError."""
     for number, name in enumerate(names, first):
         field = re.sub(rf"(?i)\b{name[:3]}\b", str(number), field)
     found = set[int]()
@@ -72,18 +70,16 @@ def _describe_times(minutes: list[int], hours: list[int]) -> str:
 
 def _describe_days(day: str, month: str, weekday: str) -> str:
     """Describe the date fields of a cron expression, or return "" for every day. Raises ValueError."""
-    months = (
-        "" if month == "*" else _join_words([MONTHS[each - 1].title() for each in _expand_field(month, 1, 12, MONTHS)])
-    )
+    months = "" if month == "*" else _join_words([MONTHS[it - 1].title() for it in _expand_field(month, 1, 12, MONTHS)])
     if day != "*":
         if weekday != "*":  # whether one or both must match depends on their spelling
             raise ValueError(weekday)
         which = "the last day" if day.upper() == "L" else f"day {_join_words(_expand_field(day, 1, 31))}"
         return f"on {which} of {months or 'every month'}"
-    numbers = sorted({each or 7 for each in _expand_field(weekday, 0, 7, _DAYS)})
+    numbers = sorted({it or 7 for it in _expand_field(weekday, 0, 7, _DAYS)})
     if len(numbers) == 7:
         return months and f"every day in {months}"
-    days = "Monday to Friday" if numbers == [1, 2, 3, 4, 5] else _join_words([_DAYS[each % 7] for each in numbers])
+    days = "Monday to Friday" if numbers == [1, 2, 3, 4, 5] else _join_words([_DAYS[it % 7] for it in numbers])
     return f"on {days}" + (months and f" in {months}")
 
 

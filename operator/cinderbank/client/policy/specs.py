@@ -32,7 +32,6 @@ def selector_of(volumes: Sequence[str], *, are_patterns: bool = True) -> Raw:
 
 
 def parse_labels(given: str) -> dict[str, str]:
-    """Parse comma-separated LABEL=VALUE pairs. Raises InvalidSpec."""
     found = [re.fullmatch(r"\s*([\w./-]+)==?([\w.-]*)\s*", each) for each in given.split(",")]
     if not all(found):
         raise InvalidSpec(

@@ -22,8 +22,6 @@ from cinderbank.runs.pvc.interface import is_object_name
 
 @dataclass(frozen=True, slots=True)
 class BankPvcs:
-    """The PVCs that have backups in a bank, and the volumes that cannot be assigned to a PVC."""
-
     claims: Mapping[str, Mapping[str, Sequence[str]]]
     """The source namespaces of each PVC, by target namespace and PVC name. More than one is a conflict."""
     without_claim: Sequence[Point]
@@ -65,7 +63,6 @@ def abandoned_pvcs(points: Sequence[Point]) -> set[tuple[str, str]]:
 
 
 def find_creating_restore(history: RestoreHistory, claim: str, volume: str) -> PvcRestore | None:
-    """Return the restore that created the PersistentVolume `volume` for the PVC, if any."""
     found = (it for it in reversed(history.into(claim)) if history.new_volume(it) == volume and not it.undoes)
     return next(found, None)
 
@@ -113,11 +110,9 @@ def with_source_warnings(plans: Sequence[PlannedRestore], last_at: Mapping[str, 
             )
             warnings[each.label].append(RunWarning("ClaimMayBeGone", message))
     if len(sites := sorted({each.resolved.site for each in possible})) > 1:
-        several = RunWarning(
-            "SeveralSites", f"the PVCs are from the sites {', '.join(sites)}; --site selects one of them"
-        )
+        note = RunWarning("SeveralSites", f"the PVCs are from the sites {', '.join(sites)}; --site selects one of them")
         for each in possible:
-            warnings[each.label].append(several)
+            warnings[each.label].append(note)
     return [each.noting(warnings[each.label]) for each in plans]
 
 

@@ -47,15 +47,13 @@ def creation_problem(
     """Return why this PVC must not be created for its controller automatically, or None. `points` are the backups that
     the user's options allow, and `owners` has the owner of each PVC that exists in the namespace."""
     pvc, resolved = planned.row["claim"], planned.resolved
-    of_site = [each for each in points if each.key.site == resolved.site]
-    own = next((each for each in of_site if each.key.backup_id == resolved.backup_id), None)
+    of_site = [it for it in points if it.key.site == resolved.site]
+    own = next((it for it in of_site if it.key.backup_id == resolved.backup_id), None)
     owner = recorded_owner(own.tags) if own else ""
     if early := sorted(name for name, other in owners.items() if name == pvc or (owner and other == owner)):
         return explain_reason("ControllerStarted", f"its controller already has these PVCs here: {format_names(early)}")
-    in_runs = (
-        each for each in of_site if own and each.claim == own.claim and each.at <= own.at and any(_policy_and_run(each))
-    )
-    last = max(in_runs, key=lambda each: each.at, default=own)
+    in_runs = (it for it in of_site if own and it.claim == own.claim and it.at <= own.at and any(_policy_and_run(it)))
+    last = max(in_runs, key=lambda it: it.at, default=own)
     if later := sorted({it.claim[1] for it in of_site if own and last and it.claim and _outlives(it, own, last)}):
         return explain_reason(
             "ClaimOutdated", f"these PVCs were backed up again after its last backup: {format_names(later)}"
@@ -101,10 +99,8 @@ class SyncReadiness:
                 "ClaimCreatorUnknown", f"it is not known what created this PVC: {basis}"
             )
         elif creator.kind is CreatorKind.CONTROLLER and is_reserved:
-            message = (
-                f"{restore.title} only reserves the volume, but the PVC appears to belong to a controller ({basis})"
-            )
-            self.problems[label] = explain_reason("ClaimOnlyReserved", message)
+            text = f"{restore.title} only reserves the volume, but the PVC appears to belong to a controller ({basis})"
+            self.problems[label] = explain_reason("ClaimOnlyReserved", text)
         elif creator.kind is CreatorKind.POD:
             self._notes["these PVCs were ephemeral, so only a Pod of the same name gets their data"].append(label)
         elif creator.guessed:

@@ -1,8 +1,6 @@
-"""Plans `--all-pvcs` and `--reserve`, which restore volumes and reserve them for PVCs that come later.
-
-`--all-pvcs` also creates the PVCs that a controller must find (client/pvc/operator_managed.py).
-Each namespace restores with its own BackupBank and credentials. One that cannot does not hold back the others.
-"""
+"""Plans `--all-pvcs` and `--reserve`, which restore volumes and reserve them for PVCs that come later. `--all-pvcs`
+also creates the PVCs that a controller must find (operator_managed.py). Each namespace restores with its own BackupBank
+and credentials. One that cannot does not hold back the others."""
 
 from __future__ import annotations
 
@@ -120,7 +118,6 @@ class _ReservationPlanner:
     """The backups of each source PVC in the catalogs of a namespace."""
 
     def add_bank(self, backend: ClusterBackend, *, may_be_empty: bool = False) -> None:
-        """Plan the PVCs that the bank of this namespace has for it."""
         request, namespace = self.request, backend.namespace
         every = backend.history()
         points = [each for each in every if request.site in (None, each.key.site)]
@@ -159,9 +156,7 @@ class _ReservationPlanner:
         if sources:
             self.add_pvcs(backend, sources, disaster_recovery.last_backup_by_site(points, request.as_of), other_banks)
             unbound = disaster_recovery.pvcs_never_seen_bound(points)
-            self._drop_gone_pvcs(
-                self.parts[-1], {f"{namespace}/{name}" for name, it in sources.items() if it in unbound}
-            )
+            self._drop_gone(self.parts[-1], {f"{namespace}/{name}" for name, it in sources.items() if it in unbound})
             if _checks_creators(request):
                 self._create_for_controllers(self.parts[-1], points)
 
@@ -211,7 +206,7 @@ class _ReservationPlanner:
                 )
             yield name, {pvc: old for pvc, old in pvcs.items() if pvc not in expired}
 
-    def _drop_gone_pvcs(self, part: _NamespacePlan, labels: set[str]) -> None:
+    def _drop_gone(self, part: _NamespacePlan, labels: set[str]) -> None:
         """Drop the plans of `labels` that found no backup. A sync does not miss a PVC deleted before any backup."""
         gone = [
             it.label for it in part.plans if it.label in labels and it.problem and it.problem.reason == "NoBackupFits"
@@ -251,10 +246,10 @@ class _ReservationPlanner:
             else:
                 specs[label] = disaster_recovery.with_reserve_mode(spec, pvc)
         plans = backend.plan(specs) if specs else []
-        managed = {each.label for each in plans if _checks_creators(request) and operator_managed.must_create_pvc(each)}
+        managed = {it.label for it in plans if _checks_creators(request) and operator_managed.must_create_pvc(it)}
 
         def command(labels: Sequence[str], option: str) -> str:
-            if any(each in part.existing and part.existing[each].volume for each in labels):
+            if any(it in part.existing and part.existing[it].volume for it in labels):
                 return part.command(request, ["rollback"], labels, option)
             return part.command(
                 request, ["restore", *["--reserve"] * managed.isdisjoint(labels), "--wait"], labels, option
@@ -262,10 +257,8 @@ class _ReservationPlanner:
 
         choice = choose_backups(histories_of(plans), choice_mode_of(request))
         plans, part.choice = with_refusals(plans, choice, command), choice
-        part.lookups = {
-            each.label: each for each in with_warnings(plans, choice, request) if each.label in part.existing
-        }
-        new = backend.with_lost([each for each in plans if each.label not in part.existing])
+        part.lookups = {it.label: it for it in with_warnings(plans, choice, request) if it.label in part.existing}
+        new = backend.with_lost([it for it in plans if it.label not in part.existing])
         new = apply_choice(backend, request, new, choice)
         part.plans = disaster_recovery.with_source_warnings(new, last_at)
         self.parts.append(part)

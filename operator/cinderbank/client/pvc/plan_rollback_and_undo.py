@@ -45,14 +45,11 @@ _IDENTITY_FIELDS = (
     *("bank", "credentials", "name", "type", "zone", "size_gib", "set"),
     *("map_namespace", "map_class", "map_type", "map_zone"),
 )
-"""The fields that identify a request, besides --pvc. --as-of counts as it was typed, so "1 hour ago" is the same
-request a minute later."""
+"""The fields that identify a request, besides --pvc. --as-of counts as typed, so "1 hour ago" stays the same."""
 
 
 @dataclass(frozen=True, slots=True)
 class NamespaceState:
-    """The restores and PVCs of a namespace, from which a rollback or an undo is proposed."""
-
     history: RestoreHistory
     volumes: Mapping[str, str]
     """The PersistentVolume of each PVC."""
@@ -106,7 +103,7 @@ def plan_rollback_to_backup(
                 reason=NO_COMMON_RUN,
             )
         warnings = [*warnings, *consistency_warnings(chosen, "Choose another backup")]
-    proposal = _build_proposal([plans[0].noting(warnings), *plans[1:]], state)
+    proposal = _to_proposal([plans[0].noting(warnings), *plans[1:]], state)
     return _plan_set(cluster, state.history, digest(sorted(specs), backup_id), proposal)
 
 
@@ -197,7 +194,7 @@ def _propose_rollback(backend: ClusterBackend, request: RollbackRequest, state: 
             notes.append(
                 f"these PVCs of scaled-down replicas have no matching backup, and are not changed: {format_names(skipped)}"
             )
-    return _build_proposal(plans, state, notes)
+    return _to_proposal(plans, state, notes)
 
 
 def _choose_run(
@@ -241,9 +238,7 @@ def _choose_run(
     return apply_choice(backend, replace(request, same_run=True), chosen, choice)
 
 
-def _build_proposal(
-    plans: Sequence[PlannedRestore], state: NamespaceState, notes: Sequence[str] = ()
-) -> RollbackProposal:
+def _to_proposal(plans: Sequence[PlannedRestore], state: NamespaceState, notes: Sequence[str] = ()) -> RollbackProposal:
     specs = {}
     if not any(each.problem for each in plans):
         specs = {
@@ -294,7 +289,6 @@ def _undo_spec(request: UndoRequest, undone: PvcRestore, volume: str) -> Raw:
 
 
 def select_pvcs(cluster: Cluster, arguments: InPlaceRequest, existing: Collection[str]) -> SelectedPvcs:
-    """Return the PVCs of --statefulset or --selector, or else those named with --pvc."""
     if arguments.statefulset:
         return lookup.select_by_stateful_set(cluster, arguments.statefulset, existing)
     if arguments.selector:

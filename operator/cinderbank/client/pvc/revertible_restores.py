@@ -89,7 +89,6 @@ def _is_net_undo(history: RestoreHistory, restore: PvcRestore) -> bool:
 
 
 def _completed_members(rollback: RollbackRestores) -> list[PvcRestore]:
-    """Return the completed restores of a set. Raises InvalidSpec if it is running, has none, or has lost members."""
     first = rollback.members[0].title
     if not rollback.has_ended:
         raise InvalidSpec(f"{first} has not finished; wait for it, or cancel it", reason=NOTHING_TO_UNDO)

@@ -131,13 +131,11 @@ class RollbackRestores:
 
     def agrees_with(self, specs: Mapping[str, Raw]) -> bool:
         """Return True if the existing members fit the set that `specs` describes, which has a spec for each PVC."""
-        wanted = {pvc: _comparison_key(view_as(VolumeRestoreSpec, spec)) for pvc, spec in specs.items()}
-        return self.size == len(specs) and all(
-            wanted.get(it.claim) == _comparison_key(it.view.spec) for it in self.members
-        )
+        wanted = {pvc: _match_key(view_as(VolumeRestoreSpec, spec)) for pvc, spec in specs.items()}
+        return self.size == len(specs) and all(wanted.get(it.claim) == _match_key(it.view.spec) for it in self.members)
 
 
-def _comparison_key(spec: VolumeRestoreSpec) -> tuple[object, ...]:
+def _match_key(spec: VolumeRestoreSpec) -> tuple[object, ...]:
     bank, undone = or_empty(spec.source.bank, BankSource), spec.source.undo_ref
     old_volume = or_empty(spec.target.persistent_volume_claim, PvcTarget).old_volume
     return bank.site, bank.backup_id, undone and undone.name, old_volume
@@ -213,12 +211,10 @@ def with_replace_mode(spec: Raw, claim: str, old_volume: str) -> Raw:
 
 
 def with_reclaim_default(spec: Raw) -> Raw:
-    """Return the spec with the reclaim policy Inherit, unless the user has set another."""
     return deep_merge({"target": {"persistentVolumeClaim": {"reclaimPolicy": "Inherit"}}}, spec)
 
 
 def build_set_members(set_name: str, order: str, specs: Mapping[str, Raw]) -> dict[str, Raw]:
-    """Return the VolumeRestore to create for each PVC and its spec."""
     in_set = {"target": {"persistentVolumeClaim": {"set": {"name": set_name, "size": len(specs)}}}}
     labels = {"metadata": {"labels": {ORDER_LABEL: order}}} if order else {}
     return {

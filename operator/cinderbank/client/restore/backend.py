@@ -50,8 +50,6 @@ class PlanningBackend(Protocol):
 
 
 class ClusterBackend(PlanningBackend, Protocol):
-    """A planning backend with access to a cluster, for the restore modes that need PVCs."""
-
     cluster: Cluster
 
     def with_lost(self, plans: list[PlannedRestore]) -> list[PlannedRestore]: ...

@@ -1,8 +1,5 @@
-"""Finds out what restores would do, before anything is created in the cloud.
-
-The operator makes the plan, as a VolumeRestore with spec.dryRun. So the user needs no access to the bank or the cloud,
-and the plan follows the same rules as the restore.
-"""
+"""Finds out what restores would do, before anything is created in the cloud. The operator makes the plan (spec.dryRun),
+so it follows the same rules as the restore, and the user needs no access to the bank or the cloud."""
 
 from __future__ import annotations
 
@@ -40,8 +37,6 @@ IDLE_TIMEOUT_SECONDS = 150.0
 
 @dataclass(frozen=True, slots=True)
 class PlannedRestore:
-    """One planned restore, as its finished dry run describes it."""
-
     label: str
     dry_run: Raw
     noted: tuple[RunWarning, ...] = ()
@@ -102,7 +97,6 @@ class PlannedRestore:
         return [RunBackup(it.site, it.backup_id, self.volume[1], it.snapshot_at, run, run, policy)]
 
     def spec_for(self, site: str, backup_id: str) -> Raw:
-        """Return the spec of a restore of this backup, with the same bank and target."""
         bank = {"bankRef": {"name": self.resolved.bank_name}, "backupID": backup_id, "site": site}
         return {name: value for name, value in self.dry_run["spec"].items() if name != "dryRun"} | {
             "source": {"bank": bank}
@@ -131,8 +125,7 @@ class PlannedRestore:
 
     @property
     def body(self) -> Raw:
-        """The VolumeRestore to create. It names the backup of the plan, even if a newer one exists by then, and
-        keeps the warnings about that choice."""
+        """The VolumeRestore to create. It pins the planned backup, and keeps the warnings about that choice."""
         spec = self.spec_for(self.resolved.site, self.resolved.backup_id)
         if warnings := limit_warnings(self.choice_warnings):
             spec["source"]["bank"]["warnings"] = list(map(asdict, warnings))

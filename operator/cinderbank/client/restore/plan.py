@@ -23,8 +23,6 @@ from cinderbank.restore.standby.plan import NOT_USED
 
 @dataclass(frozen=True, slots=True)
 class PlanTable:
-    """The rows, warnings and problems that the user sees of a plan."""
-
     columns: str
     rows: Sequence[Mapping[str, Any]]
     warnings: Sequence[str]
@@ -43,7 +41,6 @@ class PlanTable:
         notes: Sequence[str] = (),
         problems: Mapping[str, ObjectProblem] | None = None,
     ) -> Self:
-        """Build the table with the warnings and problems of `plans`, plus the given `notes` and `problems`."""
         # What a planner has noted of a set or a catalog is the same for many volumes.
         shared = [it.message for it, count in Counter(it for each in plans for it in each.noted).items() if count > 1]
         own = (f"{each.label}: {text}" for each in plans for text in each.warnings if text not in shared)
@@ -63,11 +60,11 @@ class PlanTable:
 def reminders_of(plans: Sequence[PlannedRestore]) -> list[str]:
     """Return the warnings to repeat at the end: mixed runs, skipped backups, and unused (maybe newer) standbys."""
     placed = (it for each in plans for it in or_empty(each.restore.status.placement, PlacementStatus).warnings)
-    every = (
+    both = (
         *(it for each in plans for it in each.choice_warnings),
         *(RunWarning(it.reason, it.message) for it in placed),
     )
-    found = Counter(each for each in every if each.reason in (RUNS_DIFFER, NEWER_SKIPPED, NOT_USED))
+    found = Counter(each for each in both if each.reason in (RUNS_DIFFER, NEWER_SKIPPED, NOT_USED))
     texts = [each.message for each in sorted(found, key=lambda each: (each.reason != RUNS_DIFFER, -found[each]))]
     more = [f"the plan has {len(texts) - MAX_WARNINGS} more warnings of this kind"] * (len(texts) > MAX_WARNINGS)
     return [*texts[:MAX_WARNINGS], *more]

@@ -45,8 +45,6 @@ def plan_all(
 
 
 class ServerPlanner:
-    """Plans the restore of one set of backups for each server."""
-
     def __init__(
         self,
         request: ServerRequest,
@@ -77,9 +75,7 @@ class ServerPlanner:
             self.compare_with_bank(plan_newest)
         sources = self.sources(backend.bank_name)
         specs = {label: restore_spec(self._request, source, backend.credentials) for label, source in sources.items()}
-        return _build_plan(
-            backend, self._request, specs, lambda plans: [self.noted(each.noting(gaps)) for each in plans]
-        )
+        return _build_plan(backend, self._request, specs, lambda plans: [self.noted(it.noting(gaps)) for it in plans])
 
     def sources(self, bank: str) -> dict[str, Raw]:
         """Return the spec.source of each VolumeRestore."""
@@ -98,14 +94,14 @@ class ServerPlanner:
                 raise InvalidSpec(newest.problem.message, reason=newest.problem.reason)
             if (resolved := VolumeRestore(newest.dry_run).status.resolved) is None:
                 continue
-            snapshot_at, more = (
+            taken_at, more = (
                 resolved.snapshot_at,
                 [RunWarning(each.reason, each.message) for each in resolved.warnings],
             )
-            if snapshot_at > found.snapshot_at and resolved.backup_id not in self._readable_ids:
+            if taken_at > found.snapshot_at and resolved.backup_id not in self._readable_ids:
                 message = (
                     f"the newer backup {resolved.backup_id} of volume {found.members[0].volume_id}, of"
-                    f" {snapshot_at.isoformat()}, is skipped: the catalog does not have it. Wait for its next sync, or use a"
+                    f" {taken_at.isoformat()}, is skipped: the catalog does not have it. Wait for its next sync, or use a"
                     " bank configuration file"
                 )
                 more.append(RunWarning(NEWER_SKIPPED, message))

@@ -60,6 +60,5 @@ class AllPvcsRequest(ReserveRequest):
 
 
 def require_one_volume(labels: Collection[str], arguments: UserRestoreRequest) -> None:
-    """Raise InvalidSpec if an option names the one new volume, and there are several."""
     if len(labels) > 1 and (arguments.name or arguments.to_claim):
         raise InvalidSpec(f"--name and --to-pvc are for one volume, but this command restores {len(labels)}")

@@ -92,31 +92,27 @@ class CheckReconciler:
         self._context.events.say(raw, intact.reason, intact.message, warning=intact.status != "True")
 
     def _fail_or_retry(
-        self, raw: Raw, before: BankCheckStatus, spec: BankCheckSpec, checks: Checks, failed: JobFailed
+        self, raw: Raw, before: BankCheckStatus, spec: BankCheckSpec, checks: Checks, job: JobFailed
     ) -> float | None:
         now = self._now()
-        self._context.metrics.error(failed.reason)
-        if not failed.retryable:
-            conditions = stalled_conditions(failed.reason, failed.message)
-            self._write(
-                raw, before, "Failed", conditions, completed_time=now, last_error=last_error_from_job(failed, now)
-            )
+        self._context.metrics.error(job.reason)
+        if not job.retryable:
+            conditions = stalled_conditions(job.reason, job.message)
+            self._write(raw, before, "Failed", conditions, completed_time=now, last_error=last_error_from_job(job, now))
             checks.forget()
-            self._context.events.say(raw, failed.reason, failed.message, warning=True)
+            self._context.events.say(raw, job.reason, job.message, warning=True)
             return None
-        retry_at = before.next_try_time
-        if retry_at is not None and not seconds_until(retry_at, now, MAX_RETRY_DELAY):
+        due_at = before.next_try_time
+        if due_at is not None and not seconds_until(due_at, now, MAX_RETRY_DELAY):
             return self._start(raw, before, spec, checks)
-        if retry_at is None:
+        if due_at is None:
             pause = timedelta(seconds=FIRST_RETRY_SECONDS * 2 ** min(before.attempts or 1, 8))
-            retry_at = now + min(MAX_RETRY_DELAY, pause)
-        conditions = error_conditions(Retryable(failed.message, reason=failed.reason))
-        if failed.reason == NOT_STARTED:
-            conditions = stalled_conditions(failed.reason, failed.message)
-        self._write(
-            raw, before, "Pending", conditions, next_try_time=retry_at, last_error=last_error_from_job(failed, now)
-        )
-        return (retry_at - now).total_seconds()
+            due_at = now + min(MAX_RETRY_DELAY, pause)
+        conditions = error_conditions(Retryable(job.message, reason=job.reason))
+        if job.reason == NOT_STARTED:
+            conditions = stalled_conditions(job.reason, job.message)
+        self._write(raw, before, "Pending", conditions, next_try_time=due_at, last_error=last_error_from_job(job, now))
+        return (due_at - now).total_seconds()
 
     def _report_blocked(self, raw: Raw, before: BankCheckStatus, error: CinderbankError) -> float:
         """Report that the bank cannot be opened, and return the retry delay: its Secret or spec may yet be fixed."""
@@ -137,7 +133,6 @@ class CheckReconciler:
         progress: CheckProgress | None = None,
         **changes: Any,
     ) -> None:
-        """Write the status with these changes. Without `progress`, keep the last progress."""
         update = {
             "observed_generation": raw["metadata"].get("generation", 0),
             "phase": phase,

@@ -40,15 +40,8 @@ from cinderbank.transfer.copy import require_copyable
 log = logging.getLogger(__name__)
 
 
-# The comparison of the two banks finds missing copies, and copies that can be deleted.
-#
-# | in the source bank | in the target bank |
-# |---|---|
-# | a backup | it has a copy, or needs one |
-# | a tombstone older than KEPT_AFTER_DELETION | the copy is deleted, unless a backup of its volume has no copy yet |
-# | nothing | the copy stays |
-#
-# Only the content of the two banks matters, so a restart loses nothing.
+# A copy is deleted only if its backup has a tombstone older than KEPT_AFTER_DELETION and all backups of its volume have
+# a copy. The copy of a backup that is merely missing from the source bank stays.
 
 KEPT_AFTER_DELETION = timedelta(days=7)
 """Time to notice a mistake or an attack. Must be shorter than the lifetime of a tombstone (30 days)."""
@@ -67,9 +60,8 @@ def compare_banks(
 ) -> tuple[list[CommitKey], list[ExpiredCopy]]:
     """Return the backups of the source's site that lack an intact copy, newest first, and the expired copies.
 
-    In an encrypted target, an unencrypted backup counts as a copy only if the bank accepts plain backups and
-    `allow_plain` is true, because anybody who can write to the bucket may have put it there. `encrypted` caches the ids
-    of encrypted copies, so that their commit records are read only once.
+    Anybody who can write to an encrypted target could add a plain backup, so one counts only if the bank accepts them
+    and `allow_plain` is true. `encrypted` caches the ids of encrypted copies, to read each commit record once.
     """
     site = source.site
     source_store, target_store = source.within(MAX_SCAN_SECONDS), target.within(MAX_SCAN_SECONDS)
@@ -212,7 +204,6 @@ class _CopyProgress:
         return self.copy_to.plain_copy is PlainCopy.ALLOWED
 
     def compare(self, pair: _BankPair, now: datetime) -> None:
-        """Compare both banks, and drop obsolete failures."""
         self.missing, self.expired = compare_banks(
             pair.source, pair.target, self.encrypted_ids, allow_plain=self.allow_plain
         )

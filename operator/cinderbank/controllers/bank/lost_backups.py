@@ -1,14 +1,7 @@
 """Shows on committed VolumeBackups when their bank has lost them, and when it has them again.
 
-| the bank | status.loss.reason |
-|---|---|
-| its location is empty, or holds another bank | BankGone |
-| has no commit record of the backup, or has its tombstone | BackupGone |
-| has a report that it is damaged; or has it again, but not all of its data | BackupDamaged |
-| cannot be read, or is opened with spec.at | stays as it is |
-
-The inventory is compared with a listing of the bank, so a VolumeBackup that agrees with it costs no request. Both may
-be out of date: they only choose the backups that are looked up in the bank.
+docs/reference/verification.md#lost-backups lists the reasons. The inventory and a listing of the bank may be stale, so
+they only choose the backups to look up. A VolumeBackup that agrees with the listing costs no request.
 """
 
 from __future__ import annotations
@@ -118,17 +111,13 @@ class LossDetector:
         )
         return sorted(found, key=lambda each: each.session.backup_id, reverse=True)
 
-    def _verify_slice(self, bank: StoredBank | None, comparison: _Comparison) -> None:
+    def _verify_slice(self, bank: StoredBank | None, scan: _Comparison) -> None:
         clock = self._context.clock
         ends_at = clock.now() + timedelta(seconds=MAX_SLICE_SECONDS)
-        for _ in range(min(MAX_SLICE_BACKUPS, len(comparison.pending))):
-            backup = comparison.pending.popleft()
+        for _ in range(min(MAX_SLICE_BACKUPS, len(scan.pending))):
+            backup = scan.pending.popleft()
             try:
-                loss = (
-                    _bank_gone_loss(comparison.inputs[1])
-                    if bank is None
-                    else _detect_loss(bank, backup, comparison.damaged)
-                )
+                loss = _bank_gone_loss(scan.inputs[1]) if bank is None else _detect_loss(bank, backup, scan.damaged)
             except CinderbankError as error:
                 if state.is_store_failure(error):
                     raise
@@ -137,7 +126,7 @@ class LossDetector:
                 try:
                     self._write_loss(backup.key, loss)
                 except Conflict:
-                    comparison.pending.append(backup)
+                    scan.pending.append(backup)
             if clock.now() >= ends_at:
                 return
 
@@ -153,15 +142,13 @@ class LossDetector:
             assert isinstance(memory, BackupMemory)
             if memory.loss == loss or memory.outcome is None:
                 return
-            new_conditions = readiness_conditions(ConditionInputs(replace(memory, loss=loss), False, "", ""))
+            readiness = readiness_conditions(ConditionInputs(replace(memory, loss=loss), False, "", ""))
             conditions: dict[str, Mapping[str, object]] = {c["type"]: c for c in raw["status"].get("conditions", ())}
-            conditions |= {
-                each.type: each.dump() for each in status_conditions(raw, new_conditions, context.clock.now())
-            }
+            conditions |= {each.type: each.dump() for each in status_conditions(raw, readiness, context.clock.now())}
             status = {name: value for name, value in raw["status"].items() if name != "loss"}
             status |= {"conditions": list(conditions.values())} | ({"loss": asdict(loss)} if loss else {})
             context.writer.write_if_worth_it(raw, status)
-            context.events.say(raw, new_conditions[0].reason, new_conditions[0].message, warning=loss is not None)
+            context.events.say(raw, readiness[0].reason, readiness[0].message, warning=loss is not None)
             if loss is not None:
                 context.metrics.error(loss.reason)
 

@@ -177,7 +177,6 @@ class BankReconciler:
         return before.model_copy(update=changes).dump()
 
     def _report_ready(self, raw: Raw, before: BackupBankStatus, verdict: BankVerdict) -> None:
-        """Write an Event and a log line when the condition Ready changes."""
         ready = verdict.conditions[0]
         if not verdict.ready:
             self._context.metrics.error(ready.reason)
@@ -189,7 +188,6 @@ class BankReconciler:
         self._context.events.say(raw, ready.reason, ready.message, warning=not verdict.ready)
 
     def _report_warnings(self, raw: Raw, before: BackupBankStatus, verdict: BankVerdict) -> None:
-        """Write an Event and a log line when SiteShared or RolledBack becomes true. Neither stops the bank."""
         for each in verdict.conditions[1:]:
             if each.type in (SITE_SHARED, ROLLED_BACK) and not _is_true(before, each.type):
                 self._context.metrics.error(each.reason)

@@ -43,9 +43,8 @@ from cinderbank.ports.clock import Clock
 log = logging.getLogger(__name__)
 
 
-# A sync lists the bank (one LIST request per 1000 commit records) and the existing RecoveryPoints, and reads only
-# backups that have none. It works in slices, so that a bank with thousands of backups never blocks a worker thread for
-# long. A restart between two slices costs nothing, as the sync stores no state of its own.
+# A sync lists the bank (one LIST per 1000 commit records) and reads only backups without a RecoveryPoint. It works in
+# slices, so that a large bank never blocks a worker for long. It stores no state, so a restart costs nothing.
 
 SYNC_RETRY_DELAY = timedelta(minutes=1)
 """Delay after a failed sync, unless the interval is shorter."""
@@ -168,8 +167,6 @@ class _SkippedBackups:
 
 @dataclass(eq=False, repr=False)
 class _SyncSlice:
-    """One slice of a sync: compares the bank with the RecoveryPoints and makes a limited number of changes."""
-
     _bank: StoredCatalog
     _points: KubeRecoveryPoints
     _bank_name: str
@@ -182,8 +179,8 @@ class _SyncSlice:
 
     def __post_init__(self) -> None:
         self._damaged: frozenset[PointKey] = frozenset()
-        self._may_be_readable: dict[PointKey, bool] = {}
-        """Has an entry for each backup with a RecoveryPoint."""
+        self._readable: dict[PointKey, bool] = {}
+        """Has an entry for each backup with a RecoveryPoint: True unless the backup is known to be unreadable."""
         self._ends_at = self._clock.now()
         self._created = self._names_taken = self._readable_again = 0
         self.newly_unreadable: list[str] = []
@@ -193,9 +190,7 @@ class _SyncSlice:
         newest = self._bank.newest(self._choice, self._skipped.keys, self._clock.now())
         self._skipped.keys &= newest.passed
         present = list(self._points.present(self._tags))
-        self._may_be_readable = {
-            it.key: it.state is not PointState.UNREADABLE for it in present if it.key and not it.deleting
-        }
+        self._readable = {it.key: it.state is not PointState.UNREADABLE for it in present if it.key and not it.deleting}
         wanted = self._wanted_backups(newest)
         self._damaged = self._bank.damaged(frozenset(wanted))
         diff = plan_catalog_sync(self._bank_name, wanted, present, self._damaged)
@@ -215,7 +210,7 @@ class _SyncSlice:
         to_retry = still_unreadable if self._readable_again else 0
         point_count = diff.kept + len(diff.outdated) + len(diff.unreadable) + self._created
         volumes = [keys for keys in newest.of_volumes if not self._skipped.keys.issuperset(keys)]
-        shown = {(key.site, key.volume_id) for key in wanted if key in self._may_be_readable}
+        shown = {(key.site, key.volume_id) for key in wanted if key in self._readable}
         return CatalogStatus(
             backups=newest.backups - skipped,
             volumes=len(volumes),
@@ -233,7 +228,7 @@ class _SyncSlice:
         for keys in newest.of_volumes[: self._max_volumes]:
             for key in keys:
                 found.append(key)
-                if self._may_be_readable.get(key, True):
+                if self._readable.get(key, True):
                     break
         return list(dict.fromkeys([*found, *newest.keys]))
 
@@ -261,7 +256,7 @@ class _SyncSlice:
             self._skipped.add(key)  # otherwise the same names would be tried first forever
         else:
             self._created += 1
-            self._may_be_readable[key] = isinstance(found, ReadableBackup)
+            self._readable[key] = isinstance(found, ReadableBackup)
             if isinstance(found, UnreadableBackup):
                 self.newly_unreadable.append(found.reason)
 
@@ -272,7 +267,7 @@ class _SyncSlice:
             self._points.delete(point)
         else:
             self._points.update(point, found, key in self._damaged)
-            self._may_be_readable[key] = isinstance(found, ReadableBackup)
+            self._readable[key] = isinstance(found, ReadableBackup)
         return not isinstance(found, UnreadableBackup)
 
     def _retry_unreadable(self, diff: CatalogSyncPlan) -> None:
@@ -294,9 +289,8 @@ class _SyncSlice:
 
 @dataclass(frozen=True, eq=False, repr=False)
 class KubeRecoveryPoints:
-    """The RecoveryPoints of one BackupBank in the Kubernetes API. Two requests create one, and one request deletes it.
-    Each has an owner reference, so Kubernetes deletes it with the BackupBank. An object with our label that this
-    BackupBank does not own is counted in the status and never changed."""
+    """The RecoveryPoints of one BackupBank, which Kubernetes deletes with it. Creating one takes two requests. An
+    object with our label that this BackupBank does not own is counted in the status and never changed."""
 
     _api: KubeApi
     _namespace: str
@@ -332,7 +326,6 @@ class KubeRecoveryPoints:
             self._write_status(raw, found, degraded)
 
     def delete(self, point: ExistingPoint) -> None:
-        """Delete the RecoveryPoint only if its uid matches. Idempotent."""
         with suppress(Conflict):
             self._api.delete(object_path(RECOVERY_POINT, self._namespace, point.name), point.uid)
 

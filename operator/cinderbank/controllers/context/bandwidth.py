@@ -37,18 +37,16 @@ def require_enough_bandwidth(spec: BackupBankSpec, slots: int) -> None:
     limits = spec.limits
     share = bandwidth_share(limits, slots)
     chunk_bytes = spec.chunk_size_mib * MIB
-    in_flight_bytes = (
-        min(limits_for(chunk_bytes).in_flight, limits.concurrent_requests or MAX_POOL_CHUNKS) * chunk_bytes
-    )
+    pending_bytes = min(limits_for(chunk_bytes).in_flight, limits.concurrent_requests or MAX_POOL_CHUNKS) * chunk_bytes
     timeout_seconds = RunTimeouts().no_progress.total_seconds()
-    min_share = int(in_flight_bytes / (timeout_seconds * TIMEOUT_FRACTION)) + 1
+    min_share = int(pending_bytes / (timeout_seconds * TIMEOUT_FRACTION)) + 1
     if share is None or share >= min_share:
         return
     limit, count = limits.bandwidth_mib_per_second or 0, bank_transfer_slots(limits, slots)
     raise InvalidSpec(
         f"spec.limits.bandwidthMiBPerSecond is {limit}, shared by {count} transfers (concurrentTransfers, and what"
-        f" the operator runs at once): {share // 1024} KiB/s each. A transfer sends {in_flight_bytes // MIB} MiB at"
-        f" once, which takes {in_flight_bytes / share:.0f} s, and it is stopped when nothing was stored for"
+        f" the operator runs at once): {share // 1024} KiB/s each. A transfer sends {pending_bytes // MIB} MiB at"
+        f" once, which takes {pending_bytes / share:.0f} s, and it is stopped when nothing was stored for"
         f" {timeout_seconds:.0f} s (timeouts.noProgress). Set at least {-(-min_share * count // MIB)} MiB per second,"
         f" or concurrentTransfers to {limit * MIB // min_share} at most",
         reason="LimitsTooLow",

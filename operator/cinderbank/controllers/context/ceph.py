@@ -65,14 +65,12 @@ def _trust_problem(cluster: CephCluster, cloud: CloudClients) -> str:
         return f"Keystone or Cinder is reached without TLS, and Ceph cluster {cluster.name} does not set allowHTTP"
     if CACERT in cloud.secret.data:
         trusted = cluster.directory / CACERT
-        if not trusted.exists() or _normalize_pem(read_text(trusted).encode()) != _normalize_pem(
-            cloud.secret.data[CACERT]
-        ):
+        if not trusted.exists() or _strip_pem(read_text(trusted).encode()) != _strip_pem(cloud.secret.data[CACERT]):
             return f"its cacert differs from the cacert in the Secret of Ceph cluster {cluster.name}"
     return ""
 
 
-def _normalize_pem(pem: bytes) -> bytes:
+def _strip_pem(pem: bytes) -> bytes:
     return re.sub(rb"[^!-~]", b"", pem)
 
 

@@ -48,7 +48,6 @@ class CloudClients:
     project: str
     """Id of the project, region, and URL of Keystone."""
     has_endpoint_overrides: bool
-    """True if clouds.yaml overrides the endpoint of a service, so that the catalog of Keystone is not used."""
     origin: str
     """A cache key of all settings that select the cloud and the project, and how the certificate is checked. Only
     Secrets that agree in all of them share listings, so that none can read or forge those of another project."""
@@ -76,9 +75,7 @@ class CloudCache:
         self._ca_directory = authorities
         self._limiter = budget
         self._lists: Cache[str, ProjectLists] = Cache(size)
-        self._cache: Cache[tuple[str, str, str, str], CloudClients] = Cache(
-            size, lambda cloud: cloud.connection.close()
-        )
+        self._cache: Cache[tuple[str, str, str, str], CloudClients] = Cache(size, lambda each: each.connection.close())
         self._log_ins = LoginLimiter(size)
 
     def open(self, namespace: str, secret_name: str, cloud_name: str) -> CloudClients:
@@ -99,7 +96,6 @@ class CloudCache:
             return self._cache.get(key, lambda: self._connect(secret, cloud_name, cacert))
 
     def projects(self) -> dict[str, tuple[OpenStackCinder, OpenStackGlance]]:
-        """Return the clients of each project that is open."""
         return {cloud.project: (cloud.cinder, cloud.glance) for cloud in self._cache.values()}
 
     def close(self) -> None:

@@ -49,21 +49,17 @@ class OwnerCache:
         place = bank.store.where(), bank.open().bank_id, bank.site, bank.accepts_plain, *(each.id for each in bank.keks)
         with self._lock:
             self._scans = {key: each for key, each in self._scans.items() if now - each.used_at < EVICT_AFTER}
-            shared = self._scans.setdefault(place, _SharedScan(now))
-            shared.used_at = now
-        scan, since, has_read = shared.scan, min(since, now), False
-        is_due = scan.is_reading or scan.as_of is None or not max(since, now - SCAN_INTERVAL) <= scan.as_of <= now
-        if (
-            is_due
-            and (shared.read_at is None or abs(now - shared.read_at) >= SCAN_SLICE_DELAY)
-            and shared.lock.acquire(False)
-        ):
+            item = self._scans.setdefault(place, _SharedScan(now))
+            item.used_at = now
+        scan, since, has_read = item.scan, min(since, now), False
+        due = scan.is_reading or scan.as_of is None or not max(since, now - SCAN_INTERVAL) <= scan.as_of <= now
+        if due and (item.read_at is None or abs(now - item.read_at) >= SCAN_SLICE_DELAY) and item.lock.acquire(False):
             try:
-                shared.read_at = now
+                item.read_at = now
                 committed = inventory.committed(bank.site)
                 scan.advance(bank, committed.__contains__, now)
                 has_read = True
             finally:
-                shared.lock.release()
+                item.lock.release()
         is_recent = scan.as_of is not None and scan.as_of >= since
         return ScanResult(scan, is_recent, has_read and (scan.is_reading or not is_recent))

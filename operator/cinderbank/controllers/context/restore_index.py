@@ -28,7 +28,6 @@ class RestoreIndex:
     _lock: threading.Lock = field(default_factory=threading.Lock, init=False)
 
     def see(self, key: Key, raw: Raw) -> None:
-        """Index a restore into a PVC, and wake its peers if it has changed. Ignore any other object."""
         peer = _parse_peer(key, raw) if key.kind == VOLUME_RESTORE else None
         if peer is None:
             return
@@ -60,7 +59,6 @@ class RestoreIndex:
             return {each: self._peers[each][0] for each in self._groups.get((namespace, "claim", claim), ())}
 
     def peers(self, namespace: str, claim: str, set_name: str) -> list[PeerRestore]:
-        """Return the restores into the PVC named `claim` and the members of the set, sorted by name."""
         with self._lock:
             groups = (
                 self._groups.get(each, ()) for each in ((namespace, "claim", claim), (namespace, "set", set_name))

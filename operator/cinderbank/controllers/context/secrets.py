@@ -19,12 +19,9 @@ MAX_CA_TOTAL_BYTES = 16 << 20
 
 
 def ensure_ca_file(folder: Path, content: bytes) -> Path:
-    """Write CA certificates to a file named by their hash, and return its path. Raises InvalidSpec if too long.
-
-    Call this in every reconciliation: each new socket reads the file, and the least recently requested files are
-    deleted beyond `MAX_CA_TOTAL_BYTES`. The limit exists because temporary files share one small file system, and a
-    project can change its Secret as often as it likes.
-    """
+    """Write CA certificates to a file named by their hash, and return its path. Raises InvalidSpec if too long. Call
+    this in every reconciliation: each new socket reads the file, and the least recently requested files are deleted
+    beyond `MAX_CA_TOTAL_BYTES`, so that frequent changes of a Secret cannot fill the small shared file system."""
     if len(content) > MAX_CA_FILE_BYTES:
         raise InvalidSpec(
             f"the CA certificates have {len(content)} bytes, the maximum is {MAX_CA_FILE_BYTES}; keep only"

@@ -121,13 +121,11 @@ def _adopt_orphans(
 ) -> int:
     """Create VolumeBackups for a batch of orphans, and return its size. Those in `held` get spec.hold. They come first,
     because among fewer orphans they would no longer be recognized as having outlived the retention rules."""
-    taken = {each.name for each in state.children}
-    adoptable = {each.name: each for each in orphans.ours if each.name not in taken}
-    batch = sorted(adoptable.values(), key=lambda each: (each.name in held, each.run_at), reverse=True)[
-        :ADOPTION_BATCH_SIZE
-    ]
+    taken = {it.name for it in state.children}
+    by_name = {it.name: it for it in orphans.ours if it.name not in taken}
+    batch = sorted(by_name.values(), key=lambda it: (it.name in held, it.run_at), reverse=True)[:ADOPTION_BATCH_SIZE]
     committed = context.inventory.committed(bank.site) if batch else ()
-    runs = Counter(each.run_at for each in (*orphans.ours, *state.children))
+    runs = Counter(it.run_at for it in (*orphans.ours, *state.children))
     for child in batch:
         backup_id = BackupId(child.uid)
         backup = None if backup_id in committed else bank.find(backup_id, bank.site)
@@ -140,7 +138,7 @@ def _adopt_orphans(
         extra = state.spec.template.to_labels() | repeat
         objects.create(VOLUME_BACKUP, state.key, child.name, extra, labels, spec, lineage.run_tags(backup.tags))
     if batch:
-        count = sum(each.name in held for each in batch)
+        count = sum(it.name in held for it in batch)
         holds = f"; {count} are held, because the retention rules would already have deleted them" if count else ""
         context.events.say(
             state.raw, "BackupsAdopted", f"{len(batch)} backups in the bank are adopted as VolumeBackups{holds}"

@@ -1,7 +1,4 @@
-"""The deprecated spec.verify of a policy: creates BankChecks of its banks on a schedule, and deletes old ones.
-
-A BankCheck is named after policy, bank and scheduled time, so none is created twice.
-"""
+"""The deprecated spec.verify of a policy: creates BankChecks of its banks on a schedule, and deletes old ones."""
 
 from __future__ import annotations
 
@@ -38,13 +35,13 @@ class _Made:
 
 
 def check_name(policy: str, bank: str, run_at: datetime) -> str:
-    """Returns a DNS label that is different for each policy, bank and run."""
+    """Return a DNS label that is unique to the policy, bank and run, so that no BankCheck is created twice."""
     tail = f"-{blake2b(f'{policy}/{bank}'.encode(), digest_size=5).hexdigest()}-{run_label(run_at)}"
     return (re.sub("[^a-z0-9-]", "-", policy)[: MAX_NAME_LENGTH - len(tail)].strip("-") or "p") + tail
 
 
 def verify(objects: PolicyObjects, tick: ValidPolicy, asked: PolicyVerify, rules: RunRules) -> VerifyResult:
-    """Creates the BankChecks that are due, and deletes those beyond the limits. Raises CinderbankError."""
+    """Create the BankChecks that are due, and delete those beyond the history limits. Raises CinderbankError."""
     key, template, before = tick.key, tick.spec.template, tick.before.verify or VerifyStatus()
     banks = [template.spec.bank_ref.name, *(each.bank_ref.name for each in template.spec.copies or ())]
     made = sorted(_made(objects, tick), key=lambda each: each.run_at)
@@ -89,7 +86,7 @@ def _made(objects: PolicyObjects, tick: ValidPolicy) -> Iterator[_Made]:
 
 
 def _beyond_limits(asked: PolicyVerify, ended: Sequence[_Made]) -> Iterator[_Made]:
-    """`ended` is oldest first. The last one of each bank stays, as it says how the bank is."""
+    """Yield the checks to delete. `ended` is oldest first. The last of each bank stays, to show its state."""
     for bank in {each.bank for each in ended}:
         newest_first = [each for each in reversed(ended) if each.bank == bank]
         for is_good, limit in ((True, asked.successful_history_limit), (False, asked.failed_history_limit)):
@@ -98,7 +95,7 @@ def _beyond_limits(asked: PolicyVerify, ended: Sequence[_Made]) -> Iterator[_Mad
 
 
 def _checked(ended: Sequence[_Made], banks: Sequence[str]) -> Condition:
-    """Returns the condition Checked, by the last BankCheck of each bank."""
+    """Return the condition Checked, from the last BankCheck of each bank."""
     last = {each.bank: each for each in ended if each.bank in banks}
     if damaged := [each for each in last.values() if each.intact == "False"]:
         message = f"BankCheck {damaged[0].name} found that bank {damaged[0].bank} is not intact"

@@ -18,8 +18,7 @@ LEFT = "GroupSnapshotLeft"
 
 
 def with_members(context: Context, key: Key, spec: VolumeBackupPolicySpec) -> VolumeBackupPolicySpec:
-    """Returns `spec` with a selector of the volumes that its group has now. A volume that leaves the group is thereby
-    released, as by an edit of a selector."""
+    """Return `spec` with a selector of its group's current volumes. One that leaves is released, as by an edit."""
     if spec.group is None:
         return spec
     members = _cloud(context, key, spec).groups.members(spec.group.group_id)
@@ -32,7 +31,7 @@ def holds_snapshot(raw: Raw) -> bool:
 
 
 def release(context: Context, key: Key, raw: Raw) -> Raw:
-    """Takes one step towards deleting the group snapshots of a policy and then its finalizer. Returns the policy as it
+    """Take one step towards deleting the group snapshots of a policy and then its finalizer. Return the policy as it
     is now. An error is reported in an Event and stops no backup."""
     command = f"`openstack volume group snapshot delete` deletes those named cinderbank-{key.uid}-*"
     try:

@@ -149,9 +149,7 @@ class PolicyObjects:
         self._api = context.api
         self._volumes: TtlCache[str, _CachedVolumes] = TtlCache(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
         self._servers: TtlCache[str, Sequence[ServerFacts]] = TtlCache(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
-        self._server_specs: TtlCache[tuple[str, ...], ServerDescription] = TtlCache(
-            MAX_AGE_SECONDS, MAX_AGE_SECONDS, clock
-        )
+        self._specs: TtlCache[tuple[str, ...], ServerDescription] = TtlCache(MAX_AGE_SECONDS, MAX_AGE_SECONDS, clock)
         self._pvcs: TtlCache[tuple[str, str], _CachedPvcs] = TtlCache(MAX_AGE_SECONDS, EVICT_SECONDS, clock)
         self._clock = clock
         self._presence = BackupPresence(context, clock)
@@ -190,15 +188,13 @@ class PolicyObjects:
         cloud = open_cloud(self._context, project)
         # Another policy may back up the same server at the same time.
         set_id = f"{run_label(run.at)}-{trigger_digest(f'{key.namespace}/{key.name}')[:8]}"
-        return self._server_specs.get((cloud.origin, server.id, set_id), lambda _: cloud.nova.describe(server, set_id))
+        return self._specs.get((cloud.origin, server.id, set_id), lambda _: cloud.nova.describe(server, set_id))
 
     def claimed(self, namespace: str, labels: Mapping[str, str], *, now: bool = False) -> PvcVolumes:
-        """Return the volumes of the PersistentVolumeClaims with these labels; without `now` they may be a minute old.
-        A PVC counts only if it is bound and its PersistentVolume refers back to it, as a PVC may name any volume.
+        """Return the volumes of the PVCs with these labels; without `now` they may be a minute old.
 
-        A PersistentVolume is read once for each resourceVersion of its PVC. That is enough: while a PVC is bound,
-        its PersistentVolume cannot be deleted or replaced, and its source cannot change. If it is removed by force,
-        Kubernetes sets the PVC to Lost, which changes the PVC.
+        A PVC may name any volume, so it counts only if it is bound and its PV refers back to it. A PV is read once per
+        resourceVersion of its PVC: a bound PV cannot change its source, and its forced removal sets the PVC to Lost.
         """
         selector = ",".join(f"{key}={value}" for key, value in sorted(labels.items()))
 
@@ -329,7 +325,7 @@ class PolicyObjects:
             is_known = child.volume_id not in volumes and all(self._presence.last(key.namespace, child))
             return is_intact(child) and (is_known or self._presence.ask(key.namespace, child, bank_of(child.bank)))
 
-        verified_runs: dict[VolumeId, set[datetime]] = {each: set() for each in volumes}
+        verified_runs: dict[VolumeId, set[datetime]] = {it: set() for it in volumes}
         good = (child for child in listed if child.state is ChildState.GOOD)
         for child in sorted(good, key=lambda child: (child.point_at, child.name), reverse=True):
             runs = verified_runs[child.volume_id]
@@ -337,14 +333,11 @@ class PolicyObjects:
                 runs.add(child.first_run_at)
             else:
                 found[child.name] = replace(child, state=ChildState.LOST)
-        while lost := [
-            each for each in newest_group_members(found.values(), lines or {}, volumes) if not is_present(each)
-        ]:
-            found |= {each.name: replace(each, state=ChildState.LOST) for each in lost}
+        while lost := [it for it in newest_group_members(found.values(), lines or {}, volumes) if not is_present(it)]:
+            found |= {it.name: replace(it, state=ChildState.LOST) for it in lost}
         return tuple(found.values())
 
     def is_unchanged(self, raw: Raw) -> bool:
-        """Return True if the policy still exists, is not being deleted, and has the same spec as in `raw`."""
         key = key_of(raw)
         existing = self._api.get(object_path(VOLUME_BACKUP_POLICY, key.namespace, key.name))
         new, old = {} if existing is None else existing["metadata"], raw["metadata"]
@@ -363,10 +356,8 @@ class PolicyObjects:
         annotations: Mapping[str, str] | None = None,
     ) -> None:
         """Create the VolumeBackup of one volume for a run. Idempotent. Raises InvalidSpec if another object has its
-        name (ChildNameTaken) or the API server rejects the template.
-
-        It has no owner reference, so it stays when the policy is deleted, also by a GitOps tool. It gets the labels of
-        the template, but no label or annotation of the policy itself."""
+        name (ChildNameTaken) or the API server rejects the template. It gets no owner reference and none of the
+        policy's own labels or annotations, so it stays when the policy is deleted, also by a GitOps tool."""
         name = child_name(key.name, volume_id, run.at)
         extra_labels = {**spec.template.to_labels(), SELECTOR_LABEL: spec.volumes.digest()}
         if run.trigger:
@@ -388,7 +379,6 @@ class PolicyObjects:
         self.create(VOLUME_BACKUP, key, name, extra_labels, labels, body, {**generated, **(annotations or {})})
 
     def cancel_child(self, key: Key, child: Child) -> None:
-        """Cancel the VolumeBackup only if its uid matches. Idempotent."""
         patch = {"metadata": {"uid": child.uid}, "spec": {"cancel": True}}
         with suppress(Conflict, SourceGone):
             self._api.merge_patch(object_path(VOLUME_BACKUP, key.namespace, child.name), patch)
@@ -440,9 +430,8 @@ class PolicyObjects:
         return True
 
     def create_drill(self, key: Key, spec: VolumeBackupPolicySpec, child: Child) -> None:
-        """Create the drill of a backup. Idempotent. Raises InvalidSpec if another object has its name
-        (ChildNameTaken), or if the CRD does not know drills (CRDOutdated; the created object is deleted). Like backups,
-        drills have no owner reference."""
+        """Create the drill of a backup, without an owner reference. Idempotent. Raises InvalidSpec if another object
+        has its name (ChildNameTaken), or if the CRD lacks spec.drill (CRDOutdated; the new object is deleted)."""
         assert spec.drill is not None
         placement = {"volumeType": spec.drill.volume_type, "availabilityZone": spec.drill.availability_zone}
         target = {name: value for name, value in placement.items() if value is not None}
@@ -471,6 +460,5 @@ class PolicyObjects:
         self.delete(VOLUME_RESTORE, namespace, name, uid)
 
     def delete(self, kind: str, namespace: str, name: str, uid: str) -> None:
-        """Delete the object only if its uid matches. Idempotent."""
         with suppress(Conflict, SourceGone):
             self._api.delete(object_path(kind, namespace, name), uid)

@@ -98,12 +98,10 @@ from cinderbank.policy.volume_selection import (
 log = logging.getLogger(__name__)
 
 
-# A reconciliation makes one kind of change, and writes the status. Each change is idempotent by the name or version of
-# the object, so an interruption is harmless. A policy has no finalizer, and deleting it deletes nothing else.
-#
-# Retention decides from the inventory, verifies the affected volumes with the API server and the bank, and then
-# deletes. So the work grows with the number of deletions, not of volumes. Failed VolumeBackups are deleted first,
-# without reading the bank: they have no data there, and they pile up just when the bank is unreachable.
+# A reconciliation makes one kind of change, and writes the status. Each change is idempotent by the object's name or
+# version, so an interruption is harmless. A policy has no finalizer, and deleting it deletes nothing else. Retention
+# decides from the inventory and verifies only the affected volumes, so its cost follows the deletions. Failed backups
+# are deleted first, without the bank: they have no data there, and pile up when it is unreachable.
 
 MAX_DELAY_SECONDS = 600.0
 """Longest time between two reconciliations, to find new and deleted volumes."""
@@ -163,10 +161,8 @@ class PolicyReconciler:
             delay = parse_duration((spec.repeat or PolicyRepeat()).delay, "spec.repeat.delay")
         except CinderbankError as error:
             return self._report_blocked(PolicyState(*fields, rpo), error, human=True)
-        credentials = spec.template.spec.cloud_credentials_ref
-        state = ValidPolicy(
-            *fields, rpo, spec, ProjectKey(key.namespace, credentials.secret_name, credentials.cloud_name)
-        )
+        cloud_ref = spec.template.spec.cloud_credentials_ref
+        state = ValidPolicy(*fields, rpo, spec, ProjectKey(key.namespace, cloud_ref.secret_name, cloud_ref.cloud_name))
         if self._context.inventory.is_bank_read_only(key.namespace, bank := spec.template.spec.bank_ref.name):
             message = (
                 f"BackupBank {bank} is read-only, so this policy makes and deletes no backups; it still populates PVCs."
@@ -229,7 +225,7 @@ class PolicyReconciler:
         checks = self._run_checks(state, rules)
         outcome = self._run_drills(state, rules, selected, replace(outcome, unprotected=unprotected, checks=checks))
         verified = self.objects.standing(state.key, children, coverage.lines)
-        status, rpo_due_at = build_status(state, outcome, selection, verified)
+        status, rpo_at = build_status(state, outcome, selection, verified)
         self._context.writer.write_if_worth_it(state.raw, status.dump())
         if outcome.memory.run is not None or outcome.more or not (verified.is_proven or verified.error):
             return MIN_DELAY_SECONDS
@@ -244,9 +240,7 @@ class PolicyReconciler:
         is_waiting = is_waiting or (not selected and now - state.since < NEW_POLICY_AGE)
         max_seconds = self._context.retry_seconds if is_waiting else MAX_DELAY_SECONDS
         check_at = checks.status.next_run_time if checks and checks.status else None
-        return min(
-            max_seconds, *(_seconds_until(at, now) for at in (rpo_due_at, decision.next_at, repeat_at, check_at))
-        )
+        return min(max_seconds, *(_seconds_until(at, now) for at in (rpo_at, decision.next_at, repeat_at, check_at)))
 
     def _select(self, state: ValidPolicy) -> tuple[Sequence[VolumeFacts], Selection]:
         """Return all volumes of the project, and the selected ones."""
@@ -465,14 +459,12 @@ class PolicyReconciler:
                 gone = find_gone_volumes(self._context, state, volumes, outcome.coverage)
         except CinderbankError as error:
             return state, replace(outcome, retention_error=error)
-        search = find_and_adopt_orphans(
-            self._context, self.objects, state, rules, retention, volumes, selection.volumes
-        )
-        outcome = replace(outcome, gone=gone, recalled=search)
+        found = find_and_adopt_orphans(self._context, self.objects, state, rules, retention, volumes, selection.volumes)
+        outcome = replace(outcome, gone=gone, recalled=found)
         retention = replace(
             retention,
             expired=frozenset(each for each, at in gone.items() if expiry is not None and state.now - at >= expiry),
-            prunes_adopted=spec.adopt == "Prune" and search.is_alone and not search.adopted,
+            prunes_adopted=spec.adopt == "Prune" and found.is_alone and not found.adopted,
         )
         children = [
             c for c in state.children if c.volume_id in outcome.coverage.lines or c.volume_id in retention.expired
@@ -515,9 +507,8 @@ class PolicyReconciler:
     def _verify_deletions(
         self, state: ValidPolicy, rules: RunRules, limited: RetentionRules, outcome: PolicyResult
     ) -> tuple[list[RetentionVerdict], list[str], list[str]]:
-        """Decide retention again from what the API server and the bank have now. Return at most `BATCH_SIZE` backups to
-        delete, the names of lost backups, and the names of those that lack a copy. Volumes are read in batches, and
-        only until enough deletions are found."""
+        """Decide retention again from the API server and the bank, reading only as many volumes as needed. Return at
+        most `BATCH_SIZE` backups to delete, the names of lost backups, and the names of those that lack a copy."""
         lost: list[str] = []
         uncopied: list[str] = []
         zone, lineages = rules.timetable.zone, outcome.coverage.watched
@@ -572,9 +563,8 @@ class PolicyReconciler:
     def _run_drills(
         self, state: ValidPolicy, rules: RunRules, selected: frozenset[VolumeId], outcome: PolicyResult
     ) -> PolicyResult:
-        """Create due drills and delete old ones. Return `outcome` with the condition Drilled, which also reports
-        errors, so that they stop no backup; only Conflict is raised. A drill is a VolumeRestore that is named after its
-        backup, so none is created twice, even after an interruption."""
+        """Create due drills and delete old ones; each is named after its backup, so none is created twice. Errors
+        except Conflict are returned in the condition Drilled of `outcome`, so that they stop no backup."""
         spec = state.spec.drill
         if spec is None:
             return outcome
@@ -614,7 +604,6 @@ class PolicyReconciler:
 
 
 def _seconds_until(at: datetime | None, now: datetime) -> float:
-    """Return the seconds until just after `at`; infinity without a time."""
     return inf if at is None else max(MIN_DELAY_SECONDS, (at - now).total_seconds() + 0.5)
 
 

@@ -38,10 +38,7 @@ from cinderbank.policy.schedule import RunMemory
 from cinderbank.policy.volume_selection import MAX_SELECTED_PVCS, Child, ChildState, Selection, newest_good_backups
 from cinderbank.runs.conditions import error_conditions, ready_conditions, retrying_conditions, stalled_conditions
 
-# Conditions of a policy, for users, kubectl, Argo CD and Flux.
-#
-# No message contains an age or the current time, or the status would be written again and again.
-#
+# Conditions of a policy. No message has an age or the current time, or the status would be written again and again.
 # | situation | Ready | Reconciling | Stalled | kstatus says |
 # |---|---|---|---|---|
 # | on schedule, suspended | True | False | False | Current |
@@ -121,13 +118,11 @@ def rpo_condition(verdict: RpoVerdict | None) -> Condition:
 def retention_condition(
     verdicts: Sequence[RetentionVerdict], *, dry_run: bool, unjudged: Sequence[Child] = ()
 ) -> Condition:
-    to_delete = sum(1 for each in verdicts if not each.kept)
+    due = sum(1 for each in verdicts if not each.kept)
     deferred = sum(1 for each in verdicts if RetentionReason.DELETES_LIMITED in each.why)
     failing = {each.child.volume_id for each in verdicts if RetentionReason.NEWEST_FAILED in each.why}
     if dry_run:
-        message = (
-            f"{to_delete + deferred} VolumeBackups would be deleted; set spec.retention.dryRun to false to delete them"
-        )
+        message = f"{due + deferred} VolumeBackups would be deleted; set spec.retention.dryRun to false to delete them"
         return Condition("RetentionApplied", "False", "DryRun", message)
     if deferred:
         message = f"{deferred} more VolumeBackups are to be deleted than spec.retention.maxDeletesPerRun allows; later runs delete them"
@@ -189,8 +184,6 @@ class PolicyState:
 
 @dataclass(frozen=True, slots=True)
 class ValidPolicy(PolicyState):
-    """The state of a policy whose spec is valid."""
-
     spec: VolumeBackupPolicySpec
     project: ProjectKey
     bank_refusal: CinderbankError | None = None
@@ -199,8 +192,6 @@ class ValidPolicy(PolicyState):
 
 @dataclass(frozen=True, slots=True)
 class VerifyResult:
-    """The state of spec.verify after a reconciliation."""
-
     status: VerifyStatus | None
     checked: facts.Condition
     is_running: bool = False
@@ -292,7 +283,6 @@ def build_status(
 
 
 def _history_fields(outcome: PolicyResult) -> dict[str, object]:
-    """Return the fields about earlier backups and gone volumes, as far as this reconciliation knows them."""
     fields: dict[str, object] = {}
     if outcome.gone is not None:
         gone = (GoneVolume(volume_id=each, since_time=at) for each, at in sorted(outcome.gone.items()))
@@ -314,19 +304,16 @@ def _health_conditions(
     state: ValidPolicy, outcome: PolicyResult, selection: Selection, verified: VerifiedBackups
 ) -> list[Condition]:
     """Return Ready, Reconciling and Stalled, by the worst finding, and the conditions about the last backups."""
-    selected = {each.id for each in selection.volumes}
-    succeeded, needs_person = backups_succeeded_condition(verified.children, selected, outcome.repeat_at)
-    others = [
-        succeeded,
-        *([consistent_condition(verified.children, selected)] if state.spec.template.spec.hooks else []),
-    ]
+    ids = {each.id for each in selection.volumes}
+    succeeded, needs_person = backups_succeeded_condition(verified.children, ids, outcome.repeat_at)
+    others = [succeeded, *([consistent_condition(verified.children, ids)] if state.spec.template.spec.hooks else [])]
     rejection, group = outcome.not_made, state.spec.group
     if outcome.left_out is None or outcome.was_repeat:
         rejection = rejection or _previous_condition(state.before, "BackupsMade")
     stuck = [c.name for c in state.children if c.no_status_since and state.now - c.no_status_since > NO_STATUS_TIMEOUT]
     readiness: tuple[Condition, ...]
     baseline = selection_conditions(state.spec, selection, outcome.left_out or 0)
-    if rejection is not None and selected:
+    if rejection is not None and ids:
         readiness = (*stalled_conditions(rejection.reason, rejection.message), rejection)
     elif stuck:
         message = f"the status of {len(stuck)} VolumeBackups was never written; see the Events of {min(stuck)}"
@@ -403,9 +390,8 @@ def last_known_volumes(about: PolicyState) -> list[VolumeFacts]:
 def blocked_status(
     about: PolicyState, error: CinderbankError, *, human: bool, standing: VerifiedBackups | None = None
 ) -> tuple[VolumeBackupPolicyStatus, datetime | None]:
-    """Return the status of a policy that cannot work now, and when RPOMet becomes False without a new backup.
-    RetentionApplied is left out, as it may no longer be true. RPOMet uses the last known volumes, as it matters most
-    during an outage."""
+    """Return the status of a policy that cannot work now, and when RPOMet becomes False without a new backup. RPOMet
+    matters most in an outage, so it uses the last known volumes. RetentionApplied may be stale, and is left out."""
     before, volumes = about.before, last_known_volumes(about)
     standing = standing or VerifiedBackups(about.children, newest_good_backups(about.children))
     conditions = [*(stalled_conditions(error.reason, error.message) if human else retrying_conditions(error))]

@@ -184,11 +184,9 @@ class Populator:
 
     def _mixed_run_warnings(self, key: Key, restore: VolumeRestore) -> Iterator[RunWarning]:
         """Yield warnings if a consistency group is restored from different runs, as each PVC gets its newest backup."""
-        history, remedy = restore.run_history(), "`cinderbank rollback` with all of its PVCs restores one run"
-        if history and history[0].group and (missing := history[0].missing):
-            yield RunWarning(
-                RUNS_DIFFER, f"the run of this backup lacks {missing} of the same consistency group; {remedy}"
-            )
+        history, hint = restore.run_history(), "`cinderbank rollback` with all of its PVCs restores one run"
+        if history and history[0].group and (names := history[0].missing):
+            yield RunWarning(RUNS_DIFFER, f"the run of this backup lacks {names} of the same consistency group; {hint}")
         if restore.status.phase != Phase.COMPLETED or not any(each.group for each in history):
             return
         others = map(VolumeRestore, self._context.api.list_all(kind_path(VOLUME_RESTORE, key.namespace)))
@@ -200,7 +198,7 @@ class Populator:
         }
         for group in choose_backups(histories).groups:
             if key.name in group and (text := describe_mixed_runs({name: histories[name][0] for name in group})):
-                yield RunWarning(RUNS_DIFFER, f"{text}. They form a consistency group; {remedy}")
+                yield RunWarning(RUNS_DIFFER, f"{text}. They form a consistency group; {hint}")
 
     def _read_provisioning(self, pvc: PopulatorPvc, raw: Raw) -> Provisioning | None:
         if not pvc.storage_class:
@@ -296,13 +294,11 @@ def _restore_facts(pvc: Key, restore: VolumeRestore) -> PopulatorRestore:
         problem = RunWarning(stalled.reason, stalled.message)
     elif outcome is None and status.failures and (error := status.last_error) and error.reason not in QUEUE_REASONS:
         problem = RunWarning(error.reason, error.message)
-    resolved = status.resolved
-    warnings = (each for part in (resolved, status.placement) if part is not None for each in part.warnings)
+    backup = status.resolved
+    warnings = (each for part in (backup, status.placement) if part is not None for each in part.warnings)
     content = "an empty volume, because the bank has no backup of it" if status.is_empty else "its volume"
-    if resolved is not None and not status.is_empty:
-        content = (
-            f"the data of {kubernetes_time(resolved.snapshot_at)}: backup {resolved.backup_id} of site {resolved.site}"
-        )
+    if backup is not None and not status.is_empty:
+        content = f"the data of {kubernetes_time(backup.snapshot_at)}: backup {backup.backup_id} of site {backup.site}"
     return PopulatorRestore(
         name=metadata.name,
         is_ours=_owner_pvc(Key(VOLUME_RESTORE, pvc.namespace, metadata.name, metadata.uid), restore) == pvc,

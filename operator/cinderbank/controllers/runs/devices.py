@@ -131,7 +131,6 @@ class KubeDevices:
                 raise Unsupported(refusal, reason="ClaimsNotAllowed")
 
     def _node_server_ids(self) -> Iterator[str]:
-        """Yield the Nova id of each node that runs the driver."""
         for node in self.context.api.list_all("/apis/storage.k8s.io/v1/csinodes"):
             yield from (each["nodeID"] for each in node["spec"].get("drivers") or () if each["name"] == CSI_DRIVER)
 

@@ -82,8 +82,6 @@ REFUSAL_DURATION = timedelta(minutes=2)
 
 
 class RunReconciler(ABC):
-    """The reconciler of one kind: VolumeBackup or VolumeRestore."""
-
     kind: ClassVar[RunKind[Any]]
     spec: ClassVar[type[VolumeBackupSpec] | type[VolumeRestoreSpec]]
     status: ClassVar[type[RunStatus]]
@@ -134,7 +132,7 @@ class RunReconciler(ABC):
         """Add a run to the queue or remove it. A backup keeps its slot while it has cloud resources, a restore until it
         has read its data. Otherwise a run with an error lets the next pass; a status Conflict does not count."""
         outcome = memory.outcome
-        has_created = has_left_queue(memory) if isinstance(memory, BackupMemory) else intents.has_created(memory)
+        has_begun = has_left_queue(memory) if isinstance(memory, BackupMemory) else intents.has_created(memory)
         recorded = memory.last_error if memory.failures else None
         error = recorded if raised is None or isinstance(raised, Conflict) else raised
         stays = error is None or error.reason == NO_TRANSFER_SLOT
@@ -142,18 +140,16 @@ class RunReconciler(ABC):
             last = intents.WRITTEN if memory.is_direct else intents.VOLUME
             reads_nothing = memory.source is None and memory.claim is not None
             if isinstance(memory, RestoreMemory) and memory.standby and memory.standby.is_active:
-                reads_nothing = not has_created and error is None  # it may wait for an update queued behind it
+                reads_nothing = not has_begun and error is None  # it may wait for an update queued behind it
             stays = stays and outcome is None and not (reads_nothing or intents.made_something(memory, last))
         elif outcome is not None:
-            stays = (
-                has_created and not outcome.final and abs(self._context.clock.now() - outcome.at) < CLEANUP_SLOT_TIME
-            )
+            stays = has_begun and not outcome.final and abs(self._context.clock.now() - outcome.at) < CLEANUP_SLOT_TIME
         elif is_in_set(raw) and (memory.set is None or memory.set.stage is not SetStage.DONE):
             stays = False  # it may wait for quota that runs queued behind it hold
         else:
-            stays = stays or has_created
+            stays = stays or has_begun
         if stays:
-            self._context.turns.enter(key, raw, has_turn=has_created)
+            self._context.turns.enter(key, raw, has_turn=has_begun)
             if is_committed(memory) and traits_of(memory.transport).attaches_volume:
                 self._context.turns.detaches(key)
         else:
@@ -346,7 +342,6 @@ class RunReconciler(ABC):
         return self._opened_nodes[key.uid]
 
     def _record_result(self, key: Key, before: Memory, result: ReconcileResult, started_at: float) -> None:
-        """Update the metrics and log the result of a reconciliation."""
         seconds = time.monotonic() - started_at
         error = result.error
         outcome = "ok" if error is None else "failed" if isinstance(error, Permanent) else "retryable"

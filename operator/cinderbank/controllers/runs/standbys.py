@@ -150,7 +150,7 @@ class StandbyBank(UnavailableBank):
         return SelectedBackup(point.key.backup_id, point.key.site, point.at, message, history=history[:1] or None)
 
     def _incomplete_run(self, point: Point) -> Iterator[RunBackup]:
-        """Yields the backup if its consistency group is split, because a member was handed over with another run."""
+        """Yield the backup if its consistency group is split, because a member was handed over with another run."""
         for standby in standbys_of(self.context.api, self.namespace, self.bank_name):
             entries = standby.status.volumes
             held = [(it, it.target.run, it.recovery_point) for it in entries if it.target and it.recovery_point]

@@ -56,14 +56,14 @@ class BankScanner:
 
         def matching_keys(source: str, keys: Iterable[PointKey]) -> Iterator[PointKey]:
             for each in undamaged_backups(keys):
-                about = by_id[each.key.backup_id]
-                if source_name(about) == source and spec.selector.tags.items() <= about.tags.items():
+                backup = by_id[each.key.backup_id]
+                if source_name(backup) == source and spec.selector.tags.items() <= backup.tags.items():
                     yield each.key
 
         selected, unreadable = defaultdict[str, list[PointKey]](list), None
         for volume in site.volumes.values():
             keys = [PointKey(*each) for each in islice(volume.newest_first(future), MAX_HISTORY)]
-            last = next((about for about, _ in read_backups(keys[:_MAX_UNREADABLE])), None)
+            last = next((backup for backup, _ in read_backups(keys[:_MAX_UNREADABLE])), None)
             source, name = (source_name(last), last.volume_name) if last else ("", "")
             if keys and selects(spec.selector, namespace, source, volume.volume_id, name):
                 selected[source] += keys if last else []
@@ -103,9 +103,9 @@ def check_volume_limit(count: int) -> None:
         raise InvalidSpec(message, reason="SelectorTooWide")
 
 
-def _trim(about: BackupDescription) -> BackupDescription:
+def _trim(backup: BackupDescription) -> BackupDescription:
     """Drop the metadata that a standby does not need, because thousands of descriptions are cached."""
-    tags = {name: value for name, value in about.tags.items() if not name.startswith(lineage.PVC_METADATA_TAG)}
+    tags = {name: value for name, value in backup.tags.items() if not name.startswith(lineage.PVC_METADATA_TAG)}
     return replace(
-        about, tags=tags, volume_metadata=lineage_metadata(about.volume_metadata), image_metadata={}, server=None
+        backup, tags=tags, volume_metadata=lineage_metadata(backup.volume_metadata), image_metadata={}, server=None
     )

@@ -53,9 +53,9 @@ def with_placements(
             found[each.source] = error
     without_snapshot = (each for each in o.owned_volumes.values() if not o.snapshots_of(each.id))
     snapshots = [QuotaNeed(each.size_gib, each.volume_type, volume=Allocation.NONE) for each in without_snapshot]
-    if short := find_shortage(quota, [*new.values(), *snapshots]):
+    if shortage := find_shortage(quota, [*new.values(), *snapshots]):
         found |= dict.fromkeys(
-            new, quota_too_small_error(short, "a standby needs a volume and a snapshot for each source")
+            new, quota_too_small_error(shortage, "a standby needs a volume and a snapshot for each source")
         )
     return replace(o, placements=found)
 
@@ -83,12 +83,14 @@ class _VolumePlacer:
             raise InvalidSpec(message, reason=error.reason) from error
         if is_pvc:
             name = pvc.storage_class if (pvc := pvc_from_tags(backup.tags)) else ""
-            around = self._class_and_zones((spec.mappings.storage_class or {}).get(name, name))
+            cluster = self._class_and_zones((spec.mappings.storage_class or {}).get(name, name))
             identity, request = RunIdentity(key.namespace, key.name, key.uid, 0), RestoreRequest(backup.backup_id, "")
             restore = RestoreObserved(identity, request, RestoreMemory(), self._o.now, offered=self._offered)
-            placement = placement_for_cluster(replace(restore, around=around), placement)
-        if why := self._no_transport(placement.availability_zone, is_encrypted):
-            message = f"a standby needs the Ceph or the Device transport, because Glance cannot update a volume. {why}"
+            placement = placement_for_cluster(replace(restore, around=cluster), placement)
+        if cause := self._no_transport(placement.availability_zone, is_encrypted):
+            message = (
+                f"a standby needs the Ceph or the Device transport, because Glance cannot update a volume. {cause}"
+            )
             raise Unsupported(message, reason=NEEDS_TRANSPORT)
         return placement
 

@@ -161,7 +161,6 @@ class StandbyReconciler:
         return cache
 
     def _with_scan(self, entries: Sequence[StandbyVolume], o: StandbyObserved, cache: _StandbyCache) -> StandbyObserved:
-        """Add the last scan of the bank, or its error, to the observation. Scan again if that is due."""
         o = replace(o, bank_error=cache.bank_error)
         if o.is_deleting and not any(each.lease for each in entries):
             return o
@@ -178,7 +177,6 @@ class StandbyReconciler:
         return replace(o, scan=cache.scan, bank_error=cache.bank_error, is_scan_new=cache.scan is not None)
 
     def _send(self, step: StandbyStep, o: StandbyObserved, cloud: CloudClients) -> CinderbankError | None:
-        """Send the step's request. Return its error, if any."""
         context = self._context
         try:
             match step:

@@ -31,7 +31,6 @@ class StandbyRestores:
         self._lock = threading.Lock()
 
     def see(self, key: Key, raw: Raw) -> None:
-        """Record a VolumeStandby or a VolumeRestore, and ignore other kinds."""
         if key.kind == VOLUME_STANDBY:
             self._standbys[key.namespace, key.name] = key
         if key.kind != VOLUME_RESTORE or (found := _read_restore(key, raw)) is None:
@@ -45,7 +44,7 @@ class StandbyRestores:
                     self.wake(self._standbys[name])
 
     def forget(self, key: Key) -> None:
-        """Record a deletion. The object's job MUST have ended. A restore stays listed while an entry has its lease."""
+        """Record a deletion. The object's job must have ended. A restore stays listed while an entry has its lease."""
         with self._lock:
             if self._standbys.get((key.namespace, key.name)) == key:
                 del self._standbys[key.namespace, key.name]

@@ -210,10 +210,7 @@ class KubePvcs:
         path = pvc_path(self._namespace, claim.name)
         if found := self._api.get(path):
             patch = {
-                "metadata": {
-                    "resourceVersion": claim.version,
-                    "managedFields": _disowned_managed_fields(found["metadata"]),
-                }
+                "metadata": {"resourceVersion": claim.version, "managedFields": _disowned_fields(found["metadata"])}
             }
             with _explain_rollback_forbidden():
                 self._api.merge_patch(path, patch)
@@ -248,10 +245,8 @@ def _is_scheduled_with_pvc(pod: Mapping[str, Any], pvc: str) -> bool:
 
 def _pod_facts(pod: Mapping[str, Any]) -> PodFacts:
     metadata, has_ended = pod["metadata"], (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
-    has_controller = has_ended or any(each.get("controller") for each in metadata.get("ownerReferences") or ())
-    owners = {
-        (each.get("apiVersion"), each.get("kind")): each["name"] for each in metadata.get("ownerReferences") or ()
-    }
+    has_controller = has_ended or any(it.get("controller") for it in metadata.get("ownerReferences") or ())
+    owners = {(it.get("apiVersion"), it.get("kind")): it["name"] for it in metadata.get("ownerReferences") or ()}
     stateful_set = owners.get(("apps/v1", "StatefulSet"), "")
     return PodFacts(
         metadata["name"],
@@ -274,7 +269,7 @@ def _carried_fields_json(pvc: Mapping[str, Any]) -> str:
     return next(text for text in map(json.dumps, (with_owners, fields, {})) if len(text) <= MAX_FIELDS_CHARACTERS)
 
 
-def _disowned_managed_fields(metadata: Mapping[str, Any]) -> list[Any]:
+def _disowned_fields(metadata: Mapping[str, Any]) -> list[Any]:
     """Return managedFields in which the manager of our label owns only that label. One entry must remain, or the next
     apply finds all fields owned by `before-first-apply`."""
     label = f"f:{RESTORE_TAG}"
@@ -312,7 +307,7 @@ def pvc_facts(found: Mapping[str, Any]) -> PvcFacts:
         creator_tags=creator_tags(metadata),
         fields=_carried_fields_json(found),
         names_volume=BIND_COMPLETED in annotations and BOUND_BY_CONTROLLER not in annotations,
-        is_managed_by_restore=_disowned_managed_fields(metadata) != (metadata.get("managedFields") or []),
+        is_managed_by_restore=_disowned_fields(metadata) != (metadata.get("managedFields") or []),
     )
 
 
@@ -350,10 +345,7 @@ def _reclaim_policy(text: object) -> ReclaimPolicy:
 
 
 def csi_of(volume: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return spec.csi of a v1 PersistentVolume; empty if it is not a CSI volume.
-
-    A PersistentVolume from before the Cinder CSI driver keeps spec.cinder. Kubernetes gives it to that driver.
-    """
+    """Return spec.csi of a PersistentVolume, or {}. Kubernetes gives an old spec.cinder to the CSI driver too."""
     spec = volume.get("spec") or {}
     if in_tree := spec.get("cinder"):
         return {"driver": CSI_DRIVER, "volumeHandle": in_tree.get("volumeID"), "fsType": in_tree.get("fsType")}

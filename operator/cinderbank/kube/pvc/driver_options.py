@@ -1,7 +1,5 @@
-"""Reads StorageClasses, and reads and writes the driver's options of a PersistentVolume. Sends no request.
-
-The names are those of "StorageClass Secrets" in the Kubernetes CSI documentation, and of the Cinder CSI driver.
-"""
+"""Reads StorageClasses, and reads and writes the driver's options of a PersistentVolume. Sends no request. The names
+are those of "StorageClass Secrets" in the Kubernetes CSI documentation, and of the Cinder CSI driver."""
 
 from __future__ import annotations
 
@@ -22,13 +20,10 @@ _DELETION_SECRET = "volume.kubernetes.io/provisioner-deletion-secret-"  # noqa: 
 
 
 def class_facts(found: Mapping[str, Any]) -> StorageClassFacts | None:
-    """Return the facts of a StorageClass, or None if it belongs to another driver."""
     if found.get("provisioner") not in PROVISIONERS:
         return None
     parameters = found.get("parameters") or {}
-    secrets = {
-        each: pair for each in (PROVISIONER_SECRET, *SECRET_FIELDS) if (pair := _find_secret_ref(parameters, each))
-    }
+    secrets = {each: pair for each in (PROVISIONER_SECRET, *SECRET_FIELDS) if (pair := _secret_ref(parameters, each))}
     terms = (each for term in found.get("allowedTopologies") or () for each in term.get("matchLabelExpressions") or ())
     return StorageClassFacts(
         name=found["metadata"]["name"],
@@ -42,7 +37,7 @@ def class_facts(found: Mapping[str, Any]) -> StorageClassFacts | None:
     )
 
 
-def _find_secret_ref(parameters: Mapping[str, str], operation: str) -> tuple[str, str] | None:
+def _secret_ref(parameters: Mapping[str, str], operation: str) -> tuple[str, str] | None:
     legacy_prefix = "csi" + operation.title().replace("-", "") + "Secret"
     for namespace, name in (
         (f"{_PARAMETER_PREFIX}{operation}-secret-namespace", f"{_PARAMETER_PREFIX}{operation}-secret-name"),
@@ -74,7 +69,6 @@ def read_driver_options(volume: Mapping[str, Any]) -> DriverOptions:
 
 
 def add_options(volume: dict[str, Any], options: DriverOptions) -> None:
-    """Add the driver's Secret references and mount options to the body of a PersistentVolume."""
     for operation, (namespace, name) in options.secrets.items():
         if operation == PROVISIONER_SECRET:
             annotations = {f"{_DELETION_SECRET}namespace": namespace, f"{_DELETION_SECRET}name": name}

@@ -1,7 +1,5 @@
-"""Checks what the API server would refuse during a rollback. Every write here is a dry run.
-
-Admission precedes the name check, so creating a PVC that still exists returns any refusal, and otherwise 409.
-"""
+"""Checks what the API server would refuse during a rollback. Every write here is a dry run. Admission precedes the name
+check, so creating a PVC that still exists returns any refusal, and otherwise 409."""
 
 from __future__ import annotations
 
@@ -53,11 +51,9 @@ def is_guarded(api: KubeApi, namespace: str, body: Object) -> bool:
 def creation_refusal(api: KubeApi, body: Object, new: PvcFacts, old: PvcFacts | None) -> str:
     """Return why the new PVC would be refused once `old` is gone; empty if it would be admitted."""
     quotas = [
-        ResourceQuota(
-            each["metadata"]["name"], each.get("status", {}).get("used") or {}, each["spec"].get("hard") or {}
-        )
-        for each in api.list_all(f"{namespace_path(new.namespace)}/resourcequotas")
-        if not each["spec"].get("scopeSelector")
+        ResourceQuota(raw["metadata"]["name"], raw.get("status", {}).get("used") or {}, raw["spec"].get("hard") or {})
+        for raw in api.list_all(f"{namespace_path(new.namespace)}/resourcequotas")
+        if not raw["spec"].get("scopeSelector")
     ]
     refusal = _dry_run_create(api, new.namespace, body)
     # The dry run counts both PVCs, and names only the first quota that they exceed. That may be one which is not listed.

@@ -16,7 +16,7 @@ from cinderbank.runs.steps import DeleteSnapshot, ReconcileContext, Step, Wait
 
 
 def with_snapshots(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
-    """Adds the snapshot. It has our name in addition to our tag, which users may copy."""
+    """Add the flattening snapshot to the observation. It must have our name, because users may copy our tag."""
     if intents.find(seen.memory, intents.SNAPSHOT) is None:
         return seen
     uid = seen.identity.uid
@@ -25,7 +25,7 @@ def with_snapshots(seen: RestoreObserved, context: ReconcileContext) -> RestoreO
 
 
 def flattening(o: RestoreObserved) -> Step | None:
-    """Deletes the copy before its snapshot, and the snapshot before its volume, as Cinder requires."""
+    """Delete the copy before its snapshot, and the snapshot before its volume, as Cinder requires."""
     snapshot, first = (intents.find(o.memory, step) for step in (intents.SNAPSHOT, intents.VOLUME))
     if snapshot is None or first is None:
         return None

@@ -95,7 +95,6 @@ class DeletePersistentVolume(Delete):
 
 
 def with_pvc(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
-    """Add the target PVC, its new PersistentVolume and its old one to the observation."""
     if seen.request.claim is None:
         return seen
     target, pvcs, name = seen.request.claim, context.claims, seen.new_volume_name
@@ -160,14 +159,12 @@ def plan_pvc(o: RestoreObserved, size_gib: int) -> PvcVolume | BackOff | None:
         raise pv_taken_error(plan.persistent_volume)
     if o.claim is not None:
         is_created = target.mode is PvcMode.CREATE
-        problem = (
-            _existing_pvc_error(o.claim, plan, size_gib) if is_created else _mismatch_error(o.claim, plan, size_gib)
-        )
-        if isinstance(problem, Conflict):
-            return BackOff(problem)
-        problem = problem or _formatting_risk_error(o, target, plan)
-        if problem is not None:
-            raise problem
+        error = _existing_pvc_error(o.claim, plan, size_gib) if is_created else _mismatch_error(o.claim, plan, size_gib)
+        if isinstance(error, Conflict):
+            return BackOff(error)
+        error = error or _formatting_risk_error(o, target, plan)
+        if error is not None:
+            raise error
     return plan
 
 
@@ -401,7 +398,6 @@ def pv_taken_error(name: str) -> ResourceFailed:
 
 
 def with_pvc_intents(o: RestoreObserved, memory: RestoreMemory) -> RestoreMemory:
-    """Return the persisted state with the observed PVC and PersistentVolume recorded in their intents."""
     pvc, pv = _own_objects(o)
     memory = intents.record_listing(memory, intents.PERSISTENT_VOLUME, [] if pv is None else [pv.uid])
     return intents.record_listing(memory, intents.PVC, [] if pvc is None else [pvc.uid])
@@ -418,13 +414,11 @@ def clean_up_pvc(o: RestoreObserved) -> Step | None:
     return None
 
 
-def _delete_or_wait(
-    o: RestoreObserved, delete: DeleteClaim | DeletePersistentVolume, is_deleting: bool, when: str
-) -> Step:
-    if not is_deleting:
-        return throttle_delete(o, delete)
-    age = age_seconds(o, delete.intent)
-    return Wait(poll_seconds(age), "CleaningUp", f"{delete.kind} {delete.name} will be deleted {when}")
+def _delete_or_wait(o: RestoreObserved, step: DeleteClaim | DeletePersistentVolume, deleting: bool, when: str) -> Step:
+    if not deleting:
+        return throttle_delete(o, step)
+    age = age_seconds(o, step.intent)
+    return Wait(poll_seconds(age), "CleaningUp", f"{step.kind} {step.name} will be deleted {when}")
 
 
 def wait_if_volume_held(o: RestoreObserved) -> Wait | None:
@@ -480,7 +474,6 @@ def source_metadata(o: RestoreObserved, source: VolumeFacts) -> Mapping[str, str
 
 
 def csi_metadata(o: RestoreObserved) -> dict[str, str]:
-    """Return the metadata that the CSI driver gives to the volume of a PVC."""
     return {
         lineage.CSI_PVC_NAMESPACE: o.identity.namespace,
         lineage.CSI_PVC_NAME: required(o.request.claim).name,

@@ -28,7 +28,6 @@ _CHOSEN_BY_USER = (PlacementReason.REQUESTED, PlacementReason.MAPPED)
 
 
 def with_storage_class(seen: RestoreObserved, context: ReconcileContext, name: str) -> RestoreObserved:
-    """Add the StorageClass to the observation, or record that the operator lacks permission to read it."""
     try:
         cluster = replace(seen.around, storage_class=context.claims.find_class(name) if name else None)
     except Forbidden:
@@ -48,7 +47,6 @@ def with_node_zones(seen: RestoreObserved, context: ReconcileContext) -> Restore
 
 
 def placement_for_pvc(o: RestoreObserved, placement: VolumePlacement, claim: PvcVolume) -> VolumePlacement:
-    """Adapt the placement to the cluster, and add warnings about what will not work for the PVC."""
     placement = placement_for_cluster(o, placement)
     found = (*_access_mode_warnings(o, placement, claim), *_storage_class_warnings(o, claim))
     return replace(placement, warnings=(*placement.warnings, *found))
@@ -58,7 +56,7 @@ def placement_for_cluster(o: RestoreObserved, placement: VolumePlacement) -> Vol
     return _with_usable_zone(o, _with_type_of_class(o, placement))
 
 
-def _find_volume_type(o: RestoreObserved, name: str | None) -> VolumeTypeFacts | None:
+def _find_type(o: RestoreObserved, name: str | None) -> VolumeTypeFacts | None:
     return next((each for each in (o.offered.volume_types if o.offered else ()) if name in (each.name, each.id)), None)
 
 
@@ -67,19 +65,15 @@ def _replace_warning(placement: VolumePlacement, reason: str, message: str) -> t
 
 
 def _with_type_of_class(o: RestoreObserved, placement: VolumePlacement) -> VolumePlacement:
-    pvc_class = o.around.storage_class
-    if (
-        placement.volume_type_why is not PlacementReason.DEFAULT
-        or not pvc_class
-        or not _find_volume_type(o, pvc_class.volume_type)
-    ):
+    class_ = o.around.storage_class
+    if placement.volume_type_why is not PlacementReason.DEFAULT or not class_ or not _find_type(o, class_.volume_type):
         return placement
-    placement = replace(placement, volume_type=pvc_class.volume_type, volume_type_why=PlacementReason.CLAIM)
+    placement = replace(placement, volume_type=class_.volume_type, volume_type_why=PlacementReason.CLAIM)
     if o.found is None or not o.found.volume_type:
         return placement
     message = (
         f'this site does not have the volume type "{o.found.volume_type[:255]}" of the backed-up volume, so'
-        f' "{pvc_class.volume_type}" of StorageClass {pvc_class.name} is used'
+        f' "{class_.volume_type}" of StorageClass {class_.name} is used'
     )
     return replace(placement, warnings=_replace_warning(placement, "VolumeTypeSubstituted", message))
 
@@ -89,7 +83,7 @@ def _with_usable_zone(o: RestoreObserved, placement: VolumePlacement) -> VolumeP
     cluster, zone = o.around, placement.availability_zone
     if cluster.node_zones is None:
         return placement
-    type_ = _find_volume_type(o, placement.volume_type)
+    type_ = _find_type(o, placement.volume_type)
     usable = sorted(cluster.node_zones.intersection((type_ and type_.availability_zones) or cluster.node_zones))
     if placement.availability_zone_why in _CHOSEN_BY_USER or not usable:
         if zone in cluster.node_zones:
@@ -121,7 +115,7 @@ def _access_mode_warnings(o: RestoreObserved, placement: VolumePlacement, pvc: P
     shared = [mode for mode in pvc.access_modes if mode in SHARED_MODES]
     if not shared:
         return
-    volume_type = _find_volume_type(o, placement.volume_type)
+    volume_type = _find_type(o, placement.volume_type)
     if "ReadWriteMany" in shared and pvc.volume_mode is VolumeMode.FILESYSTEM:
         problem = "a file system is corrupted if two nodes write to it. Use ReadWriteOnce, or the volumeMode Block"
     elif volume_type is None or not volume_type.multiattach:

@@ -31,8 +31,6 @@ DELETING_SECONDS = 5.0
 
 @dataclass(frozen=True, slots=True)
 class PopulatorPvc:
-    """A PVC whose `dataSourceRef` names a policy."""
-
     name: str
     policy: str
     other_namespace: str = ""
@@ -49,8 +47,6 @@ class PopulatorPvc:
 
 @dataclass(frozen=True, slots=True)
 class Provisioning:
-    """Which provisioner serves a StorageClass, and whether it waits for a node to be selected."""
-
     provisioner: str
     """Empty if that is not known yet."""
     needs_node: bool = False

@@ -28,18 +28,13 @@ def check_no_rival(o: RestoreObserved) -> BackOff | None:
 
 
 def _find_rival(o: RestoreObserved) -> PeerRestore | None:
-    own = next((each for each in o.peers if each.uid == o.identity.uid), None)
-    for each in o.peers:
-        if (
-            each is own
-            or each.claim != required(o.request.claim).name
-            or each.is_final
-            or each.outcome == Phase.COMPLETED
-        ):
+    own = next((it for it in o.peers if it.uid == o.identity.uid), None)
+    for it in o.peers:
+        if it is own or it.claim != required(o.request.claim).name or it.is_final or it.outcome == Phase.COMPLETED:
             continue
-        is_first = each.stage is not None or own is None or (each.created, each.name) < (own.created, own.name)
-        if is_first and {each.mode, o.request.mode} != {PvcMode.CREATE}:
-            return each
+        is_first = it.stage is not None or own is None or (it.created, it.name) < (own.created, own.name)
+        if is_first and {it.mode, o.request.mode} != {PvcMode.CREATE}:
+            return it
     return None
 
 

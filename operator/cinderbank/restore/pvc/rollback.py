@@ -233,7 +233,6 @@ _STAGES = {
 
 
 def _require_reserved(o: RestoreObserved) -> None:
-    """Raise ResourceFailed if the PersistentVolume is gone, or was changed."""
     volume = o.persistent_volume
     if volume is None or volume.deleting:
         raise ResourceFailed(f"PersistentVolume {o.new_volume_name} was deleted", reason="PersistentVolumeGone")
@@ -308,26 +307,24 @@ def _binding_error(o: RestoreObserved) -> CinderbankError | None:
 
 def _complete(o: RestoreObserved) -> Step:
     _require_usable_volume(o)
-    volume, rollback, name = required(o.persistent_volume), required(o.memory.swap), required(o.memory.claim).name
+    pv, rollback, name = required(o.persistent_volume), required(o.memory.swap), required(o.memory.claim).name
     if step := hand_back_pvc(o, rollback):
         return step
-    if volume.kept_by and (o.request.undoes is not None or volume.kept_by == o.identity.uid):
-        return UnkeepVolume(volume)
-    details = retained_note(o)
+    if pv.kept_by and (o.request.undoes is not None or pv.kept_by == o.identity.uid):
+        return UnkeepVolume(pv)
+    notes = retained_note(o)
     if failed := [each.name for each in other_members(o) if each.outcome not in ("", Phase.COMPLETED)]:
-        details += f"; but these PVCs of its set were not rolled back: {format_few_names(failed)}"
+        notes += f"; but these PVCs of its set were not rolled back: {format_few_names(failed)}"
     if o.request.cancel and rollback.decision:
-        details += "; it was too late to cancel, so use `cinderbank rollback --undo` to revert it"
+        notes += "; it was too late to cancel, so use `cinderbank rollback --undo` to revert it"
     if o.request.undoes is not None:
-        message = f'the PVC "{name}" has its volume {volume.volume_handle} ({volume.name}) again{details}'
+        message = f'the PVC "{name}" has its volume {pv.volume_handle} ({pv.name}) again{notes}'
         return Conclude(RunOutcome(Phase.COMPLETED, "Undone", message, o.now))
     if o.memory.is_empty:
-        message = f'the bank has no backup of the PVC "{name}", so it was given the empty volume {volume.volume_handle}'
+        message = f'the bank has no backup of the PVC "{name}", so it was given the empty volume {pv.volume_handle}'
         return Conclude(RunOutcome(Phase.COMPLETED, "CreatedEmpty", message, o.now))
     reason = "Replaced" if o.request.mode is PvcMode.REPLACE else "Restored"
-    return Conclude(
-        restored_outcome(o, reason, f'the PVC "{name}" has the restored volume {volume.volume_handle}{details}')
-    )
+    return Conclude(restored_outcome(o, reason, f'the PVC "{name}" has the restored volume {pv.volume_handle}{notes}'))
 
 
 def clean_up_rollback(o: RestoreObserved) -> Step | None:

@@ -59,7 +59,6 @@ def stop_pods(o: RestoreObserved, rollback: RollbackState) -> Step | None:
 
 
 def remove_pvc(o: RestoreObserved, rollback: RollbackState, pvc: PvcFacts) -> Step:
-    """Return the next step to finish the deletion of a PVC: stop its Pods, remove our finalizer, and wait."""
     if step := stop_pods(o, rollback):
         return step
     if pvc.is_held:

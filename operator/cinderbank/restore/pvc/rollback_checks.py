@@ -1,8 +1,5 @@
-"""Finds what would stop a rollback half-way. Checks run in the plan, before the commit, and before each deletion.
-
-The deletion of a PVC cannot be undone. A finalizer, a quota or a webhook that stops the new PVC would also stop the
-revert, so only these checks keep the application running.
-"""
+"""Finds what would stop a rollback half-way, in the plan, before the commit and before each deletion. A PVC's deletion
+is final, and a finalizer, quota or webhook that stops the new PVC would also stop the revert."""
 
 from __future__ import annotations
 
@@ -34,21 +31,17 @@ _HARMLESS_FINALIZERS = (ROLLBACK_FINALIZER, "kubernetes.io/pvc-protection", "bat
 
 
 def with_metadata_of(pvc: PvcFacts | None, plan: PvcVolume) -> PvcVolume:
-    """Return the planned PVC with the current labels and annotations of the existing one."""
     return replace(plan, metadata=portable_metadata(pvc.labels, pvc.annotations, in_place=True)) if pvc else plan
 
 
-def with_rollback_checks(
-    seen: RestoreObserved, context: ReconcileContext, plan: PvcVolume, size_gib: int
-) -> RestoreObserved:
+def with_rollback_checks(o: RestoreObserved, context: ReconcileContext, plan: PvcVolume, gib: int) -> RestoreObserved:
     """Add whether Kubernetes would let us delete and recreate the PVC. The PVC and its Pods must have been observed."""
-    old = seen.claim
-    wanted = NewPvc(with_metadata_of(old, plan), size_gib, seen.identity.uid, old.fields if old else "")
-    return replace(seen, checks=context.claims.check_rollback(wanted, old, seen.pods))
+    old = o.claim
+    wanted = NewPvc(with_metadata_of(old, plan), gib, o.identity.uid, old.fields if old else "")
+    return replace(o, checks=context.claims.check_rollback(wanted, old, o.pods))
 
 
 def require_no_obstacle(o: RestoreObserved, plan: PvcVolume, size_gib: int) -> None:
-    """While planning, raise InvalidSpec if something would block the rollback."""
     if o.checks is None:
         return
     # Ignore a refusal by another restore's admission guard: `check_no_rival` handles that case.

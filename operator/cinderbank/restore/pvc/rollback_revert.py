@@ -53,11 +53,9 @@ MIN_FAILURES_TO_REVERT = 6
 """This many consecutive failures take at least a minute. Fewer revert nothing, even after a long wait for the set."""
 
 
-def record_decision(
-    o: RestoreObserved, rollback: RollbackState, decision: RollbackDecision, cause: str = ""
-) -> Advance:
-    cause = rollback.cause or cause[:MAX_CAUSE_CHARACTERS]
-    return Advance(replace(rollback, decision=decision, cause=cause))
+def record_decision(o: RestoreObserved, state: RollbackState, decision: RollbackDecision, cause: str = "") -> Advance:
+    cause = state.cause or cause[:MAX_CAUSE_CHARACTERS]
+    return Advance(replace(state, decision=decision, cause=cause))
 
 
 def should_revert(o: RestoreObserved) -> bool:
@@ -75,27 +73,25 @@ def _revert_cause(o: RestoreObserved) -> str:
     return o.cloud_failure or next(causes, "")
 
 
-def next_step_for_revert(o: RestoreObserved, rollback: RollbackState) -> Step | None:
+def next_step_for_revert(o: RestoreObserved, state: RollbackState) -> Step | None:
     """Return the next step to revert a committed rollback, or to confirm it if that is too late. None to continue."""
-    if rollback.decision is RollbackDecision.CONFIRMED:
+    if state.decision is RollbackDecision.CONFIRMED:
         return None
-    if rollback.decision is RollbackDecision.REVERTING:
-        return _revert(o, rollback)
+    if state.decision is RollbackDecision.REVERTING:
+        return _revert(o, state)
     others = other_members(o)
-    if rollback.decision is RollbackDecision.WITHDRAWN and any(
-        each.decision is RollbackDecision.REVERTING for each in others
-    ):
-        return record_decision(o, rollback, RollbackDecision.REVERTING)
-    if _is_too_late_to_revert(o, rollback):
-        return record_decision(o, rollback, RollbackDecision.CONFIRMED)
-    if rollback.decision is RollbackDecision.WITHDRAWN:
-        pending = [each for each in others if not each.outcome and each.decision is not RollbackDecision.WITHDRAWN]
-        return wait_for_members(o, rollback, pending, RollbackDecision.WITHDRAWN) or record_decision(
-            o, rollback, RollbackDecision.REVERTING
+    if state.decision is RollbackDecision.WITHDRAWN and any(it.decision is RollbackDecision.REVERTING for it in others):
+        return record_decision(o, state, RollbackDecision.REVERTING)
+    if _is_too_late_to_revert(o, state):
+        return record_decision(o, state, RollbackDecision.CONFIRMED)
+    if state.decision is RollbackDecision.WITHDRAWN:
+        pending = [it for it in others if not it.outcome and it.decision is not RollbackDecision.WITHDRAWN]
+        return wait_for_members(o, state, pending, RollbackDecision.WITHDRAWN) or record_decision(
+            o, state, RollbackDecision.REVERTING
         )
-    if rollback.decision is RollbackDecision.WITHDRAWING:
-        return _withdraw(o, rollback)
-    return record_decision(o, rollback, RollbackDecision.WITHDRAWING, cause) if (cause := _revert_cause(o)) else None
+    if state.decision is RollbackDecision.WITHDRAWING:
+        return _withdraw(o, state)
+    return record_decision(o, state, RollbackDecision.WITHDRAWING, cause) if (cause := _revert_cause(o)) else None
 
 
 def revert_if_stuck(o: RestoreObserved, rollback: RollbackState, step: Step) -> Step:
@@ -179,9 +175,7 @@ def _revert(o: RestoreObserved, rollback: RollbackState) -> Step:
         state = f'the PVC "{name}" has its old volume {rollback.old_volume}'
     else:
         state = f'the PVC "{name}" had no volume before'
-    pending = [
-        each for each in other_members(o) if not each.outcome and each.decision is not RollbackDecision.REVERTING
-    ]
+    pending = [it for it in other_members(o) if not it.outcome and it.decision is not RollbackDecision.REVERTING]
     if was_volume_bound(o):
         state += f"; the new volume was bound, so it stays as PersistentVolume {o.new_volume_name}"
     phase, reason = (Phase.CANCELED, "Canceled") if o.request.cancel else (Phase.FAILED, "SwapReverted")

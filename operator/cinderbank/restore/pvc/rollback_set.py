@@ -64,19 +64,12 @@ def wait_for_set(o: RestoreObserved, swap: RollbackState) -> Wait | None:
     return wait_for_members(o, swap, pending, swap.stage)
 
 
-def wait_for_members(
-    o: RestoreObserved, rollback: RollbackState, pending: Sequence[PeerRestore], state: str
-) -> Wait | None:
-    if not pending:
+def wait_for_members(o: RestoreObserved, state: RollbackState, peers: Sequence[PeerRestore], goal: str) -> Wait | None:
+    if not peers:
         return None
-    message = (
-        f"waiting until these VolumeRestores are {state}, too: {format_few_names([each.name for each in pending])}"
-    )
+    message = f"waiting until these VolumeRestores are {goal}, too: {format_few_names([it.name for it in peers])}"
     return Wait(
-        stage_poll_seconds(o, rollback),
-        "WaitingForSet",
-        message,
-        lacks_timeout=rollback.stage is not RollbackStage.RESERVED,
+        stage_poll_seconds(o, state), "WaitingForSet", message, lacks_timeout=state.stage is not RollbackStage.RESERVED
     )
 
 

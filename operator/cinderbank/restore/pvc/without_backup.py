@@ -61,7 +61,6 @@ def _conclude_dry_run(o: RestoreObserved, what: str) -> Conclude:
 
 
 def with_retained_volume(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
-    """Add the Cinder volume of the retained PersistentVolume, if that belongs to this PVC."""
     pv, target = seen.persistent_volume, required(seen.request.claim)
     if pv is None or pv.driver != CSI_DRIVER or not pv.names_claim(seen.identity.namespace, target.name):
         return seen
@@ -155,7 +154,6 @@ def step_without_backup(o: RestoreObserved, none: SelectionFailure) -> Step:
 
 
 def observe_empty(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
-    """Observe what a restore needs to create an empty volume, until that is reserved."""
     if seen.memory.claim is not None:
         return with_pvc_to_bind(replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag)), context)
     seen = with_pvc(seen, context)

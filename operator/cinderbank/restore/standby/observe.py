@@ -1,4 +1,4 @@
-"""Observes the leased volume, and tells our own changes of its record in Cinder from those of others.
+"""Observes the leased volume, and distinguishes our own changes of its record in Cinder from those of others.
 
 Cinder's `updated_at` changes with every attachment, but does not say whose it was. A change counts as ours only if this
 restore has caused one, was watching at that time, and has seen no second attachment.

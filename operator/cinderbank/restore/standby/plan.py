@@ -19,7 +19,7 @@ def choose_offer(
     o: RestoreObserved, choice: TransportChoice, placement: VolumePlacement
 ) -> tuple[StandbyOffer | None, VolumePlacement]:
     """Choose a standby volume, and add its warnings to the placement. Raise if one is required and none fits."""
-    objections = [(each, each.refusal or _why_unsuitable(o, each, choice, placement)) for each in o.offers]
+    objections = [(each, each.refusal or _find_mismatch(o, each, choice, placement)) for each in o.offers]
     offer = next((each for each, why in objections if not why), None)
     why_not = "; ".join(not_used_message(each.name, why) for each, why in objections[:3])
     if offer is None and o.request.needs_standby:
@@ -33,9 +33,7 @@ def not_used_message(name: str, why: str) -> str:
     return f"the volume of VolumeStandby {name} is not used: {why}"
 
 
-def _why_unsuitable(
-    o: RestoreObserved, offer: StandbyOffer, choice: TransportChoice, placement: VolumePlacement
-) -> str:
+def _find_mismatch(o: RestoreObserved, offer: StandbyOffer, choice: TransportChoice, placement: VolumePlacement) -> str:
     if o.request.standby is StandbyMode.UPDATE:
         return ""
     for what, wanted, has in (
@@ -66,7 +64,7 @@ def has_backup(o: RestoreObserved, offer: StandbyOffer) -> bool:
 
 
 def bytes_to_move(o: RestoreObserved, offer: StandbyOffer, all_bytes: int) -> int:
-    """What the restore fetches if the volume is unmodified. `all_bytes` if there is nothing to compare with."""
+    """Return the bytes to fetch if the volume is unmodified, or `all_bytes` if there is nothing to compare with."""
     if has_backup(o, offer):
         return 0
     return all_bytes if offer.fetch_bytes is None else offer.fetch_bytes

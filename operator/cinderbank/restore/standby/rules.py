@@ -30,7 +30,7 @@ _WAIT_SECONDS = 30.0
 
 
 def return_lease(o: RestoreObserved) -> Step | None:
-    """Stop the job of a failed or canceled restore, and give the volume back to the standby. This needs no bank."""
+    """Stop the job of a failed or canceled restore, and return the volume to the standby. This needs no bank."""
     outcome = o.memory.outcome
     if not o.uses_standby or outcome is None or outcome.phase is Phase.COMPLETED or o.volumes:
         return None
@@ -38,7 +38,6 @@ def return_lease(o: RestoreObserved) -> Step | None:
 
 
 def standby_stage(o: RestoreObserved) -> Step | None:
-    """Return the next step while the restore requests or has a lease."""
     if not o.uses_standby:
         return None
     use, offer, volume = required(o.memory.standby), next(iter(o.offers), None), o.leased_volume

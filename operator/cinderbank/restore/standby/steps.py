@@ -85,7 +85,7 @@ class StartUpdate(Effect):
 
 @dataclass(frozen=True, slots=True)
 class ReportWritten(Step):
-    """Tell the VolumeStandby that the volume has the backup, and that no job or attachment is left."""
+    """Report to the VolumeStandby that the volume has the backup, and that no job or attachment is left."""
 
     volume: VolumeFacts
 
@@ -108,7 +108,7 @@ class CompleteHandover(Effect):
 
 @dataclass(frozen=True, slots=True)
 class ReturnLease(Step):
-    """Tell the VolumeStandby that this restore will not touch its volume again."""
+    """Report to the VolumeStandby that this restore will not touch its volume again."""
 
     warning: RunWarning | None = None
 

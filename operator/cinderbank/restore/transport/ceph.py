@@ -1,9 +1,5 @@
-"""A restore into Ceph: the job writes the RBD image of an empty volume.
-
-    empty volume, marked as unfinished ─► write, flush ─► name it
-
-A drill compares its volume in a second job.
-"""
+"""A restore into Ceph: a job writes and flushes the RBD image of an empty volume that is marked as unfinished. Then the
+volume gets its name, or for a drill, a second job compares it."""
 
 from __future__ import annotations
 

@@ -35,8 +35,6 @@ NAME = Transport.DEVICE
 
 @dataclass(frozen=True, slots=True)
 class Detached(Step):
-    """Record that the written volume was detached."""
-
     def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         return intents.mark_done(memory, intents.WRITTEN)
 
@@ -60,7 +58,6 @@ def prepare(o: RestoreObserved) -> Step:
 
 
 def open_volume(o: RestoreObserved, volume: VolumeFacts, wanted: CreateVolume) -> Step | None:
-    """Return the next step to write, detach, and compare or name the existing volume. None once it is finished."""
     if not intents.is_for(o.memory, intents.WRITTEN, volume.id):
         return _next_step_for_job(o, volume, intents.TRANSFER)
     if not intents.is_done(o.memory, intents.WRITTEN):

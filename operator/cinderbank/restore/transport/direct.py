@@ -48,15 +48,13 @@ class FinishVolume(Effect):
     """The volume's existing metadata, which is preserved."""
 
     def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
-        name, metadata = self.wanted.name, self.wanted.metadata
+        name, wanted = self.wanted.name, self.wanted.metadata
         try:
-            context.cinder.update_volume(self.volume_id, name=name, metadata={**metadata, **self.own})
+            context.cinder.update_volume(self.volume_id, name=name, metadata={**wanted, **self.own})
         except CinderbankError as error:
             if not is_metadata_error(error):
                 raise
-            context.cinder.update_volume(
-                self.volume_id, name=name, metadata={**intents.only_tags(metadata), **self.own}
-            )
+            context.cinder.update_volume(self.volume_id, name=name, metadata={**intents.only_tags(wanted), **self.own})
         return memory
 
 

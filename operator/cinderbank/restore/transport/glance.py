@@ -197,7 +197,6 @@ def _first_image(o: RestoreObserved) -> ImageFacts | None:
 
 
 def conversion_fallback(o: RestoreObserved, volume: VolumeFacts) -> FallBack | None:
-    """Use a raw image next if Cinder reports that it could not create the volume from a qcow2 image."""
     if not has_message_about(o, volume.id, COPY_FROM_IMAGE):
         return None
     message = "Cinder could not create the volume from a qcow2 image"

@@ -25,5 +25,4 @@ TRANSPORTS: tuple[RestoreTransport, ...] = (ceph, device, glance)
 
 
 def choose_transport(o: RestoreObserved, found: BackupDescription, gib: int) -> TransportChoice:
-    """Return the first transport that can restore the backup `found` into a volume of `gib` GiB."""
     return next(choice for each in TRANSPORTS if (choice := each.choose(o, found, gib)))

@@ -82,7 +82,6 @@ def _make_printable(text: str) -> str:
 
 
 def recorded_owner(tags: Mapping[str, str]) -> str:
-    """Return the PVC's owner from a backup's tags, or an empty string if it had none or none is recorded."""
     owner = tags.get(OWNER_TAG, NO_OWNER)
     return "" if owner == NO_OWNER else _make_printable(owner)
 

@@ -113,7 +113,6 @@ class PodFacts:
     """The name of the StatefulSet that owns it, if one does."""
     has_ended: bool = False
     grace_seconds: int = 0
-    """The Pod's termination grace period."""
     ends_at: datetime | None = None
     """When the grace period of a deleted Pod ends."""
     finalizers: tuple[str, ...] = ()
@@ -208,8 +207,6 @@ class NewPersistentVolume:
 
 @dataclass(frozen=True, slots=True)
 class NewPvc:
-    """A PVC that requests one PersistentVolume by name."""
-
     claim: PvcVolume
     size_gib: int
     restore_uid: str
@@ -227,7 +224,6 @@ def allowed_file_system(text: str) -> str:
 
 
 def is_bound(claim: PvcFacts, volume: PersistentVolumeFacts) -> bool:
-    """Return True if the PVC names the PersistentVolume, and that refers back to the PVC with its UID."""
     return (
         claim.volume_name == volume.name
         and bool(claim.uid)
@@ -236,7 +232,6 @@ def is_bound(claim: PvcFacts, volume: PersistentVolumeFacts) -> bool:
 
 
 def has_volume(claim: PvcFacts, volume: PersistentVolumeFacts, volume_id: str) -> bool:
-    """Return True if the PVC is bound to this Cinder volume."""
     return is_bound(claim, volume) and (volume.driver, volume.volume_handle) == (CSI_DRIVER, volume_id)
 
 
@@ -296,7 +291,6 @@ PVC_TAG_PREFIX = "cinderbank.io/pvc-"
 
 
 def pvc_to_tags(source: PvcVolume, namespace: str) -> dict[str, str]:
-    """Return the tags that describe the PVC in the bank. Empty values are omitted."""
     tags = {
         "namespace": namespace,
         "name": source.name,

@@ -19,9 +19,7 @@ from cinderbank.runs.steps import Effect, ReconcileContext, Step
 
 ENCRYPTED_OBSTACLE = "the Ceph transport is not used for volumes that Cinder encrypts"
 _NOT_CONFIGURED = RunWarning(CEPH_NOT_ALLOWED, "no Ceph cluster is configured (docs/ceph.md)")
-_LIBRBD_FAILURE_REASONS = frozenset(
-    {Retryable.default_reason, "InternalError", "NoProgress", "OutOfMemory", "TransferDied"}
-)
+_LIBRBD_FAILURES = frozenset({Retryable.default_reason, "InternalError", "NoProgress", "OutOfMemory", "TransferDied"})
 """librbd may cause these failures. If the last attempt ends with one, another transport may still succeed."""
 
 
@@ -43,7 +41,6 @@ def with_ceph_keys(o: L, context: ReconcileContext, obstacle: str, *, writes: bo
 
 
 def ceph_choice(o: RunObserved) -> TransportChoice | None:
-    """Choose Ceph if there are keys, else return None. Raise Unsupported if Ceph was requested but is unusable."""
     is_requested = o.request.transport is Transport.CEPH
     if o.ceph:
         reason = "Requested" if is_requested else "CephConfigured"
@@ -84,6 +81,6 @@ def ceph_transfer_step(o: RunObserved) -> Step | None:
     try:
         return transfer_step(o)
     except ResourceFailed as error:
-        if error.reason not in _LIBRBD_FAILURE_REASONS:
+        if error.reason not in _LIBRBD_FAILURES:
             raise
         return GiveUpCeph(RunWarning(error.reason, error.message))

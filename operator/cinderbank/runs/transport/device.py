@@ -3,8 +3,8 @@
     volume ─► (into the project of the nodes) ─► PVC and PersistentVolume ─► Job ─► delete all three ─► detached
 
 The volume is the temporary one of a backup, or the new one of a restore; never the user's own. If it cannot be attached,
-`Memory.no_device` says why, and the transport is chosen again: Auto continues through Glance, Device fails.
-docs/adr/0019-devices.md.
+`Memory.no_device` says why, and the transport is chosen again: Auto continues through Glance, Device fails (see
+docs/adr/0019-devices.md).
 """
 
 from __future__ import annotations
@@ -131,10 +131,8 @@ class DeleteDevice(Effect):
 
 @dataclass(frozen=True, slots=True)
 class MoveVolume(Effect):
-    """Move the volume into the project of the nodes, or back, by a Cinder volume transfer.
-
-    Offer and acceptance are one step, because the key of the offer must not be stored. A leftover offer is withdrawn.
-    """
+    """Move the volume into the project of the nodes, or back, by a Cinder volume transfer. Offer and acceptance are one
+    step, because the key of the offer must not be stored. A leftover offer is withdrawn."""
 
     intent = intents.MOVE
     durable = True
@@ -163,7 +161,6 @@ class WithdrawOffer(Effect):
 
 
 def device_choice(o: RunObserved) -> TransportChoice | None:
-    """Choose Device if the volume can be attached, else return None. Raise if Device was requested but is unusable."""
     is_requested = o.request.transport is Transport.DEVICE
     if o.can_attach:
         reason = "Requested" if is_requested else "DeviceAvailable"

@@ -57,8 +57,6 @@ MAX_REMOVAL_TRIES = 5
 
 @dataclass(frozen=True, slots=True)
 class ImageUpload:
-    """The settings for copying one volume into an image."""
-
     step: str
     """The intent of the upload."""
     reader: str
@@ -79,16 +77,14 @@ class UploadToImage(Effect):
     def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
         upload, disk_format = self.upload, self.upload.transport.disk_format
         try:
-            image_id = context.cinder.upload_to_image(
-                self.volume.id, image_name=self.image_name, disk_format=disk_format
-            )
+            new_id = context.cinder.upload_to_image(self.volume.id, image_name=self.image_name, disk_format=disk_format)
         except (Unsupported, InvalidSpec) as error:
             if not _is_format_error(error, self.volume) and _has_properties_to_remove(o, self.volume):
                 raise Retryable(error.message, reason=error.reason, request_id=error.request_id) from error
             if not isinstance(error, Unsupported):
                 raise
             return handle_refused_format(error, upload.asked, upload.transport).perform(o, context, memory)
-        return intents.record_id(memory, self.intent, image_id)
+        return intents.record_id(memory, self.intent, new_id)
 
 
 @dataclass(frozen=True, slots=True)

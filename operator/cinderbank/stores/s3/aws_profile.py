@@ -19,12 +19,11 @@ from cinderbank.text_files import read_text
 MAX_FILE_BYTES = 1 << 20
 Section = dict[str, str]
 _MISPLACED = re.compile(r"(?:s3(?:api)?\.)?(?:aws_)?(?:s3_)?endpoint(?:[-_]?url)?(?:_s3)?")
-_ENDPOINT_SETTINGS = ("endpoint_url", "services")
+_ENDPOINT_KEYS = ("endpoint_url", "services")
 _REMEDY = "correct it, or name the store in AWS_ENDPOINT_URL_S3"
 
 
 def env_value(*names: str) -> str:
-    """Return the value of the first of these environment variables that is not empty, or ""."""
     return next(filter(None, (os.environ.get(name, "").strip() for name in names)), "")
 
 
@@ -71,11 +70,7 @@ def _flatten(section: configparser.SectionProxy) -> Section:
 
 def _is_misspelled(name: str) -> bool:
     key = name.removeprefix("s3.")
-    return (
-        "." not in key
-        and key not in _ENDPOINT_SETTINGS
-        and bool(get_close_matches(key, _ENDPOINT_SETTINGS, cutoff=0.85))
-    )
+    return "." not in key and key not in _ENDPOINT_KEYS and bool(get_close_matches(key, _ENDPOINT_KEYS, cutoff=0.85))
 
 
 def _unquote(text: str) -> str:

@@ -46,7 +46,6 @@ class Bandwidth:
             return self._reserved_until - now
 
     def pieces(self, body: Iterable[Buffer]) -> Iterator[memoryview]:
-        """Yield the same bytes in pieces, each when it may be sent."""
         for piece in split_body(body, PIECE_BYTES):
             self.take(len(piece))
             yield piece

@@ -1,12 +1,8 @@
 """Translates error responses of S3 stores, and network failures, into the project's own exceptions.
 
-One table serves all stores. Its codes are those that AWS, Ceph RGW, MinIO, Google (XML API), Cloudflare R2, Backblaze
-B2, Swift's s3api, Alibaba OSS, Wasabi, SeaweedFS and Garage document or send.
-docs/reference/s3-stores.md shows this table.
-
-An error is permanent only when the store itself reports it, in an S3 error document: the page of a proxy proves
-nothing, whatever its status. Messages contain only codes, statuses and our own words: texts of the HTTP client or of a
-store may repeat secrets that were sent.
+One table serves all stores: see docs/reference/s3-stores.md. An error is permanent only when the store itself reports
+it, in an S3 error document: the page of a proxy proves nothing, whatever its status. Messages contain only codes,
+statuses and our own words, because texts of the HTTP client or of a store may repeat secrets that were sent.
 """
 
 from __future__ import annotations
@@ -257,7 +253,8 @@ ERROR_TABLE = (
     FULL, ACCOUNT_CAP, LOCKED, CLOCK_SKEW, TOO_LARGE, ARCHIVED, ACCOUNT_SUSPENDED, BAD_CREDENTIALS, NO_BUCKET, WRONG_ENDPOINT, SLOW_DOWN,
     NO_FEATURE, BAD_PUT_OPTIONS, OUTAGE, NO_PERMISSION,
 )  # fmt: skip
-"""In the order in which their phrases are tried."""
+"""In the order in which their phrases are tried. The codes are those of AWS, Ceph RGW, MinIO, Google (XML API),
+Cloudflare R2, Backblaze B2, Swift's s3api, Alibaba OSS, Wasabi, SeaweedFS and Garage."""
 
 UNKNOWN = S3ErrorKind(
     "any other refusal",
@@ -266,8 +263,7 @@ UNKNOWN = S3ErrorKind(
     "the store refused the request",
     "it is retried a few times; the documentation of the store explains the code",
 )
-"""For an error document whose code is in no row. It is not proven to be permanent, so the request is retried; but each
-attempt counts, so a backup whose requests are always refused ends."""
+"""For a code that is in no row. It may be temporary, so it is retried, but each attempt counts towards the limit."""
 
 NOT_S3 = S3ErrorKind(
     "not an S3 response",
@@ -282,13 +278,8 @@ _CODES = {code: row for row in ERROR_TABLE for code in row.codes}
 
 
 def classify_error(status: int, code: str, message: bytes = b"") -> S3ErrorKind:
-    """Return the row for an error response. `code` is empty when it has no S3 error document; `message` is the text of
-    that document.
-
-    Status 507 always means a full store. Otherwise the code decides, and the status when the code is in no row. A
-    phrase is tried only for generic codes: the message of an outage may mention a quota, too,
-    and so may the name of a bucket.
-    """
+    """Return the row for an error response. `code` and `message` are from its S3 error document, and empty without one.
+    Phrases are tried only for generic codes, because an outage's message or a bucket's name may mention a quota."""
     if status == 507:
         return FULL
     by_code = _CODES.get(code)
@@ -346,12 +337,10 @@ class S3Problem(Exception):
 
     @classmethod
     def retryable(cls, text: str) -> S3Problem:
-        """Return the problem for an unusable response that a retry may fix. `text` is our own message."""
         return cls(OUTAGE, text)
 
     @classmethod
     def final(cls, text: str) -> S3Problem:
-        """Return the problem for an unusable response that a retry within seconds does not change."""
         return cls(OUTAGE, text, is_final=True)
 
     def to_domain(self, verb: str, key: str, where: str, source: str = "") -> CinderbankError:
@@ -385,12 +374,8 @@ def _build_problem(status: int, code: str, text: bytes, region: str = "") -> S3P
     if storage_class := _element_word(text, b"StorageClass"):
         description += f" (class {storage_class})"
     region = region or _element_word(text, b"Region")
-    if (
-        not region
-        and refusal is WRONG_ENDPOINT
-        and (expected := _EXPECTED_REGION.search(_element_bytes(text, b"Message")))
-    ):
-        region = expected.group(1).decode("ascii")
+    if not region and refusal is WRONG_ENDPOINT and (hint := _EXPECTED_REGION.search(_element_bytes(text, b"Message"))):
+        region = hint.group(1).decode("ascii")
     if region and refusal.reason == "BankServedElsewhere":
         remedy = f"the store says that its region is {region}; {remedy}"
     detail = f"{code}, HTTP {status}" if code else f"HTTP {status}"

@@ -1,11 +1,8 @@
-"""Sends signed HTTP requests to one S3 bucket.
+"""Sends signed HTTP requests to one S3 bucket, without retries.
 
-This includes region, proxies and TLS. Failed requests are not retried here (see stores.s3.store).
-
-The SDK of MinIO creates the signatures. Its own requests are not used: they hash every body (five times the CPU of
-everything else), cannot send If-None-Match with one, and take any 404 for a missing object. The signature is sent in a
-header and not in a presigned URL: proxies write URLs into their logs, and some stores (Cloudflare R2) accept presigned
-URLs for some methods only. docs/adr/0040 compares the libraries.
+The SDK of MinIO only creates the signatures. Its own requests hash every body (five times the CPU of everything else),
+cannot send If-None-Match with one, and take any 404 for a missing object (docs/adr/0040). URLs are not presigned,
+because proxies log them, and some stores (Cloudflare R2) accept them for some methods only.
 """
 
 from __future__ import annotations
@@ -40,8 +37,7 @@ ADDRESSINGS = ("auto", "path", "virtual")
 DEFAULT_REGION = "us-east-1"
 MAX_PREFIX_BYTES = 512
 """S3 keys have at most 1024 bytes, and the longest of a bank some 200."""
-# AWS buckets created before 2018, and those of other stores, may have upper case, _ and up to 255 characters; Ceph has
-# tenant:bucket.
+# Other stores, and AWS before 2018, allow upper case, _ and up to 255 characters. Ceph has tenant:bucket.
 _BUCKET = re.compile(r"[A-Za-z0-9._:-]{1,255}", re.ASCII)
 _HOST_NAME = re.compile(r"[a-z0-9][a-z0-9-]{1,61}[a-z0-9]", re.ASCII)
 _PATH = re.compile(r"(?:/[A-Za-z0-9._~-]+)*", re.ASCII)
@@ -51,8 +47,6 @@ _REGION_OF_HOST = re.compile(rf"s3[.-](?:dualstack\.)?({REGION})\.", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class S3Credentials:
-    """S3 credentials; their repr contains no secret."""
-
     access_key: str
     secret_key: str = field(repr=False)
     session_token: str | None = field(default=None, repr=False)
@@ -120,7 +114,6 @@ class S3Location:
 
     @property
     def folder(self) -> str:
-        """The prefix as it is used in keys."""
         return self.prefix.strip("/")
 
     @property
@@ -130,7 +123,6 @@ class S3Location:
 
     @property
     def may_learn_region(self) -> bool:
-        """True when neither the spec nor the endpoint names the region."""
         return not self.region and not self._region_of_host()
 
     def _region_of_host(self) -> str:
@@ -175,8 +167,7 @@ class Proxy:
 
 
 def proxy_for(url: str) -> Proxy | None:
-    """Return the proxy that the environment names for this URL; None for a direct connection. Raises InvalidSpec for an
-    invalid value, without quoting it, because it may contain a password."""
+    """Return the environment's proxy for this URL, if any. Raises InvalidSpec, without quoting a possible password."""
     proxies = getproxies_environment()
     address = urlsplit(url)
     setting = proxies.get(address.scheme) or proxies.get("all")
@@ -220,11 +211,8 @@ CA_VARIABLE = "AWS_CA_BUNDLE"
 
 
 def create_pool(location: S3Location) -> urllib3.PoolManager:
-    """Return a connection pool that does not retry, and follows no redirect unless a request enables that.
-
-    CAs are those of `location.ca_file`, else of AWS_CA_BUNDLE, else of SSL_CERT_FILE or the system. Raises InvalidSpec
-    for an invalid proxy or CA file in the environment.
-    """
+    """Return a connection pool without retries or automatic redirects. CAs are those of `location.ca_file`, else of
+    AWS_CA_BUNDLE, else of SSL_CERT_FILE or the system. Raises InvalidSpec for an invalid proxy or CA file."""
     options: dict[str, Any] = {
         "num_pools": 4,
         "maxsize": POOL_CONNECTIONS,
@@ -288,12 +276,10 @@ class S3Requests:
 
     @property
     def region(self) -> str:
-        """The region for which the next request is signed."""
         return self._region_and_url[0]
 
     def learnt_region(self, region: str) -> bool:
-        """Use the region that the store names from now on. Returns False when that changes nothing, or when the bank's
-        spec names a region."""
+        """Switch to the region that the store names, unless the bank's spec names one. Return True if it changed."""
         current, _ = self._region_and_url
         if region in ("", current) or not self._location.may_learn_region:
             return False
@@ -362,9 +348,8 @@ class S3Requests:
         return extra | cast("dict[str, str]", signed)
 
     def put(self, key: str, body: Body, headers: dict[str, str]) -> urllib3.BaseHTTPResponse:
-        """Send a PUT and return the response. Some servers refuse a large body by its length and close the connection:
-        with TLS the response is then lost, and looks like a network failure, so the headers are sent again without a
-        body."""
+        """Send a PUT. Some servers refuse a large body by its length and close the connection. With TLS their response
+        is then lost, so the headers are sent again without a body to find the cause."""
         try:
             return self.send("PUT", key, body=body, headers=headers)
         except (SSLError, ProtocolError):
@@ -386,6 +371,5 @@ class S3Requests:
 
 
 def read_problem(answer: urllib3.BaseHTTPResponse) -> S3Problem:
-    """Return the problem that an error response describes; reads its body."""
     region = answer.headers.get("x-amz-bucket-region", "")
     return problem_of_response(answer.status, answer.read(ERROR_BODY_BYTES), region)

@@ -66,8 +66,7 @@ NOT_LOCKED_CODES = ("NoSuchObjectLockConfiguration", "ObjectLockConfigurationNot
 
 @dataclass(frozen=True, slots=True)
 class Retries:
-    """How often and after which pause a request is retried. The pause is random between `base_seconds` and
-    `base_seconds` * 2^n, at most `cap_seconds`."""
+    """How often a request is retried, with exponential backoff and jitter."""
 
     tries: int = 5
     base_seconds: float = 0.2
@@ -151,18 +150,15 @@ class S3Store:
         return self._retry("GET", version.key, lambda: self._get(version.key, max_bytes, version.id))
 
     def _get(self, key: str, max_bytes: int, version_id: str = "") -> bytes | None:
-        with self._http.send("GET", self._root + key, _version_query(version_id)) as response:
-            self.has_named_version |= "x-amz-version-id" in response.headers
-            if response.status != 200:
-                if _exists_despite_error(response):
+        with self._http.send("GET", self._root + key, _version_query(version_id)) as reply:
+            self.has_named_version |= "x-amz-version-id" in reply.headers
+            if reply.status != 200:
+                if _exists_despite_error(reply):
                     raise S3Problem.retryable("the store has the object, but does not send it")
                 return None
-            if (
-                version_id not in NULL_VERSION_IDS
-                and response.headers.get("x-amz-version-id", version_id) != version_id
-            ):
+            if version_id not in NULL_VERSION_IDS and reply.headers.get("x-amz-version-id", version_id) != version_id:
                 raise S3Problem(NO_FEATURE, "the store sends a different version than the requested one")
-            return self._read_body(response, key, max_bytes)
+            return self._read_body(reply, key, max_bytes)
 
     def _read_body(self, response: urllib3.BaseHTTPResponse, key: str, max_bytes: int) -> bytes:
         """Read the whole body. The stated length may be wrong: never more than the limit is read."""
@@ -237,7 +233,6 @@ class S3Store:
         return self._retry("PUT", key, lambda: send(key, body, headers), body_bytes(body))
 
     def _put_if_absent(self, key: str, body: Body, headers: dict[str, str]) -> bool:
-        """Write with `If-None-Match`, or without it from now on if the store does not support it."""
         for _ in range(2):
             # Require two refusals, not one odd response, because a PUT without the condition overwrites.
             try:
@@ -357,9 +352,7 @@ class S3Store:
         if delimiter:
             query["delimiter"] = delimiter
         after = self._root + start_after if start_after else ""
-        for row in self._paginate(
-            prefix, query, {"start-after": after} if after else {}, parse_page, attrgetter("key")
-        ):
+        for row in self._list(prefix, query, {"start-after": after} if after else {}, parse_page, attrgetter("key")):
             # Needed for a store that does not support start-after.
             if row.is_prefix or row.key > after:
                 yield self._to_bank_row(row)
@@ -372,7 +365,7 @@ class S3Store:
         def parse(body: bytes) -> tuple[list[Version], dict[str, str]]:
             return parse_versions_page(body, self.moves_times)
 
-        for row in self._paginate(prefix, query, first, parse, attrgetter("key", "id")):
+        for row in self._list(prefix, query, first, parse, attrgetter("key", "id")):
             if row.key > after:
                 yield self._to_bank_row(row)
 
@@ -380,7 +373,7 @@ class S3Store:
         storage_class = self._location.writing.listed_class(row.storage_class)
         return replace(row, key=row.key.removeprefix(self._root), storage_class=storage_class)
 
-    def _paginate(
+    def _list(
         self,
         prefix: str,
         query: dict[str, str],
@@ -456,10 +449,8 @@ class S3Store:
         return found
 
     def retain(self, version: Version, retention: LockRetention, *, bypasses: bool = False) -> bool:
-        """Lock a version. Return False if it is gone or the store refuses. `bypasses` overrides Governance mode.
-
-        A store that ignores `?retention` would store the document in place of the object. So nothing is written until the
-        response to a GET has proven that the store understands it. Raises Unsupported if it does not."""
+        """Lock a version. Return False if it is gone or the store refuses. `bypasses` overrides Governance mode. Raises
+        Unsupported if a GET shows that the store ignores `?retention`, as the PUT would then overwrite the object."""
         if self._supports_retention is None:
             with suppress(Forbidden):
                 self.retention(version.key, version.id)

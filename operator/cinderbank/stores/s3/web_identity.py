@@ -60,7 +60,6 @@ class WebIdentity:
 
     @property
     def source(self) -> str:
-        """The origin of the keys, for messages."""
         return f"role {self.role_arn}"
 
 

@@ -20,8 +20,7 @@ from cinderbank.stores.s3.errors import NO_FEATURE, S3Problem
 
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 MAX_TAGS = 200_000
-"""The maximum number of tags and attributes in a response: 8 MiB of the shortest ones would become more than 100 MiB of
-objects; a page of 1000 keys has some 25,000."""
+"""A page of 1000 keys has some 25,000 tags and attributes. 8 MiB of short ones would take over 100 MiB as objects."""
 
 
 def parse_page(body: bytes) -> tuple[list[ListingRow], dict[str, str]]:
@@ -122,7 +121,6 @@ def was_never_versioned(body: bytes) -> bool:
 
 
 def _key_reader(root: ElementTree.Element) -> Callable[[ElementTree.Element, str], str]:
-    """Return the function that reads a key in this listing."""
     is_encoded = child_text(root, "EncodingType").lower() == "url"
     return lambda element, tag: unquote_plus(child_text(element, tag)) if is_encoded else child_text(element, tag)
 

@@ -21,13 +21,11 @@ def last_import(bank: StoredBank, volume_id: VolumeId) -> ReadableBackup | Unrea
 
 
 def inherit_boot_settings(spec: ImportSpec, last: BackupDescription) -> ImportSpec:
-    """Return `spec` with the bootable flag and image properties of `last` as defaults."""
     properties = {**last.image_metadata, **spec.image_properties}
     return replace(spec, bootable=spec.bootable or last.bootable, image_properties=properties)
 
 
 def boot_warnings(spec: ImportSpec, disk: LocalDisk) -> list[str]:
-    """Return the reasons why a server may not boot from the restored volume."""
     warnings = []
     if disk.may_need_uefi and not spec.image_properties.get("hw_firmware_type"):
         warnings.append(

@@ -102,7 +102,6 @@ class _InputFile:
             return os.lseek(self.descriptor, 0, os.SEEK_END), written_ns
 
     def sector_bytes(self) -> int:
-        """Return the logical sector size of a block device, and the default for any other input."""
         if not stat.S_ISBLK(self.mode):
             return DEFAULT_SECTOR_BYTES
         with self._add_name_to_errors():
@@ -122,7 +121,6 @@ class _InputFile:
         return related_file_warnings(path, os.fstat(self.descriptor).st_size, head, tail)
 
     def read_at(self, offset: int, length: int) -> bytes:
-        """Read `length` bytes at `offset`, or fewer at the end of the file."""
         data = b""
         with self._add_name_to_errors():
             while len(data) < length and (more := os.pread(self.descriptor, length - len(data), offset + len(data))):
@@ -130,7 +128,6 @@ class _InputFile:
         return data
 
     def read_next(self, length: int) -> memoryview:
-        """Read the next `length` bytes, or fewer at the end of the stream."""
         buffer, filled = memoryview(bytearray(length)), 0
         with self._add_name_to_errors():
             while filled < length:

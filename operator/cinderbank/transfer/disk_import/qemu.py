@@ -90,10 +90,8 @@ class QemuDisk:
                 listener.bind(f"{path}/nbd")
                 listener.listen()
                 client.connect(f"{path}/nbd")
-            activation_script = 'export LISTEN_FDS=1 LISTEN_PID=$$; exec "$@" 3<&0 </dev/null'
-            self._start_tool(
-                ["/bin/sh", "-c", activation_script, "sh", "qemu-nbd", "--read-only"], stdin=listener.fileno()
-            )
+            activation = 'export LISTEN_FDS=1 LISTEN_PID=$$; exec "$@" 3<&0 </dev/null'
+            self._start_tool(["/bin/sh", "-c", activation, "sh", "qemu-nbd", "--read-only"], stdin=listener.fileno())
         return client
 
     def data_ranges(self) -> Iterator[tuple[int, int]]:

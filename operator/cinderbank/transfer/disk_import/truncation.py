@@ -1,7 +1,5 @@
-"""Finds the truncations of a container image that neither `qemu-img check` nor `qemu-img map` shows.
-
-qemu rounds the length of a file up to a whole sector, and reads zeros beyond its end.
-"""
+"""Finds the truncations of a container image that neither `qemu-img check` nor `qemu-img map` shows, because qemu
+rounds the length of a file up to a whole sector, and reads zeros beyond its end."""
 
 from __future__ import annotations
 

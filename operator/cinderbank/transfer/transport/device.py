@@ -121,17 +121,13 @@ class BlockDevice:
         self.size_bytes = os.lseek(descriptor, 0, os.SEEK_END)
 
     def buffer(self) -> memoryview:
-        """Return a new buffer of one chunk, aligned as O_DIRECT needs it.
-
-        It comes from malloc, like the other forms of a chunk, so that they reuse the same memory. numpy requests
-        large pages, which make fewer requests to the device.
-        """
+        """Return a new buffer of one chunk, aligned for O_DIRECT. numpy takes it from malloc, so that other forms of a
+        chunk reuse the memory, and uses large pages, which need fewer requests to the device."""
         raw = np.empty(self._chunk_bytes + mmap.PAGESIZE, np.uint8)
         first = -raw.__array_interface__["data"][0] % mmap.PAGESIZE
         return raw[first : first + self._chunk_bytes].data
 
     def read(self, index: int, length: int | None = None) -> memoryview:
-        """Return the first `length` bytes of a chunk, or all."""
         buffer, offset = self.buffer(), index * self._chunk_bytes
         available = self._clip_length(offset, len(buffer))
         self._transfer_all("read", os.preadv, buffer[:available], offset)
@@ -139,10 +135,8 @@ class BlockDevice:
         return buffer[:length]
 
     def write(self, index: int, plain: Buffer, parts: int) -> None:
-        """Write those 1/64 parts of a chunk whose bit is set in `parts`. `plain` is padded with zeros.
-
-        Raises Unsupported (TargetTooSmall) if data would lie beyond the end of the device.
-        """
+        """Write those 1/64 parts of a chunk whose bit is set in `parts`. `plain` is padded with zeros. Raises
+        Unsupported (TargetTooSmall) if data would lie beyond the end of the device."""
         buffer, offset = self.buffer(), index * self._chunk_bytes
         _as_array(buffer)[: len(plain)] = _as_array(plain)  # numpy copies without the GIL
         _as_array(buffer)[len(plain) :] = 0
@@ -211,14 +205,12 @@ def open_device(device: Device, chunk_bytes: int, *, writes: bool = False) -> It
 def write_backup(
     reader: BackupReader, device: Device, meter: ProgressMeter, *, salvage: bool, resumes: bool
 ) -> LostRanges | None:
-    """Open the device, and write it as `write_disk` does."""
     with open_device(device, reader.geometry.chunk_bytes, writes=True) as disk:
         size_bytes = max(device.size_bytes, disk.size_bytes)
         return write_disk(reader, disk, size_bytes, meter, salvage=salvage, resumes=resumes)
 
 
 def compare_backup(reader: BackupReader, device: Device, meter: ProgressMeter) -> LostRanges | None:
-    """Open the device, and compare it as `compare_disk` does."""
     with open_device(device, reader.geometry.chunk_bytes) as disk:
         return compare_disk(reader, disk, meter)
 

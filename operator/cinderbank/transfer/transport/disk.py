@@ -50,11 +50,8 @@ def part_ranges(parts: int, chunk_bytes: int) -> Iterator[tuple[int, int]]:
 def write_disk(
     reader: BackupReader, disk: ChunkDisk, size_bytes: int, meter: ProgressMeter, *, salvage: bool, resumes: bool
 ) -> LostRanges | None:
-    """Write the backup, and zeros after it up to the end of the volume; then flush. Idempotent.
-
-    With `resumes`, a chunk that the disk has already is not fetched. With `salvage`, lost data becomes zeros, and its
-    ranges are returned. Raises what the disk and the reader raise.
-    """
+    """Write the backup, then zeros up to `size_bytes`, and flush. Idempotent. With `resumes`, a chunk that the disk
+    already has is not fetched. With `salvage`, lost data becomes zeros, and its ranges are returned."""
     geometry, digest = reader.geometry, reader.envelope().digest
     # Each access takes a buffer, and many chunks may arrive at once.
     slots = threading.Semaphore(limits_for(geometry.chunk_bytes).in_flight)

@@ -1,4 +1,4 @@
-"""The interface between a job and a transport. runs/transport/interface.py has that of the rules."""
+"""The interface between a job and a transport. The operator's side is in runs/transport/interface.py."""
 
 from __future__ import annotations
 

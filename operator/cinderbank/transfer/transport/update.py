@@ -43,11 +43,8 @@ class DiskUpdate:
         return self._sample is None and base is not None and base.manifest == self.reader.manifest
 
     def apply(self, disk: ChunkDisk, size_bytes: int, *, is_untouched: bool) -> StandbyUpdateResult:
-        """Make the disk equal to the backup, followed by zeros; then flush. Idempotent.
-
-        Every chunk is compared, unless the disk `is_untouched` since the base was written and no chunk contradicts that.
-        Raises what the disk and the reader raise.
-        """
+        """Make the disk equal to the backup, followed by zeros; then flush. Idempotent. Every chunk is compared, unless
+        the disk `is_untouched` since the base was written and no chunk contradicts that."""
         compares_all = not is_untouched or self._base is None
         foreign_chunks = self._run_pass(disk, size_bytes, compares_all=compares_all)
         if foreign_chunks and not compares_all:

@@ -51,7 +51,7 @@ def create(command):
 
 def other_host(path):
     store = FilesystemStore(str(path), host=Host("lyon", "", shares_locks=True))
-    store.claim()
+    store.acquire_host_lock()
     return closing(store)
 
 
