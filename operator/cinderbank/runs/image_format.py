@@ -96,6 +96,7 @@ def raw_fallback(asked: Transport, chosen: Transport | None, reason: str, what: 
 
 
 def with_fallback(memory: M, choice: TransportChoice) -> M:
+    """Record the chosen transport. The reason why Device was ruled out (`no_device`) survives later choices."""
     """Return the state that continues with `choice`. Failures with the earlier transport no longer count."""
     for step in (intents.IMAGE, intents.VOLUME, intents.DRILL_IMAGE):
         memory = intents.reset_tries(memory, step)
@@ -103,6 +104,7 @@ def with_fallback(memory: M, choice: TransportChoice) -> M:
 
 
 def with_choice(memory: M, choice: TransportChoice) -> M:
+    """Record the chosen transport. The reason why Device was ruled out (`no_device`) survives later choices."""
     no_device = choice.no_device or memory.no_device
     return replace(memory, transport=choice.transport, transport_reason=choice.reason, no_device=no_device)
 

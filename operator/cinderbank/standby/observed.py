@@ -124,7 +124,7 @@ class StandbyObserved:
     """The volumes that are tagged with this standby's name, whoever owns them, and those that the status names."""
     snapshots: Sequence[SnapshotFacts]
     scan: BankScan | None = None
-    """None while the bank cannot be read."""
+    """None if the scan has failed or was not needed."""
     bank_error: CinderbankError | None = None
     is_scan_new: bool = False
     placements: Mapping[str, VolumePlacement | CinderbankError] = field(default_factory=dict)

@@ -20,22 +20,22 @@ the recovery point without the bank (AsIs). Each side writes only its own status
 |             | its target, and then deletes the snapshot (4)    |                                        |                   |
 | INTERRUPTED | leases it again, for a full comparison (4)       | Waiting                                | (1)               |
 | RESTORING   | waits                                            | Leased, and then Written               | RESTORED, (3)     |
-| RESTORED    | verifies it, and waits for the rest of the run   | Written                                | RELEASED, (3)     |
+| RESTORED    | verifies it; may wait for the rest of the run    | Written                                | RELEASED, (3)     |
 | RELEASED    | waits until the volume has the restore's tag     | Written; sets that tag                 | HANDED_OVER, (3)  |
 | HANDED_OVER | deletes the snapshot, and never the volume       | Taken                                  | MISSING, if gone  |
 
 (1) RESTORING if a failover asks for the volume. Otherwise UPDATING, if it lacks its target or cannot be verified.
 (2) Only if another backup is to be written.
 (3) The lease also ends if the written volume fails its verification, or if the restore fails or is canceled, stops its
-    job and reports Returned. The volume is then INTERRUPTED if a write of another backup was left unfinished.
+    job and reports Returned. An unfinished write over a recovery point leaves the volume INTERRUPTED.
 (4) Only the snapshot has the recovery point. For AsIs, a clone of it replaces the volume, which is then CONSISTENT.
 
 A failover that asks for an UPDATING volume waits until that lease has ended. With Auto, an update that is working may
-finish, and one that is queued or failing is canceled. With AsIs, all updates of the run are canceled. If the
-standby refuses a failover, Auto creates a new volume instead, and AsIs fails.
+finish, and one that is failing or has not requested its job is canceled. With AsIs, all updates of the run are canceled.
+If the standby refuses a failover, Auto creates a new volume instead, and AsIs fails.
 
-If the bank is lost during an update, the run cannot reach its target. Its recovery points and snapshots stay, no new
-update starts, and Ready is False. Updates continue if the bank returns. Until then, AsIs restores the previous run.
+If the bank is lost before the last update of a run has finished, the run's recovery points and snapshots stay, no new
+update is created, and Ready is False. Updates continue if the bank returns. Until then, AsIs restores the previous run.
 
 Two things are independent of the state: a hold (holds.py), and whether Cinder proves that nobody else has written the
 volume (`is_verified`). The state is derived, never stored; the status field `state` is a summary for users (status.py).

@@ -226,6 +226,7 @@ class BackupSearch:
         return self._load_point(own.key(own.ids.before(self._future_id) if own.ids[end - 1] >= self._future_id else 0))
 
     def _count_backups(self) -> int:
+        """Count the backups of the searched volumes that began early enough for the selector's time limit."""
         return sum(each.ids.before(self._end_id) for each in self._volumes.values())
 
     def _latest_start(self) -> datetime | None:
