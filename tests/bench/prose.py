@@ -134,7 +134,8 @@ serve both the backups and the standby. For the last two ratios, lower is better
 
 The volumes are full of random data, and each tool backs them up once. Before each failover, a new standby is filled with
 that backup, so no changes remain to be applied. The time runs from creating the VolumeRestore until it is Completed.
-Failovers of the larger volume alternate with cinder-backup's restores of it (zstd). The ratios compare the medians.
+Failovers of the larger volume alternate with cinder-backup's restores of it (zstd), whose times are in the JSON file.
+The ratios compare the medians.
 
 {seconds}
 
