@@ -238,7 +238,8 @@ class StoredBank:
 
     def open(self) -> BankHeader:
         """Read bank.json as `find_header` does, or create it at an empty location, and cache it. Also raises
-        InvalidSpec (BankIdMismatch) if another bank was expected, or the location is empty now."""
+        InvalidSpec (BankIdMismatch) if another bank was expected, or the location is empty now. Unless the bank is
+        read-only, a lost or damaged copy is repaired. No bank is created if it is read-only, or an id is expected."""
         if self._header is not None:
             return self._header
         found = find_header(self.store, mends=not self.read_only)

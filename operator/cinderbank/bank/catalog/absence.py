@@ -34,6 +34,7 @@ from cinderbank.facts import VolumeId
 
 MAX_MIDDLE_MANIFESTS = 2_000
 MAX_MOVED_MANIFESTS = 20_000
+"""The limit for volumes that have moved between PVCs. Above it, the absence remains in doubt."""
 READERS = 16
 
 PvcKey = tuple[str, str]

@@ -212,7 +212,8 @@ def have_diverged(one: Namesake, other: Namesake) -> bool:
 
 
 def are_apart(one: Namesake, other: Namesake) -> bool:
-    """Return True if the sites, namespaces or projects differ. A namespace cannot be compared with a project."""
+    """Return True if the sites, namespaces or projects are known to differ. A namespace cannot be compared with a
+    project."""
     kinds, other_kinds = ({owner.partition("=")[0] for owner in each.owners} for each in (one, other))
     return one.site != other.site or (bool(kinds & other_kinds) and set(one.owners).isdisjoint(other.owners))
 

@@ -156,6 +156,7 @@ def matches_volume(newest: Point, wanted: BackupSelector) -> bool:
 
 
 def group_by_volume(points: Iterable[Point]) -> dict[VolumeKey, list[Point]]:
+    """Return the readable backups of each volume, the newest first. Unreadable ones are left out."""
     found: dict[VolumeKey, list[Point]] = {}
     for point in sorted((each for each in points if not each.unreadable), key=lambda each: each.rank, reverse=True):
         found.setdefault(point.volume, []).append(point)

@@ -69,6 +69,7 @@ def digest(plain: Buffer, hash_key: bytes | None = None) -> bytes:
 
 
 def is_envelope(body: bytes) -> bool:
+    """Check only the magic number. True does not prove that the object is valid or encrypted."""
     return body.startswith(MAGIC)
 
 

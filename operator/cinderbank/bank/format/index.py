@@ -366,6 +366,7 @@ class ContentSummary:
         self._last_allocation = 0
 
     def add(self, part: Buffer) -> None:
+        """Add the plain bytes of the next part. The content hash depends on their order."""
         self._sha256.update(entry_columns(part, self._geometry.entry_bytes)["hash"].tobytes())
         maps = allocation_column(part, self._geometry.entry_bytes)
         self._pieces += int(np.bitwise_count(maps).sum())

@@ -56,6 +56,7 @@ def to_json(fields: Mapping[str, Any], name: str, *required: str) -> bytes:
 
 
 def with_sum(document: Mapping[str, Any]) -> bytes:
+    """Return the canonical bytes of `document`, which must not be empty, with `sum` as the last field."""
     text = canonical_json(document)[:-1]
     return text + _SUM + hashlib.sha256(text).hexdigest().encode("ascii") + b'"}'
 
@@ -321,7 +322,7 @@ class DeclaredLock:
 
 @dataclass(frozen=True, slots=True)
 class CommitRecord:
-    """Makes a backup exist. It contains the sizes, so that listing backups needs no manifests."""
+    """Commits a backup, or ends a session if VOID. It has the sizes, so that listing backups needs no manifests."""
 
     state: str
     manifest_digest: str
@@ -415,7 +416,7 @@ MAX_DELETION_RECORD_IDS = 15_000
 
 @dataclass(frozen=True, slots=True)
 class DeletionRecord:
-    """The existing (`live`) and deleted (`over`) backups of one volume at one site, at the time of a deletion. Only
+    """The remaining (`live`) and deleted (`over`) backups of one volume at one site, at the time of a deletion. Only
     backups in `live`, and later ones that reuse their chunks, can need chunks of a session in `over`."""
 
     live: frozenset[BackupId]

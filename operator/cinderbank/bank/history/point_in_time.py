@@ -47,8 +47,8 @@ from cinderbank.errors import Forbidden, InvalidSpec
 MAX_CACHED_VERSIONS = 50_000
 """Chunk versions are cached, so that reading a chunk takes one request. This many use about 20 MiB."""
 COMMIT_SETTLE_TIME = timedelta(minutes=1)
-"""The time from a commit until its writer has finished. A bank should be opened no later than that: before destroying
-anything, an attacker may add objects that mislead a restore, such as damage reports."""
+"""The time from a commit until its writer has finished. A suggested `at` is at most this long after a commit: before
+destroying anything, an attacker may add objects that mislead a restore, such as damage reports."""
 
 
 def format_exact_time(moment: datetime) -> str:

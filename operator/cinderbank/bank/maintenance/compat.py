@@ -75,7 +75,8 @@ def deletions_to_record(
 
 
 def describe_voided(key: CommitKey) -> str:
-    """Describe a voided session. A repair never commits it, because version 0.1.0 may be deleting it."""
+    """Describe a voided session. A repair never commits it, because version 0.1.0 may be deleting it,
+    whatever is written now."""
     args = f"{key.backup_id} FILE --site {key.site}"
     return (
         f"{key.backup_id} of site {key.site} has a manifest, but cinderbank 0.1.0 found no commit record and ended it;"

@@ -163,7 +163,7 @@ class ChunkReferences:
     undeleted: set[BackupId] = field(default_factory=set)
     """Backups that exist despite a deletion record: their objects were brought back without the tombstone."""
     unrolled: set[BackupId] = field(default_factory=set)
-    """Deleted sessions for which no deletion record was ever written (`LegacyDeletions`)."""
+    """Sessions that version 0.1.0 has deleted or discarded, and that no deletion record lists as deleted."""
 
     @property
     def freeable(self) -> set[BackupId]:
@@ -353,6 +353,7 @@ class ReferenceScanner:
             refs.ended.add(session)
 
     def _is_void(self, key: CommitKey) -> bool:
+        """Return True if the commit record is VOID and the session has no manifest, not even a damaged one."""
         is_void = state.commit_state(self._store, key) == COMMIT_VOID
         return is_void and not state.has_manifest(self._store, key)
 

@@ -606,7 +606,7 @@ class Repair:
         self, volume: Volume, uncovered: set[BackupId], inactive: list[BackupId]
     ) -> Iterator[Defect]:
         """Find deleted backups whose deletion record is lost; with `mends`, write it. One that was never written is
-        left to garbage collection."""
+        left to garbage collection, unless `deletions_to_record` requires it now."""
         site, volume_id = volume
         tombstones = {each: self._tombs.get(SessionRef(site, each)) for each in uncovered}
         lost = {each for each, it in tombstones.items() if it and it.cause is TombstoneCause.DELETED}

@@ -379,7 +379,7 @@ class DamageLog:
         return [key for key, damage in self.drills.items() if not damage.backups]
 
     def _deleted_damage(self, store: ObjectStore, unseen: Damage) -> Damage:
-        """Return the part of `unseen` (damage that no checked backup needs) whose objects have been deleted."""
+        """Return the part of `unseen` (damage that no backup needs any more) whose objects have been deleted."""
         gone = Damage()
         for ref, ranges in unseen.chunks.items():
             stored = RangeSet((number, number) for number, _ in state.stored_chunks(store, ref))

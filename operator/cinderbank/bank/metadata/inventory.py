@@ -121,6 +121,7 @@ def _has_new_tombstone(store: ObjectStore, site: str, volume_id: VolumeId, known
 
 
 def _open_sessions(store: ObjectStore, site: str, volume_id: VolumeId) -> Iterator[BackupId]:
+    """Yield the volume's open sessions, and those with an unreadable intent, which may belong to any volume."""
     for session, intent in _read_intents(store, site):
         if layout.is_backup_id(session) and (intent is None or intent.volume_id == volume_id):
             yield BackupId(session)
@@ -161,7 +162,8 @@ class BankInventory:
     intents: dict[tuple[str, str], SessionIntent | None] = field(default_factory=dict)
     """By site and session or reader; None for an intent that cannot be read."""
     voided: set[CommitKey] = field(default_factory=set)
-    """Sessions with a tombstone that nobody has deleted. They may be backups whose commit records were lost."""
+    """Sessions with a manifest that version 0.1.0 has ended because it found no commit record. Each is in `tombs`, but
+    that tombstone is not a deletion: the session may be a backup whose commit record was lost."""
     journals: set[SessionRef] | None = None
     """Sessions with a journal; None when journals were not listed."""
     stamps: dict[CommitKey, list[str]] = field(default_factory=dict)

@@ -2,7 +2,7 @@
 
 Adding or removing a KEK (docs/bank-format.md) never rewrites chunks. So a removed KEK with an earlier copy of `keys/`
 still decrypts older backups. Later ones get a new data key, and are safe even if objects are deleted and replayed: a
-new KEK can only read with old data keys, and the BackupBank's status.encryption records the newest data key and the
+new KEK never encrypts with old data keys, and the BackupBank's status.encryption records the newest data key and the
 removed KEKs. Operators without that record rely on the markers in the bucket, which can be deleted.
 """
 
@@ -323,7 +323,7 @@ def check_keys(store: ObjectStore, keys: Keyring | None, remembered: str | None 
 
 
 def _check_current_keys(store: ObjectStore, keys: Keyring | None, recorded_id: str | None) -> KeyStatus:
-    """Do the work of `check_keys`, without its exception for point-in-time views."""
+    """Do the work of `check_keys`, without its fallback for point-in-time views."""
     listing = list_keys(store)
     if keys is None:
         if listing.wrapped:

@@ -333,7 +333,7 @@ def _may_have_backup(store: ObjectStore, site: str, backup_id: BackupId) -> bool
 
 
 def list_tombstones(store: ObjectStore, site: str, after: str = "") -> Iterator[tuple[BackupId, datetime | None]]:
-    """Yield the session ID and write time of each tombstone of a site, starting after the ID `after`."""
+    """Yield the session ID and write time (by the store's clock) of a site's tombstones after the ID `after`."""
     prefix = layout.folder(site, "tombs")
     for row in store.list_keys(prefix, start_after=after and prefix + after):
         if (session := layout.parse_tombstone(row.key)) is not None:

@@ -456,7 +456,8 @@ class AttemptLocks:
             extend_objects(self._store, named_objects(entries, sessions, self._is_locked), self._retention)
 
     def claim(self, manifest: Manifest) -> DeclaredLock:
-        """After each `lock_part`, lock the rest. Return the declaration for the manifest; store that via `writing`."""
+        """Lock the index, bank.json and keys/, and return the declaration for the manifest. Call this only after
+        `lock_part` has run for all parts. The manifest must then be written through `writing`."""
         _lock_index(self._store, manifest, self._retention, self._keys, self._ref.attempt)
         wanted = self._lock.of_shared(self._now())
         wanted = wanted if wanted.covers(self._retention) else self._retention

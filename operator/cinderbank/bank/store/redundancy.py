@@ -95,4 +95,5 @@ def delete(store: ObjectStore, keys: Iterable[str]) -> list[str]:
 
 
 def exists(store: ObjectStore, key: str) -> bool:
+    """Return True if at least one copy exists, even a damaged one."""
     return any(store.head(copy_key) is not None for copy_key in both_keys(key))
