@@ -183,7 +183,8 @@ class Hooks(Protocol):
     however often it is requested."""
 
     def targets(self, hook: FreezeHook) -> Sequence[HookContainer]:
-        """Return a container for each Pod that may write. Raise Retryable, or Permanent if the hook cannot run."""
+        """Return a container for each Pod of the hook that may write. Raise Permanent if the hook cannot run or is not
+        allowed to, and Retryable for a temporary error."""
 
     def pending_pod(self, hook: FreezeHook) -> str:
         """Return the name of a matching Pod in which nothing runs yet, or an empty string. Raise like `targets`."""

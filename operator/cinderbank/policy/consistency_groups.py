@@ -27,7 +27,8 @@ from cinderbank.facts import VolumeId
 from cinderbank.policy.volume_selection import Child, ChildState, newest_good_backups
 
 Lineages = Mapping[VolumeId, VolumeId]
-"""Maps a volume to the volume whose history includes its backups: itself, or the restored volume that replaced it."""
+"""Maps a volume to the volume whose history includes its backups: itself, or the restored volume that replaced it.
+Only the volumes in the mapping count."""
 
 
 class GroupKind(IntEnum):

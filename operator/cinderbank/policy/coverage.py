@@ -30,7 +30,7 @@ class Coverage:
     """The lineages of the volumes to which retention applies."""
     lost: tuple[VolumeFacts, ...] = ()
     released: frozenset[VolumeId] = frozenset()
-    """Volumes that were deselected on purpose. Must be persisted: nothing else distinguishes them from lost ones."""
+    """Volumes that were deselected or replaced. Must be persisted: nothing else distinguishes them from lost ones."""
     claims: Mapping[VolumeId, str] = field(default_factory=dict)
     """The PVC of each bound volume, as namespace/name."""
 

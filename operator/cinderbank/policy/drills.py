@@ -100,6 +100,7 @@ def plan_drills(
 
 
 def drilled_condition(drills: Sequence[Child], selected: Collection[VolumeId], waiting: int) -> Condition:
+    """Return the condition Drilled, from the last drill of each selected volume and any that found a difference."""
     different = [each for each in drills if each.state is ChildState.DIFFERENT]
     ended = [each for each in drills if each.state in (ChildState.GOOD, ChildState.FAILED)]
     last = [each for each in last_by_volume(ended).values() if each.volume_id in selected]

@@ -386,7 +386,7 @@ def plan_and_pin_backup(o: RestoreObserved) -> Step | None:
 
 
 def _with_standby_and_plan(o: RestoreObserved, step: PinBackup, gib: int) -> PinBackup:
-    """Add the standby volume, if any, and a dry run's plan to the step. A real restore raises if chunks are damaged."""
+    """Add the standby volume, if any, and a dry run's plan to the step. A real restore raises if chunks are missing."""
     found, survey = step.found, o.survey
     offer, placement = choose_offer(o, step.choice, step.placement)
     step = replace(step, placement=placement)

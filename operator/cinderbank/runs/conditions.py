@@ -3,8 +3,8 @@
 kubectl, Argo CD and Flux read them; the operator never reads them back. Ready, Reconciling and Stalled follow kstatus,
 which evaluates Reconciling first, then Stalled. docs/reference/gitops.md lists the states.
 
-A long delay or a blocked deletion is Stalled too, although it is retried. A committed run whose clean-up keeps failing
-or takes long is Ready, because the backup or the restored volume can be used, whatever is left behind.
+A long delay, or a blocked deletion of the object, is Stalled too, although it is retried. A committed run whose
+clean-up keeps failing or takes long is Ready, because the backup or the restored volume can be used anyway.
 """
 
 from __future__ import annotations

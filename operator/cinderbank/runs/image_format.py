@@ -1,8 +1,8 @@
 """Chooses the image format in which a volume goes through Glance: raw, VDI or qcow2.
 
 A backup reads a VDI or a raw image, and a restore writes a qcow2 or a raw one. docs/reference/transports.md has the
-rules and their reasons. Content that looks like a disk image (`REFUSED_AS_RAW`) is restored only if Qcow2 was
-requested.
+rules and their reasons. Content that looks like a disk image (`REFUSED_AS_RAW`) is restored through Glance only if
+Qcow2 was requested.
 """
 
 from __future__ import annotations
@@ -96,7 +96,6 @@ def raw_fallback(asked: Transport, chosen: Transport | None, reason: str, what: 
 
 
 def with_fallback(memory: M, choice: TransportChoice) -> M:
-    """Record the chosen transport. The reason why Device was ruled out (`no_device`) survives later choices."""
     """Return the state that continues with `choice`. Failures with the earlier transport no longer count."""
     for step in (intents.IMAGE, intents.VOLUME, intents.DRILL_IMAGE):
         memory = intents.reset_tries(memory, step)

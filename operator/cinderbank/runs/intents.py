@@ -241,7 +241,7 @@ RESTORE_TAG = "cinderbank.io/restore-uid"
 """On the volume that a restore creates, and as a label on its PersistentVolume and PVC. It stays as provenance."""
 
 DRILL_TAG = "cinderbank.io/drill"
-"""On a drill's scratch volume, with `RESTORE_TAG`. It marks the volume for deletion. The value is the backup's ID."""
+"""On a drill's scratch volume, with `RESTORE_TAG`. The drill deletes that volume. The value is the backup's ID."""
 
 UNFINISHED = "cinderbank.io/unfinished"
 """On the volume of a restore that is written as a device, until it is complete."""

@@ -247,5 +247,6 @@ def _shortage_for(
 
 
 def _project_key(project: str) -> str:
-    """Normalize the Keystone URL, which Secrets may spell differently. Keep it: any Keystone can report any ID."""
+    """Normalize the Keystone URL in `project`, which Secrets may spell differently. The URL stays part of the key,
+    because any Keystone can report any project ID."""
     return project.lower().rstrip("/").removesuffix("/v3")

@@ -369,7 +369,7 @@ def ensure_finalizer(o: RunObserved) -> Step | None:
 def finalizer_step(o: RunObserved, *, keeps_end_product: bool, delete_end_product: Callable[[], Step | None]) -> Step:
     """Return the next step of a finished object. It keeps the finalizer only with `keeps_end_product`, which means that
     deleting the object also deletes its backup or restored volume (deletionPolicy or onDelete Delete).
-    `delete_end_product` then supplies the steps, until it returns None."""
+    `delete_end_product` is called only while such an object is being deleted, until it returns None."""
     identity = o.identity
     if identity.deleting:
         if not identity.has_finalizer:

@@ -52,8 +52,9 @@ class Records(Protocol):
     """Reads and writes the stored state of one object, as it was when this reconciliation began."""
 
     def remember(self, memory: Memory, report: RunReport) -> None:
-        """Write the status durably before returning. Raise Conflict if the object's resourceVersion has changed, so
-        that of two operators only one continues with a create. Also raises Unavailable, or SourceGone if deleted."""
+        """Write the status durably before returning. Raise Conflict if the object's resourceVersion has changed since
+        this reconciliation began, so that of two operators only one continues with a create. Also raises Unavailable,
+        or SourceGone if the object no longer exists."""
 
     def publish(self, memory: Memory, report: RunReport) -> None:
         """Write the status at the end of a reconciliation, if it has changed. Rate-limit writes that change only the

@@ -224,7 +224,7 @@ def decode_vdi(blocks: Iterable[Buffer], image_bytes: int, size_bytes: int) -> I
 
     The blocks are read to their end, and must not change while in use. Raises DataCorrupt (ImageSizeMismatch right
     after the header; ImageCorrupt) and Unsupported (ImageUnsupported, also for data that is not in the order of the
-    volume). Memory: a few copies of the map, with 4 bytes for each MiB of the volume.
+    volume, in which `qemu-img convert` writes it). Memory: a few copies of the map, with 4 bytes per MiB of the volume.
     """
     stream = _require_length(blocks, image_bytes)
     buffer = _read_until(stream, bytearray(), VDI_HEADER_BYTES)

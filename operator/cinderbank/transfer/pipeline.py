@@ -198,7 +198,7 @@ class Pipeline:
     def _reuse_without_reading(
         self, piece: PlainChunk | UnreadChunk, stored: Sequence[StoredChunk], group: PackWriter | None
     ) -> bool:
-        """Add a stored chunk with the same hash to the index. Return False if there is none."""
+        """Add a stored chunk with the same hash and allocation bitmap to the index. Return False if none is usable."""
         if isinstance(piece, PlainChunk) or piece.hash is None:
             return False
         wanted = piece.hash, piece.allocation

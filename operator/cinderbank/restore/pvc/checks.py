@@ -28,6 +28,7 @@ _CHOSEN_BY_USER = (PlacementReason.REQUESTED, PlacementReason.MAPPED)
 
 
 def with_storage_class(seen: RestoreObserved, context: ReconcileContext, name: str) -> RestoreObserved:
+    """Add the StorageClass. An installation need not have the permission to read it."""
     try:
         cluster = replace(seen.around, storage_class=context.claims.find_class(name) if name else None)
     except Forbidden:

@@ -59,6 +59,7 @@ def stop_pods(o: RestoreObserved, rollback: RollbackState) -> Step | None:
 
 
 def remove_pvc(o: RestoreObserved, rollback: RollbackState, pvc: PvcFacts) -> Step:
+    """Return the next step towards the removal of a PVC, which must already be Terminating."""
     if step := stop_pods(o, rollback):
         return step
     if pvc.is_held:

@@ -1,5 +1,6 @@
 """Finds what would stop a rollback half-way, in the plan, before the commit and before each deletion. A PVC's deletion
-is final, and a finalizer, quota or webhook that stops the new PVC would also stop the revert."""
+is final, and a finalizer, quota or webhook that stops the new PVC would also stop the revert. So only these checks keep
+the application running."""
 
 from __future__ import annotations
 

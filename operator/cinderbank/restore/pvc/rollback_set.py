@@ -37,7 +37,7 @@ def fail_with_set(o: RestoreObserved) -> Step | None:
 
 
 def broken_set_error(o: RestoreObserved) -> CinderbankError | None:
-    """Return why the set cannot be rolled back, or None. Call this only before any PVC is deleted."""
+    """Return why the set cannot be rolled back, or None. Call this only before any PVC is held or deleted."""
     own_set, others, rollback = required(o.request.claim).set, other_members(o), o.memory.swap
     if own_set is None:
         return None

@@ -124,7 +124,7 @@ class DisownClaim(Change):
 
 @dataclass(frozen=True, slots=True)
 class CloseClaim(Change):
-    """Delete the PVC, unless it changed since it was checked. Our finalizer keeps it, but no new Pod can use it."""
+    """Delete the PVC, unless it changed since it was checked. No new Pod can use it, even if our finalizer keeps it."""
 
     claim: PvcFacts
 

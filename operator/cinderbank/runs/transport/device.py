@@ -229,7 +229,8 @@ def check_attachment(o: RunObserved, step: str, *, is_needed: bool) -> Step | No
 
 
 def detach(o: RunObserved, volumes: Sequence[VolumeFacts]) -> Step | None:
-    """Return the next step to delete Job, PVC and PersistentVolume, or None once no volume is attached or offered.
+    """Return the next step to delete Job, PVC and PersistentVolume, or None once they are gone and no volume is
+    attached or offered.
 
     The driver's attacher keeps a PersistentVolume until its last VolumeAttachment is gone, so nothing attaches later. A
     failing driver keeps it for ever, but only tries to detach, so this waits for it at most `MAX_PV_WAIT_SECONDS`.

@@ -156,7 +156,7 @@ class BlockDevice:
 
     def unread(self, geometry: Geometry) -> Iterator[UnreadChunk]:
         """Yield every chunk, to be read later. Raises Unsupported (DeviceUnusable) if the device has data beyond the
-        last chunk, because it is then too large to be the volume."""
+        size of the backup, because it is then too large to be the volume."""
         for offset in range(geometry.size_bytes, self.size_bytes, self._chunk_bytes):
             index, skipped = divmod(offset, self._chunk_bytes)
             if _as_array(self.read(index)[skipped:]).any():

@@ -38,7 +38,8 @@ class DiskUpdate:
 
     @property
     def is_empty(self) -> bool:
-        """True if the base is the wanted backup and no sample is due, so that an untouched disk needs no work."""
+        """True if the base is the wanted backup and no sample is due, so that an untouched disk needs no work within
+        the size of the base."""
         base = self._base
         return self._sample is None and base is not None and base.manifest == self.reader.manifest
 
