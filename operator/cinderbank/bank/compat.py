@@ -40,7 +40,7 @@ class SingleCopies:
         """Return True when version 0.1.0 committed this backup, and none of its objects has a second copy."""
         if key not in self._backups:
             prefixes = layout.commit_record_prefix(*key.session), layout.backup_prefix(*key)
-            self._backups[key] = self._has_old_seal(key) and is_empty(self._store, *map(layout.second_copy, prefixes))
+            self._backups[key] = self._has_old_commit(key) and is_empty(self._store, *map(layout.second_copy, prefixes))
         return self._backups[key]
 
     def of_object(self, first_copy: bytes) -> bool:
@@ -48,7 +48,7 @@ class SingleCopies:
         The bank's backups show whether maintenance has run since."""
         return not has_sum(first_copy) and not self._is_bank_upgraded
 
-    def _has_old_seal(self, key: CommitKey) -> bool:
+    def _has_old_commit(self, key: CommitKey) -> bool:
         name = layout.commit_record(*key)
         with suppress(DataCorrupt, Unsupported):
             body = self._store.get(name, MAX_CONTROL_BYTES)

@@ -44,7 +44,7 @@ from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.session import Connection, describe_connection
 from cinderbank.process import SystemClock, UlidGenerator
-from cinderbank.restore.quota import restore_quota_demands
+from cinderbank.restore.quota import restore_quota_states
 from cinderbank.restore.reconcile import RESTORE
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import ORDERED_CLEANUP_SECONDS, SNAPSHOT_LAST_SECONDS
@@ -175,7 +175,7 @@ def reconcile_runs(site: Site, runs: Sequence[FileRecords], at_once: int) -> Gen
 
 def _reserve_quota(quota: Reservations[FileRecords], run: FileRecords, context: ReconcileContext) -> None:
     record: Any = run.record()
-    standings, now = backup_quota_states if run.is_backup else restore_quota_demands, context.clock.now()
+    standings, now = backup_quota_states if run.is_backup else restore_quota_states, context.clock.now()
     quota.see(run, standings(record.request, record.memory, now, context.project), now)
 
 

@@ -17,7 +17,7 @@ from cinderbank.runs.quota_steps import (
 from cinderbank.runs.steps import ReconcileContext, Step
 
 
-def restore_quota_demand(request: RestoreRequest, memory: RestoreMemory, now: datetime) -> QuotaState:
+def restore_quota_state(request: RestoreRequest, memory: RestoreMemory, now: datetime) -> QuotaState:
     need = QuotaNeed(
         size_gib=target_gib(request, memory),
         volume_type="" if memory.placement is None else memory.placement.volume_type or "",
@@ -30,19 +30,19 @@ def restore_quota_demand(request: RestoreRequest, memory: RestoreMemory, now: da
     return quota_state_of(need, memory, now)
 
 
-def restore_quota_demands(
+def restore_quota_states(
     request: RestoreRequest, memory: RestoreMemory, now: datetime, project: str
 ) -> dict[str, QuotaState]:
     """Return the restore's quota demand by project. It is empty before the backup is found, and after the end."""
     if memory.source is None or request.dry_run or memory.is_final:
         return {}
-    return states_by_project(restore_quota_demand(request, memory, now), memory, project)
+    return states_by_project(restore_quota_state(request, memory, now), memory, project)
 
 
 def with_quota_to_begin(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
-    return reserve_quota(seen, context, restore_quota_demand(seen.request, seen.memory, seen.now))
+    return reserve_quota(seen, context, restore_quota_state(seen.request, seen.memory, seen.now))
 
 
 def with_quota_for(step: Step, seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Request the quota that this step would use in the project of the nodes, and add the result to the observation."""
-    return reserve_nodes_quota(seen, context, restore_quota_demand(seen.request, seen.memory, seen.now), step)
+    return reserve_nodes_quota(seen, context, restore_quota_state(seen.request, seen.memory, seen.now), step)

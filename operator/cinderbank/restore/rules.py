@@ -8,7 +8,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 
 | rule | applies when | step |
 |---|---|---|
-| next_step_when_final | the outcome is final | add or remove the finalizer; DeleteVolume if deleted with onDelete Delete; Idle |
+| handle_finished | the outcome is final | add or remove the finalizer; DeleteVolume if deleted with onDelete Delete; Idle |
 | ignore_unstarted | the object was deleted before it got our finalizer | Idle |
 | back_off_offline_undo | an undo has begun, and its cloud cannot be opened | BackOff |
 | flattening | version 0.1.0 has begun to flatten the volume | see restore.compat.flattening |
@@ -193,7 +193,7 @@ def with_updated_memory(o: RestoreObserved) -> RestoreObserved:
     return replace(o, memory=intents.track_since(memory, intents.BUSY, o.now, holds=is_waiting))
 
 
-def next_step_when_final(o: RestoreObserved) -> Step | None:
+def handle_finished(o: RestoreObserved) -> Step | None:
     """Once the outcome is final, return the step that deletes resources that appeared late, or applies `onDelete`."""
     outcome, request = o.memory.outcome, o.request
     if outcome is None or not outcome.final:
@@ -519,7 +519,7 @@ def _volume_error(o: RestoreObserved, volume: VolumeFacts) -> ResourceFailed:
 
 
 RULES = (
-    next_step_when_final,
+    handle_finished,
     ignore_unstarted,
     back_off_offline_undo,
     flattening,

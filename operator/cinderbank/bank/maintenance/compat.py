@@ -28,7 +28,7 @@ class LegacyDeletions:
     _store: ObjectStore
     _inventory: BankInventory
     _is_old: Callable[[datetime | None], bool]
-    _active_sites: dict[str, bool] = field(default_factory=dict)
+    _may_run_at_site: dict[str, bool] = field(default_factory=dict)
 
     def among(self, volume: Volume, sessions: Iterable[BackupId]) -> set[BackupId]:
         """Return those of the sessions that version 0.1.0 has deleted or discarded."""
@@ -41,10 +41,10 @@ class LegacyDeletions:
         tombstones = self._inventory.tombs
         if not all(self._is_old(tombstones[SessionRef(site, each)]) for each in deleted):
             return False
-        if site not in self._active_sites:
+        if site not in self._may_run_at_site:
             young = (each for each, at in tombstones.items() if each.site == site and not self._is_old(at))
-            self._active_sites[site] = any(map(self._is_legacy, young))
-        return not self._active_sites[site]
+            self._may_run_at_site[site] = any(map(self._is_legacy, young))
+        return not self._may_run_at_site[site]
 
     def find_stray(self, volume: Volume, existing: Callable[[Volume, set[BackupId]], set[BackupId]]) -> BackupId | None:
         """Return a session that may be a backup of this volume, but that a new deletion record would omit because only

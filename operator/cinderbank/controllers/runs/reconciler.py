@@ -62,7 +62,7 @@ from cinderbank.model import FINALIZER
 from cinderbank.policy.adoption import NamespaceIdentity
 from cinderbank.ports.bank import Bank
 from cinderbank.restore.pvc_state import UndoSource
-from cinderbank.restore.quota import restore_quota_demands
+from cinderbank.restore.quota import restore_quota_states
 from cinderbank.restore.reconcile import RESTORE
 from cinderbank.restore.standby_state import UNAVAILABLE, StandbyMode
 from cinderbank.restore.steps import OnDelete, RestoreContext, RestoreMemory, RestoreRequest, RollbackContext
@@ -124,7 +124,7 @@ class RunReconciler(ABC):
         if memory.outcome is not None and memory.outcome.final:
             quota.forget(key, now)
             return
-        needs_of = backup_quota_states if key.kind == VOLUME_BACKUP else restore_quota_demands
+        needs_of = backup_quota_states if key.kind == VOLUME_BACKUP else restore_quota_states
         needs = needs_of(request, memory, now, project or memory.project or "")
         quota.see(key, needs, now, raw["metadata"].get("creationTimestamp", ""))
 
