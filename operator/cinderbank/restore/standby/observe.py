@@ -21,9 +21,10 @@ from cinderbank.restore.standby_state import (
 )
 from cinderbank.restore.steps import RestoreContext, RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
-from cinderbank.runs.state import Transport, required
+from cinderbank.runs.state import required
 from cinderbank.runs.steps import ReconcileContext
 from cinderbank.runs.transport.device import with_device
+from cinderbank.runs.transport.traits import traits_of
 
 
 def _standbys(context: ReconcileContext) -> Standbys | None:
@@ -70,7 +71,7 @@ def with_leased_volume(seen: RestoreObserved, context: ReconcileContext) -> Rest
 
 def _track_changes(use: StandbyMemory, memory: RestoreMemory, volume: VolumeFacts, gap_seconds: float) -> StandbyMemory:
     """Record the volume's `updated_at`, and discard the proof of its content if somebody else may have attached it."""
-    attaches = may_have_job(memory) and memory.transport is Transport.DEVICE
+    attaches = may_have_job(memory) and traits_of(memory.transport).attaches_volume
     if attaches and not use.attachment_id:
         use = replace(use, attachment_id=next(iter(volume.attachment_ids), ""))
     is_ours = gap_seconds <= MAX_GAP_SECONDS and (attaches or intents.find(memory, intents.MOVE))

@@ -10,9 +10,9 @@ from cinderbank.restore.placement import VolumePlacement
 from cinderbank.restore.standby_state import UNAVAILABLE, StandbyMemory, StandbyMode, StandbyOffer
 from cinderbank.restore.steps import RestoreObserved
 from cinderbank.runs.state import Transport, TransportChoice, required
+from cinderbank.runs.transport.traits import traits_of
 
 NOT_USED = "StandbyNotUsed"
-_DIRECT = (Transport.CEPH, Transport.DEVICE)
 
 
 def choose_offer(
@@ -44,7 +44,7 @@ def _find_mismatch(o: RestoreObserved, offer: StandbyOffer, choice: TransportCho
             return f"its {what} is {has[0]}, and this restore needs {wanted or 'the default one'}"
     if (o.request.size_gib or offer.size_gib) < offer.size_gib:
         return f"it has {offer.size_gib} GiB, which is more than spec.target.sizeGiB"
-    if transport_for(o, offer, choice).transport not in _DIRECT:
+    if not traits_of(transport_for(o, offer, choice).transport).writes_in_place:
         return "this restore goes through Glance, which cannot write to an existing volume"
     return ""
 
@@ -52,7 +52,7 @@ def _find_mismatch(o: RestoreObserved, offer: StandbyOffer, choice: TransportCho
 def transport_for(o: RestoreObserved, offer: StandbyOffer, choice: TransportChoice) -> TransportChoice:
     """Choose the transport. A volume that was written as a device stays with that, because it may not be in Ceph."""
     last = offer.base.transport if offer.base else None
-    keeps_device = (last, o.request.transport) == (Transport.DEVICE, Transport.AUTO)
+    keeps_device = traits_of(last).attaches_volume and o.request.transport is Transport.AUTO
     if last and (keeps_device or o.request.standby is StandbyMode.AS_IS):
         return TransportChoice(last, "Standby", f"the standby volume was written with the {last} transport")
     return choice

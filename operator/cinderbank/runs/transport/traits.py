@@ -12,11 +12,13 @@ class TransportTraits(NamedTuple):
     """The volume is attached to the job's node, and may have to move to the project of the nodes."""
     sees_plaintext: bool = False
     """The job reads and writes the plaintext of a volume that Cinder encrypts."""
+    writes_in_place: bool = False
+    """The job can write to a volume that already exists."""
 
 
 _TRAITS: dict[str | None, TransportTraits] = {
-    "Ceph": TransportTraits(opens_storage=True, skips_unchanged=True),
-    "Device": TransportTraits(attaches_volume=True, sees_plaintext=True),
+    "Ceph": TransportTraits(opens_storage=True, skips_unchanged=True, writes_in_place=True),
+    "Device": TransportTraits(attaches_volume=True, sees_plaintext=True, writes_in_place=True),
 }
 
 
