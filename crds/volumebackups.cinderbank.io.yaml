@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: beae2bc8875f97ef
+    cinderbank.io/schema-hash: 5efdd3cb18bdcc37
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -863,7 +863,8 @@ spec:
                     minimum: 0
                   bytesReused:
                     description: Bytes that were deduplicated, because an earlier backup had already stored
-                      them.
+                      them. For a delta restore or the update of a standby, the bytes that the volume
+                      already had.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1689,7 +1690,8 @@ spec:
                           minimum: 0
                         bytesReused:
                           description: Bytes that were deduplicated, because an earlier backup had already
-                            stored them.
+                            stored them. For a delta restore or the update of a standby, the bytes that
+                            the volume already had.
                           type: integer
                           format: int64
                           minimum: 0

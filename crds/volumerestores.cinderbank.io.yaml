@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 62c25c444dace3a3
+    cinderbank.io/schema-hash: 9723fcaa555c9e6d
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -74,7 +74,7 @@ spec:
       jsonPath: .metadata.creationTimestamp
     - name: Transport
       type: string
-      description: Device, Raw or Qcow2
+      description: Ceph, Device, Raw or Qcow2
       jsonPath: .status.transport
       priority: 1
     - name: Backup-ID
@@ -603,6 +603,19 @@ spec:
                   since its last update. Somebody may have written to such a volume, but some storage
                   drivers also change all records when they start.
                 type: boolean
+              delta:
+                description: If true, the new volume starts as a clone of a local volume, and only the
+                  chunks that differ from the backup are downloaded. That volume is never written. If
+                  it cannot be used, the restore is a full one, with the warning DeltaNotUsed in status.placement.
+                  See docs/delta.md.
+                type: boolean
+              deltaFrom:
+                description: Name or ID of the volume to clone. It implies delta, unless that is false.
+                  Defaults to the volume of the PVC that is replaced, then to the backed-up volume, then
+                  to another volume of its lineage in this project.
+                type: string
+                maxLength: 255
+                minLength: 1
               cancel:
                 description: Set to true to stop the operation and clean up. The phase then becomes Canceled.
                   The field cannot be set back to false, and has no effect once the phase is final.
@@ -744,6 +757,13 @@ spec:
               message: standby cannot be changed; create a new VolumeRestore instead
               rule: has(self.standby) == has(oldSelf.standby) && (!has(self.standby) || self.standby ==
                 oldSelf.standby)
+            - fieldPath: .delta
+              message: delta cannot be changed; create a new VolumeRestore instead
+              rule: has(self.delta) == has(oldSelf.delta) && (!has(self.delta) || self.delta == oldSelf.delta)
+            - fieldPath: .deltaFrom
+              message: deltaFrom cannot be changed; create a new VolumeRestore instead
+              rule: has(self.deltaFrom) == has(oldSelf.deltaFrom) && (!has(self.deltaFrom) || self.deltaFrom
+                == oldSelf.deltaFrom)
             - message: drill and salvage never use a standby volume; remove standby
               rule: '!has(self.standby) || self.standby in [''Auto'', ''Never''] || !(has(self.drill)
                 && self.drill || has(self.salvage) && self.salvage)'
@@ -882,7 +902,8 @@ spec:
                     minimum: 0
                   bytesReused:
                     description: Bytes that were deduplicated, because an earlier backup had already stored
-                      them.
+                      them. For a delta restore or the update of a standby, the bytes that the volume
+                      already had.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1674,7 +1695,8 @@ spec:
                     minimum: 0
                   bytesToMove:
                     description: Bytes to transfer from the bank. This is only the used data, or the whole
-                      volume with the transport Raw.
+                      volume with the transport Raw. For a delta restore it is the upper limit, because
+                      only the comparison shows what differs.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1958,6 +1980,12 @@ spec:
                         description: Digest of the versions of the volume's Ceph objects.
                         type: string
                         maxLength: 1024
+              deltaFrom:
+                description: ID of the volume that a delta restore clones. Unset for a full restore, also
+                  after a fallback to one.
+                type: string
+                maxLength: 64
+                pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
               drill:
                 description: 'Deprecated: use status.transport, status.different and condition Verified.
                   Unset with the Device transport.'

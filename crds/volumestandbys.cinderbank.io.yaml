@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: fe8781c6a64447af
+    cinderbank.io/schema-hash: 69d34445b7954c3d
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -252,6 +252,11 @@ spec:
                     x-kubernetes-validations:
                     - message: a name must have 1 to 255 characters
                       rule: self.all(key, key.size() >= 1 && key.size() <= 255)
+              delta:
+                description: If true, a new standby volume starts as a clone of a volume of the same lineage
+                  in this project, such as the one that this site used before a failover. Only the chunks
+                  that differ are downloaded. See docs/delta.md.
+                type: boolean
               interval:
                 description: How often the bank is checked for new backups. Values below 5s count as 5s.
                 type: string
@@ -475,6 +480,15 @@ spec:
                       maxLength: 1024
                     requestedZone:
                       description: The availability zone that was requested. Unset for the cloud's default.
+                      type: string
+                      maxLength: 1024
+                    deltaFrom:
+                      description: ID of the volume that the standby volume was cloned from.
+                      type: string
+                      maxLength: 64
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                    noDelta:
+                      description: Why the standby volume started empty, although spec.delta is set.
                       type: string
                       maxLength: 1024
                     recoveryPoint:

@@ -68,6 +68,8 @@ class VolumeFacts:
     attachment_ids: tuple[str, ...] = field(default=(), compare=False, kw_only=True)
     updated_at: str = field(default="", compare=False, kw_only=True)
     """Cinder's timestamp, verbatim. It changes with the volume's status, and therefore with each attachment."""
+    source_volume_id: VolumeId | None = field(default=None, compare=False, kw_only=True)
+    """The volume that Cinder has cloned this one from."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,6 +169,8 @@ class Device:
     encrypted: bool = False
     """True if Cinder encrypts the volume. The device has the plain text."""
     path: str = "/dev/cinderbank-volume"
+    clone_of: VolumeId | None = field(default=None, kw_only=True)
+    """Set if the volume is a clone of that volume, so that a restore writes only what differs."""
     LIBRARY_BYTES = 0
 
     def secrets(self) -> list[str]:
@@ -509,5 +513,7 @@ class PointKey(NamedTuple):
 CONVERTED_FORMATS = frozenset({"qcow2", "vdi"})
 """Disk formats of images that Cinder creates with qemu-img."""
 
+DELTA_NOT_USED = "DeltaNotUsed"
+"""The reason of the warning that a delta restore has become a full one, and of a job that refuses its clone."""
 ENCRYPTION_TAG = "cinderbank.io/volume-encryption"
 """Tag of a backup that holds the plaintext of an encrypted volume. Its value describes Cinder's encryption."""

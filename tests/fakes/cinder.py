@@ -141,6 +141,23 @@ class FakeCinder:
             volume.next = [(cloud.after(cloud.clone_seconds), becomes)]
         return volume.facts()
 
+    def clone_volume(self, source_id, *, name, description, size_gib, metadata):
+        cloud = self.cloud
+        with self._faults.effect("clone_volume"):
+            source = self._volume(source_id)
+            if source.status not in ("available", "in-use"):
+                raise Conflict(f"volume {source_id} is {source.status}")
+            if size_gib < source.size_gib:
+                raise InvalidSpec(f"Volume size '{size_gib}'GB cannot be smaller than original volume size")
+            self.quota.require("volumes", size_gib, source.volume_type)
+            volume = self._new_volume(name, cloud.rounded_gib(size_gib), source.content, description, metadata)
+            volume.source_volume_id, volume.encryption = source_id, cloud.copied_key(source.encryption)
+            volume.volume_type, volume.availability_zone = source.volume_type, source.availability_zone
+            if source.bootable:
+                volume.bootable, volume.image_metadata = True, dict(source.image_metadata)
+            volume.next = [(cloud.after(cloud.clone_seconds), cloud.becomes("volume", "available"))]
+        return volume.facts()
+
     def create_volume(
         self,
         image_id: ImageId | None,

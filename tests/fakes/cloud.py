@@ -56,7 +56,7 @@ class Volume:
     encryption: VolumeEncryption | None = None
 
     changes = attachments = 0  # the stored runs of earlier releases lack them
-    second_save_at = None
+    second_save_at = source_volume_id = None
 
     def __setattr__(self, name, value):
         """Counts the changes that Cinder's updated_at shows, and the attachments."""
@@ -82,6 +82,7 @@ class Volume:
             metadata=dict(self.metadata),
             image_metadata=dict(self.image_metadata),
             server_ids=self.server_ids,
+            source_volume_id=self.source_volume_id,
             attachment_ids=(f"attachment-{self.attachments}",) * (self.status in ("in-use", "detaching")),
             updated_at=f"change {self.changes}",
         )

@@ -117,7 +117,8 @@ class ProgressStatus(ApiModel):
     bytes_stored: Count
     """Bytes written into the bank, after compression. 0 for a restore."""
     bytes_reused: Count
-    """Bytes that were deduplicated, because an earlier backup had already stored them."""
+    """Bytes that were deduplicated, because an earlier backup had already stored them. For a delta restore or the
+    update of a standby, the bytes that the volume already had."""
     bytes_zero: Count
     """Bytes in chunks that contain only zeros, which are skipped. Zeros in other chunks are not counted here; compression
     removes them."""

@@ -264,7 +264,8 @@ class PlanStatus(ApiModel):
     size_gib: Count
     """Size of the new volume in GiB."""
     bytes_to_move: Count
-    """Bytes to transfer from the bank. This is only the used data, or the whole volume with the transport Raw."""
+    """Bytes to transfer from the bank. This is only the used data, or the whole volume with the transport Raw.
+    For a delta restore it is the upper limit, because only the comparison shows what differs."""
     quota_left: QuotaStatus | None = None
     """Quota that the project has left. Unset if the cloud does not report it."""
     chunks: ChunkCheckStatus
@@ -436,6 +437,8 @@ class VolumeRestoreStatus(RunStatus):
     """True if the PVC gets an empty volume, because emptyIfNone is set and the bank has no backup of it."""
     standby: StandbyUseStatus | None = None
     """The VolumeStandby whose volume the restore uses, or would use without spec.dryRun."""
+    delta_from: CloudID | None = None
+    """ID of the volume that a delta restore clones. Unset for a full restore, also after a fallback to one."""
     drill: DrillStatus | None = None
     """Deprecated: use status.transport, status.different and condition Verified. Unset with the Device transport."""
     manifest_digest: Annotated[str, Field(max_length=128, pattern="^[a-z0-9]+:[0-9a-f]+$")] | None = None
@@ -629,7 +632,7 @@ class VolumeRestoreSpec(ApiModel):
         ),
         *(
             immutable_rule(each, _IMMUTABLE_HINT)
-            for each in ("timeouts", "retryLimit", "transport", "salvage", "standby")
+            for each in ("timeouts", "retryLimit", "transport", "salvage", "standby", "delta", "deltaFrom")
         ),
         rule(
             "!has(self.standby) || self.standby in ['Auto', 'Never'] || !(has(self.drill) && self.drill"
@@ -675,6 +678,13 @@ class VolumeRestoreSpec(ApiModel):
     allow_unverified: bool | None = None
     """With standby AsIs, also takes a volume whose record in Cinder has changed since its last update. Somebody may have
     written to such a volume, but some storage drivers also change all records when they start."""
+    delta: bool | None = None
+    """If true, the new volume starts as a clone of a local volume, and only the chunks that differ from the backup are
+    downloaded. That volume is never written. If it cannot be used, the restore is a full one, with the warning
+    DeltaNotUsed in status.placement. See docs/delta.md."""
+    delta_from: Name | None = None
+    """Name or ID of the volume to clone. It implies delta, unless that is false. Defaults to the volume of the PVC that
+    is replaced, then to the backed-up volume, then to another volume of its lineage in this project."""
     cancel: CancelSwitch = False
     timeouts: TimeoutsSpec = TimeoutsSpec()
     """Timeouts of the individual steps, for example 90s, 15m or 1h30m."""
@@ -705,6 +715,8 @@ class VolumeRestoreSpec(ApiModel):
             drill=self.drill,
             salvage=self.salvage,
             standby=self.standby or StandbyMode.AUTO,
+            delta=bool(self.delta_from) if self.delta is None else self.delta,
+            delta_from=self.delta_from,
             claim=None if pvc is None else pvc.to_request(self.mappings),
             undoes=None if self.source.undo_ref is None else UndoSource(self.source.undo_ref.name),
             empty_in_bank=None if bank is None or bank.empty_if_none is None else bank.empty_if_none.bank_id,
@@ -735,7 +747,7 @@ VOLUME_RESTORE = Resource(
         Column("Standby-Of", ".status.standby.source", "The PVC or volume whose standby is updated or taken"),
         Column("Snapshot-Time", ".status.snapshotTime", "Time of the snapshot", type="date"),
         AGE_COLUMN,
-        Column("Transport", ".status.transport", "Device, Raw or Qcow2", wide=True),
+        Column("Transport", ".status.transport", "Ceph, Device, Raw or Qcow2", wide=True),
         Column("Backup-ID", ".status.backupID", "The backup in the bank", wide=True),
         Column("Site", ".status.site", "Site that wrote the backup", wide=True),
         MESSAGE_COLUMN,

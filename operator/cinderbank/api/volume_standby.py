@@ -76,6 +76,9 @@ class VolumeStandbySpec(ApiModel):
     mappings: Mappings = Field(default_factory=Mappings)
     """Maps volume types, availability zones and StorageClasses of the original site to those of this site. Use the same
     mappings in the restore, because it takes only a standby volume of the type and zone that it needs."""
+    delta: bool | None = None
+    """If true, a new standby volume starts as a clone of a volume of the same lineage in this project, such as the one
+    that this site used before a failover. Only the chunks that differ are downloaded. See docs/delta.md."""
     interval: Duration = "1m"
     """How often the bank is checked for new backups. Values below 5s count as 5s."""
     max_lag: Duration | None = None
@@ -243,6 +246,10 @@ class StandbyVolume(ApiModel):
     """The volume type that was requested. Unset for the cloud's default."""
     requested_zone: ShortText | None = None
     """The availability zone that was requested. Unset for the cloud's default."""
+    delta_from: CloudID | None = None
+    """ID of the volume that the standby volume was cloned from."""
+    no_delta: ShortText | None = None
+    """Why the standby volume started empty, although spec.delta is set."""
     recovery_point: StandbyContent | None = None
     """The backup that a failover without the bank gives. It changes when all volumes of a run have the new backup."""
     target: StandbyBackup | None = None

@@ -51,6 +51,25 @@ class RbdLayout:
     """False with striping, a separate data pool, journaling, live migration or a feature that is not known."""
 
 
+@dataclass(frozen=True, slots=True)
+class RbdLayer:
+    """The RADOS objects of an image or of one of its ancestors. `RbdLayout` describes the fields."""
+
+    pool_id: int
+    object_prefix: str
+    object_bytes: int
+    is_standard: bool
+    snapshot_number: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class _Ancestor:
+    id: str
+    name: str
+    """IMAGE@SNAPSHOT."""
+    layer: RbdLayer
+
+
 class Image:
     """An open image or snapshot. Thread-safe. Methods raise as `translate_ceph_errors`."""
 
@@ -64,15 +83,16 @@ class Image:
             self._features = self._call_for_number("rbd_get_features")
             snapshot = snapshot_name(volume)
             self.snapshot_number = self._call_for_number("rbd_snap_get_id", snapshot) if snapshot else None
+            own, self._ancestors = _read_layer(handle, self.snapshot_number), _ancestors(cluster, handle)
+            self.layers = (own, *(each.layer for each in self._ancestors))
             self.layout = RbdLayout(
                 fsid=call_for_text("rados_cluster_fsid", cluster),
-                pool_id=call("rbd_get_data_pool_id", handle),
-                object_prefix=call_for_text("rbd_get_block_name_prefix", handle),
-                object_bytes=info.obj_size,
-                ancestors=_ancestors(cluster, handle),
+                pool_id=own.pool_id,
+                object_prefix=own.object_prefix,
+                object_bytes=own.object_bytes,
+                ancestors=tuple(each.id for each in self._ancestors),
                 overlap_bytes=self._call_for_number("rbd_get_overlap"),
-                # Images of format 1 have no features, and name their objects differently.
-                is_standard=bool(self._features & _LAYERING) and not self._features & ~_TESTED_FEATURES,
+                is_standard=own.is_standard,
             )
         if self.size_bytes != volume.size_bytes:
             message = f"{self.name} has {self.size_bytes} bytes, but Cinder reports {volume.size_bytes}"
@@ -114,15 +134,21 @@ class Image:
             raise Unavailable(text, reason=CEPH_UNAVAILABLE)
         return reopened
 
-    def has_data(self) -> bool:
-        """Return True if any object of the image or of its parent exists."""
+    def is_new(self) -> bool:
+        """Return True if the image is as Cinder has created it: without objects of its own, and with the expected
+        parent. A parent that Cinder has deleted since then may have the suffix .deleted."""
+        source_id, snapshot = self._volume.clone_of, f"volume-{self._volume.volume_id}.clone_snap"
+        expected = [f"volume-{source_id}{suffix}@{snapshot}" for suffix in ("", ".deleted")] if source_id else [None]
+        return (self._ancestors[0].name if self._ancestors else None) in expected and not self._has_objects()
+
+    def _has_objects(self) -> bool:
         stop_at_data = ExtentCallback(lambda offset, length, exists, _: -errno.EEXIST if exists else 0)
         with translate_ceph_errors(f"list the data of {self.name}"):
             try:
-                call("rbd_diff_iterate2", self._handle, None, 0, self.size_bytes, 1, 1, stop_at_data, None)
+                call("rbd_diff_iterate2", self._handle, None, 0, self.size_bytes, 0, 1, stop_at_data, None)
             except FileExistsError:
                 return True
-        return bool(self.layout.ancestors)
+        return False
 
     def has_other_clients(self) -> bool:
         """Return True if another client, except rbd-mirror, has the image open for writing. A dead client counts for
@@ -185,7 +211,21 @@ def _open_primary(
         return None if handle is None or is_non_primary(handle) else Image(cluster, pool, handle, volume)
 
 
-def _ancestors(cluster: c_void_p, child: c_void_p) -> tuple[str, ...]:
+def _read_layer(handle: c_void_p, snapshot_number: int | None) -> RbdLayer:
+    info, features = ImageInfo(), c_uint64()
+    call("rbd_stat", handle, byref(info), sizeof(info))
+    call("rbd_get_features", handle, byref(features))
+    return RbdLayer(
+        pool_id=call("rbd_get_data_pool_id", handle),
+        object_prefix=call_for_text("rbd_get_block_name_prefix", handle),
+        object_bytes=info.obj_size,
+        # Images of format 1 have no features, and name their objects differently.
+        is_standard=bool(features.value & _LAYERING) and not features.value & ~_TESTED_FEATURES,
+        snapshot_number=snapshot_number,
+    )
+
+
+def _ancestors(cluster: c_void_p, child: c_void_p) -> tuple[_Ancestor, ...]:
     image, snapshot, parent = LinkedImage(), SnapshotSpec(), c_void_p()
     try:
         call("rbd_get_parent", child, byref(image), byref(snapshot))
@@ -199,4 +239,6 @@ def _ancestors(cluster: c_void_p, child: c_void_p) -> tuple[str, ...]:
         call("rbd_open_by_id_read_only", pool, image.image_id, byref(parent), None)
         stack.callback(close_handle, parent)
         call("rbd_snap_set_by_id", parent, snapshot.id)
-        return (f"{image.pool_id}/{image.image_id.decode()}@{snapshot.id}", *_ancestors(cluster, parent))
+        identity = f"{image.pool_id}/{image.image_id.decode()}@{snapshot.id}"
+        name = (image.image_name + b"@" + snapshot.name).decode(errors="replace")
+        return (_Ancestor(identity, name, _read_layer(parent, snapshot.id)), *_ancestors(cluster, parent))

@@ -1,4 +1,4 @@
-"""Derives the stamp of each chunk of a snapshot from the versions of its RADOS objects, without reading them.
+"""Derives the stamps and the holes of an image from the versions of its RADOS objects, without reading them.
 
 Every write raises the version of an object (doc/dev/versions.rst of Ceph). RBD's object map and fast-diff are not used,
 because they have missed changes (ceph/ceph#44483 and #52109).
@@ -7,15 +7,16 @@ because they have missed changes (ceph/ceph#44483 and #52109).
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from ctypes import byref, c_int64, c_uint64, c_void_p
 from dataclasses import astuple
+from functools import lru_cache
 
 from cinderbank.bank.data.stamps import HOLE_STAMP, stamp_of
 from cinderbank.bank.format.index import Geometry
 from cinderbank.ceph.cluster import open_pool, translate_ceph_errors
-from cinderbank.ceph.image import Image
+from cinderbank.ceph.image import Image, RbdLayer
 from cinderbank.ceph.library import call
 from cinderbank.errors import Unsupported
 from cinderbank.ports.ceph import CEPH_UNUSABLE
@@ -36,7 +37,7 @@ def chunk_stamps(image: Image, geometry: Geometry) -> Iterator[bytes]:
         first, end = offset // layout.object_bytes, -(-(offset + length) // layout.object_bytes)
         if end > fetched.stop:
             fetched = range(first, min(max(end, first + _OBJECTS_PER_BATCH), object_count))
-            versions = _fetch_versions(image, fetched)
+            versions = _fetch_versions(image, image.layers[0], fetched)
         chunk_versions = versions[first - fetched.start : end - fetched.start]
         is_hole = not any(chunk_versions) and offset >= layout.overlap_bytes
         yield HOLE_STAMP if is_hole else stamp_of(f"{identity} {offset} {length} {chunk_versions}")
@@ -53,19 +54,45 @@ def image_stamp(image: Image) -> str:
     return digest.hexdigest()[:32]
 
 
-def _fetch_versions(image: Image, numbers: range) -> list[Version]:
+def hole_finder(image: Image, chunk_bytes: int) -> Callable[[int], bool]:
+    """Return a function that is True for a chunk without an object in the image or in any ancestor. It is always False
+    unless all their layouts are standard, and raises as `translate_ceph_errors`."""
+    if not all(each.is_standard for each in image.layers):
+        return lambda _: False
+    batch_chunks = max(1, _OBJECTS_PER_BATCH * image.layout.object_bytes // chunk_bytes)
+
+    @lru_cache(1)
+    def allocated_chunks(batch: int) -> set[int]:
+        start, end, found = batch * batch_chunks * chunk_bytes, (batch + 1) * batch_chunks * chunk_bytes, set[int]()
+        # Ancestors come first, because a flatten copies their data to the child before they can be deleted.
+        for layer in reversed(image.layers):
+            numbers, size = _covering(start, end, layer.object_bytes), layer.object_bytes
+            for number, version in zip(numbers, _fetch_versions(image, layer, numbers), strict=True):
+                if version:
+                    found.update(_covering(number * size, (number + 1) * size, chunk_bytes))
+        return found
+
+    return lambda index: index not in allocated_chunks(index // batch_chunks)
+
+
+def _covering(start: int, end: int, unit_bytes: int) -> range:
+    """Return the numbers of the objects or chunks that overlap a range of bytes."""
+    return range(start // unit_bytes, -(-end // unit_bytes))
+
+
+def _fetch_versions(image: Image, layer: RbdLayer, numbers: range) -> list[Version]:
     requests = [(c_void_p(), c_uint64(), c_int64()) for _ in numbers]
     with (
-        open_pool(image.cluster, image.layout.pool_id) as pool,
+        open_pool(image.cluster, layer.pool_id) as pool,
         translate_ceph_errors(f"read the object versions of {image.name}"),
         ExitStack() as completions,
     ):
-        if image.snapshot_number is not None:
-            call("rados_ioctx_snap_set_read", pool, image.snapshot_number)
+        if layer.snapshot_number is not None:
+            call("rados_ioctx_snap_set_read", pool, layer.snapshot_number)
         # librados writes into the requests, so each is awaited, also after an error.
         with ExitStack() as in_flight:
             for number, (completion, size, mtime) in zip(numbers, requests, strict=True):
-                name = f"{image.layout.object_prefix}.{number:016x}".encode()
+                name = f"{layer.object_prefix}.{number:016x}".encode()
                 call("rados_aio_create_completion2", None, None, byref(completion))
                 completions.callback(call, "rados_aio_release", completion)
                 call("rados_aio_stat", pool, name, completion, byref(size), byref(mtime))

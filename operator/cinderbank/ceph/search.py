@@ -12,6 +12,7 @@ from cinderbank.ceph.cluster import connect, open_pool, translate_ceph_errors
 from cinderbank.ceph.library import call, call_for_text
 from cinderbank.ceph.mirroring import is_non_primary
 from cinderbank.errors import CinderbankError, Unavailable, Unsupported
+from cinderbank.facts import DELTA_NOT_USED
 from cinderbank.ports.ceph import CEPH_UNAVAILABLE, CEPH_UNUSABLE, CephAccess, RbdVolume
 
 _MANUAL = "docs/ceph.md#several-pools-or-clusters"
@@ -73,7 +74,8 @@ class ImageSearch:
 
     def only_location(self) -> Location:
         """Return the location of the only image that is primary or not mirrored. Raises Unsupported (CephUnusable) if
-        there are several or none, but Unavailable if there is none and a cluster may respond later."""
+        there are several or none, but Unavailable if there is none and a cluster may respond later. The reason
+        is DeltaNotUsed if a pool refuses to open a clone."""
         if len(self._primaries) > 1:
             raise Unsupported(
                 f"{self._name} exists in {' and in '.join(map(str, self._primaries))}, so none of them is used; rename"
@@ -82,6 +84,9 @@ class ImageSearch:
             )
         if self._primaries:
             return self._primaries[0]
+        if self._volume.clone_of and (refusals := [it.message for it in self._pools.values() if it]):
+            advice = "the write key must be able to read the ancestors of a clone, which may be in Glance's pool"
+            raise Unsupported(f"{advice}: {refusals[0]}", reason=DELTA_NOT_USED)
         if self._errors or self._remarks:
             raise self._combined_error(self._remarks)
         pools = ", ".join(f"{pool} of {access.name}" for access in self._volume.clusters for pool in access.pools)

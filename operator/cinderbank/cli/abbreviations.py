@@ -6,11 +6,13 @@ from collections.abc import Collection, Sequence
 from itertools import takewhile
 
 _STATEFULSET = {"--st": "--statefulset", "--sta": "--statefulset"}
+_DRY_RUN = {"--d": "--dry-run"}
 RELEASED = {
     "init": {"--a": "--access-key-id-file"},
     "backup": {"--d": "--description"},
-    "restore": {"--cla": "--claim", "--clai": "--claim", "--all-": "--all-namespaces", **_STATEFULSET},
-    "rollback": _STATEFULSET,
+    "restore": {"--cla": "--claim", "--clai": "--claim", "--all-": "--all-namespaces", **_STATEFULSET, **_DRY_RUN},
+    "rollback": _STATEFULSET | _DRY_RUN,
+    "standby": _DRY_RUN,
     "get": {"--c": "--context"},
     "bank ls": {"--a": "--all"},
     "bank stats": {"--o": "--output"},

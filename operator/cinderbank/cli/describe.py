@@ -89,6 +89,8 @@ def _describe_object(raw: Raw) -> Iterator[tuple[str, object]]:
     for each in resource.status.volumes if isinstance(resource, VolumeStandby) else ():
         point = f", snapshot of {each.recovery_point.snapshot_at:%F %T}Z" if each.recovery_point else ""
         yield "Volume:", f"{each.source} ({each.name}): {each.state}{point}; {each.message or each.volume_id}"
+        yield "Cloned from:", each.delta_from
+        yield "No delta:", each.no_delta
     if isinstance(resource, BackupBank):
         yield "Points:", describe_catalog(raw)
     if all(each.reason != resource.condition("Ready").reason for each in find_problems(raw)):
@@ -119,6 +121,10 @@ def _describe_run(run: RunView) -> Iterator[tuple[str, object]]:
     for temporary in status.temporaries:
         yield "Temporary:", f"{temporary.kind} {temporary.id}"
     if isinstance(run, VolumeRestore):
+        yield "Cloned from:", run.status.delta_from
+        if run.status.delta_from and (counts := status.progress):
+            changed = format_binary_size(max(0, counts.bytes_processed - counts.bytes_reused))
+            yield "Data:", f"{changed} rewritten, {format_binary_size(counts.bytes_reused)} unchanged"
         yield from _describe_pvc_restore(run)
         plan, parts = run.status.plan, (run.status.resolved, run.status.placement)
         for warning in (plan and plan.warnings) or [each for part in parts if part for each in part.warnings]:

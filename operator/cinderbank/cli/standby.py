@@ -58,6 +58,7 @@ from cinderbank.model import API_VERSION
     Option("--volume-type", was="--type", help="volume type of the standby volumes"),
     Option("--availability-zone", was="--zone", help="availability zone of the standby volumes"),
     *MAPPING_OPTIONS,
+    Option("--delta", action="store_true", help="start from clones of this site's old volumes (docs/delta.md)"),
     Option(
         "--max-lag", type=duration_arg, metavar="DURATION", help="alert if the data of a volume is older (default: 26h)"
     ),
@@ -157,10 +158,14 @@ def _save_standby(cluster: Cluster, old: Raw | None, body: Raw, arguments: argpa
 
 
 def _await_sync(cluster: Cluster, raw: Raw, seconds: float) -> tuple[int, Raw]:
-    deadline, shown = time.monotonic() + seconds, ""
+    deadline, shown, warned = time.monotonic() + seconds, "", set[str]()
     while time.monotonic() < deadline:
         found = VolumeStandby(raw)
         if found.status.observed_generation == found.metadata.generation:
+            for each in found.status.volumes:
+                if each.no_delta and each.source not in warned:
+                    warned.add(each.source)
+                    say(f"Warning: all data of {each.source} is downloaded: {each.no_delta}")
             if (message := found.condition("Ready").message) != shown:
                 say(shown := message)
             if found.holds("Synced") or found.holds("Stalled"):

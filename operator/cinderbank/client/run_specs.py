@@ -52,6 +52,8 @@ class UserRestoreRequest(RunRequest):
     map_zone: Sequence[tuple[str, str]] = ()
     standby: str | None = None
     """A key of STANDBY_MODES."""
+    delta: bool = False
+    delta_from: str | None = None
     same_run: bool = False
     mixed_runs: bool = False
 
@@ -61,11 +63,12 @@ class UserRestoreRequest(RunRequest):
         given = {"site": self.site, "as-of": as_of, "volume-type": self.type, "availability-zone": self.zone}
         given |= {
             "standby": self.standby,
+            "delta-from": self.delta_from,
             "credentials": format_credentials(self.credentials) if self.credentials else "",
         }
         given |= {"name": self.name, "to-pvc": self.to_claim, "size-gib": str(self.size_gib or "")}
         pairs = {"tag": self.tag, "map-class": self.map_class, "map-type": self.map_type, "map-zone": self.map_zone}
-        args = [f"--{name}={value}" for name, value in given.items() if value]
+        args = [f"--{name}={value}" for name, value in given.items() if value] + ["--delta"] * self.delta
         args += [f"--{name}={key}={value}" for name, own in (pairs | {"set": self.set}).items() for key, value in own]
         return [*args, option] if option else args
 
@@ -170,6 +173,10 @@ def restore_spec(arguments: UserRestoreRequest, source: Raw, credentials: Raw) -
         spec["mappings"] = mappings
     if mode := getattr(arguments, "standby", None):  # callers from before this option have none
         spec["standby"] = STANDBY_MODES[mode]
+    if getattr(arguments, "delta", False):
+        spec["delta"] = True
+    if volume := getattr(arguments, "delta_from", None):
+        spec["deltaFrom"] = volume
     spec = with_fields(VOLUME_RESTORE, spec, arguments.set)
     if "dryRun" in spec:
         raise InvalidSpec("--set dryRun: use --dry-run instead")

@@ -65,6 +65,7 @@ def standby_spec(request: StandbyRequest, before: Raw, namespace: str) -> Raw:
         "volumeType": request.type,
         "availabilityZone": request.zone,
         "mappings": mappings_of(request),
+        "delta": request.delta,
         "maxLag": request.max_lag and format_spec_duration(request.max_lag),
     }
     spec = with_fields(VOLUME_STANDBY, deep_merge(before, {k: v for k, v in given.items() if v}), request.set)

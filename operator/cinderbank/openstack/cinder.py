@@ -198,6 +198,13 @@ class OpenStackCinder:
             call,
         )
 
+    def clone_volume(
+        self, source_id: VolumeId, *, name: str, description: str, size_gib: int, metadata: Mapping[str, str]
+    ) -> VolumeFacts:
+        volume = {"name": name, "description": description, "size": size_gib, "metadata": dict(metadata)}
+        call = Call("clone", f"volume {source_id}", makes=True)
+        return self._create_volume({"source_volid": require_uuid(source_id, "volume"), **volume}, call)
+
     def create_volume(
         self,
         image_id: ImageId | None,
@@ -396,7 +403,7 @@ def _list_tagged(
 
 def read_volume(content: object, call: Call) -> VolumeFacts:
     body = JsonBody(content, call)
-    snapshot_id = body.optional_id("snapshot_id")
+    snapshot_id, source_id = body.optional_id("snapshot_id"), body.text("source_volid")
     return VolumeFacts(
         id=VolumeId(body.id()),
         name=body.text("name"),
@@ -415,6 +422,7 @@ def read_volume(content: object, call: Call) -> VolumeFacts:
         server_ids=tuple(sorted(filter(is_uuid, {each.text("server_id") for each in body.objects("attachments")}))),
         attachment_ids=tuple(sorted(each.text("attachment_id") for each in body.objects("attachments"))),
         updated_at=body.text("updated_at"),
+        source_volume_id=VolumeId(source_id) if is_uuid(source_id) else None,
     )
 
 

@@ -41,7 +41,7 @@ Raises CinderbankError if there is none, or if the responses of the project's Ci
 
 @dataclass(frozen=True, slots=True)
 class RbdVolume:
-    """A volume or its snapshot. Both IDs must come from Cinder in this reconciliation, never from a status."""
+    """A volume or its snapshot. All IDs must come from Cinder in this reconciliation, never from a status."""
 
     volume_id: VolumeId
     size_bytes: int
@@ -49,6 +49,8 @@ class RbdVolume:
     snapshot_id: SnapshotId | None = None
     reads_everything: bool = False
     """True if a backup must not rely on stamps."""
+    clone_of: VolumeId | None = field(default=None, kw_only=True)
+    """Set if the volume is a clone of that volume. It may then be written although it has its parent's data."""
     LIBRARY_BYTES = 256 << 20
     """The job's additional memory, for the stacks of librbd's threads, which have the default size."""
 

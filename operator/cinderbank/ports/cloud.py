@@ -74,6 +74,12 @@ class Cinder(Protocol):
         """Create a volume of the snapshot's size. Cinder chooses the zone (cloned_volume_same_az). Also raises
         OverQuota, Conflict."""
 
+    def clone_volume(
+        self, source_id: VolumeId, *, name: str, description: str, size_gib: int, metadata: Mapping[str, str]
+    ) -> VolumeFacts:
+        """Create a volume with the data, type, zone, bootable flag and image metadata of another one, which must not
+        be larger. Also raises OverQuota, SourceGone, Conflict, InvalidSpec."""
+
     def create_volume(
         self,
         image_id: ImageId | None,

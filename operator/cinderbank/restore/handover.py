@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from cinderbank.facts import DELTA_NOT_USED
 from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved, UnpinReader
 from cinderbank.restore.unfinished import unfinished_volumes
@@ -62,6 +63,9 @@ def restored_outcome(o: RestoreObserved, reason: str, message: str) -> RunOutcom
     lost, warnings = o.memory.lost, "".join(f"; {each.message}" for each in o.warnings)
     recorded = () if o.memory.placement is None else o.memory.placement.warnings
     message += "".join(f", but {each.message}" for each in recorded if each.reason in (NOT_BACKED_UP, NOT_RESTORED))
+    message += "".join(f"; {each.message}" for each in recorded if each.reason == DELTA_NOT_USED)
+    if source_id := o.memory.delta_from:
+        message += f"; the new volume is a clone of {source_id}, which some backends do not delete while it has clones"
     if lost is None:
         return RunOutcome(Phase.COMPLETED, reason, message + warnings, o.now)
     message += (

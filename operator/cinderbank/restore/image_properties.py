@@ -54,7 +54,7 @@ class SetBootable(PutBack):
 
 @dataclass(frozen=True, slots=True)
 class DeleteImageMetadata(PutBack):
-    """Remove the image metadata that the new volume has only from the temporary image."""
+    """Remove the image metadata that the new volume has only from the temporary image, or from a cloned volume."""
 
     intent = intents.IMAGE_METADATA
     keys: tuple[str, ...]
@@ -202,7 +202,8 @@ def property_differences(
         yield SetBootable(volume.id, bootable), f"bootable could not be set to {str(bootable).lower()}"
     original, current = {} if source is None else source.image_metadata, volume.image_metadata
     kept = {key: value for key, value in original.items() if is_restored_property(key)}
-    if foreign := tuple(sorted(key for key in current if key not in kept and current[key] != original.get(key))):
+    tolerated = {} if volume.source_volume_id else original  # a clone keeps nothing of its source
+    if foreign := tuple(sorted(key for key in current if key not in kept and current[key] != tolerated.get(key))):
         yield DeleteImageMetadata(volume.id, foreign), f"image metadata could not be deleted ({format_keys(foreign)})"
     if missing := {key: value for key, value in kept.items() if current.get(key) != value}:
         yield SetImageMetadata(volume.id, missing), f"image metadata could not be restored ({format_keys(missing)})"

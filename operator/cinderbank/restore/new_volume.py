@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from cinderbank.errors import ResourceFailed
 from cinderbank.facts import ImageId, size_gib
+from cinderbank.restore.delta import CloneVolume
 from cinderbank.restore.drill import as_scratch_volume
 from cinderbank.restore.pvc.binding import source_metadata, volume_name
 from cinderbank.restore.steps import CreateVolume, RestoreObserved
@@ -31,4 +32,5 @@ def build_volume_request(o: RestoreObserved, image_id: ImageId | None) -> Create
 
 def create_volume(o: RestoreObserved, create: CreateVolume) -> Step:
     error = ResourceFailed("the new volume failed or disappeared", reason="VolumeFailed")
-    return wait_before_retry(o, intents.VOLUME, error) or create
+    source_id = o.memory.delta_from
+    return wait_before_retry(o, intents.VOLUME, error) or (CloneVolume(source_id, create) if source_id else create)

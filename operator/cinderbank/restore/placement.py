@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from cinderbank.errors import InvalidSpec, OverQuota, format_names
@@ -13,6 +13,7 @@ from cinderbank.runs.quota_steps import quota_too_small_error
 from cinderbank.runs.transport.disk_size import cinder_size_bytes, is_plausible_size
 
 MAX_NAMES_SHOWN = 30
+SUBSTITUTION_REASONS = ("VolumeTypeSubstituted", "AvailabilityZoneSubstituted")
 
 
 class PlacementReason(StrEnum):
@@ -146,6 +147,10 @@ class DryRunPlan:
 
 MAX_WARNINGS = 16
 """The limit of the list in the status."""
+
+
+def with_warning(placement: VolumePlacement, warning: RunWarning) -> VolumePlacement:
+    return replace(placement, warnings=(*placement.warnings[: MAX_WARNINGS - 1], warning))
 
 
 def make_plan(

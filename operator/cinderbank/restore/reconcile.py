@@ -9,6 +9,7 @@ from dataclasses import replace
 from cinderbank.errors import CinderbankError, Unavailable
 from cinderbank.facts import ChunkPresence, Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
 from cinderbank.restore.compat.flattening import with_snapshots
+from cinderbank.restore.delta import with_delta_candidates
 from cinderbank.restore.drill import with_drill_images
 from cinderbank.restore.encryption import secret_mark, with_secrets
 from cinderbank.restore.handover import is_data_transferred, keeps_volume, may_be_in_use
@@ -170,6 +171,7 @@ def _read_unless_reverting(
 
 def _observe_plan(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     seen = _with_pvc_plan(with_pvc(_observe_backup(seen, context), context), context)
+    seen = with_delta_candidates(seen, context)
     if seen.found is None or seen.survey is None or seen.survey.chunks is not _UNCHECKED:
         return seen
     step, ready = next_step(seen), {each.name for each in seen.offers if has_backup(seen, each)}

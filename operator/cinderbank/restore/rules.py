@@ -30,6 +30,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | wait_for_quota | the quota is insufficient for the new volume | Wait, BackOff; see runs.quota_steps |
 | choose_next_transport | a transport was given up | DeleteVolume (after a Ceph job), ChooseTransport, Conclude(Failed) |
 | standby_stage | a standby volume is used, and not taken yet | see restore.standby.rules |
+| fall_back_from_delta | the clone of a delta restore cannot be used | GiveUpDelta, DeleteVolume; see restore.delta |
 | clean_up_old_transport | the abandoned transport has leftovers | its clean-up, DeleteVolume |
 | next_step_for_drill | a drill has an image of its scratch volume | see restore.transport.glance |
 | next_step_for_volume | otherwise | the steps of the chosen transport; then see restore.image_properties, restore.pvc.binding |
@@ -60,6 +61,7 @@ from cinderbank.lineage import IMPORTER_TAG, run_id_from_tags
 from cinderbank.ports.bank import BackupDescription, source_volume_facts
 from cinderbank.restore.compat.flattening import flattening
 from cinderbank.restore.compat.glance_shortcut import leaving_glance
+from cinderbank.restore.delta import fall_back_from_delta, plan_delta
 from cinderbank.restore.drill import next_step_for_report
 from cinderbank.restore.encryption import (
     check_volume_encryption,
@@ -386,12 +388,14 @@ def plan_and_pin_backup(o: RestoreObserved) -> Step | None:
 
 
 def _with_standby_and_plan(o: RestoreObserved, step: PinBackup, gib: int) -> PinBackup:
-    """Add the standby volume, if any, and a dry run's plan to the step. A real restore raises if chunks are missing."""
+    """Add the standby volume or the volume to clone, and a dry run's plan. A real restore raises if chunks are missing."""
     found, survey = step.found, o.survey
     offer, placement = choose_offer(o, step.choice, step.placement)
     step = replace(step, placement=placement)
     if offer is not None:
         step = replace(step, choice=transport_for(o, offer, step.choice), standby=initial_memory(o, offer))
+    else:
+        step = plan_delta(o, step, gib)
     if survey is None or not o.request.dry_run:
         if survey is not None and (damage := damage_warnings(survey.chunks, salvage=False)):
             raise DataCorrupt(damage[0].message, reason=damage[0].reason)
@@ -401,7 +405,7 @@ def _with_standby_and_plan(o: RestoreObserved, step: PinBackup, gib: int) -> Pin
     plan = make_plan(
         size_gib=max(gib, offer.size_gib) if offer else gib,
         bytes_to_move=bytes_to_move(o, offer, all_bytes) if offer else all_bytes,
-        placement=placement,
+        placement=step.placement,
         survey=replace(survey, quota_left=None) if offer else survey,
         of_choice=o.warnings,
         run=run_id_from_tags(found.tags, found.backup_name),
@@ -542,6 +546,7 @@ RULES = (
     wait_for_quota,
     choose_next_transport,
     standby_stage,
+    fall_back_from_delta,
     clean_up_old_transport,
     next_step_for_drill,
     next_step_for_volume,

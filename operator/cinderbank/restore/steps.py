@@ -107,6 +107,9 @@ class RestoreRequest(Request):
     empty_in_bank: str | None = None
     """The id of the bank that may prove that the PVC has no backup. It then gets an empty volume."""
     standby: StandbyMode = field(default=StandbyMode.AUTO, kw_only=True)
+    delta: bool = field(default=False, kw_only=True)
+    delta_from: str | None = field(default=None, kw_only=True)
+    """Name or ID of the volume to clone, instead of the default one."""
 
     @property
     def needs_standby(self) -> bool:
@@ -139,6 +142,8 @@ class RestoreMemory(Memory):
     """Size of the new volume, if its PVC needs more than was requested."""
     is_empty: bool | None = None
     standby: StandbyMemory | None = field(default=None, kw_only=True)
+    delta_from: VolumeId | None = field(default=None, kw_only=True)
+    """The volume that the new one is cloned from. None for a full restore, also after a fallback."""
 
     @property
     def has_standby_volume(self) -> bool:
@@ -221,6 +226,8 @@ class RestoreObserved(RunObserved):
     """For the plan: the standby volumes of the source. Later only the chosen one."""
     leased_volume: VolumeFacts | None = field(default=None, kw_only=True)
     """The standby volume that this restore may write. It is not among `volumes`."""
+    delta_candidates: Sequence[VolumeFacts] = field(default=(), kw_only=True)
+    """For the plan of a delta restore: the volumes that it could clone."""
 
     @property
     def uses_standby(self) -> bool:
@@ -308,6 +315,7 @@ class PinBackup(Step):
     plan: DryRunPlan | None = None
     target_gib: int | None = None
     standby: StandbyMemory | None = field(default=None, kw_only=True)
+    delta_from: VolumeId | None = field(default=None, kw_only=True)
 
     def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         found, bank_name = self.found, o.request.bank_name
@@ -334,6 +342,7 @@ class PinBackup(Step):
             plan=self.plan,
             target_gib=self.target_gib,
             standby=self.standby,
+            delta_from=self.delta_from,
             required_encryption=found.tags.get(ENCRYPTION_TAG),
         )
 

@@ -129,6 +129,8 @@ class StandbyObserved:
     is_scan_new: bool = False
     placements: Mapping[str, VolumePlacement | CinderbankError] = field(default_factory=dict)
     """For each source that needs a volume now: where, or why it cannot have one."""
+    delta_sources: Mapping[str, VolumeFacts | str] = field(default_factory=dict)
+    """With spec.delta, for the same sources: the volume to clone, or why there is none."""
 
     @cached_property
     def owned_volumes(self) -> Mapping[str, VolumeFacts]:

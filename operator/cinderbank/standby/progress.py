@@ -15,7 +15,9 @@ from cinderbank.api.volume_standby import (
     StandbyVolume,
 )
 from cinderbank.facts import ENCRYPTION_TAG, VolumeFacts
+from cinderbank.model import truncate_text
 from cinderbank.ports.bank import BackupDescription
+from cinderbank.restore.delta import CLONE_FAILURES
 from cinderbank.restore.standby_state import MAX_GAP_SECONDS, MODIFIED, NEEDS_TRANSPORT, StandbyMode, StandbyStage
 from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.rules import UNUSABLE_SNAPSHOT
@@ -110,7 +112,8 @@ def _with_update(entry: StandbyVolume, o: StandbyObserved) -> StandbyVolume:
         return entry
     entry = copy_with(entry, update=None)
     if (problem := update.problem) is not None:
-        if state_of(entry) in UNFILLED and problem.reason in _UNSUITABLE:
+        causes = (*_UNSUITABLE, *CLONE_FAILURES) if entry.delta_from else _UNSUITABLE
+        if state_of(entry) in UNFILLED and problem.reason in causes:
             return discard_volume(entry, problem.reason, problem.message, o)
         advice = f". To start again, delete volume {entry.volume_id}" if problem.reason in _UNSUITABLE else ""
         return with_failure(entry, problem.reason, problem.message + advice, o.now)
@@ -122,11 +125,21 @@ def _with_update(entry: StandbyVolume, o: StandbyObserved) -> StandbyVolume:
 
 def with_volume(entry: StandbyVolume, volume: VolumeFacts, **changes: object) -> StandbyVolume:
     changes |= {"volume_type": volume.volume_type, "availability_zone": volume.availability_zone}
-    return copy_with(entry, volume_id=volume.id, size_gib=volume.size_gib, **changes)
+    return copy_with(
+        entry, volume_id=volume.id, size_gib=volume.size_gib, delta_from=volume.source_volume_id, **changes
+    )
+
+
+def without_delta(entry: StandbyVolume, why: str) -> StandbyVolume:
+    """Have the entry's clone deleted, and start again with an empty volume."""
+    return copy_with(without_volume(entry, deletes=True), no_delta=truncate_text(why, 1024))
 
 
 def discard_volume(entry: StandbyVolume, reason: str, message: str, o: StandbyObserved) -> StandbyVolume:
-    """Have an unfilled volume deleted because a standby cannot use it, and try a new one after an hour."""
+    """Have an unfilled volume deleted because a standby cannot use it, and try a new one after an hour. A clone is
+    replaced by an empty volume at once."""
+    if entry.delta_from:
+        return without_delta(entry, message)
     return with_failure(without_volume(entry, deletes=True), reason, message, o.now, seconds=3600)
 
 

@@ -13,6 +13,7 @@ from cinderbank.backup.steps import CreateVolume as CreateClone
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, OverQuota, Permanent, Unsupported
 from cinderbank.facts import SnapshotFacts, VolumeFacts, size_gib
 from cinderbank.model import kubernetes_time
+from cinderbank.restore.delta import CloneVolume, is_clone_refused
 from cinderbank.restore.placement import VolumePlacement
 from cinderbank.restore.standby_state import LEASE_TAG, OWNER_TAG, StandbyMode
 from cinderbank.restore.steps import CREATING_STATUSES, CreateVolume
@@ -22,7 +23,7 @@ from cinderbank.standby.cleanup import HEARTBEAT_TAG, RETAINED_TAG
 from cinderbank.standby.holds import has_newer_data, why_protected
 from cinderbank.standby.observed import CINDER_TIMEOUT, NAME_PREFIX, TOKEN_TAG, StandbyObserved, WatchedRestore, tag_of
 from cinderbank.standby.offers import unverified_message
-from cinderbank.standby.progress import as_is_sources, discard_volume, releasable_sources, with_volume
+from cinderbank.standby.progress import as_is_sources, discard_volume, releasable_sources, with_volume, without_delta
 from cinderbank.standby.state import UNFILLED, EntryState, copy_with, state_of, with_failure
 from cinderbank.standby.steps import AllocatingStep, CreateUpdate, ExtendVolume, StandbyStep, TagVolume
 
@@ -135,6 +136,8 @@ def adoptable_volume(entry: StandbyVolume, o: StandbyObserved) -> VolumeFacts | 
 
 def _provide_volume(entry: StandbyVolume, o: StandbyObserved) -> EntryAndStep:
     if new := o.new_volume(entry):
+        if new.source_volume_id and new.status == "error":
+            return without_delta(entry, f"the clone of volume {new.source_volume_id} went into status error"), None
         return _wait_for(new, entry, o) or (with_volume(entry, new, is_blank=True, sequence=entry.sequence + 1), None)
     if (placement := o.placements.get(entry.source)) is None:
         return entry, None
@@ -143,7 +146,11 @@ def _provide_volume(entry: StandbyVolume, o: StandbyObserved) -> EntryAndStep:
     entry = copy_with(entry, requested_type=placement.volume_type, requested_zone=placement.availability_zone)
     if found := adoptable_volume(entry, o):
         return _adopt(entry, found, o)
-    return entry, _create_volume(entry, size_gib(required(o.scan).newest[entry.source].size_bytes), placement, o)
+    create = _create_volume(entry, size_gib(required(o.scan).newest[entry.source].size_bytes), placement, o)
+    source = entry.no_delta or o.delta_sources.get(entry.source)
+    if isinstance(source, VolumeFacts):
+        return entry, CloneVolume(source.id, create)
+    return copy_with(entry, no_delta=source), create
 
 
 def _create_volume(
@@ -308,7 +315,9 @@ def _take_snapshot(entry: StandbyVolume, volume: VolumeFacts, o: StandbyObserved
 
 
 def with_error(entry: StandbyVolume, step: StandbyStep, error: CinderbankError, o: StandbyObserved) -> StandbyVolume:
-    """Record a step's error. A clone waits for quota, which the deletion of other replaced volumes may free."""
+    """Record a step's error. A snapshot's clone waits for quota, which the deletion of replaced volumes may free."""
+    if isinstance(step, CloneVolume) and is_clone_refused(error):
+        return without_delta(entry, error.message)
     is_final = isinstance(error, Permanent) or (isinstance(error, OverQuota) and not isinstance(step, CreateClone))
     if isinstance(step, AllocatingStep) and is_final:
         is_unsupported = isinstance(step, CreateSnapshot) and isinstance(error, Unsupported | InvalidSpec | Forbidden)

@@ -10,7 +10,7 @@ the recovery point without the bank (AsIs). Each side writes only its own status
 
 | State       | The VolumeStandby (rules.py, progress.py)        | The restore's stage (restore/standby/) | Next state        |
 |-------------|--------------------------------------------------|----------------------------------------|-------------------|
-| MISSING     | creates a volume, or adopts one                  |                                        | UNTESTED, UNKNOWN |
+| MISSING     | creates, clones (spec.delta) or adopts a volume  |                                        | UNTESTED, UNKNOWN |
 | UNTESTED    | tests whether the new volume can have snapshots  |                                        | EMPTY, MISSING    |
 | EMPTY       | leases it                                        | Waiting                                | (1)               |
 | UNKNOWN     | snapshots the unknown data, and leases it        | Waiting                                | (1)               |

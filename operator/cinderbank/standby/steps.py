@@ -10,6 +10,7 @@ from cinderbank.backup.steps import CreateSnapshot
 from cinderbank.backup.steps import CreateVolume as CreateClone
 from cinderbank.facts import VolumeId
 from cinderbank.kube.objects import Key
+from cinderbank.restore.delta import CloneVolume
 from cinderbank.restore.steps import CreateVolume
 from cinderbank.runs.steps import DeleteSnapshot, DeleteVolume
 
@@ -39,5 +40,5 @@ class DeleteUpdate:
     key: Key
 
 
-AllocatingStep = CreateVolume | CreateClone | CreateSnapshot | ExtendVolume
+AllocatingStep = CreateVolume | CloneVolume | CreateClone | CreateSnapshot | ExtendVolume
 StandbyStep = AllocatingStep | TagVolume | CreateUpdate | DeleteVolume | DeleteSnapshot | DeleteUpdate

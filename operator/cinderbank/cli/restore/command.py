@@ -74,6 +74,8 @@ VOLUME_OPTIONS = (
         choices=tuple(STANDBY_MODES),
         help="auto takes standby volumes (default), never leaves them alone, as-is takes them without the bank",
     ),
+    Option("--delta", action="store_true", help="clone the old volume, and download only what differs (docs/delta.md)"),
+    Option("--delta-from", metavar="VOLUME", help="like --delta, but clone the volume with this name or ID"),
 )
 
 

@@ -35,6 +35,10 @@ def review_plan(plan: RestorePlan, arguments: argparse.Namespace, *, asks: bool 
 
 def show_restore_plan(plan: RestorePlan, arguments: argparse.Namespace) -> None:
     lines = [("Note:", FIRST_BACKUP_IS_FULL)] if plan.keeps_new_volumes else []
+    if any(row.get("deltaFrom") for row in plan.rows):
+        lines.append(
+            ("Note:", "a delta restore downloads only what differs, so the size to transfer is an upper limit")
+        )
     if plan.pods is not None and plan.objects:
         lines.insert(0, ("Pods that restart:", ", ".join(plan.pods) or "none"))
     print_plan(plan, arguments, None if plan.pods is None else {"pods": plan.pods}, lines)

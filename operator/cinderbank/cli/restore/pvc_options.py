@@ -75,8 +75,8 @@ _BACKUP_FLAGS = ("--as-of", "--site", "--tag", "--mixed-runs", "--same-run")
 _VOLUME_FLAGS = ("--name", "--to-pvc", "--volume-type", "--availability-zone", "--size-gib", "--standby", *_MAPPINGS)
 _EXCLUDES = {
     "--replace": ("--all-volumes", "--server"),
-    "--undo": ("--all-volumes", "--server", *_BACKUP_FLAGS, *_VOLUME_FLAGS),
-    "--all-pvcs": ("--pvc", "--server", "--name", "--to-pvc", "--size-gib"),
+    "--undo": ("--all-volumes", "--server", *_BACKUP_FLAGS, *_VOLUME_FLAGS, "--delta", "--delta-from"),
+    "--all-pvcs": ("--pvc", "--server", "--name", "--to-pvc", "--size-gib", "--delta-from"),
     "--reserve": ("--all-volumes", "--server"),
     "--mixed-runs": ("--server",),
     "--all-namespaces": ("--namespace",),
@@ -95,7 +95,7 @@ _ATTRIBUTES = {
 
 
 def used_flags(arguments: argparse.Namespace, *options: str) -> list[str]:
-    return [each for each in options if vars(arguments)[_ATTRIBUTES.get(each, each[2:].replace("-", "_"))]]
+    return [each for each in options if vars(arguments).get(_ATTRIBUTES.get(each, each[2:].replace("-", "_")))]
 
 
 def label_of(option: str) -> str:

@@ -43,7 +43,7 @@ def rollback(arguments: argparse.Namespace) -> int:
 
     Examples:
       cinderbank rollback --statefulset db --as-of "2 hours ago"
-      cinderbank rollback --pvc data --tag before=upgrade --dry-run
+      cinderbank rollback --pvc data --delta --tag before=upgrade --dry-run
       cinderbank rollback --statefulset db --undo
     """
     defaults = vars(parse("restore", restore, []))

@@ -121,6 +121,7 @@ class PlannedRestore:
             "transferBytes": planned.bytes_to_move,
             "cloud": self.cloud,
             **({"standby": status.standby.name} if status.standby else {}),
+            **({"deltaFrom": status.delta_from} if status.delta_from else {}),
         }
 
     @property

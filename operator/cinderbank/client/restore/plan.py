@@ -51,6 +51,8 @@ class PlanTable:
                 f"this takes the volumes of VolumeStandby {', '.join(standbys)}, which then no longer updates them. For"
                 " a practice restore, use --standby never"
             )
+        if any("deltaFrom" in row for row in rows):
+            columns, rows = f"{columns} deltaFrom", [{"deltaFrom": None, **row} for row in rows]
         refused = {**{it.label: it.problem for it in plans if it.problem}, **(problems or {})}
         return cls(
             columns, rows, warnings, refused, sorted({each.cloud for each in plans}), reminders=reminders_of(plans)

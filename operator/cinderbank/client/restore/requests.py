@@ -62,3 +62,5 @@ class AllPvcsRequest(ReserveRequest):
 def require_one_volume(labels: Collection[str], arguments: UserRestoreRequest) -> None:
     if len(labels) > 1 and (arguments.name or arguments.to_claim):
         raise InvalidSpec(f"--name and --to-pvc are for one volume, but this command restores {len(labels)}")
+    if len(labels) > 1 and arguments.delta_from:
+        raise InvalidSpec(f"--delta-from is for one volume, but this command restores {len(labels)}; use --delta")

@@ -13,9 +13,10 @@ from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import CloudClients
 from cinderbank.controllers.runs.devices import KubeDevices
 from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, Permanent, Unsupported
-from cinderbank.facts import ENCRYPTION_TAG, size_gib
+from cinderbank.facts import ENCRYPTION_TAG, VolumeFacts, size_gib
 from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.ports.bank import BackupDescription, source_volume_facts
+from cinderbank.restore.delta_source import choose_source, related_volumes
 from cinderbank.restore.encryption import encrypted_placement
 from cinderbank.restore.placement import PlacementOptions, PlacementRequest, VolumePlacement, choose_placement
 from cinderbank.restore.pvc.checks import placement_for_cluster
@@ -43,12 +44,15 @@ def with_placements(
     except CinderbankError as error:
         return replace(o, placements={each.source: error for each in missing})
     new: dict[str, QuotaNeed] = {}
+    sources: dict[str, VolumeFacts | str] = {}
     for each in missing:
         backup = required(o.scan).newest[each.source]
         try:
             found[each.source] = placement = placer.place(backup, is_pvc="/" in each.source)
             if not adoptable_volume(each, o):
                 new[each.source] = QuotaNeed(size_gib(backup.size_bytes), placement.volume_type or "")
+                if o.spec.delta and not each.no_delta:
+                    sources[each.source] = placer.delta_source(backup, placement)
         except CinderbankError as error:
             found[each.source] = error
     without_snapshot = (each for each in o.owned_volumes.values() if not o.snapshots_of(each.id))
@@ -57,7 +61,7 @@ def with_placements(
         found |= dict.fromkeys(
             new, quota_too_small_error(shortage, "a standby needs a volume and a snapshot for each source")
         )
-    return replace(o, placements=found)
+    return replace(o, placements=found, delta_sources=sources)
 
 
 class _VolumePlacer:
@@ -67,6 +71,7 @@ class _VolumePlacer:
         self._o, self._context, self._cloud = o, context, cloud
         self._offered = PlacementOptions(cloud.cinder.volume_types(), cloud.cinder.availability_zones())
         self._class_and_zones, self._no_transport = cache(self._read_class_and_zones), cache(self._why_no_transport)
+        self._volumes = cache(cloud.cinder.volumes)
 
     def place(self, backup: BackupDescription, *, is_pvc: bool) -> VolumePlacement:
         spec, key, is_encrypted = self._o.spec, self._o.key, ENCRYPTION_TAG in backup.tags
@@ -93,6 +98,10 @@ class _VolumePlacer:
             )
             raise Unsupported(message, reason=NEEDS_TRANSPORT)
         return placement
+
+    def delta_source(self, backup: BackupDescription, placement: VolumePlacement) -> VolumeFacts | str:
+        candidates = related_volumes(self._volumes(), backup)
+        return choose_source(candidates, backup, placement, self._offered, size_gib(backup.size_bytes))
 
     def _read_class_and_zones(self, class_name: str) -> ClusterFacts:
         context, zones, found = self._context, self._offered.availability_zones, ClusterFacts()

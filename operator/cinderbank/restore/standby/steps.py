@@ -9,7 +9,7 @@ from typing import Any
 from cinderbank.facts import Device, RunWarning, VolumeFacts
 from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.jobs import UpdateTransfer
-from cinderbank.restore.placement import MAX_WARNINGS
+from cinderbank.restore.placement import with_warning
 from cinderbank.restore.standby_state import StandbyMemory, StandbyMode, StandbyOffer, StandbyStage
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved
 from cinderbank.runs import intents
@@ -116,5 +116,5 @@ class ReturnLease(Step):
         placement = required(memory.placement)
         if self.warning is not None:
             context.records.event(self.warning.reason, self.warning.message, warning=True)
-            placement = replace(placement, warnings=(*placement.warnings[: MAX_WARNINGS - 1], self.warning))
+            placement = with_warning(placement, self.warning)
         return replace(_with_standby(_drop_intents(memory), stage=StandbyStage.RETURNED), placement=placement)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from cinderbank.errors import CinderbankError, ResourceFailed, Retryable, Unsupported
-from cinderbank.facts import JobFailed, RunWarning
+from cinderbank.facts import DELTA_NOT_USED, JobFailed, RunWarning
 from cinderbank.ports.ceph import CEPH_NOT_ALLOWED, CEPH_UNAVAILABLE, CEPH_UNUSABLE
 from cinderbank.runs import intents
 from cinderbank.runs.rules import L, transfer_step
@@ -76,7 +76,7 @@ def ceph_transfer_step(o: RunObserved) -> Step | None:
     job = o.transfer
     if o.request.transport is Transport.CEPH:
         return transfer_step(o)
-    if isinstance(job, JobFailed) and job.reason in (CEPH_UNUSABLE, CEPH_UNAVAILABLE):
+    if isinstance(job, JobFailed) and job.reason in (CEPH_UNUSABLE, CEPH_UNAVAILABLE, DELTA_NOT_USED):
         return GiveUpCeph(RunWarning(job.reason, job.message))
     try:
         return transfer_step(o)

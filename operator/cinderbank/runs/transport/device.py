@@ -182,7 +182,7 @@ def ensure_device(o: RunObserved, volume: VolumeFacts) -> Device | Step:
     """Return the device once its PVC is bound, so that a Job can use it, or else the next step towards that."""
     device, limit = o.device, _attach_timeout(o)
     if device is not None and device.volume_id == volume.id and device.is_bound:
-        return Device(volume.id, device.name, volume.size_gib * GIB, volume.encrypted)
+        return Device(volume.id, device.name, volume.size_gib * GIB, volume.encrypted, clone_of=volume.source_volume_id)
     if device is not None and device.volume_id == volume.id and not device.is_broken:
         age = age_seconds(o, intents.DEVICE)
         if age > limit.total_seconds():

@@ -13,9 +13,9 @@ from cinderbank.bank.format.manifest import Manifest, SourceHash
 from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.store.interface import Buffer
 from cinderbank.ceph.image import Image, open_image
-from cinderbank.ceph.object_versions import chunk_stamps, image_stamp
+from cinderbank.ceph.object_versions import chunk_stamps, hole_finder, image_stamp
 from cinderbank.errors import DataCorrupt, Unsupported
-from cinderbank.facts import ENCRYPTION_TAG, LostRanges, StandbyUpdateResult
+from cinderbank.facts import DELTA_NOT_USED, ENCRYPTION_TAG, LostRanges, StandbyUpdateResult
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.ceph import CEPH_UNUSABLE, RbdVolume
 from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer, UpdateTransfer
@@ -29,9 +29,10 @@ from cinderbank.transfer.transport.interface import BeginAttempt, JobTransport
 from cinderbank.transfer.transport.update import DiskUpdate
 
 _RESTORING_KEY = "cinderbank.restoring"
-"""RBD metadata of an image that was empty when a restore began to write it. Tenants cannot set it."""
+"""RBD metadata of an image that was empty or a new clone when a restore began to write it. Tenants cannot set it."""
 _STANDBY_KEY = "cinderbank.standby"
-"""RBD metadata of an image that was empty when it became a standby volume: its id, and the sequence of its last job."""
+"""RBD metadata of an image that was empty or a new clone when it became a standby volume: its id, and the sequence of its
+last job. Both keys have the ID, because a clone inherits the metadata of its parent."""
 _WATCHER_WAIT_SECONDS = 45
 """Ceph forgets the client of an attempt that was killed after 30 seconds (osd_client_watch_timeout)."""
 
@@ -88,12 +89,16 @@ class CephTransport(JobTransport):
             self._wait_until_unused(image)
             image.lock()
             disk, resumes = _RbdDisk(image, reader.geometry.chunk_bytes), image.metadata(_RESTORING_KEY) == marker
-            if not resumes and image.has_data():
+            if not resumes and not image.is_new():
                 if transfer.attempt > 1 and compare_disk(reader, disk, meter) is None:
                     return None  # an earlier attempt has finished, and its result was lost
-                raise Unsupported(f"{image.name} is not empty, so it is not written", reason=CEPH_UNUSABLE)
+                raise self._refusal(f"{image.name} is not {self._expected_state}")
             image.set_metadata(_RESTORING_KEY, marker)
-            lost = write_disk(reader, disk, image.size_bytes, meter, salvage=transfer.salvage, resumes=resumes)
+            lost = None
+            if self.volume.clone_of:
+                disk.apply(DiskUpdate(reader, None, meter), is_untouched=False)
+            else:
+                lost = write_disk(reader, disk, image.size_bytes, meter, salvage=transfer.salvage, resumes=resumes)
             # From now on, not even the delayed job of an earlier attempt writes to the image.
             image.set_metadata(_RESTORING_KEY, None)
         return lost
@@ -105,14 +110,14 @@ class CephTransport(JobTransport):
             self._wait_until_unused(image)
             image.lock()
             disk = _RbdDisk(image, reader.geometry.chunk_bytes)
-            if self._mark_as_standby(image, transfer.sequence):
+            if self._mark_as_standby(image, transfer.sequence) and not self.volume.clone_of:
                 write_disk(reader, disk, image.size_bytes, meter, salvage=False, resumes=False)
                 return StandbyUpdateResult(compared_all=True, stamp=image_stamp(image))
             is_untouched = transfer.stamp == image_stamp(image) if transfer.stamp else transfer.is_untouched
             if is_untouched and update.is_empty:
                 meter.add(image.size_bytes, reused=image.size_bytes)
                 return StandbyUpdateResult(compared_all=False, stamp=transfer.stamp)
-            result = update.apply(disk, image.size_bytes, is_untouched=is_untouched)
+            result = disk.apply(update, is_untouched=is_untouched)
             return replace(result, stamp=image_stamp(image))
 
     def _mark_as_standby(self, image: Image, sequence: int) -> bool:
@@ -120,9 +125,10 @@ class CephTransport(JobTransport):
         image has foreign data, or a later job has written it."""
         volume_id, _, last = (image.metadata(_STANDBY_KEY) or "").partition(" ")
         is_new = volume_id != self.volume.volume_id
-        if is_new and image.has_data():
-            message = f"{image.name} has data that no standby has written through Ceph, so it is not written"
-            raise Unsupported(message, reason=CEPH_UNUSABLE)
+        if is_new and not image.is_new():
+            raise self._refusal(
+                f"{image.name} is not {self._expected_state}, and no standby has written it through Ceph"
+            )
         if not is_new and not (last.isdecimal() and int(last) < sequence):
             raise Unsupported(f"a later job has written {image.name}; check the operator's clock", reason=CEPH_UNUSABLE)
         image.set_metadata(_STANDBY_KEY, f"{self.volume.volume_id} {sequence}")
@@ -133,7 +139,16 @@ class CephTransport(JobTransport):
             if not image.has_other_clients():
                 return
             self.sleep(1)
-        raise Unsupported(f"another client has {image.name} open, so it is not written", reason=CEPH_UNUSABLE)
+        raise self._refusal(f"another client has {image.name} open")
+
+    @property
+    def _expected_state(self) -> str:
+        return f"an unwritten thin clone of volume {self.volume.clone_of}" if self.volume.clone_of else "empty"
+
+    def _refusal(self, why: str) -> Unsupported:
+        return Unsupported(
+            f"{why}, so it is not written", reason=DELTA_NOT_USED if self.volume.clone_of else CEPH_UNUSABLE
+        )
 
     def compare(self, transfer: CompareTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
         with open_image(self.volume) as image:
@@ -146,7 +161,7 @@ def _may_be_copy(transfer: UpdateTransfer, image: Image) -> bool:
     cluster, pool and image, and a migration or a failover changes that record."""
     if transfer.stamp:
         return not transfer.is_untouched or transfer.stamp != image_stamp(image)
-    return transfer.base_id is not None or image.has_data()
+    return transfer.base_id is not None or not image.is_new()
 
 
 def _refuse_encrypted(manifest: Manifest) -> None:
@@ -172,3 +187,7 @@ class _RbdDisk:
 
     def flush(self) -> None:
         self.image.flush()
+
+    def apply(self, update: DiskUpdate, *, is_untouched: bool) -> StandbyUpdateResult:
+        is_hole = hole_finder(self.image, self.chunk_bytes)
+        return update.apply(self, self.image.size_bytes, is_untouched=is_untouched, is_hole=is_hole)

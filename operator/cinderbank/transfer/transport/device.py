@@ -66,14 +66,20 @@ class DeviceTransport(JobTransport):
         return attempt.finish(SourceHash(), None, None, format_future.result())
 
     def restore(self, transfer: RestoreTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
+        if self.device.clone_of:
+            self._apply(DiskUpdate(reader, None, meter), is_untouched=False)
+            return None
         _require_matching_encryption(self.device, reader)
         return write_backup(reader, self.device, meter, salvage=transfer.salvage, resumes=transfer.attempt > 1)
 
     def update(self, transfer: UpdateTransfer, update: DiskUpdate) -> StandbyUpdateResult:
+        return self._apply(update, is_untouched=transfer.is_untouched)
+
+    def _apply(self, update: DiskUpdate, *, is_untouched: bool) -> StandbyUpdateResult:
         _require_matching_encryption(self.device, update.reader)
         with open_device(self.device, update.reader.geometry.chunk_bytes, writes=True) as disk:
             size_bytes = max(self.device.size_bytes, disk.size_bytes)
-            return update.apply(disk, size_bytes, is_untouched=transfer.is_untouched)
+            return update.apply(disk, size_bytes, is_untouched=is_untouched)
 
     def compare(self, transfer: CompareTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:
         return compare_backup(reader, self.device, meter)

@@ -1,9 +1,9 @@
-"""Updates a disk from one backup to another, and fetches only what the disk lacks."""
+"""Updates a disk to a backup, and fetches only what the disk lacks."""
 
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from itertools import count, repeat
 
@@ -16,13 +16,14 @@ from cinderbank.bank.format.patch import apply_patches
 from cinderbank.bank.store.interface import Buffer
 from cinderbank.errors import DataCorrupt
 from cinderbank.facts import StandbyUpdateResult
+from cinderbank.transfer.pipeline import limits_for
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.transport.disk import ChunkDisk, map_chunks
 
 SAMPLE_STRIDE = 31
 """Each update also compares every 31st unchanged chunk. It is a prime, so samples at any fixed distance cover them all."""
 _COMPUTING_BYTES = 8 << 20
-"""The total size of the chunks that are read, patched or written at once. Each needs up to three more buffers."""
+"""The total size of the chunks that are patched at once. Each needs up to three more buffers."""
 
 
 class DiskUpdate:
@@ -34,7 +35,8 @@ class DiskUpdate:
         self.reader, self.meter = reader, meter
         self._base, self._sample = base if base and are_comparable(reader, base) else None, sample
         self._digest = reader.envelope().digest
-        self._slots = threading.Semaphore(max(1, _COMPUTING_BYTES // reader.geometry.chunk_bytes))
+        self._patch_slots = threading.Semaphore(max(1, _COMPUTING_BYTES // reader.geometry.chunk_bytes))
+        self._disk_slots = threading.Semaphore(limits_for(reader.geometry.chunk_bytes).in_flight)
 
     @property
     def is_empty(self) -> bool:
@@ -43,18 +45,21 @@ class DiskUpdate:
         base = self._base
         return self._sample is None and base is not None and base.manifest == self.reader.manifest
 
-    def apply(self, disk: ChunkDisk, size_bytes: int, *, is_untouched: bool) -> StandbyUpdateResult:
+    def apply(
+        self, disk: ChunkDisk, size_bytes: int, *, is_untouched: bool, is_hole: Callable[[int], bool] = lambda _: False
+    ) -> StandbyUpdateResult:
         """Make the disk equal to the backup, followed by zeros; then flush. Idempotent. Every chunk is compared, unless
-        the disk `is_untouched` since the base was written and no chunk contradicts that."""
+        the disk `is_untouched` since the base was written and no chunk contradicts that. `is_hole` returns True for a
+        chunk that is known to read as zeros, and is called in ascending order."""
         compares_all = not is_untouched or self._base is None
-        foreign_chunks = self._run_pass(disk, size_bytes, compares_all=compares_all)
+        foreign_chunks = self._run_pass(disk, size_bytes, is_hole, compares_all=compares_all)
         if foreign_chunks and not compares_all:
             compares_all = True
-            foreign_chunks += self._run_pass(disk, size_bytes, compares_all=True)
+            foreign_chunks += self._run_pass(disk, size_bytes, is_hole, compares_all=True)
         disk.flush()
         return StandbyUpdateResult(compares_all, foreign_chunks * self.reader.geometry.chunk_bytes)
 
-    def _run_pass(self, disk: ChunkDisk, size_bytes: int, *, compares_all: bool) -> int:
+    def _run_pass(self, disk: ChunkDisk, size_bytes: int, is_hole: Callable[[int], bool], *, compares_all: bool) -> int:
         """Update the changed and sampled chunks, or all. Return how many of them somebody else had written."""
         chunk_bytes, old_entries = self.reader.geometry.chunk_bytes, dict[int, Entry | None]()
 
@@ -63,16 +68,15 @@ class DiskUpdate:
                 range(-(-size_bytes // chunk_bytes)), self._new_entries(), self._base_entries(), strict=False
             ):
                 is_sampled = self._sample is not None and (index - self._sample) % SAMPLE_STRIDE == 0
-                if compares_all or is_sampled or old is None or old.hash != new.hash:
+                may_differ = compares_all or is_sampled or old is None or old.hash != new.hash
+                if may_differ and not (compares_all and new.is_hole and is_hole(index)):
                     old_entries[index] = old
                     yield index, new
                 else:
                     self.meter.add(chunk_bytes, reused=chunk_bytes)
 
         def work(index: int, new: Entry | None) -> bool:
-            is_foreign = self._update_chunk(disk, new or hole_entry(index), old_entries.pop(index))
-            self.meter.add(chunk_bytes)
-            return is_foreign
+            return self._update_chunk(disk, new or hole_entry(index), old_entries.pop(index))
 
         return sum(is_foreign for _, is_foreign in map_chunks(work, to_compare(), self.reader))
 
@@ -88,20 +92,24 @@ class DiskUpdate:
 
     def _update_chunk(self, disk: ChunkDisk, new: Entry, old: Entry | None) -> bool:
         """Make one chunk of the disk match `new`. Return True if `old` is known and the chunk matched neither."""
-        with self._slots:
+        chunk_bytes, plain = self.reader.geometry.chunk_bytes, None
+        with self._disk_slots:
             on_disk = disk.read(new.index)
             if self._matches(on_disk, new, self.reader):
+                self.meter.add(chunk_bytes, reused=chunk_bytes)
                 return False
             is_old = old is not None and self._base is not None and self._matches(on_disk, old, self._base)
             parts = allocation_map(on_disk)
-            plain = self._try_patch(on_disk, new, old if is_old else None) if parts and new.packs else None
-            if plain is not None:
-                disk.write(new.index, plain, _differing_parts(on_disk, plain))
+            if parts and new.packs:
+                with self._patch_slots:
+                    if (plain := self._try_patch(on_disk, new, old if is_old else None)) is not None:
+                        disk.write(new.index, plain, _differing_parts(on_disk, plain))
             del on_disk
         if plain is None:
             plain = b"" if new.is_hole else self.reader.read_chunk(new)
-            with self._slots:
+            with self._disk_slots:
                 disk.write(new.index, plain, parts | new.allocation)
+        self.meter.add(chunk_bytes)
         return old is not None and not is_old
 
     def _matches(self, on_disk: memoryview, entry: Entry, reader: BackupReader) -> bool:

@@ -1,0 +1,148 @@
+"""A delta restore: the new volume starts as a clone of a local volume, and the job fetches only the chunks that differ.
+
+The clone takes the place of the empty volume of a direct transport, so it is marked, written and cleaned up in the same
+way. If it cannot be used, `RestoreMemory.delta_from` is cleared, the clone is deleted, and a full restore follows.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from cinderbank.errors import CinderbankError, Conflict, Permanent, ResourceFailed
+from cinderbank.facts import DELTA_NOT_USED, JobFailed, RunWarning, VolumeFacts, VolumeId
+from cinderbank.ports.ceph import CEPH_UNAVAILABLE
+from cinderbank.ports.cloud import Cinder
+from cinderbank.restore.delta_source import choose_source, find_related_volumes
+from cinderbank.restore.placement import SUBSTITUTION_REASONS, PlacementReason, VolumePlacement, with_warning
+from cinderbank.restore.steps import CreateVolume, PinBackup, RestoreMemory, RestoreObserved
+from cinderbank.restore.unfinished import unfinished_volumes
+from cinderbank.runs import intents
+from cinderbank.runs.retry import SCHEDULE, cinder_failure
+from cinderbank.runs.rules import UNUSABLE_VOLUME, delete_volumes, end_transfer, first_usable, transfer_step
+from cinderbank.runs.state import required
+from cinderbank.runs.steps import Effect, ReconcileContext, Step
+from cinderbank.runs.transport.device import clean_device
+from cinderbank.runs.transport.traits import traits_of
+
+_UNUSABLE_CLONE = (DELTA_NOT_USED, "DeviceFailed")
+CLONE_FAILURES = (*_UNUSABLE_CLONE, CEPH_UNAVAILABLE, "NoProgress")
+"""The reasons with which a job fails if its clone cannot be read. The last two may pass, so they are retried first."""
+_NEEDS_TRANSPORT = "a delta restore needs the Ceph or the Device transport, and this restore goes through Glance"
+
+
+def with_delta_candidates(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
+    """Add the volumes that could be cloned. The backup and the PVC must have been observed."""
+    if not seen.request.delta or seen.found is None or seen.offered is None:
+        return seen
+    if name := seen.request.delta_from:
+        by_id = context.cinder.find_volume(VolumeId(name.lower()))
+        return replace(seen, delta_candidates=[by_id] if by_id else context.cinder.volumes_named(name))
+    replaced_id = seen.old_volume.volume_handle if seen.old_volume else ""
+    return replace(seen, delta_candidates=find_related_volumes(context.cinder, seen.found, replaced_id))
+
+
+def plan_delta(o: RestoreObserved, step: PinBackup, size_gib: int) -> PinBackup:
+    """Add the volume to clone to the step, or a warning that says why the restore is a full one."""
+    if not o.request.delta or o.offered is None:
+        return step
+    source = _why_impossible(o, step) or choose_source(
+        o.delta_candidates, step.found, step.placement, o.offered, size_gib
+    )
+    if isinstance(source, str):
+        return replace(step, placement=with_warning(step.placement, _full_restore_warning(source)))
+    return replace(step, delta_from=source.id, placement=_with_defaults_of(source, step.placement))
+
+
+def _why_impossible(o: RestoreObserved, step: PinBackup) -> str:
+    name, count = o.request.delta_from, len(o.delta_candidates)
+    if o.request.drill or o.request.salvage:
+        return "a drill or a salvage never starts from a clone"
+    if not traits_of(step.choice.transport).writes_in_place:
+        return _NEEDS_TRANSPORT
+    if name and count != 1:
+        return f'spec.deltaFrom is "{name}", and this project has {count or "no"} such volumes; give the ID of one'
+    return ""
+
+
+def _with_defaults_of(source: VolumeFacts, placement: VolumePlacement) -> VolumePlacement:
+    """Record what Cinder does: for a clone, the default type and zone are those of its source."""
+    chosen_by = zip(SUBSTITUTION_REASONS, (placement.volume_type_why, placement.availability_zone_why), strict=True)
+    outdated = [reason for reason, why in chosen_by if why is PlacementReason.DEFAULT]
+    return replace(
+        placement,
+        volume_type=placement.volume_type or source.volume_type or None,
+        availability_zone=placement.availability_zone or source.availability_zone or None,
+        warnings=tuple(each for each in placement.warnings if each.reason not in outdated),
+    )
+
+
+def _full_restore_warning(why: str) -> RunWarning:
+    return RunWarning(DELTA_NOT_USED, f"all data is downloaded: {why}")
+
+
+def is_clone_refused(error: CinderbankError) -> bool:
+    """Return True if Cinder has rejected the request for a clone, for another cause than an outage or the quota."""
+    return isinstance(error, Permanent | Conflict) or error.reason == "RequestRefused"
+
+
+@dataclass(frozen=True, slots=True)
+class CloneVolume(Effect):
+    """Create the volume `wanted` as a clone, with the type and zone of its source."""
+
+    intent = intents.VOLUME
+    durable = True
+    source_id: VolumeId
+    wanted: CreateVolume
+
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        try:
+            return intents.record_id(memory, self.intent, self.send(context.cinder).id)
+        except CinderbankError as error:
+            if not is_clone_refused(error):
+                raise
+            return GiveUpDelta(error.message).perform(o, context, intents.mark_done(memory, self.intent))
+
+    def send(self, cinder: Cinder) -> VolumeFacts:
+        it = self.wanted
+        return cinder.clone_volume(
+            self.source_id, name=it.name, description=it.description, size_gib=it.size_gib, metadata=it.metadata
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class GiveUpDelta(Step):
+    """Record why the restore continues as a full one, which gets all its retries. This is not a failure."""
+
+    why: str
+
+    def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
+        warning = _full_restore_warning(self.why)
+        context.records.event(warning.reason, warning.message, warning=True)
+        memory = intents.reset_tries(intents.drop(memory, intents.TRANSFER_ERRORS), intents.VOLUME)
+        placement = with_warning(required(memory.placement), warning)
+        return replace(memory, delta_from=None, placement=placement, furthest_bytes=None)
+
+
+def fall_back_from_delta(o: RestoreObserved) -> Step | None:
+    """Return the next step to give up a clone that cannot be used, and to delete it. None if there is no such clone."""
+    volume = first_usable(o.volumes, UNUSABLE_VOLUME)
+    if o.memory.delta_from:
+        return GiveUpDelta(why) if (why := _why_unusable(o, volume)) else None
+    if o.request.delta and volume and volume.source_volume_id and volume in unfinished_volumes(o):
+        return end_transfer(o) or clean_device(o, [volume]) or delete_volumes(o, [volume])
+    return None
+
+
+def _why_unusable(o: RestoreObserved, clone: VolumeFacts | None) -> str:
+    if not o.memory.is_direct:
+        return _NEEDS_TRANSPORT
+    if clone is not None and clone.status == "error":
+        what = f"the clone of volume {o.memory.delta_from} went into status error"
+        return cinder_failure(o, what, DELTA_NOT_USED, clone.id, SCHEDULE).message
+    if isinstance(o.transfer, JobFailed) and o.transfer.reason in _UNUSABLE_CLONE:
+        return o.transfer.message
+    try:
+        transfer_step(o)
+    except ResourceFailed as error:  # the last attempt has failed
+        return error.message if error.reason in CLONE_FAILURES else ""
+    return ""
