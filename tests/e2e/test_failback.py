@@ -10,11 +10,28 @@ import pytest
 
 from tests.e2e.test_rebuild import TABLE, serving, write
 from tests.stage.docs import bank_variables, blocks, cli_program, shell
+from tests.stage.namespace import Object
 from tests.stage.person import Person
 from tests.stage.shop import Shop
 from tests.stage.site import Stage
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.pods, pytest.mark.usefixtures("shared_nodes")]
+STOP_TARGET, CREATE_STANDBY, STOP_SOURCE, ROLL_BACK, RESERVE, START_TARGET, REVERSE_STANDBY = blocks("docs/failback.md")
+[LIST_RETAINED] = blocks("docs/reference/recovery.md")
+
+
+def move_variables(to: str) -> dict[str, str]:
+    """The variables of docs/failback.md, except the namespace, for a move of the shop to site "a" or "b"."""
+    source = "b" if to == "a" else "a"
+    sites = {"FROM": source, "TO": to, "FROM_SITE": f"site-{source}", "TO_SITE": f"site-{to}"}
+    return sites | {"LABELS": "app=shop", "POLICY": "shop", "REPLICAS": "1"}
+
+
+def restore_statuses(shop: Shop) -> dict[str, Object]:
+    """For each PVC, the status of the VolumeRestore that created its present volume."""
+    statuses = (each.get("status", {}) for each in shop.home.items("vrs"))
+    by_volume = {each.get("volumeID"): each for each in statuses}
+    return {pvc: by_volume[volume_id] for pvc, volume_id in shop.volumes().items()}
 
 
 def kubeconfig_of(**people: Person) -> str:
@@ -37,11 +54,8 @@ def test_a_gets_the_last_rows_of_b_and_is_protected_again(stage: Stage, tmp_path
         second.home.delete("bank", "main")
         program, kubeconfig = cli_program(tmp_path), tmp_path / "kubeconfig"
         kubeconfig.write_text(kubeconfig_of(a=at_a, b=at_b))
-        variables = bank_variables(b, name) | {
-            "KUBECONFIG": str(kubeconfig), "A": "a", "B": "b", "SITE_B": "site-b", "NAMESPACE": name,
-            "LABELS": "app=shop", "WORKLOADS": "statefulset/db deployment/web", "REPLICAS": "1",
-            "POLICY_A": "shop", "POLICY_B": "shop",
-        }  # fmt: skip
+        variables = bank_variables(b, name) | move_variables(to="a")
+        variables |= {"KUBECONFIG": str(kubeconfig), "SITE_B": "site-b", "NAMESPACE": name}
 
         def follow(block: str) -> str:
             said = shell(f"exec 2>&1\n{block}", at_b.folder, first.home.kubectl, program, **variables)
@@ -76,7 +90,11 @@ def test_a_gets_the_last_rows_of_b_and_is_protected_again(stage: Stage, tmp_path
 
         write(second, 4)
         first.expect_run()
-        *_, retained = map(follow, blocks("docs/failback.md"))
+        # These operators have only Glance, so there is no standby, and --delta falls back to a full restore.
+        *_, retained = map(follow, (STOP_TARGET, STOP_SOURCE, ROLL_BACK, START_TARGET, LIST_RETAINED))
+        for status in restore_statuses(first).values():
+            [warning] = (each for each in status["placement"]["warnings"] if each["reason"] == "DeltaNotUsed")
+            assert "Glance" in warning["message"] and not status.get("deltaFrom")
         first.wait_until_up()
         assert first.databases[0].rows() == [1, 3, 4]
         assert first.in_web("cat /data/numbers").split() == ["1", "3", "4"]

@@ -10,12 +10,32 @@ import pytest
 
 from cinderbank.ui.lists import build_lists
 from cinderbank.ui.object_cache import to_cached_object
+from tests.e2e.test_failback import (
+    CREATE_STANDBY,
+    LIST_RETAINED,
+    REVERSE_STANDBY,
+    ROLL_BACK,
+    START_TARGET,
+    STOP_SOURCE,
+    STOP_TARGET,
+    restore_statuses,
+)
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.e2e.test_rebuild import write
-from tests.e2e.test_standby_application import PROTECT, RESTORE, shops, site_a_killed, standby_volumes, wait_for_standby  # noqa: F401  a fixture
+from tests.e2e.test_standby_application import (
+    PROTECT,
+    RESTORE,
+    assert_mostly_reused,
+    assert_standby_is_cloned,
+    delete_standby_with_volumes,
+    shops,  # noqa: F401  a fixture
+    site_a_killed,
+    standby_volumes,
+    wait_for_standby,
+    wait_until_detached,
+)
 from tests.stage.cloud import until
 from tests.stage.databases import allow_hooks
-from tests.stage.docs import blocks
 from tests.stage.gate import Hold
 from tests.stage.shop import LIMIT_SECONDS
 
@@ -26,8 +46,6 @@ pytestmark = [
     pytest.mark.nightly,
     pytest.mark.usefixtures("nodes"),
 ]
-STOP_A, STOP_B, ROLL_BACK, START_A, LIST_RETAINED = blocks("docs/failback.md")
-[START_B] = blocks("docs/failback.md", "sh")
 MAY_SYNC = "The sync may begin"
 WORKLOADS = ("statefulset/db", "deployment/web")
 
@@ -83,20 +101,33 @@ def kill_operator_during_a_run(shops, gate, trigger):  # noqa: F811
         shops.operator_a.kill_and_wait_for_its_children()
 
 
-def fail_back(shops, number):  # noqa: F811
+def fail_back(shops, number, *, with_standby):  # noqa: F811
     """B writes once more. A's operator finishes the interrupted run of the old volumes while the guide is followed."""
     first, second = shops.first, shops.second
     expected, old_volumes = change(second, number), first.volumes()
-    shops.follow(STOP_A)
+    shops.follow(STOP_TARGET)
     shops.operator_a.start()
-    shops.follow(STOP_B)
+    wait_until_detached(first)
+    if with_standby:
+        shops.follow(CREATE_STANDBY)
+        assert_standby_is_cloned(first)
+        ready = standby_volumes(first)
+    shops.follow(STOP_SOURCE)
     shops.follow(ROLL_BACK)
+    if with_standby:
+        assert first.volumes() == ready
+    else:
+        for pvc, status in restore_statuses(first).items():
+            assert status.get("deltaFrom") == old_volumes[pvc], status
+            assert_mostly_reused(status)
     assert digests_of_volumes(first) == digests_of_volumes(second)
     first.expect_run()
-    shops.follow(START_A)
+    shops.follow(START_TARGET)
     first.wait_until_up()
     assert data_of(first) == expected
     first.wait_until_protected()
+    shops.follow(REVERSE_STANDBY)
+    assert_standby_is_cloned(second)
     assert {*old_volumes.values()} <= {*shops.follow(LIST_RETAINED).split()}
 
 
@@ -118,11 +149,12 @@ def test_two_cycles_give_the_data_of_the_last_complete_run(stage, gate, shops): 
         assert (data_of(second), second.volumes()) == (expected, ready)
         shops.follow(PROTECT)
         second.wait_until_protected()
-    fail_back(shops, 3)
+    fail_back(shops, 3, with_standby=True)
 
-    # At the second failover, B still has the PVCs of the first.
-    expected = change(first, 4)
+    # At the second failover, B still has the PVCs of the first, and a standby that was cloned from them.
+    expected, clones = change(first, 4), standby_volumes(second)
     second_times = back_up(first, "complete again")
+    wait_for_standby(shops)
     change(first, 5)
     kill_operator_during_a_run(shops, gate, "interrupted again")
     refusal = shops.follow(RESTORE, code=1)
@@ -132,15 +164,18 @@ def test_two_cycles_give_the_data_of_the_last_complete_run(stage, gate, shops): 
     [as_of] = {*re.findall(r"with (--as-of=\S+) to keep", refusal)}
     assert MAY_SYNC in shops.follow(f"{RESTORE} {as_of}") and second.volumes() == ready
     [rollback] = {*re.findall(r"`(cinderbank rollback [^`]+)`", refusal)}
-    shops.follow(f"{rollback} --yes")
+    shops.follow(f"{rollback} --delta --yes")
     assert MAY_SYNC in shops.follow(RESTORE)
-    shops.follow(START_B)
+    second.expect_run()
+    shops.follow(START_TARGET, to="b")
     second.wait_until_up()
-    assert data_of(second) == expected
+    assert (data_of(second), second.volumes()) == (expected, clones)
+    second.wait_until_protected()
     second.expect_run()
     shops.follow(PROTECT)
     second.wait_until_protected()
-    fail_back(shops, 6)
+    fail_back(shops, 6, with_standby=False)
+    delete_standby_with_volumes(second, "site-a")
     assert first.databases[0].rows() == [1, 3, 4, 6]
 
     # The web UI at A shows the two volumes in use above the eight that they have superseded.

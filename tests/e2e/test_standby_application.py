@@ -7,11 +7,22 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.e2e.test_failback import kubeconfig_of
+from tests.e2e.test_failback import (
+    CREATE_STANDBY,
+    RESERVE,
+    REVERSE_STANDBY,
+    ROLL_BACK,
+    START_TARGET,
+    STOP_SOURCE,
+    STOP_TARGET,
+    kubeconfig_of,
+    move_variables,
+)
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
 from tests.e2e.test_rebuild import TABLE, serving, write
 from tests.e2e.test_standby import LIMIT_SECONDS, holds
 from tests.rig.up import up
+from tests.stage.cloud import until
 from tests.stage.docs import bank_variables, blocks, cli_program, shell
 from tests.stage.namespace import condition
 from tests.stage.person import Person
@@ -24,7 +35,7 @@ pytestmark = [
     pytest.mark.nightly,
     pytest.mark.usefixtures("nodes"),
 ]
-CREATE, _FAIL_OVER, _AS_IS, MOVE, FOLLOW_B = blocks("docs/standby.md")
+CREATE, _FAIL_OVER, _AS_IS = blocks("docs/standby.md")
 RUNBOOK = blocks("docs/disaster-recovery.md")
 RESTORE = RUNBOOK[3].strip().splitlines()[-1]  # the lines before it configure the operator's Pod
 [PROTECT] = [each for each in RUNBOOK if "--failover-from" in each]
@@ -39,13 +50,11 @@ def shops(stage, tmp_path):
         at_a, at_b = Person(a, first.home, tmp_path / "a"), Person(b, second.home, tmp_path / "b")
         program, kubeconfig = cli_program(tmp_path), tmp_path / "kubeconfig"
         kubeconfig.write_text(kubeconfig_of(a=at_a, b=at_b))
-        variables = bank_variables(b, name) | {
-            "KUBECONFIG": str(kubeconfig), "A": "a", "B": "b", "SITE": "site-a", "SITE_B": "site-b", "NAMESPACE": name,
-            "LABELS": "app=shop", "WORKLOADS": "statefulset/db deployment/web", "REPLICAS": "1",
-            "POLICY_A": "shop", "POLICY_B": "shop",
-        }  # fmt: skip
+        common = bank_variables(b, name)
+        common |= {"KUBECONFIG": str(kubeconfig), "SITE": "site-a", "SITE_B": "site-b", "NAMESPACE": name}
 
-        def follow(block, code=0):
+        def follow(block, code=0, to="a"):
+            variables = common | move_variables(to)
             said = shell(f"exec 2>&1\n{block}", at_b.folder, first.home.kubectl, program, code=code, **variables)
             print(block, said)
             return " ".join(said.split())
@@ -65,6 +74,34 @@ def shops(stage, tmp_path):
 def standby_volumes(shop):
     [standby] = shop.home.items("vsb")
     return {each["source"].partition("/")[2]: each["volumeID"] for each in standby["status"]["volumes"]}
+
+
+def wait_until_detached(shop):
+    volume_ids = shop.volumes().values()
+    until(
+        lambda: all(shop.site.cloud.volume(each).status == "available" for each in volume_ids),
+        LIMIT_SECONDS,
+        "the detachment of the old volumes",
+    )
+
+
+def assert_mostly_reused(status):
+    assert status["progress"]["bytesReused"] > status["progress"]["bytesTotal"] / 2, status
+
+
+def assert_standby_is_cloned(shop):
+    """The new standby has started from the volumes of the shop's PVCs, and its first update has kept most of them."""
+    [standby] = shop.home.items("vsb")
+    entries = standby["status"]["volumes"]
+    assert {each["source"].partition("/")[2]: each.get("deltaFrom") for each in entries} == shop.volumes(), entries
+    for each in entries:
+        assert_mostly_reused(shop.home.get("vrs", each["content"]["restore"])["status"])
+
+
+def delete_standby_with_volumes(shop, name):
+    """Deleting only the namespace would retain the volumes."""
+    shop.home.patch("vsb", name, {"spec": {"deletionPolicy": "Delete"}})
+    shop.home.run("delete", "vsb", name)
 
 
 def wait_for_standby(shops):
@@ -98,22 +135,29 @@ def site_a_killed(stage):
 def test_a_planned_move_and_its_way_back_lose_no_row(shops):
     first, second, at_b = shops.first, shops.second, standby_volumes(shops.second)
     write(first, 1)
-    shops.follow(MOVE)
+    shops.follow(STOP_SOURCE, to="b")
+    shops.follow(RESERVE, to="b")
     second.helm("install")
     second.wait_until_up()
     assert second.volumes() == at_b and second.databases[0].rows() == [1]
     shops.follow(PROTECT)
     second.wait_until_protected()
-    shops.follow(FOLLOW_B)
+    shops.follow(REVERSE_STANDBY, to="b")
+    assert_standby_is_cloned(first)
+    assert not second.home.items("vsb")
+
     at_a = standby_volumes(first)
     write(second, 2)
     first.expect_run()
-    for block in blocks("docs/failback.md"):
+    for block in (STOP_TARGET, CREATE_STANDBY, STOP_SOURCE, ROLL_BACK, START_TARGET):
         shops.follow(block)
     first.wait_until_up()
     assert first.volumes() == at_a and first.databases[0].rows() == [1, 2]
     assert first.in_web("cat /data/numbers").split() == ["1", "2"]
     first.wait_until_protected()
+    shops.follow(REVERSE_STANDBY)
+    assert_standby_is_cloned(second)
+    delete_standby_with_volumes(second, "site-a")
 
 
 def test_after_the_loss_of_a_the_pods_at_b_have_every_committed_row(stage, shops):

@@ -6,8 +6,10 @@ from contextlib import contextmanager
 
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.kube.paths import object_path
+from cinderbank.lineage import BATCH_TAG
 from tests.fakes.s3_server import serving
 from tests.life.claim_commands import REPLACE, UNDO, Shop
+from tests.life.claim_events import BY_LABEL
 from tests.life.clock import DAY, MINUTE
 from tests.life.messages import mentions
 from tests.life.other_site import POLICY, OtherSite, run_policy
@@ -53,6 +55,19 @@ def every_restore_by_name_refuses_until_the_failback(shop):
         run_policy(shop.site)
         shop.runs(words)
     shop.has("after its undo")
+
+
+def the_final_backup_selects_pvcs_by_label(shop):
+    def backups():
+        return {it["metadata"]["name"]: it["spec"] for it in shop.site.all("VolumeBackup")}
+
+    before, by_label = backups(), " ".join(BY_LABEL)
+    assert "has the labels 'app=other'" in shop.runs("backup -l app=other --pvc wal", 65)
+    assert "not both" in shop.runs(f"backup {by_label} --all-volumes", 64)
+    shop.runs(f"backup {by_label} --pvc wal --wait")
+    new = [spec for name, spec in backups().items() if name not in before]
+    assert sorted(it["source"]["persistentVolumeClaim"]["name"] for it in new) == sorted(it.name for it in shop.disks)
+    assert len({it["tags"][BATCH_TAG] for it in new}) == 1
 
 
 def a_rebuilt_cluster_gets_no_volume_until_a_site_is_chosen(shop):

@@ -93,7 +93,7 @@ class OtherSite(Site):
         """Stops the application, and returns its last backups."""
         self.kube.merge_patch(POLICY, {"spec": {"suspend": True}})
         self.team.scale(0)
-        self.runs("backup", *BY_NAME, "--wait")
+        self.runs("backup", *BY_LABEL, "--wait")
         volumes = {disk: self.team.volume_of(disk) for disk in self.team.of("db")}
         return [SimpleNamespace(disk=disk, volume_id=it.id, content=it.content) for disk, it in volumes.items()]
 
@@ -147,7 +147,7 @@ def fail_over_and_back(life):
     other.write(f"last at B after write {team.writes}")
     wanted = other.hand_back()
     team.kept |= {disk.volume.id: disk.volume.content for disk in team.of("db")}
-    done = restore(life, *BY_LABEL, "--replace", "--site=site-b")
+    done = restore(life, *BY_LABEL, "--replace", "--delta", "--site=site-b")
     assert done.code == 0, f"failback: {done.text}"
     team.scale(1)
     life.promises.claims_have(wanted)

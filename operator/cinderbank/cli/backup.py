@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import asdict
 
 from cinderbank.cli import kube_context
+from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.interface import Backend, ProjectVolumes, RunOrder
 from cinderbank.cli.backends.select import RUN_OPTIONS, open_backend, request_of
 from cinderbank.cli.command import CONFIRMATION, Option, list_option, options, pair_option
@@ -18,6 +19,7 @@ from cinderbank.cli.restore.confirm import print_plan
 from cinderbank.cli.volume_lookup import VolumeLookup, find_volumes, project_if_reachable
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.cluster import new_object
+from cinderbank.client.pvc.lookup import select_by_labels
 from cinderbank.client.restore.plan import PlanTable
 from cinderbank.client.run_specs import UserBackupRequest, backup_spec, backup_specs
 from cinderbank.client.spec_overrides import deep_merge
@@ -33,6 +35,7 @@ MAX_BACKUP_TAGS = 32
 @options(
     Option("volumes", nargs="*", metavar="VOLUME", help="name or ID of a Cinder volume"),
     list_option("--pvc", "back up the volume of this PersistentVolumeClaim (PVC)", was="--claim"),
+    Option("-l", "--selector", metavar="LABELS", help="back up the PVCs with these labels, such as app=db"),
     list_option("--server", "back up all volumes of the Nova server with this name or ID together"),
     Option("--all-volumes", was="--all", action="store_true", help="back up every volume of the project"),
     list_option(
@@ -55,12 +58,16 @@ def backup(arguments: argparse.Namespace) -> int:
       cinderbank backup --pvc data-postgres-0 --tag before=upgrade
       cinderbank backup --all-volumes --bank bank.yaml --os-cloud paris
     """
-    has_names = arguments.volumes or arguments.claim or arguments.server
+    has_names = arguments.volumes or arguments.claim or arguments.selector or arguments.server
     if arguments.all and has_names:
         raise InvalidSpec("specify --all-volumes or names, not both")
     if arguments.exclude and not arguments.all:
         raise InvalidSpec("--exclude needs --all-volumes")
     with open_backend(arguments) as backend:
+        if arguments.selector:
+            if not isinstance(backend, OperatorBackend):
+                raise InvalidSpec("--selector needs a cluster to find the PVCs; without one, name the volumes")
+            arguments.claim = [*arguments.claim, *select_by_labels(backend.cluster, arguments.selector).names]
         request, bank, credentials = request_of(UserBackupRequest, arguments), backend.bank_name, backend.credentials
         specs = backup_specs(request, bank, credentials)
         if not (has_names or arguments.all):

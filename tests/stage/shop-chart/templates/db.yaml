@@ -1,6 +1,6 @@
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: db}
+metadata: {name: db, labels: {app: shop}}
 spec:
   replicas: {{ .Values.replicas }}
   podManagementPolicy: Parallel  # so Kubernetes lets no Pod wait for another

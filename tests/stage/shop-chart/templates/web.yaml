@@ -9,7 +9,7 @@ spec:
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: web}
+metadata: {name: web, labels: {app: shop}}
 spec:
   selector: {matchLabels: {app: shop, part: web}}
   template:

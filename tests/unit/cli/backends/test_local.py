@@ -62,7 +62,16 @@ def test_unfinished_work_is_continued_or_canceled_by_the_commands_that_it_names(
 
 
 @pytest.mark.parametrize(
-    "words", ["backup", "backup --server db", "backup --claim data", "backup v0 -n shop", "restore", "restore v0 --all"]
+    "words",
+    [
+        "backup",
+        "backup --server db",
+        "backup --claim data",
+        "backup v0 -l app=db",
+        "backup v0 -n shop",
+        "restore",
+        "restore v0 --all",
+    ],
 )
 def test_wrong_arguments_reach_neither_cloud_nor_bank(run, cloud, s3, words):
     run(words, 64)
