@@ -99,7 +99,7 @@ class ImageBody(ABC):
     def __len__(self) -> int: ...
 
     @abstractmethod
-    def _encode_image(self, chunks: Iterator[tuple[int, Buffer | None]]) -> Iterator[Buffer]:
+    def _image(self, chunks: Iterator[tuple[int, Buffer | None]]) -> Iterator[Buffer]:
         """Yield the bytes of the image, given number and bytes (None: zeros) of each chunk."""
 
     def _is_mapped(self, entry: Entry) -> bool:
@@ -114,7 +114,7 @@ class ImageBody(ABC):
         digest = hashlib.sha512()
         try:
             with self._reader.flight(self._min_in_flight) as pool, HashThread(digest) as hasher:
-                yield from hasher.through(self._encode_image(self._read_chunks(pool)))
+                yield from hasher.through(self._image(self._read_chunks(pool)))
             self.sha512 = digest.hexdigest()
         except Exception as error:
             self.failure = error
@@ -149,7 +149,7 @@ class RawBody(ImageBody):
     def __len__(self) -> int:
         return self._geometry.size_bytes
 
-    def _encode_image(self, chunks: Iterator[tuple[int, Buffer | None]]) -> Iterator[Buffer]:
+    def _image(self, chunks: Iterator[tuple[int, Buffer | None]]) -> Iterator[Buffer]:
         for index, plain in chunks:
             if plain is None:
                 yield self._zeros[: self._geometry.chunk_length(index)]
@@ -324,7 +324,7 @@ class Qcow2Body(ImageBody):
         # The index part may have been unreadable when the image was laid out, and readable now.
         return bool(self._maps[entry.index])
 
-    def _encode_image(self, chunks: Iterator[tuple[int, Buffer | None]]) -> Iterator[Buffer]:
+    def _image(self, chunks: Iterator[tuple[int, Buffer | None]]) -> Iterator[Buffer]:
         yield from self._layout.metadata()
         for index, plain in chunks:
             if not self._maps[index]:

@@ -32,7 +32,7 @@ class _ObjectMutation(Mutation):
     def kind(self) -> str:
         return VOLUME_RESTORE if self.what == "drill" else parse_kind(self.what)
 
-    def load(self, cluster: Cluster) -> Raw:
+    def found(self, cluster: Cluster) -> Raw:
         if (raw := cluster.get(self.kind, self.name)) is None:
             raise SourceGone(f"namespace {self.namespace} has no {self.what} {self.name!r} any more")
         return raw
@@ -50,7 +50,7 @@ class Retry(_ObjectMutation):
         return [("create", self.kind)]
 
     def plan(self, cluster: Cluster, lists: Lists) -> MutationPlan:
-        raw = self.load(cluster)
+        raw = self.found(cluster)
         repeats = plan_retries(cluster, [raw])
         bodies = list(map(with_name, repeats.bodies))
         lines = _summary_lines(raw) | {"Result": AnyKind(raw).condition("Ready").reason}
@@ -79,7 +79,7 @@ class Cancel(_ObjectMutation):
         return [("patch", self.kind)]
 
     def plan(self, cluster: Cluster, lists: Lists) -> MutationPlan:
-        raw = self.load(cluster)
+        raw = self.found(cluster)
         _raise_if_too_late(raw, cancellation.cancel_refusal(raw))
 
         def start() -> Raw:
@@ -117,7 +117,7 @@ class DeleteObject(_ObjectMutation):
         return [(verb, self.kind) for verb in verbs]
 
     def plan(self, cluster: Cluster, lists: Lists) -> MutationPlan:
-        planned = deletion.plan_deletion(cluster, raw := self.load(cluster))
+        planned = deletion.plan_deletion(cluster, raw := self.found(cluster))
         field = {VOLUME_BACKUP: "name", RECOVERY_POINT: "point"}.get(self.kind)
         key = self.namespace, self.name
         rows = [it for it in lists.rows["backups"] if field and (it["namespace"], it[field]) == key]

@@ -36,7 +36,7 @@ class _VolumeMutation(Mutation):
         """Suggest bank and credentials, if possible from an object of this volume: its project may be another."""
         bank, credentials = self.bank, ""
         with suppress(InvalidSpec, Forbidden):  # the user has to fill them in
-            known_by = self.summary(lists).known_by
+            known_by = self.known(lists).known_by
             if raw := known_by and cluster.get(*known_by):
                 is_policy = raw["kind"] == VOLUME_BACKUP_POLICY
                 spec = VolumeBackupPolicy(raw).spec.template.spec if is_policy else VolumeBackup(raw).spec
@@ -51,11 +51,11 @@ class _VolumeMutation(Mutation):
         """The volume's ID; empty if the user has typed a name."""
         return self.volume.lower() if is_uuid(self.volume.lower()) else ""
 
-    def summary(self, lists: Lists) -> VolumeSummary:
+    def known(self, lists: Lists) -> VolumeSummary:
         return lists.volumes.get((self.namespace, self.volume_id)) or VolumeSummary()
 
     def label(self, lists: Lists) -> str:
-        return self.summary(lists).name or self.volume
+        return self.known(lists).name or self.volume
 
     def checked_lines(self, cluster: Cluster, lists: Lists) -> dict[str, object]:
         """Return the plan's common lines. Raises InvalidSpec unless the form names a volume and a writable bank."""
@@ -75,8 +75,8 @@ class _VolumeMutation(Mutation):
             "Credentials": credentials,
         }
 
-    def existence_warnings(self, lists: Lists) -> Iterator[str]:
-        if not self.summary(lists).known_by:
+    def doubts(self, lists: Lists) -> Iterator[str]:
+        if not self.known(lists).known_by:
             yield "The web UI does not query the cloud, so only the operator can tell whether this volume exists."
 
 
@@ -99,7 +99,7 @@ class BackUp(_VolumeMutation):
         return [("create", VOLUME_BACKUP)]
 
     def plan(self, cluster: Cluster, lists: Lists) -> MutationPlan:
-        lines, policies = self.checked_lines(cluster, lists), self.summary(lists).policies
+        lines, policies = self.checked_lines(cluster, lists), self.known(lists).policies
         # Without the hooks of its policy, the newest backup of a database would be worse than those before it.
         policy = VolumeBackupPolicy(cluster.get(VOLUME_BACKUP_POLICY, policies[0].name) if policies else None)
         spec = {
@@ -110,13 +110,13 @@ class BackUp(_VolumeMutation):
         }
         hooks = VolumeBackupSpec.read(spec, "spec").hooks or ()
         lines |= {"Settings of policy": policy.metadata.name, "Hooks that run": [each.name for each in hooks]}
-        body = with_name(new_object(VOLUME_BACKUP, self.label(lists), spec, self.summary(lists).name))
+        body = with_name(new_object(VOLUME_BACKUP, self.label(lists), spec, self.known(lists).name))
 
         def start() -> Raw:
             return created_response([create_once(cluster, body)])
 
-        warnings = [*self.existence_warnings(lists)]
-        if any(phase == "running" for _, phase in self.summary(lists).attempts):
+        warnings = [*self.doubts(lists)]
+        if any(phase == "running" for _, phase in self.known(lists).attempts):
             warnings.append("Another backup of this volume has not finished yet.")
         return MutationPlan(
             lines, "The volume may stay in use. The backup is kept until you delete it.", start, warnings
@@ -163,7 +163,7 @@ class Protect(_VolumeMutation):
             return done_response(f"Created {title(created)}.", "policies")
 
         kept = ", ".join(f"{count} {period.lower()}" for period, count in counts.items() if count)
-        volume_name = self.summary(lists).cinder_name or self.volume
+        volume_name = self.known(lists).cinder_name or self.volume
         lines = {"Policy": name, **lines} | {
             "Selects": f"each volume named {volume_name}" if "volumeNames" in selector else "the volume with this ID",
             "Schedule": schedule_in_words(self.schedule),
@@ -172,17 +172,17 @@ class Protect(_VolumeMutation):
             "RPO": rpo,
         }
         effect = "The policy creates backups and keeps those listed above." + " It deletes the others." * bool(kept)
-        return MutationPlan(lines, effect, start, [*self.existence_warnings(lists), *self._warnings(lists)])
+        return MutationPlan(lines, effect, start, [*self.doubts(lists), *self._warnings(lists)])
 
     def _selector(self, lists: Lists) -> Raw:
         """Select by name, which also matches a restored volume, or by ID if the name is ambiguous or not known."""
-        name = self.summary(lists).cinder_name
+        name = self.known(lists).cinder_name
         count = sum(key[0] == self.namespace and name in (it.name, it.cinder_name) for key, it in lists.volumes.items())
         is_unique = name and count == 1 and not is_uuid(name.lower())
         return selector_of([name if is_unique else self.volume], are_patterns=False)
 
     def _warnings(self, lists: Lists) -> Iterator[str]:
-        volume = self.summary(lists)
+        volume = self.known(lists)
         if volume.policies:
             yield f"Policy {volume.policies[0].name} selects this volume already."
         if any(each["claim"] for each in volume.backups):

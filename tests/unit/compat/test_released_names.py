@@ -147,3 +147,12 @@ def test_the_reference_recommends_only_public_names_and_its_script_works(capsys)
     assert recommended - listed - {each.partition("(")[0] for each in RELEASED} == set()
     exec(re.search(r"```python\n(.+?)```", page, re.S)[1], {})
     assert "spec.source.volumeID" in capsys.readouterr().out
+
+
+def test_members_that_released_classes_inherit_or_must_implement():
+    from cinderbank.transfer.image_writer import ImageBody
+    from cinderbank.ui import objects, protection
+
+    assert all(callable(each.found) for each in (objects.Cancel, objects.Delete, objects.Retry))
+    assert all(callable(each.known) and callable(each.doubts) for each in (protection.BackUp, protection.Protect))
+    assert "_image" in ImageBody.__abstractmethods__

@@ -385,7 +385,7 @@ class Checker:
     bank: StoredBank
     plan: CheckPlan
     on_verdict: Callable[[CheckVerdict], None]
-    on_flaw: Callable[[Defect], None] = lambda defect: None
+    on_flaw: Callable[[Defect], None] = lambda flaw: None
     on_progress: Callable[[CheckProgress], None] = lambda tally: None
 
     def __post_init__(self) -> None:
