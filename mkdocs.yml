@@ -46,10 +46,11 @@ nav:
   - Restore a PVC: restore-pvc.md
   - Restore individual files: files.md
   - Roll back a StatefulSet: rollback.md
+  - Delta restore: delta.md
   - Disaster recovery: disaster-recovery.md
   - Warm standby: standby.md
   - Recover databases: databases.md
-  - Failback: failback.md
+  - Failback and planned move: failback.md
   - Recover from ransomware: stolen-keys.md
 - How to operate:
   - Use the web UI: ui.md
@@ -158,3 +159,5 @@ nav:
     - adr/0048-ceph-object-versions.md
     - adr/0049-warm-standby.md
     - adr/0050-one-choice-of-runs.md
+    - adr/0051-delta-restore.md
+    - adr/0052-compression-level.md

@@ -79,6 +79,7 @@ ALONE = {
     "rebuild": pytest("-s", "tests/e2e/test_rebuild.py"),
     "cloudnative-pg": pytest("-s", "tests/e2e/test_cloudnative_pg.py"),
     "failback": pytest("-s", "tests/e2e/test_failback.py"),
+    "delta": pytest("-s", "tests/e2e/test_delta.py"),
     "standby": pytest("-s", "tests/e2e/test_standby.py"),
     "standby-etcd": pytest("-s", "tests/integration/test_standby_etcd.py"),
     "standby-application": pytest("-s", "tests/e2e/test_standby_application.py"),

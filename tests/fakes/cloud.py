@@ -266,6 +266,8 @@ class FakeCloud:
         now = self.clock.now()
         self.messages.append(UserMessage(event_id, text, resource_id, now, f"req-{resource_id}"))
 
+    keeps_cloned_volumes = False
+    """True if the driver raises VolumeIsBusy for a volume with a clone, which makes it available again."""
     checks_source_of_snapshots = False
     """Like the NFS driver, fail to delete the snapshot of a busy volume (cinder/volume/drivers/remotefs.py)."""
     flattens_clones = False
@@ -298,6 +300,10 @@ class FakeCloud:
             at, status = volume.next.pop(0)
             if volume.status in ("creating", "downloading") and status == "available":
                 volume.second_save_at = at + timedelta(seconds=self.second_save_seconds)
+            if status == "gone" and self.keeps_cloned_volumes:
+                status = (
+                    "available" if any(it.source_volume_id == volume.id for it in self.volumes.values()) else status
+                )
             volume.status = status
             if volume.status == "gone":
                 del self.volumes[volume.id]

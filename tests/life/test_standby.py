@@ -1,4 +1,4 @@
-"""Runs the scenes of standby.py and standby_safety.py."""
+"""Runs the scenes of standby.py, standby_safety.py and delta.py."""
 
 import pytest
 
@@ -24,4 +24,10 @@ def test_with_a_warm_standby(play, scene):
     scenes_of("standby_safety", nightly=["killed*"], sweep=["no_kind*", "a_recreated_standby*", "independent*"]),
 )
 def test_a_standby_keeps_its_data_and_reports_it(play, scene):
+    play(scene)
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("scene", scenes_of("delta", nightly=["killed*"]))
+def test_a_rollback_or_a_standby_starts_from_a_clone(play, scene):
     play(scene)

@@ -33,6 +33,8 @@ RULES = [
     "runs/transport/disk_size",
     "runs/volume_properties",
     "restore/handover",
+    "restore/delta",
+    "restore/delta_source",
     "runs/intents",
     "runs/state",
     "runs/rules",

@@ -7,6 +7,7 @@ way. If it cannot be used, `RestoreMemory.delta_from` is cleared, the clone is d
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from datetime import timedelta
 
 from cinderbank.errors import CinderbankError, Conflict, Permanent, ResourceFailed
 from cinderbank.facts import DELTA_NOT_USED, JobFailed, RunWarning, VolumeFacts, VolumeId
@@ -21,12 +22,14 @@ from cinderbank.runs.retry import SCHEDULE, cinder_failure
 from cinderbank.runs.rules import UNUSABLE_VOLUME, delete_volumes, end_transfer, first_usable, transfer_step
 from cinderbank.runs.state import required
 from cinderbank.runs.steps import Effect, ReconcileContext, Step
-from cinderbank.runs.transport.device import clean_device
+from cinderbank.runs.transport.device import GiveUpDevice, check_attachment, clean_device
 from cinderbank.runs.transport.traits import traits_of
 
-_UNUSABLE_CLONE = (DELTA_NOT_USED, "DeviceFailed")
-CLONE_FAILURES = (*_UNUSABLE_CLONE, CEPH_UNAVAILABLE, "NoProgress")
-"""The reasons with which a job fails if its clone cannot be read. The last two may pass, so they are retried first."""
+_UNUSABLE_CLONE = (DELTA_NOT_USED, "DeviceFailed", "DeviceUnusable")
+CLONE_FAILURES = (*_UNUSABLE_CLONE, CEPH_UNAVAILABLE, "NoProgress", "AttachFailed")
+"""The reasons with which a job fails if its clone cannot be read. The last three are retried first."""
+_BUSY_TIMEOUT = timedelta(minutes=1)
+"""For this long after the start, a refused clone is requested again: the application may just have been stopped."""
 _NEEDS_TRANSPORT = "a delta restore needs the Ceph or the Device transport, and this restore goes through Glance"
 
 
@@ -98,7 +101,8 @@ class CloneVolume(Effect):
         try:
             return intents.record_id(memory, self.intent, self.send(context.cinder).id)
         except CinderbankError as error:
-            if not is_clone_refused(error):
+            may_pass = not isinstance(error, Permanent) and o.now - required(memory.started_at) < _BUSY_TIMEOUT
+            if may_pass or not is_clone_refused(error):
                 raise
             return GiveUpDelta(error.message).perform(o, context, intents.mark_done(memory, self.intent))
 
@@ -142,7 +146,8 @@ def _why_unusable(o: RestoreObserved, clone: VolumeFacts | None) -> str:
     if isinstance(o.transfer, JobFailed) and o.transfer.reason in _UNUSABLE_CLONE:
         return o.transfer.message
     try:
-        transfer_step(o)
+        attaches = traits_of(o.memory.transport).attaches_volume
+        step = (attaches and check_attachment(o, intents.TRANSFER, is_needed=False)) or transfer_step(o)
     except ResourceFailed as error:  # the last attempt has failed
         return error.message if error.reason in CLONE_FAILURES else ""
-    return ""
+    return step.message if isinstance(step, GiveUpDevice) else ""

@@ -11,8 +11,10 @@ from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.cloud import Cinder
 from cinderbank.restore.placement import PlacementOptions, VolumePlacement
 from cinderbank.runs.intents import is_temporary
+from cinderbank.runs.transport.device import ATTACHED
 
-_CLONABLE_STATUSES = ("available", "in-use")
+_USABLE_STATUSES = ("available", *ATTACHED)
+"""Cinder clones only an available or in-use volume, but the other statuses usually pass within seconds."""
 
 
 def find_related_volumes(cinder: Cinder, backup: BackupDescription, replaced_id: str) -> list[VolumeFacts]:
@@ -68,4 +70,4 @@ def _find_obstacle(volume: VolumeFacts, volume_type: str | None, zone: str | Non
             return f'has the {what} "{actual}", and the new volume needs "{wanted}" (see {option})'
     if volume.size_gib > size_gib:
         return f"has {volume.size_gib} GiB, which is more than the {size_gib} GiB of the new volume"
-    return "" if volume.status in _CLONABLE_STATUSES else f"is {volume.status}"
+    return "" if volume.status in _USABLE_STATUSES else f"is {volume.status}"

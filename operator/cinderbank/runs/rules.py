@@ -333,8 +333,10 @@ def throttle_delete(o: RunObserved, delete: D) -> D | Wait:
     seconds = repeat_delay_seconds(last.tries, o.identity.uid) - intents.age_seconds(last, o.now)
     if seconds <= 0:
         return delete
-    resource = f"{delete.kind} {delete.resource_id}"
-    return Wait(seconds, "CleaningUp", f"{resource} was deleted {last.tries} time(s) and still exists")
+    message = f"{delete.kind} {delete.resource_id} was deleted {last.tries} time(s) and still exists"
+    if isinstance(delete, DeleteVolume):
+        message += "; some backends keep a volume until its clones are deleted (docs/delta.md)"
+    return Wait(seconds, "CleaningUp", message)
 
 
 def explain_undeletable(volume: VolumeFacts) -> str:

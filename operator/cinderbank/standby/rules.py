@@ -10,7 +10,7 @@ from cinderbank.api.view import parse_time_or_none
 from cinderbank.api.volume_standby import LeaseRefusal, StandbyLease, StandbyVolume, VolumeExtension
 from cinderbank.backup.steps import CreateSnapshot
 from cinderbank.backup.steps import CreateVolume as CreateClone
-from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, OverQuota, Permanent, Unsupported
+from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec, OverQuota, Permanent, Unsupported
 from cinderbank.facts import SnapshotFacts, VolumeFacts, size_gib
 from cinderbank.model import kubernetes_time
 from cinderbank.restore.delta import CloneVolume, is_clone_refused
@@ -35,6 +35,7 @@ HEARTBEAT_TIMEOUT = timedelta(minutes=10)
 """After this time without a heartbeat, another VolumeStandby of the same name may adopt the volumes."""
 RECHECK_SECONDS = 30.0
 _MAX_COMPARISONS = 3
+_MAX_CLONE_RETRIES = 2
 _NEEDS_SNAPSHOT = (EntryState.CONSISTENT, EntryState.UNKNOWN)
 """Even unverified data is preserved before a write: without the bank, it is better than a half-written volume."""
 EntryAndStep = tuple[StandbyVolume, StandbyStep | None]
@@ -317,7 +318,9 @@ def _take_snapshot(entry: StandbyVolume, volume: VolumeFacts, o: StandbyObserved
 def with_error(entry: StandbyVolume, step: StandbyStep, error: CinderbankError, o: StandbyObserved) -> StandbyVolume:
     """Record a step's error. A snapshot's clone waits for quota, which the deletion of replaced volumes may free."""
     if isinstance(step, CloneVolume) and is_clone_refused(error):
-        return without_delta(entry, error.message)
+        if isinstance(error, Permanent) or entry.failures >= _MAX_CLONE_RETRIES:
+            return without_delta(entry, error.message)
+        return with_failure(entry, Conflict.default_reason, error.message, o.now)  # the source may be detaching
     is_final = isinstance(error, Permanent) or (isinstance(error, OverQuota) and not isinstance(step, CreateClone))
     if isinstance(step, AllocatingStep) and is_final:
         is_unsupported = isinstance(step, CreateSnapshot) and isinstance(error, Unsupported | InvalidSpec | Forbidden)

@@ -80,7 +80,7 @@ def test_an_image_with_foreign_data_is_not_written(standby: Standby, marker: str
     if marker:  # a clone inherits that of its parent
         standby.volume.call("metadata_set", "cinderbank.standby", marker)
     for sequence in (1, 2):
-        with fails(CEPH_UNUSABLE, "has data that no standby has written"):
+        with fails(CEPH_UNUSABLE, "no standby has written"):
             standby.update(sequence)
     assert standby.volume.content() == bytes(SIZE - 1) + b"x"
 

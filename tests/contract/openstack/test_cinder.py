@@ -7,8 +7,9 @@ from uuid import uuid4
 
 import pytest
 
-from cinderbank.errors import Conflict, InvalidSpec, SourceGone, Unsupported
+from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import ImageId, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
+from cinderbank.restore.delta import is_clone_refused
 from cinderbank.restore.steps import is_metadata_error
 from tests.contract.openstack.site import Site
 
@@ -295,3 +296,21 @@ def test_a_clone_inherits_an_image_property_that_glance_refuses(site: Site) -> N
     site.until(lambda: site.glance.images_named(f"{site.run}-boot"), lambda it: [i.status for i in it] == ["active"])
     assert volume_until(site, clone.id, "available").image_metadata == {}
     assert volume_until(site, source_id, "available").image_metadata == had
+
+
+def test_a_clone_inherits_image_properties_but_no_metadata(site):
+    cinder, source_id, labels = site.cinder, site.blank_volume(), {"name": f"{site.run}-clone", "description": ""}
+    cinder.add_metadata(source_id, {"old": "1"})
+    cinder.set_bootable(source_id, True)
+    cinder.set_image_metadata(source_id, {"os_distro": "old"})
+    made = cinder.clone_volume(source_id, size_gib=2, metadata={"new": "1"}, **labels)
+    clone = volume_until(site, made.id, "available")
+    assert (clone.source_volume_id, clone.size_gib, clone.metadata) == (source_id, 2, {"new": "1"})
+    assert (clone.bootable, clone.image_metadata) == (True, {"os_distro": "old"})
+    cinder.offer_volume(source_id)
+    for larger_or_busy_or_missing in (clone.id, source_id, VolumeId(nobody())):
+        with pytest.raises(CinderbankError) as raised:
+            cinder.clone_volume(larger_or_busy_or_missing, size_gib=1, metadata={}, **labels)
+        assert is_clone_refused(raised.value)
+    cinder.withdraw_offer(source_id)
+    cinder.delete_volume(clone.id)

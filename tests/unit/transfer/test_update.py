@@ -1,4 +1,4 @@
-"""Tests the update of a standby volume, with direct I/O on a file."""
+"""Tests the update of a standby volume and the restore into a clone, with direct I/O on a file."""
 
 import random
 from dataclasses import replace
@@ -11,9 +11,10 @@ from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry
 from cinderbank.errors import DataCorrupt
 from cinderbank.facts import MIB, Device, StandbyUpdateResult
-from cinderbank.ports.jobs import UpdateTransfer
+from cinderbank.ports.jobs import RestoreTransfer, UpdateTransfer
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.progress import ProgressMeter
+from cinderbank.transfer.restore import run_restore
 from cinderbank.transfer.transport.update import SAMPLE_STRIDE
 from cinderbank.transfer.update import run_update
 from tests.fakes.backups import SITE, VOLUME, backup_transfer, bank_on
@@ -220,3 +221,16 @@ def test_the_estimate_is_what_an_update_fetches(standby):
         estimate = bytes_to_fetch(new, old)
         standby.update(number)
         assert estimate == sum(len(standby.store.objects[key]) for key in standby.fetched())
+
+
+@pytest.mark.parametrize("changed", [(), (2,), (3, 9, 11), range(12)])
+def test_a_restore_into_a_clone_fetches_only_the_chunks_that_differ(standby, changed):
+    standby.tamper(10 * CHUNK, bytes(2 * CHUNK))
+    for index in changed:
+        standby.tamper((index + 1) * CHUNK - 10)
+    target, progress = replace(device(standby.path), clone_of=VOLUME), meter(10 * CHUNK)
+    standby.store.requests.clear()
+    run_restore(RestoreTransfer(SITE, BACKUPS[0], 1, target, 10 * CHUNK), standby.bank, None, progress)
+    is_equal = standby.path.read_bytes() == standby.contents[0] + bytes(2 * CHUNK)
+    assert is_equal and standby.fetched() == {standby.keys(0, index)[0] for index in changed if index < 8}
+    assert progress.now().bytes_reused == (12 - len(changed)) * CHUNK

@@ -26,7 +26,7 @@ from cinderbank.kube.objects import BACKUP_BANK
 
 R = TypeVar("R", bound=RunRequest)
 
-_CLUSTER_ARGS = ("bank", "credentials", "claim", "to_claim", *CLUSTER_OPTIONS)
+_CLUSTER_ARGS = ("bank", "credentials", "claim", "to_claim", "selector", *CLUSTER_OPTIONS)
 
 
 def _parse_seconds(given: str) -> float:

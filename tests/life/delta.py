@@ -1,0 +1,112 @@
+"""Scenes with `rollback --delta` and `standby --delta`, at a site that has the shop's volumes from a failover."""
+
+from functools import partial
+
+from cinderbank.errors import Conflict, Forbidden
+from cinderbank.facts import DELTA_NOT_USED, JobFailed
+from tests.life.claim_commands import Shop
+from tests.life.clock import MINUTE
+from tests.life.forks import in_fork
+from tests.life.messages import mentions
+from tests.life.recovery_site import RecoverySite
+from tests.life.standby import CREATE, _at_every_effect, _back_up, _contents, _data, _synced
+
+prepare = Shop
+ROLLBACK = "rollback", "-l", "app=db", "--yes"
+
+
+def _with_each_transport(scene):
+    def start(shop, transport):
+        site = RecoverySite(shop.team, transport)
+        site.runs("restore", "--all-pvcs", "--yes", "--wait", "--timeout=20m")
+        old = site.mount_volumes()
+        for each in old:
+            each.content, each.bootable, each.image_metadata = "old", True, {"os_distro": "old"}
+        _back_up(shop)
+        scene(shop, site, old)
+        assert [each.content for each in old] == ["old", "old"] and not site.violations
+
+    def play(shop):
+        for transport in ("Ceph", "Device"):
+            in_fork(partial(start, shop, transport))
+
+    return play
+
+
+def _mounted(site):
+    site.run(MINUTE)
+    return [site.team.volume_of(disk) for disk in site.team.of("db")]
+
+
+def _assert_clones(site, old, text):
+    volumes = _mounted(site)
+    assert [each.content for each in volumes] == _data(text)
+    assert [(it.source_volume_id, it.bootable, it.image_metadata) for it in volumes] == [
+        (it.id, False, {}) for it in old
+    ]
+    return volumes
+
+
+@_with_each_transport
+def a_rollback_clones_the_current_volumes_and_can_be_undone(shop, site, old):
+    assert "--delta-from" in site.runs(*ROLLBACK, "--delta-from=wal", code=64).text
+    said = site.runs("rollback", "-l", "app=db", "--delta", "--dry-run").text
+    assert all(each.id in said for each in old) and mentions(said, "delta", "upper limit")
+    site.runs(*ROLLBACK, "--delta")
+    first = _assert_clones(site, old, "third")
+    _back_up(shop, "fourth")
+    site.runs(*ROLLBACK, "--delta")
+    _assert_clones(site, first, "fourth")
+    site.runs(*ROLLBACK, "--undo")
+    assert _mounted(site) == first and len(site.cloud.volumes) == 6
+
+
+@_with_each_transport
+def a_standby_starts_from_clones_and_a_rollback_takes_them(shop, site, old):
+    site.faults.fail_next("clone_volume", Conflict("it is detaching"))
+    site.runs(*CREATE, "--delta")
+    assert [each.delta_from for each in site.standby.status.volumes] == [each.id for each in old]
+    _back_up(shop, "fourth")
+    _synced(site, "fourth")
+    assert not site.transfers.results[-1].compared_all
+    standbys = site.volumes()
+    site.runs(*ROLLBACK, "--delta")
+    assert _assert_clones(site, old, "fourth") == standbys and len(site.cloud.volumes) == 4
+
+
+@_with_each_transport
+def a_standby_starts_empty_if_a_clone_cannot_be_used(shop, site, old):
+    def unreadable(request):
+        is_ceph = hasattr(request.target, "clusters")
+        failure = JobFailed(DELTA_NOT_USED if is_ceph else "DeviceFailed", "unreadable", retryable=not is_ceph)
+        return failure if request.target.clone_of == old[0].id else None
+
+    def check(why, cause):
+        cause()
+        said = site.runs(*CREATE, "--delta").text
+        assert why in said.partition("all data")[2], said
+        assert [each.delta_from for each in site.standby.status.volumes] == [None, old[1].id]
+        assert _contents(site) == _data("third") and len(site.cloud.volumes) == 4
+
+    for why, cause in {
+        "99 GiB": lambda: setattr(old[0], "size_gib", 99),
+        "reserved": lambda: setattr(old[0], "status", "reserved"),
+        "refused": lambda: site.faults.fail_next("clone_volume", Forbidden("refused")),
+        "status error": lambda: site.cloud.turn_out("volume", "error"),
+        "snapshot": lambda: site.cloud.turn_out("snapshot", "error"),
+        "unreadable": lambda: setattr(site.transfers, "failure_of", unreadable),
+    }.items():
+        in_fork(partial(check, why, cause))
+
+
+@_with_each_transport
+def killed_at_every_step_of_the_first_fill(shop, site, old):
+    site.runs("standby", "--all-pvcs", "--delta")
+
+    def play():
+        site.until(lambda: site.standby.holds("Synced"))
+        assert [each.source_volume_id for each in site.volumes()] == [each.id for each in old]
+        assert sorted(each.content for each in site.cloud.volumes.values()) == sorted(["old", "old", *_data("third")])
+        return not site.faults.crashes
+
+    _at_every_effect(site, play)
