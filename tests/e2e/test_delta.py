@@ -164,7 +164,8 @@ def test_an_extended_volume_is_cloned_only_for_a_target_of_its_size(data):
     cloud.connection.block_storage.extend_volume(data.volume_id, 2)
     until(lambda: cloud.volume(data.volume_id).size == 2, LIMIT_SECONDS, "the extension")
     data.write(GIB, 2 * GIB - MIB)
-    full, larger = map(data.wait, [data.start(), data.start("--size-gib=2", f"--delta-from={data.volume_id}")])
+    full = data.wait(data.start())
+    larger = data.wait(data.start("--size-gib=2", f"--delta-from={data.volume_id}"))
     assert "2 GiB" in full["placement"]["warnings"][0]["message"] and larger["deltaFrom"] == data.volume_id
     assert data.site.volume_sha256(full["volumeID"]) == data.digest
     data.switch_to(larger, digest_of_two_gib())
