@@ -18,6 +18,7 @@ from typing import Any
 from tests.bench import (
     backups,
     ceph,
+    delta,
     far,
     files,
     fleet,
@@ -35,6 +36,7 @@ from tests.bench import (
     report,
     search,
     standby,
+    text,
     transports,
 )
 from tests.bench.bench import Bench
@@ -57,8 +59,10 @@ RUN: dict[str, Callable[[Bench, Any], None]] = {
     "ceph": ceph.run,
     "transports": transports.run,
     "standby": standby.run,
+    "delta": delta.run,
     "path": path.run,
     "import": imports.run,
+    "text": text.run,
     "growth": growth.run,
     "memory": memory.run,
     "policies": policies.run,

@@ -94,7 +94,8 @@ class Bench:
             counts=done.counts,
         )
         self._rows.append(row)
-        self.say(f"{_named(about)}: {seconds:.1f} s, {row.mover_cpu_seconds} s CPU, {row.peak_mib} MiB")
+        job = f" (Job {stages[PROCESS_ENDED] - stages[PROCESS_BEGAN]:.1f} s)" if PROCESS_ENDED in stages else ""
+        self.say(f"{_named(about)}: {seconds:.1f} s{job}, {row.mover_cpu_seconds} s CPU, {row.peak_mib} MiB")
         if row.stages:
             self.say(
                 "    " + ", ".join(f"{name} {value}" for name, value in (*row.stages.items(), *row.counts.items()))

@@ -140,10 +140,10 @@ class CinderbankJob:
             return Watch(lambda look: _has(look.pid, "cmdline", job) and _has(look.pid, "cgroup", cgroup))
         return Watch(lambda look: look.parent == process.pid and _has(look.pid, "cmdline", "/transfer-"))
 
-    def _run(self, body: Object) -> tuple[Done, Object]:
-        """Also returns the final status."""
+    def _run(self, body: Object, tool: str = "") -> tuple[Done, Object]:
+        """Also returns the final status. A body with a transport of its own needs the name of that `tool`."""
         kind, name, began = body["kind"], body["metadata"]["name"], time.monotonic()
-        body["spec"]["transport"] = self._transport
+        body["spec"].setdefault("transport", self._transport)
         self._here.apply(body)
         stages: dict[str, float] = {}
 
@@ -156,7 +156,7 @@ class CinderbankJob:
         status = self._here.wait(kind, name, has_ended, seconds=LIMIT_SECONDS)["status"]
         if status["phase"] != "Completed":
             raise JobFailed(f"{kind} {name} is {status['phase']}: {status.get('outcome')}")
-        return Done(stages, counts=counted(self.tool, [status])), status
+        return Done(stages, counts=counted(tool or self.tool, [status])), status
 
     def _run_all(self, bodies: Sequence[Object]) -> tuple[Done, list[Object]]:
         """Also returns the final statuses. The stages say when the first and the last object entered each phase."""

@@ -130,7 +130,11 @@ def _figures() -> dict[str, Figure]:
         "lock_night_requests_times_without": partial(_of_locks, times_without_lock, max),
         "lock_requests_vs_extending_each_night": partial(_of_locks, vs_each_night, min),
         **{name: partial(_ratio, ratio) for name, ratio in RATIOS.items()},
-        **{name: partial(_of_standby, figure) for name, (figure, _) in STANDBY.items()},
+        **{
+            name: partial(_of_part, part, figure)
+            for part, titled in (("standby", STANDBY), ("delta", DELTA), ("text", TEXT))
+            for name, (figure, _) in titled.items()
+        },
         "small_file_fetched_mib": partial(_of_files, small_file_mib),
         "server_peak_rss_mib": partial(_of_files, server_peak_mib),
         PEAK_RSS: partial(_peak_rss, "memory"),
@@ -287,13 +291,15 @@ def _of_ceph(results: Results, *, is_empty: bool) -> float | str:
     return ceph_peak_mib(results["ceph"].measurements, is_empty=is_empty)
 
 
-def _restore_times(above: tuple[str, str], below: tuple[str, str], rows: Sequence[Measurement]) -> float | str:
+def _median_ratio(
+    above: tuple[str, str], below: tuple[str, str], rows: Sequence[Measurement], action: str = names.RESTORE
+) -> float | str:
     """The ratio of two medians, each given by its tool and case. One failed round leaves no figure."""
     medians = []
     for tool, case in (above, below):
-        found = summary(rows, names.RESTORE, tool, case)
+        found = summary(rows, action, tool, case)
         if found is None or any(row.error for row in rows if (row.tool, row.case) == (tool, case)):
-            return why_missing(rows, names.RESTORE, tool, case)
+            return why_missing(rows, action, tool, case)
         medians.append(found.median)
     return round(medians[0] / medians[1], DIGITS)
 
@@ -310,9 +316,10 @@ def _fetched_times_stored(rows: Sequence[Measurement]) -> float | str:
     return round(fetched / stored, DIGITS)
 
 
-_LARGE_FAILOVER = partial(_restore_times, (names.ZSTD, names.LARGE), (names.OWN_CEPH, names.LARGE))
-_LARGE_BY_SMALL = partial(_restore_times, (names.OWN_CEPH, names.LARGE), (names.OWN_CEPH, names.SMALL))
-STANDBY: dict[str, tuple[Callable[[Sequence[Measurement]], float | str], str]] = {
+_LARGE_FAILOVER = partial(_median_ratio, (names.ZSTD, names.LARGE), (names.OWN_CEPH, names.LARGE))
+_LARGE_BY_SMALL = partial(_median_ratio, (names.OWN_CEPH, names.LARGE), (names.OWN_CEPH, names.SMALL))
+Titled = dict[str, tuple[Callable[[Sequence[Measurement]], float | str], str]]
+STANDBY: Titled = {
     "standby_failover_vs_cinder_backup_zstd": (
         _LARGE_FAILOVER,
         "cinder-backup's restore of 8 GiB, divided by the failover",
@@ -323,8 +330,75 @@ STANDBY: dict[str, tuple[Callable[[Sequence[Measurement]], float | str], str]] =
 """Each figure with its title."""
 
 
-def _of_standby(figure: Callable[[Sequence[Measurement]], float | str], results: Results) -> float | str:
-    return figure(results["standby"].measurements) if "standby" in results else NOT_RUN.format("standby")
+def _worst_of_delta(
+    value: Callable[[Measurement], float | None], case: str, rows: Sequence[Measurement]
+) -> float | str:
+    """The highest value of our measurements. The case needs a restore, and one failure leaves no figure."""
+    own = [row for row in rows if row.case == case and row.tool.startswith(names.OWN)]
+    if failed := next((row for row in own if row.error), None):
+        return why_missing(own, failed.action, failed.tool, failed.case)
+    if summary(own, names.RESTORE, names.OWN_CEPH, case) is None:
+        return why_missing(own, names.RESTORE, names.OWN_CEPH, case)
+    return max((round(found, DIGITS) for row in own if (found := value(row))), default="nothing was counted")
+
+
+def _fetched_times_changed(row: Measurement) -> float | None:
+    changed_bytes = row.counts.get(names.CHANGED_BYTES)
+    return row.counts[names.FETCHED_BYTES] / changed_bytes if changed_bytes else None
+
+
+DELTA: Titled = {
+    **{
+        f"delta{short}_restore_vs_cinder_backup_zstd": (
+            partial(_median_ratio, (names.ZSTD, names.LARGE), (tool, names.LARGE)),
+            f"cinder-backup's restore, divided by a delta restore with {transport}",
+        )
+        for short, tool, transport in (("", names.OWN_CEPH, "Ceph"), ("_device", names.OWN, "Device"))
+    },
+    **{
+        f"delta{short}_fetched_times_changed": (
+            partial(_worst_of_delta, _fetched_times_changed, case),
+            f"bytes fetched, divided by bytes that differ: {case if short else 'restore'}",
+        )
+        for short, case in (
+            ("", names.LARGE),
+            ("_standby_after_failover", names.AFTER_FAILOVER),
+            ("_standby_after_failback", names.AFTER_FAILBACK),
+        )
+    },
+    "delta_job_peak_rss_mib": (
+        partial(_worst_of_delta, lambda row: row.peak_mib, names.LARGE),
+        "peak memory of a restore's Job, MiB",
+    ),
+}
+
+
+def stored_bytes(rows: Iterable[Measurement], tool: str) -> int:
+    """The most that the tool has stored in a round; 0 if that is not known."""
+    return max((row.counts.get(names.STORED_BYTES, 0) for row in rows if row.tool == tool and not row.error), default=0)
+
+
+def _first_backup_ratio(rows: Sequence[Measurement]) -> float | str:
+    for tool in (names.OWN, names.ZSTD):
+        if not stored_bytes(rows, tool):
+            return why_missing(rows, names.IMPORT, tool, names.TEXT)
+    return round(stored_bytes(rows, names.ZSTD) / stored_bytes(rows, names.OWN), DIGITS)
+
+
+TEXT: Titled = {
+    "first_backup_text_vs_cinder_backup_zstd": (_first_backup_ratio, "stored bytes, against cinder-backup"),
+    **{
+        f"import_text_vs_{short}": (
+            partial(_median_ratio, (peer, names.TEXT), (names.OWN, names.TEXT), action=names.IMPORT),
+            f"time, against {short}",
+        )
+        for short, peer in (("borg", names.BORG), ("restic", names.RESTIC))
+    },
+}
+
+
+def _of_part(part: str, figure: Callable[[Sequence[Measurement]], float | str], results: Results) -> float | str:
+    return figure(results[part].measurements) if part in results else NOT_RUN.format(part)
 
 
 def _ratio(ratio: Ratio, results: Results) -> float | str:

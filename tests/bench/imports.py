@@ -12,6 +12,7 @@ import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from shlex import quote
@@ -62,24 +63,34 @@ def _tools(restic: str) -> dict[str, Commands]:
     }
 
 
-def run(bench: Bench, _stage: object) -> None:
+def install_tools(bench: Bench) -> dict[str, Commands]:
     if not shutil.which("borg"):
         with installer() as rig:
             apt.ensure(rig, ("borgbackup",))
     restic = str(conda.install(RESTIC, cache()) / "restic")
     for name, words in (("borg", ["borg", "--version"]), ("restic", [restic, "version"])):
         bench.versions[name] = " ".join(subprocess.check_output(words, text=True).split()[:2])
-    tools, size_mib = list(_tools(quote(restic)).items()), 256 if bench.options.quick else 2048
+    return _tools(quote(restic))
+
+
+def compare(bench: Bench, about: Measurement, tools: dict[str, Commands], folder: Path) -> None:
+    """The tools take turns to store the file `disk` of the folder. The first round is read back and compared."""
+    order = list(tools.items())
+    for turn in range(bench.options.rounds):
+        for tool, commands in order[turn % len(order) :] + order[: turn % len(order)]:
+            check = "" if turn else f"{commands.read_back} | cmp - ../disk"
+            _turn(bench, replace(about, tool=tool, round=turn), commands, folder, check)
+
+
+def run(bench: Bench, _stage: object) -> None:
+    tools, size_mib = install_tools(bench), 256 if bench.options.quick else 2048
     for case in CASES:
         bench.say(f"making a file, {case}, {size_mib} MiB")
-        with _folder() as folder:
+        with temporary_folder() as folder:
             with open(folder / "disk", "wb") as file:
                 file.writelines(pieces(case, size_mib))
-            for turn in range(bench.options.rounds):
-                for tool, commands in tools[turn % len(tools) :] + tools[: turn % len(tools)]:
-                    about = Measurement(names.IMPORT, tool, case, turn, size_gib=size_mib / 1024)
-                    _turn(bench, about, commands, folder, "" if turn else f"{commands.read_back} | cmp - ../disk")
-    with _folder() as folder:
+            compare(bench, Measurement(names.IMPORT, "", case, size_gib=size_mib / 1024), tools, folder)
+    with temporary_folder() as folder:
         with open(folder / "disk", "wb") as file:
             file.truncate(TIB)
             for number, piece in enumerate(pieces(names.HALF_COMPRESSIBLE, SPARSE_PLACES)):
@@ -89,16 +100,21 @@ def run(bench: Bench, _stage: object) -> None:
 
 
 def _turn(bench: Bench, about: Measurement, commands: Commands, beside: Path, check: str) -> None:
-    with _folder(beside) as folder:
+    with temporary_folder(beside) as folder:
         enter = f"cd {quote(str(folder))} && "
         shell.run(enter + commands.setup, ENVIRONMENT, folder)
         os.sync()  # so that no tool pays for the writes of the one before
         bench.calibrate()
-        if shell.measured(bench, about, enter + commands.store, ENVIRONMENT, folder) and check:
+        if not shell.measured(bench, about, enter + commands.store, ENVIRONMENT, folder):
+            return
+        stored = (path for top in ("bank", "repo") for path in (folder / top).rglob("*") if path.is_file())
+        if stored_bytes := sum(path.stat().st_size for path in stored):
+            bench.count({names.STORED_BYTES: stored_bytes})
+        if check:
             bench.confirm(partial(shell.run, enter + check, ENVIRONMENT, folder))
 
 
 @contextmanager
-def _folder(within: Path = Path("/var/tmp")) -> Iterator[Path]:
+def temporary_folder(within: Path = Path("/var/tmp")) -> Iterator[Path]:
     with tempfile.TemporaryDirectory(dir=within, prefix="cinderbank-bench-") as path:
         yield Path(path)

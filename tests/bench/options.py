@@ -10,14 +10,15 @@ from pathlib import Path
 from tests.bench.names import CEPH_CASES, WORKLOADS
 
 PARTS = (
-    "headline", "nights", "locks", "files", "far", "fleet", "peers", "ceph", "transports", "standby", "path", "import",
-    "growth", "memory", "policies", "backups", "jobs", "search", "page",
+    "headline", "nights", "locks", "files", "far", "fleet", "peers", "ceph", "transports", "standby", "delta", "path",
+    "import", "text", "growth", "memory", "policies", "backups", "jobs", "search", "page",
 )  # fmt: skip
 """In the order in which they run."""
 
 ONLY = (*WORKLOADS, "own", "encrypted", "rclone", "restic", "first", *CEPH_CASES)
 REPORT = "report"
 ROUNDS, CEPH_ROUNDS = 2, 3
+WITH_MORE_ROUNDS = ("ceph", "standby", "delta", "text")
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +34,7 @@ class Options:
     has_default_rounds: bool = field(default=False, compare=False)
 
     def of_part(self, part: str) -> Options:
-        return replace(self, rounds=CEPH_ROUNDS) if part in ("ceph", "standby") and self.has_default_rounds else self
+        return replace(self, rounds=CEPH_ROUNDS) if part in WITH_MORE_ROUNDS and self.has_default_rounds else self
 
     def wants(self, name: str) -> bool:
         return not self.only or name in self.only
@@ -45,7 +46,9 @@ def parse(words: Sequence[str]) -> Options:
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)}; {REPORT} for the report alone")
     parser.add_argument("--quick", action="store_true", help="small volumes, one round")
     parser.add_argument(
-        "--rounds", type=int, help=f"repetitions (default {ROUNDS}, ceph and standby {CEPH_ROUNDS}, quick 1)"
+        "--rounds",
+        type=int,
+        help=f"repetitions (default {ROUNDS}; {', '.join(WITH_MORE_ROUNDS)} {CEPH_ROUNDS}; quick 1)",
     )
     parser.add_argument(
         "--only", action="append", default=[], choices=ONLY, help="a workload of nights, a tool of far, a case of ceph"

@@ -148,6 +148,26 @@ those of the idle hours between real daily backups are not. The test ends with a
 Every failover must take the standby volume. Each of these volumes, and cinder-backup's first restore, is compared with
 the original. The comparison is not timed.
 """,
+    "delta": """
+## Delta restore
+
+An 8 GiB volume on Ceph is full of random data. After its backup, 1 MiB is overwritten in 1 % of its 4 MiB objects.
+A [delta restore](delta.md) is timed until it is Completed, with default operator settings and Jobs in Pods.
+cinder-backup (zstd) then backs up the same volume, and restores it to a new one. Every chunk must be compared, so the
+limit is the time that `rbd bench` takes to read a clone once.
+
+{seconds}
+
+The first two figures compare the medians. The others show the worst run, and lower is better.
+
+{figures}
+
+A proxy counts all that MinIO sends to the operator and its Jobs, including indexes, listings and HTTP headers. The bytes
+that differ are those of whole chunks. The standbys follow a volume with 332 MiB of random data, of which 18 adjacent MiB
+change after the failover, and again after the failback. One project serves as both sites, and each standby must clone
+the volume that was in use before. All of cinderbank's results and cinder-backup's first restore are compared with the
+original, which is not timed.
+""",
     "locks": """
 ## Request overhead of S3 Object Lock
 
@@ -227,6 +247,18 @@ each tool has stored is read back and verified.
 {ratios}
 
 A sparse 1 TiB file with {sparse_gib} GiB of scattered data takes {sparse_seconds} s and {sparse_mib} MiB of memory.
+""",
+    "text": """
+### Source code, logs and a database
+
+The same test uses a 1 GiB disk with ext4. It has up to 200 MiB of Python and C sources, 100 MiB of a generated access log,
+and a PostgreSQL database with 3 million rows and its WAL. Stored bytes include all indexes and metadata. borg's default
+compression is LZ4. cinder-backup's driver runs without its service, so only its bytes are compared.
+[ADR 52](adr/0052-compression-level.md) has figures for each kind of data.
+
+{costs}
+
+{ratios}
 """,
     "growth": """
 ## Duration by volume size and usage

@@ -46,6 +46,12 @@ class RbdImage:
         words = shlex.join([*self._rbd, "export-diff", "--no-progress", *since, self._name, "-"])
         measured(bench, replace(about, tool=names.EXPORT_DIFF), words, {}, self._folder)
 
+    def measure_read(self, bench: Bench, about: Measurement, size_gib: int) -> None:
+        """Reads and discards every object once, 16 at a time."""
+        how = ("--io-type=read", "--io-pattern=full-seq", "--io-size=4M", "--io-threads=16", f"--io-total={size_gib}G")
+        words = shlex.join([*self._rbd, "bench", *how, self._name])
+        measured(bench, replace(about, tool=names.RBD_BENCH), words, {}, self._folder)
+
     def digest(self) -> str:
         """Equal only for equal bytes. Unlike `Site.volume_sha256`, it needs no disk space and does not hash zeros."""
         digest, zeros = blake3(), bytes(MIB)

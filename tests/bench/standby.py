@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from urllib.parse import urlsplit
@@ -63,20 +63,19 @@ class StandbyJob(CinderbankJob):
         self._here.wait("bank", BANK, lambda it: condition(it, "Ready").get("status") == "True", seconds=120)
 
     @contextmanager
-    def standby(self, bench: Bench, **spec: object) -> Iterator[None]:
-        """A new standby, filled. Delete the volume that was taken only afterwards, or it fills another one."""
+    def standby(self, bench: Bench, **spec: object) -> Iterator[Object]:
+        """Yields a new standby, filled. Delete the volume that was taken only afterwards, or it fills another one."""
         name = self._standby = f"standby-{next(self._numbers)}"
         spec |= {"bankRef": {"name": BANK}, "site": f"site-{self._site.letter}"}
         spec |= {"cloudCredentialsRef": CREDENTIALS, "deletionPolicy": "Delete"}
         bench.say(f"filling {name}")
         self._here.apply({"apiVersion": GROUP, "kind": "VolumeStandby", "metadata": {"name": name}, "spec": spec})
         try:
-            self.wait_until_synced()
-            yield
+            yield self.wait_until_synced()
         finally:
             bench.tidy(lambda: self._here.run("delete", "vsb", name, "--timeout=200s"))
 
-    def wait_until_synced(self) -> None:
+    def wait_until_synced(self) -> Object:
         deadline = time.monotonic() + LIMIT_SECONDS  # `wait` starts over at each retry of the standby
 
         def is_synced(found: Object) -> bool:
@@ -86,7 +85,7 @@ class StandbyJob(CinderbankJob):
             points = [each.get("recoveryPoint", {}).get("backupID") for each in volumes]
             return points == self._backup_ids[-1:] and synced.get("status") == "True"
 
-        self._here.wait("vsb", self._standby, is_synced, seconds=LIMIT_SECONDS)
+        return self._here.wait("vsb", self._standby, is_synced, seconds=LIMIT_SECONDS)
 
     def fail_over(self) -> Done:
         """An ordinary restore of the newest backup. Raises JobFailed unless it has taken the standby volume."""
@@ -111,15 +110,15 @@ def _failovers(bench: Bench, site: Site, case: str, jobs: list[Job]) -> None:
     with temporary_volume(bench, site, held) as volume_id, ExitStack() as kept:
         digest = RbdImage(site, volume_id).digest()
         for job in jobs:
-            kept.enter_context(_backed_up(bench, job, volume_id))
+            kept.enter_context(backed_up(bench, job, volume_id))
         for turn in range(bench.options.rounds):
             for job in in_turn(jobs, turn):
                 if isinstance(job, StandbyJob):
                     job.open_read_only()
                     with job.standby(bench):
-                        _restore(bench, site, job, replace(about, round=turn), digest)
+                        measure_restore(bench, site, job, replace(about, round=turn), digest)
                 else:
-                    _restore(bench, site, job, replace(about, round=turn), "" if turn else digest)
+                    measure_restore(bench, site, job, replace(about, round=turn), "" if turn else digest)
                 job.delete_restored()
             bench.save()
 
@@ -135,7 +134,7 @@ def _updates(bench: Bench, site: Site, own: StandbyJob) -> None:
         proxy = kept.enter_context(wire(urlsplit(site.stage.environment["S3_ENDPOINT"]).port or 80))
         volume_id = kept.enter_context(temporary_volume(bench, site, blank))
         write(volume_id, recording.changes(folder, 0).pieces())
-        kept.enter_context(_backed_up(bench, own, volume_id))
+        kept.enter_context(backed_up(bench, own, volume_id))
         own.open_read_only(endpoint=proxy.endpoint)
         kept.enter_context(own.standby(bench, interval="5s"))
         if not any("/chunks/" in each.path for each in proxy.take()):
@@ -150,12 +149,12 @@ def _updates(bench: Bench, site: Site, own: StandbyJob) -> None:
             fetched = proxy.answered_bytes - counted
             counted += fetched
             bench.note(replace(about, round=night, counts={names.STORED_BYTES: stored, names.FETCHED_BYTES: fetched}))
-        _restore(bench, site, own, replace(about, action=names.RESTORE), RbdImage(site, volume_id).digest())
+        measure_restore(bench, site, own, replace(about, action=names.RESTORE), RbdImage(site, volume_id).digest())
     bench.save()
 
 
 @contextmanager
-def _backed_up(bench: Bench, job: Job, volume_id: str) -> Iterator[None]:
+def backed_up(bench: Bench, job: Job, volume_id: str) -> Iterator[None]:
     bench.say(f"{job.tool}: a backup that is not measured")
     job.begin(volume_id)
     try:
@@ -165,16 +164,18 @@ def _backed_up(bench: Bench, job: Job, volume_id: str) -> Iterator[None]:
         bench.tidy(job.end)
 
 
-def _restore(bench: Bench, site: Site, job: Job, about: Measurement, digest: str) -> None:
-    """Times a failover or the peer's restore. Then compares the volume with the digest, if there is one."""
+def measure_restore(
+    bench: Bench, site: Site, job: Job, about: Measurement, digest: str, act: Callable[[], Done] | None = None
+) -> None:
+    """Times `act`, or else a failover or the peer's restore. Then compares the volume with the digest, if there is one."""
 
     def require_same() -> None:
         if RbdImage(site, job.restored_volume).digest() != digest:
-            raise OtherBytes(job.tool)
+            raise OtherBytes(about.tool or job.tool)
 
-    act = job.fail_over if isinstance(job, StandbyJob) else job.restore
+    act = act or (job.fail_over if isinstance(job, StandbyJob) else job.restore)
     os.sync()  # no tool pays for what was written before
-    if not bench.measure(replace(about, tool=job.tool), act, job.watch()):
+    if not bench.measure(replace(about, tool=about.tool or job.tool), act, job.watch()):
         raise CaseFailed(about.case)
     if digest:
         bench.confirm(require_same)

@@ -352,11 +352,44 @@ def _import(rows: Rows) -> Blanks:
     }
 
 
-def _standby(rows: Rows) -> Blanks:
-    ratios = [
+def _titled(rows: Rows, titled: figures.Titled) -> list[tuple[str, str]]:
+    return [
         (title, NONE if isinstance(value := figure(rows), str) else f"**{value:.2f}**")
-        for figure, title in figures.STANDBY.values()
+        for figure, title in titled.values()
     ]
+
+
+def _text(rows: Rows) -> Blanks:
+    lines = [
+        (tool, _number(figures.stored_bytes(rows, tool) / MIB or None),
+         *(_number(_median(rows, names.IMPORT, tool, names.TEXT, what)) for what in ("seconds", "mover_cpu_seconds")))
+        for tool in (names.OWN, names.ZSTD, names.BORG, names.RESTIC)
+    ]  # fmt: skip
+    return {
+        "costs": table(("", "stored MiB", "median, s", "CPU s"), lines),
+        "ratios": table(("", "ratio"), _titled(rows, figures.TEXT)),
+    }
+
+
+def _delta(rows: Rows) -> Blanks:
+    seconds = [
+        (title, str(found.count), *map(_number, (found.median, found.least, found.most)))
+        for title, action, tool in (
+            ("delta restore, Ceph", names.RESTORE, names.OWN_CEPH),
+            ("delta restore, Device", names.RESTORE, names.OWN),
+            ("cinder-backup's restore", names.RESTORE, names.ZSTD),
+            (names.READ_CLONE, names.READ_CLONE, names.RBD_BENCH),
+        )
+        if (found := summary(rows, action, tool, names.LARGE))
+    ]
+    return {
+        "seconds": table(("", "runs", "median, s", "fastest, s", "slowest, s"), seconds),
+        "figures": table(("", "result"), _titled(rows, figures.DELTA)),
+    }
+
+
+def _standby(rows: Rows) -> Blanks:
+    ratios = _titled(rows, figures.STANDBY)
     seconds = [
         ("failover", _number(_median(rows, names.RESTORE, names.OWN_CEPH, case, "size_gib"), 0), str(found.count),
          *map(_number, (found.median, found.least, found.most)))
@@ -443,6 +476,8 @@ OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "ceph": _ceph,
     "transports": lambda _: {},
     "standby": _standby,
+    "delta": _delta,
+    "text": _text,
     "far": _far,
     "path": _path,
     "import": _import,

@@ -13,6 +13,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial
@@ -147,11 +148,34 @@ def _scratch_files(trims: bool, root: Path) -> Iterator[Day]:
     yield live
 
 
+@contextmanager
+def _text(root: Path) -> Iterator[Day]:
+    """The database, up to 200 MiB of this machine's Python and C sources, and 100 MiB of a generated access log."""
+    chance, copied, total_bytes = random.Random(1), [], 0
+    tops = (sys.prefix, sys.base_prefix, "/usr/include", "/usr/lib/python3")
+    for source in dict.fromkeys(path for top in tops for path in sorted(Path(top).rglob("*"))):
+        if source.suffix in (".py", ".pyi", ".c", ".h") and source.is_file() and total_bytes < 200 * MIB:
+            path = root / "src" / source.relative_to("/")
+            path.parent.mkdir(parents=True, exist_ok=True)
+            total_bytes += shutil.copyfile(source, path).stat().st_blocks * 512
+            copied.append(f'"GET /{source.parent.name}/{source.name} HTTP/1.1" 200 {source.stat().st_size}')
+    with open(root / "access.log", "wb") as log:
+        seconds = 1.7e9
+        while log.tell() < 100 * MIB:
+            seconds += chance.random()
+            request = copied[int(len(copied) ** chance.random()) - 1]  # a few files get most requests
+            line = f"192.0.2.{chance.getrandbits(8)} [{time.ctime(seconds)}] {request} {chance.expovariate(20):.3f}\n"
+            log.write(line.encode())
+    with _postgresql(FEW_UPDATES, ANY_ROW, root) as live:
+        yield live
+
+
 DAYS: dict[str, Callable[[Path], AbstractContextManager[Day]]] = {
     names.PG_LIGHT: partial(_postgresql, FEW_UPDATES, ANY_ROW),
     names.PG_ZIPF: partial(_postgresql, MANY_UPDATES, HOT_ROW),
     names.PG_HEAVY: partial(_postgresql, MANY_UPDATES, ANY_ROW),
     names.SYSTEM: _system,
+    names.TEXT: _text,
     names.DELETED: partial(_scratch_files, False),
     names.TRIMMED: partial(_scratch_files, True),
 }
