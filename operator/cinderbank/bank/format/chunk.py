@@ -37,11 +37,18 @@ MIN_CHUNK_BYTES = 4 * 1024
 MAX_CHUNK_BYTES = 16 * 1024 * 1024
 DEFAULT_CHUNK_BYTES = 4 * 1024 * 1024
 ZSTD_LEVEL = 1
+"""The level for small objects, and for data that STRONG_ZSTD_LEVEL hardly improves. ADR 52 has the measurements."""
+STRONG_ZSTD_LEVEL = 5
+"""The lowest level that stores less text than cinder-backup, which has level 3 and objects larger than a chunk."""
 MAX_COMPRESSED_PERCENT = 97
 """The compressed form is stored only when it is at least 3 % smaller: a raw chunk costs no CPU at restore."""
 MIN_SAMPLED_BYTES = 1 << 20
-SAMPLES = 16
+SAMPLES = 32
 SAMPLE_BYTES = 4096
+_MAX_SAMPLE_PERCENT = 99
+"""One compressible sample is enough to try the whole chunk."""
+_MAX_STRONG_PERCENT = 97
+"""The strong level takes four times the CPU, so its samples must be at least 3 % smaller than those of ZSTD_LEVEL."""
 _NO_KEY = bytes(16)
 _NO_NONCE = bytes(12)
 
@@ -99,6 +106,7 @@ class Envelope:
     def __init__(self, keys: EnvelopeKeys | None = None) -> None:
         self._keys = keys
         self._compressor = zstandard.ZstdCompressor(level=ZSTD_LEVEL, write_content_size=True)
+        self._strong_compressor = zstandard.ZstdCompressor(level=STRONG_ZSTD_LEVEL, write_content_size=True)
         # 2^24 is MAX_CHUNK_BYTES: no frame of ours can want a larger window.
         self._decompressor = zstandard.ZstdDecompressor(max_window_size=MAX_CHUNK_BYTES)
 
@@ -148,17 +156,28 @@ class Envelope:
         return self._unpack_payload(header, memoryview(body)[HEADER_BYTES:], key)
 
     def _try_compress(self, plain: Buffer) -> tuple[int, Buffer]:
-        length = len(plain)
-        if length >= MIN_SAMPLED_BYTES:
-            # Random and already compressed data do not shrink: samples show that at a hundredth of the cost.
-            view, step = memoryview(plain), length // SAMPLES
-            sample = b"".join(view[at : at + SAMPLE_BYTES] for at in range(0, length, step))
-            if len(self._compressor.compress(sample)) * 100 > len(sample) * MAX_COMPRESSED_PERCENT:
-                return COMPRESSION_NONE, plain
-        payload = self._compressor.compress(plain)
-        if len(payload) * 100 > length * MAX_COMPRESSED_PERCENT:
+        if (compressor := self._choose_compressor(plain)) is None:
+            return COMPRESSION_NONE, plain
+        payload = compressor.compress(plain)
+        if len(payload) * 100 > len(plain) * MAX_COMPRESSED_PERCENT:
             return COMPRESSION_NONE, plain
         return COMPRESSION_ZSTD, payload
+
+    def _choose_compressor(self, plain: Buffer) -> zstandard.ZstdCompressor | None:
+        """Return the compressor that suits samples of the data, or None for random and already compressed data."""
+        if len(plain) < MIN_SAMPLED_BYTES:
+            return self._compressor
+        # Each sample lies one block further into its section, or all would see the same part of aligned records.
+        view, step = memoryview(plain), len(plain) // SAMPLES
+        offsets = (number * step + number * SAMPLE_BYTES % step for number in range(SAMPLES))
+        sample = b"".join(view[at : at + SAMPLE_BYTES] for at in offsets)
+        fast_bytes = len(self._compressor.compress(sample))
+        if fast_bytes * 100 > len(sample) * _MAX_SAMPLE_PERCENT:
+            return None
+        # In hexadecimal hashes and IDs, a higher level finds short accidental matches that cost more than they save.
+        if len(self._strong_compressor.compress(sample)) * 100 > fast_bytes * _MAX_STRONG_PERCENT:
+            return self._compressor
+        return self._strong_compressor
 
     def decode(
         self,

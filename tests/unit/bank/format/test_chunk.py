@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import random
+from pathlib import Path
 
 import pytest
 import zstandard
@@ -32,6 +34,40 @@ def test_compressed_only_when_it_is_worth_it() -> None:
     body = envelope.encode(noise, "k")
     assert body[5] == chunk.COMPRESSION_NONE
     assert body[HEADER_BYTES:] == noise
+
+
+def test_source_code_is_not_larger_than_with_the_level_of_cinder_backup() -> None:
+    plain = b"".join(path.read_bytes() for path in sorted(Path(os.__file__).parent.glob("*.py")))[: 4 << 20]
+    assert len(Envelope().encode(plain, "k")) <= len(zstandard.compress(plain, 3))
+
+
+def test_hexadecimal_ids_keep_the_fast_level_which_compresses_them_better() -> None:
+    chance = random.Random(1)
+    plain = "".join(f"{number:20} {chance.getrandbits(256):064x}\n" for number in range(20_000)).encode()
+    stored_bytes = len(Envelope().encode(plain, "k")) - HEADER_BYTES
+    assert stored_bytes <= len(zstandard.compress(plain, 1)) < len(zstandard.compress(plain, 3))
+
+
+@pytest.mark.parametrize(("noise_kib", "zero_kib"), [(4, 4), (32, 32), (128, 128), (896, 128), (3900, 196)])
+def test_a_partly_compressible_chunk_is_compressed(noise_kib: int, zero_kib: int) -> None:
+    records = range(4096 // (noise_kib + zero_kib))
+    plain = b"".join(os.urandom(noise_kib << 10) + bytes(zero_kib << 10) for _ in records)
+    assert Envelope().encode(plain, "k")[5] == chunk.COMPRESSION_ZSTD
+
+
+def test_a_random_chunk_is_stored_without_a_copy() -> None:
+    plain = os.urandom(chunk.DEFAULT_CHUNK_BYTES)
+    assert Envelope().pieces(plain, "k")[1] is plain
+
+
+@pytest.mark.parametrize("length", [chunk.MIN_SAMPLED_BYTES + 1, chunk.DEFAULT_CHUNK_BYTES, chunk.MAX_CHUNK_BYTES])
+def test_the_frame_of_a_large_chunk_keeps_the_limits_of_the_bank_format(length: int) -> None:
+    plain = (TEXT * (length // len(TEXT) + 1))[:length]
+    body = Envelope().encode(plain, "k")
+    frame = zstandard.get_frame_parameters(body[HEADER_BYTES:])
+    assert (frame.content_size, frame.dict_id) == (length, 0)
+    assert frame.window_size <= 16 << 20
+    assert Envelope().decode(body, length, "k") == plain
 
 
 def test_encodes_a_view_and_keeps_no_reference() -> None:
