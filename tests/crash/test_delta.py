@@ -58,6 +58,7 @@ FAULTS = {
     "DeviceFailed": lambda it: it.transfers.fail_next("DeviceFailed"),
     "DeviceUnusable": lambda it: it.transfers.fail_next("DeviceUnusable", retryable=False),
     "detaching": lambda it: setattr(it.old, "status", "detaching"),
+    "retyped": lambda it: setattr(after("PinBackup", it).old, "volume_type", "slow"),
     "NoProgress": lambda it: it.transfers.fail_next("NoProgress"),
 }
 PATHS = [("Ceph", "same project"), ("Device", "same project"), ("Device", "other project")]

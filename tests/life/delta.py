@@ -50,6 +50,7 @@ def _assert_clones(site, old, text):
 @_with_each_transport
 def a_rollback_clones_the_current_volumes_and_can_be_undone(shop, site, old):
     assert "--delta-from" in site.runs(*ROLLBACK, "--delta-from=wal", code=64).text
+    assert "is empty" in site.runs(*ROLLBACK, "--delta-from=", code=64).text
     said = site.runs("rollback", "-l", "app=db", "--delta", "--dry-run").text
     assert all(each.id in said for each in old) and mentions(said, "delta", "upper limit")
     site.runs(*ROLLBACK, "--delta")
@@ -97,6 +98,25 @@ def a_standby_starts_empty_if_a_clone_cannot_be_used(shop, site, old):
         "unreadable": lambda: setattr(site.transfers, "failure_of", unreadable),
     }.items():
         in_fork(partial(check, why, cause))
+
+
+@_with_each_transport
+def a_fallback_after_the_plan_is_printed(shop, site, old):
+    site.cloud.turn_out("volume", "error")
+    assert mentions(site.runs(*ROLLBACK, "--delta").text, "all data", "clone")
+    assert [each.content for each in _mounted(site)] == _data("third")
+
+
+@_with_each_transport
+def a_standby_waits_for_a_slow_clone_and_does_not_repeat_a_useless_one(shop, site, old):
+    site.cloud.clone_seconds = 15 * MINUTE
+    site.cloud.turn_out("snapshot", "error", times=99)
+    site.runs("standby", "--all-pvcs", "--delta")
+    site.run(12 * MINUTE)
+    assert not site.standby.holds("Stalled")
+    site.cloud.clone_seconds = 1
+    site.run(70 * MINUTE)
+    assert site.reason() == "StandbyNeedsSnapshots" and site.faults.tried.count("clone_volume") == 2
 
 
 @_with_each_transport

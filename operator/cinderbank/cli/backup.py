@@ -58,6 +58,8 @@ def backup(arguments: argparse.Namespace) -> int:
       cinderbank backup --pvc data-postgres-0 --tag before=upgrade
       cinderbank backup --all-volumes --bank bank.yaml --os-cloud paris
     """
+    if arguments.selector == "":
+        raise InvalidSpec("--selector is empty; give labels such as app=db")
     has_names = arguments.volumes or arguments.claim or arguments.selector or arguments.server
     if arguments.all and has_names:
         raise InvalidSpec("specify --all-volumes or names, not both")

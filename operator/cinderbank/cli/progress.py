@@ -17,6 +17,7 @@ from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.client.advice import ObjectProblem, describe_activity, find_problems, has_succeeded, is_ready
 from cinderbank.client.cluster import title
 from cinderbank.client.object_lock import format_lock
+from cinderbank.facts import DELTA_NOT_USED
 from cinderbank.kube.objects import Raw
 from cinderbank.ports.ceph import CEPH_NOT_ALLOWED
 from cinderbank.restore.pvc_state import REVERT_DECISIONS, RollbackStage
@@ -110,20 +111,24 @@ def report_results(objects: Sequence[Raw], output: str, skipped: Mapping[str, Ob
         print_table(f"{'namespace' * shows_namespace} name phase snapshotAt backupID volumeID {locks}", rows)
     sys.stdout.flush()
     for raw in objects:
-        _warn_about_ceph(raw)
+        _warn_about_fallbacks(raw)
     for name, problem in [*((title(raw), each) for raw in objects for each in find_problems(raw)), *skipped.items()]:
         say("")
         print_labeled([("Name:", name), *problem_lines(problem)], sys.stderr)
     return OK if all(map(has_succeeded, objects)) else FAILED
 
 
-def _warn_about_ceph(raw: Raw) -> None:
-    """Warn if a run could not use Ceph although that is allowed, or found a missed change. Neither fails the run."""
+def _warn_about_fallbacks(raw: Raw) -> None:
+    """Warn if a run could not use Ceph or a clone, or found a missed change. None of these fails the run."""
     run = run_of(raw)
     if (cause := run.status.no_ceph) and cause.reason != CEPH_NOT_ALLOWED:
         say(f"Warning: {title(raw)} could not use the Ceph transport: {cause.message}.")
     if isinstance(run, VolumeBackup) and run.status.missed_change:
         say(f"Warning: {title(raw)}: {run.status.missed_change}.")
+    if isinstance(run, VolumeRestore) and run.status.placement:
+        for each in run.status.placement.warnings:
+            if each.reason == DELTA_NOT_USED:
+                say(f"Warning: {title(raw)}: {each.message}")
 
 
 def _result_row(raw: Raw) -> dict[str, object]:

@@ -175,7 +175,9 @@ def restore_spec(arguments: UserRestoreRequest, source: Raw, credentials: Raw) -
         spec["standby"] = STANDBY_MODES[mode]
     if getattr(arguments, "delta", False):
         spec["delta"] = True
-    if volume := getattr(arguments, "delta_from", None):
+    if (volume := getattr(arguments, "delta_from", None)) == "":
+        raise InvalidSpec("--delta-from is empty; give the name or ID of a volume, or use --delta")
+    if volume:
         spec["deltaFrom"] = volume
     spec = with_fields(VOLUME_RESTORE, spec, arguments.set)
     if "dryRun" in spec:

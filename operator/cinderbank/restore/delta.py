@@ -73,14 +73,14 @@ def _with_defaults_of(source: VolumeFacts, placement: VolumePlacement) -> Volume
     outdated = [reason for reason, why in chosen_by if why is PlacementReason.DEFAULT]
     return replace(
         placement,
-        volume_type=placement.volume_type or source.volume_type or None,
+        volume_type=source.volume_type or None,
         availability_zone=placement.availability_zone or source.availability_zone or None,
         warnings=tuple(each for each in placement.warnings if each.reason not in outdated),
     )
 
 
 def _full_restore_warning(why: str) -> RunWarning:
-    return RunWarning(DELTA_NOT_USED, f"all data is downloaded: {why}")
+    return RunWarning(DELTA_NOT_USED, f"all data is downloaded (docs/delta.md): {why}")
 
 
 def is_clone_refused(error: CinderbankError) -> bool:
@@ -143,6 +143,9 @@ def _why_unusable(o: RestoreObserved, clone: VolumeFacts | None) -> str:
     if clone is not None and clone.status == "error":
         what = f"the clone of volume {o.memory.delta_from} went into status error"
         return cinder_failure(o, what, DELTA_NOT_USED, clone.id, SCHEDULE).message
+    planned_type = required(o.memory.placement).volume_type
+    if clone and clone in unfinished_volumes(o) and planned_type and clone.volume_type not in ("", planned_type):
+        return f'volume {o.memory.delta_from} was retyped to "{clone.volume_type}"'
     if isinstance(o.transfer, JobFailed) and o.transfer.reason in _UNUSABLE_CLONE:
         return o.transfer.message
     try:

@@ -33,4 +33,6 @@ def build_volume_request(o: RestoreObserved, image_id: ImageId | None) -> Create
 def create_volume(o: RestoreObserved, create: CreateVolume) -> Step:
     error = ResourceFailed("the new volume failed or disappeared", reason="VolumeFailed")
     source_id = o.memory.delta_from
-    return wait_before_retry(o, intents.VOLUME, error) or (CloneVolume(source_id, create) if source_id else create)
+    is_retry = intents.count_tries(o.memory, intents.VOLUME) > 0  # a fallback resets the tries
+    wait = wait_before_retry(o, intents.VOLUME, error) if is_retry else None
+    return wait or (CloneVolume(source_id, create) if source_id else create)

@@ -27,6 +27,8 @@ TOKEN_TAG = f"{STANDBY_TAG}-token"
 NAME_PREFIX = "cinderbank-standby-"
 CINDER_TIMEOUT = timedelta(minutes=10)
 """How long a handover waits for a snapshot, and when the status reports an unfinished request."""
+_CLONE_TIMEOUT = timedelta(hours=6)
+"""Some backends copy all data of a clone."""
 _T = TypeVar("_T")
 
 
@@ -173,8 +175,9 @@ class StandbyObserved:
         return next((RunWarning("SnapshotTimeout", f"snapshot {each.id} is {each.status}") for each in busy), None)
 
     def overdue_request(self, entry: StandbyVolume) -> RunWarning | None:
-        since = entry.busy_since
-        if since is None or self.now - since < CINDER_TIMEOUT or (found := self.pending_request(entry)) is None:
+        since, new = entry.busy_since, entry.busy_since and self.new_volume(entry)
+        timeout = _CLONE_TIMEOUT if new and new.source_volume_id else CINDER_TIMEOUT
+        if since is None or self.now - since < timeout or (found := self.pending_request(entry)) is None:
             return None
         remedy = "if cinder-volume is not working on it, an administrator must reset its status to error"
         return RunWarning(found.reason, f"{found.message} (since {kubernetes_time(since)}); {remedy}")

@@ -130,9 +130,9 @@ def with_volume(entry: StandbyVolume, volume: VolumeFacts, **changes: object) ->
     )
 
 
-def without_delta(entry: StandbyVolume, why: str) -> StandbyVolume:
-    """Have the entry's clone deleted, and start again with an empty volume."""
-    return copy_with(without_volume(entry, deletes=True), no_delta=truncate_text(why, 1024))
+def without_delta(entry: StandbyVolume, why: str | None) -> StandbyVolume:
+    """Have the entry's volume deleted, and record why the next one must not be a clone."""
+    return copy_with(without_volume(entry, deletes=True), no_delta=why and truncate_text(why, 1024))
 
 
 def discard_volume(entry: StandbyVolume, reason: str, message: str, o: StandbyObserved) -> StandbyVolume:
@@ -140,7 +140,7 @@ def discard_volume(entry: StandbyVolume, reason: str, message: str, o: StandbyOb
     replaced by an empty volume at once."""
     if entry.delta_from:
         return without_delta(entry, message)
-    return with_failure(without_volume(entry, deletes=True), reason, message, o.now, seconds=3600)
+    return with_failure(without_delta(entry, entry.no_delta), reason, message, o.now, seconds=3600)
 
 
 def _group_by_run(entries: Iterable[StandbyVolume]) -> Iterable[list[StandbyVolume]]:

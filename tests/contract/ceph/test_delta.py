@@ -76,6 +76,12 @@ def test_a_clone_with_another_parent_or_another_client_is_refused(backups, sourc
         assert_refused(backups, clone, target, "another client")
 
 
+def test_a_flattened_clone_with_old_data_after_the_backups_end_is_not_taken_as_finished(backups, source, pools):
+    flat = filled(pools.create(2 * SIZE))
+    flat.call("write", b"old", SIZE)
+    assert_refused(backups, flat, replace(flat.target(), clone_of=source.id), "thin clone")
+
+
 def test_an_ancestor_in_glances_pool_is_refused_with_the_documented_key(backups, source, pools):
     boot_volume, _ = cloned(filled(pools.create(pool=pools.images)))
     assert_refused(backups, *cloned(boot_volume), "Glance's pool")

@@ -90,7 +90,9 @@ class CephTransport(JobTransport):
             image.lock()
             disk, resumes = _RbdDisk(image, reader.geometry.chunk_bytes), image.metadata(_RESTORING_KEY) == marker
             if not resumes and not image.is_new():
-                if transfer.attempt > 1 and compare_disk(reader, disk, meter) is None:
+                # The comparison ends with the backup, and a larger clone may have old data after that.
+                is_comparable = not self.volume.clone_of or image.size_bytes == reader.geometry.size_bytes
+                if transfer.attempt > 1 and is_comparable and compare_disk(reader, disk, meter) is None:
                     return None  # an earlier attempt has finished, and its result was lost
                 raise self._refusal(f"{image.name} is not {self._expected_state}")
             image.set_metadata(_RESTORING_KEY, marker)
