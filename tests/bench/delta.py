@@ -106,7 +106,7 @@ def _cycle(bench: Bench, site: Site, own: DeltaJob, proxy: Wire) -> None:
                 own.back_up_restored()
                 count = _start_counting(proxy, changed_bytes)
                 with (
-                    _reserved(site, active_id),
+                    _unavailable(site, active_id),
                     own.standby(bench, delta=True, selector={"volumes": [active_id]}) as standby,
                 ):
                     bench.note(replace(about, counts=count()))
@@ -148,14 +148,14 @@ def _require_clone(status: Object, source_id: str) -> None:
 
 
 @contextmanager
-def _reserved(site: Site, volume_id: str) -> Iterator[None]:
+def _unavailable(site: Site, volume_id: str) -> Iterator[None]:
     """Keeps a standby from cloning the volume that it follows, which would be at the other site."""
     cinder = site.cloud.connection.block_storage
-    cinder.reserve_volume(volume_id)
+    offer = cinder.post("/os-volume-transfer", json={"transfer": {"volume_id": volume_id}}).json()["transfer"]
     try:
         yield
     finally:
-        cinder.unreserve_volume(volume_id)
+        cinder.delete(f"/os-volume-transfer/{offer['id']}").raise_for_status()
 
 
 @contextmanager
