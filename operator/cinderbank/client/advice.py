@@ -1,4 +1,5 @@
-"""Reports what is wrong with an object (reasons.py), and what to do about it (docs/reference/reasons.md)."""
+"""Reports what is wrong with an object (reasons.py), and what to do about it (docs/reference/reasons.md). The advice is
+read at run time, through the link reasons.md in this folder."""
 
 from __future__ import annotations
 
@@ -190,6 +191,7 @@ def is_reserved(raw: Raw) -> bool:
 
 
 def has_succeeded(raw: Raw) -> bool:
+    """Return True if the object is Ready, or is a restore whose reserved volume only waits for its PVC."""
     return is_ready(raw) or is_reserved(raw)
 
 

@@ -42,5 +42,6 @@ def reword_for_local_run(text: str) -> str:
 
 
 def advice_without_cluster(advice: str) -> str:
+    """Reword the advice, and drop the sentences that still need a cluster."""
     sentences = re.split(r"(?<=\.) (?=[A-Z`])", reword_for_local_run(advice))
     return " ".join(each for each in sentences if not _NEEDS_CLUSTER.search(each))

@@ -66,7 +66,8 @@ def parse_boundary(given: str, now: datetime, zone: tzinfo | None = None) -> dat
 
 
 def parse_exact_time(given: str) -> datetime:
-    """Parse a time from a file, where it must be absolute: relative times raise InvalidSpec, as invalid ones do."""
+    """Parse a time from a file, where it must be absolute: relative times raise InvalidSpec, as invalid ones do. As in
+    `parse_boundary`, the default zone is UTC, and a day alone means its beginning."""
     one, other = (parse_boundary(given, datetime(year, 6, 1, tzinfo=UTC)) for year in (3000, 3001))
     if one != other:
         raise _time_error(given)
@@ -139,7 +140,8 @@ def _parse_forms(text: str, now: datetime, local: tzinfo | None, zone_of_dates: 
 
 
 def _parse_zone(parts: dict[str, str], day: date, clock: time | None, local: tzinfo | None) -> tzinfo | None:
-    """Return the zone in `parts`, if any. An abbreviation such as CST is ambiguous, so it must be the user's own."""
+    """Return the zone in `parts`, if any. An abbreviation such as CST is ambiguous, so it must be that of the user's
+    own zone on that day."""
     name = parts.get("zone", "")
     if "offset" in parts:
         return time.fromisoformat(f"00:00{parts['offset']}").tzinfo

@@ -128,7 +128,8 @@ def open_guest_volume(bank: StoredBank, reader: BackupReader) -> Iterator[GuestV
 
 
 def _launch_with_fallback(folder: Path, errors: Sequence[CinderbankError]) -> Guestfish:
-    """Launch with KVM, or else with emulation: KVM guests hang or crash on some hosts, mostly nested ones."""
+    """Launch with KVM, or else with emulation. On some hosts, mostly with nested virtualization, KVM can be opened but
+    its guest hangs or crashes."""
     if os.access(KVM_DEVICE, os.R_OK | os.W_OK) and "force_tcg" not in os.environ.get(
         "LIBGUESTFS_BACKEND_SETTINGS", ""
     ):

@@ -84,7 +84,8 @@ class CachedDisk:
             self._slots.clear()
 
     def read(self, offset: int, length_bytes: int) -> Iterator[memoryview | int]:
-        """Yield a range in order, as data or counts of zero bytes. Raises DataCorrupt, and what the store raises."""
+        """Yield a range in order, as data or counts of zero bytes. Raises DataCorrupt for lost data, and what the store
+        raises."""
         end = offset + length_bytes
         while offset < end:
             index, start = divmod(offset, self._geometry.chunk_bytes)

@@ -389,7 +389,8 @@ def _exists(name: str, parent: int) -> bool:
 
 
 def _is_file(status: os.stat_result) -> bool:
-    """Return False for a directory. Raises OSError for a special file or a link, which may hide objects elsewhere."""
+    """Return True for a regular file, and False for a directory. Raises OSError for anything else, because a symbolic
+    link may stand for objects on another disk."""
     if not (stat.S_ISREG(status.st_mode) or stat.S_ISDIR(status.st_mode)):
         raise OSError(errno.ELOOP, "it is, or lies below, a symbolic link or a special file")
     return stat.S_ISREG(status.st_mode)
@@ -405,6 +406,7 @@ def _read_exactly(file: int, size_bytes: int) -> bytes:
 
 
 def _write_durably(name: str, folder: int, body: Body, root: int) -> None:
+    """Create a file and sync it, without copying the pieces of the body."""
     file = os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666, dir_fd=folder)
     try:
         match_bank_owner(file, root)

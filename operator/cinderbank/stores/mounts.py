@@ -38,6 +38,7 @@ def parse(table: str) -> list[Mount]:
 
 
 def read(table: str) -> list[Mount]:
+    """Return the rows of `PROC_MOUNTS` or `FSTAB`; none if this system has no such table."""
     try:
         return parse(os.fsdecode(Path(table).read_bytes()))
     except OSError:

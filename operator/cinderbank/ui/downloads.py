@@ -85,7 +85,8 @@ class Downloads:
     @contextmanager
     def redeemed(self, ticket: str) -> Iterator[tuple[Download, Iterator[bytes]]]:
         """Redeem a ticket, and yield the download with its non-empty pieces; the last is withheld until all are
-        verified. An exception in the block fails the download. Raises SourceGone for an invalid or used ticket."""
+        verified. An exception in the block fails the download. Raises SourceGone for an unknown, used or expired
+        ticket."""
         with self._lock:
             if (entry := self._find(ticket)).state != "waiting":
                 raise SourceGone("this link was used or has expired; choose Download again")

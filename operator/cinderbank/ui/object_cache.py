@@ -85,6 +85,7 @@ class CachedObject:
 
 
 def unix_time(value: object) -> float:
+    """Convert a time or its text. Return 0 for anything else."""
     found = value if isinstance(value, datetime) else parse_time_or_none(value)
     return found.timestamp() if found else 0
 

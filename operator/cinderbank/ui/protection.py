@@ -33,7 +33,8 @@ class _VolumeMutation(Mutation):
     credentials: str = ""
 
     def suggestions(self, cluster: Cluster, lists: Lists) -> Raw:
-        """Suggest bank and credentials, if possible from an object of this volume: its project may be another."""
+        """Suggest bank and credentials, if possible from an object of this volume: the volume may be in another project
+        than the default one."""
         bank, credentials = self.bank, ""
         with suppress(InvalidSpec, Forbidden):  # the user has to fill them in
             known_by = self.known(lists).known_by
@@ -175,7 +176,8 @@ class Protect(_VolumeMutation):
         return MutationPlan(lines, effect, start, [*self.doubts(lists), *self._warnings(lists)])
 
     def _selector(self, lists: Lists) -> Raw:
-        """Select by name, which also matches a restored volume, or by ID if the name is ambiguous or not known."""
+        """Select by name, which also matches a restored volume that takes the name over. Use the ID if the name is
+        ambiguous or not known exactly."""
         name = self.known(lists).cinder_name
         count = sum(key[0] == self.namespace and name in (it.name, it.cinder_name) for key, it in lists.volumes.items())
         is_unique = name and count == 1 and not is_uuid(name.lower())

@@ -29,6 +29,7 @@ class BackupRow(NamedTuple):
 
 
 def list_in_bank(bank: StoredBank, most: int) -> list[BackupRow]:
+    """Read the newest `most` backups."""
     return read_rows(bank, StoredCatalog(bank).newest(CatalogFilter(most), frozenset(), bank.now()).keys)
 
 

@@ -36,7 +36,8 @@ def request_sync(cluster: Cluster, bank: Raw) -> Raw:
 
 
 def sync_and_wait(cluster: Cluster, bank: Raw) -> CatalogSyncResult:
-    """Request a new catalog sync and wait for it. A failure is only a warning: it must not prevent a restore."""
+    """Wait for a catalog sync that begins after this call, if one can be requested. A failure is only a warning: it
+    must not prevent a restore."""
     if not can_request_sync(bank):
         return CatalogSyncResult(bank)
     deadline, requests = time.monotonic() + SYNC_TIMEOUT_SECONDS, set[str]()

@@ -14,6 +14,7 @@ APP_SELECTOR = "app.kubernetes.io/name=cinderbank"
 
 
 def find_operators(cluster: Cluster) -> list[Raw]:
+    """Return the Deployments of the operators that serve this namespace."""
     found = cluster.api.list_all("/apis/apps/v1/deployments", APP_SELECTOR)
     return [raw for raw in found if cluster.namespace in (read_setting(raw, "NAMESPACES") or [cluster.namespace])]
 

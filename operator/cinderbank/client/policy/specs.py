@@ -32,6 +32,7 @@ def selector_of(volumes: Sequence[str], *, are_patterns: bool = True) -> Raw:
 
 
 def parse_labels(given: str) -> dict[str, str]:
+    """Parse LABEL=VALUE,... Raises InvalidSpec."""
     found = [re.fullmatch(r"\s*([\w./-]+)==?([\w.-]*)\s*", each) for each in given.split(",")]
     if not all(found):
         raise InvalidSpec(

@@ -207,7 +207,8 @@ class _ReservationPlanner:
             yield name, {pvc: old for pvc, old in pvcs.items() if pvc not in expired}
 
     def _drop_gone(self, part: _NamespacePlan, labels: set[str]) -> None:
-        """Drop the plans of `labels` that found no backup. A sync does not miss a PVC deleted before any backup."""
+        """Drop the plans of `labels` that found no backup. The GitOps sync does not need a PVC that was deleted before
+        the oldest remaining backup of its volume."""
         gone = [
             it.label for it in part.plans if it.label in labels and it.problem and it.problem.reason == "NoBackupFits"
         ]

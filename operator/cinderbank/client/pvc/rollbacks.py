@@ -201,7 +201,8 @@ class RestoreHistory:
         return None
 
     def new_set_name(self, order: str, specs: Mapping[str, Raw]) -> str:
-        """Return an unused set name. Equal concurrent commands get the same one, so only one set is created."""
+        """Return an unused set name. Equal commands that see the same sets get the same one, so only one set is
+        created."""
         return f"swap-{digest(order, specs, [each.name for each in self.swaps])}"
 
 

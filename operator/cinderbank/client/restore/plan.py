@@ -60,7 +60,8 @@ class PlanTable:
 
 
 def reminders_of(plans: Sequence[PlannedRestore]) -> list[str]:
-    """Return the warnings to repeat at the end: mixed runs, skipped backups, and unused (maybe newer) standbys."""
+    """Return the warnings to repeat at the end: mixed runs, skipped backups, and unused standbys, which may have newer
+    data than the bank."""
     placed = (it for each in plans for it in or_empty(each.restore.status.placement, PlacementStatus).warnings)
     both = (
         *(it for each in plans for it in each.choice_warnings),

@@ -46,6 +46,7 @@ class Bandwidth:
             return self._reserved_until - now
 
     def pieces(self, body: Iterable[Buffer]) -> Iterator[memoryview]:
+        """Yield the same bytes in pieces, and wait until each may be sent."""
         for piece in split_body(body, PIECE_BYTES):
             self.take(len(piece))
             yield piece

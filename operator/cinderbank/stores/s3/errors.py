@@ -263,7 +263,8 @@ UNKNOWN = S3ErrorKind(
     "the store refused the request",
     "it is retried a few times; the documentation of the store explains the code",
 )
-"""For a code that is in no row. It may be temporary, so it is retried, but each attempt counts towards the limit."""
+"""For an error document that matches no row. It may be temporary, so it is retried. But each attempt counts, so a
+backup whose requests are always refused ends."""
 
 NOT_S3 = S3ErrorKind(
     "not an S3 response",
@@ -337,10 +338,12 @@ class S3Problem(Exception):
 
     @classmethod
     def retryable(cls, text: str) -> S3Problem:
+        """Return the problem for a response that may be usable in a few seconds. `text` must not quote the store."""
         return cls(OUTAGE, text)
 
     @classmethod
     def final(cls, text: str) -> S3Problem:
+        """Return the problem for an unusable response that a retry within seconds does not change. It is an outage."""
         return cls(OUTAGE, text, is_final=True)
 
     def to_domain(self, verb: str, key: str, where: str, source: str = "") -> CinderbankError:

@@ -167,7 +167,8 @@ class Proxy:
 
 
 def proxy_for(url: str) -> Proxy | None:
-    """Return the environment's proxy for this URL, if any. Raises InvalidSpec, without quoting a possible password."""
+    """Return the environment's proxy for this URL, if any. Raises InvalidSpec for an invalid value, which the message
+    does not repeat because it may contain a password."""
     proxies = getproxies_environment()
     address = urlsplit(url)
     setting = proxies.get(address.scheme) or proxies.get("all")

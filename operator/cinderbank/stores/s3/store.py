@@ -233,6 +233,7 @@ class S3Store:
         return self._retry("PUT", key, lambda: send(key, body, headers), body_bytes(body))
 
     def _put_if_absent(self, key: str, body: Body, headers: dict[str, str]) -> bool:
+        """Write with If-None-Match. If the store does not support it, write without it, which may overwrite."""
         for _ in range(2):
             # Require two refusals, not one odd response, because a PUT without the condition overwrites.
             try:
@@ -449,8 +450,9 @@ class S3Store:
         return found
 
     def retain(self, version: Version, retention: LockRetention, *, bypasses: bool = False) -> bool:
-        """Lock a version. Return False if it is gone or the store refuses. `bypasses` overrides Governance mode. Raises
-        Unsupported if a GET shows that the store ignores `?retention`, as the PUT would then overwrite the object."""
+        """Lock a version. Return False if it is gone or the store refuses. `bypasses` asks the store to override
+        Governance mode. A store that ignores `?retention` would overwrite the object, so nothing is written until a GET
+        has proven that the store understands it. Raises Unsupported if it does not."""
         if self._supports_retention is None:
             with suppress(Forbidden):
                 self.retention(version.key, version.id)
