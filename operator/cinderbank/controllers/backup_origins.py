@@ -65,7 +65,7 @@ def find_earlier_backup(
 
 
 def _has_generated_name(backup: VolumeBackup) -> bool:
-    """Return True if the name was generated for this object. An applied export also has generateName, but is old."""
+    """Return True if the name was generated for this object, and not for one that was exported and applied again."""
     managers = backup.raw["metadata"].get("managedFields") or ()
     is_applied = LAST_APPLIED in backup.metadata.annotations or any(it.get("operation") == "Apply" for it in managers)
     return bool(backup.metadata.generate_name) and not is_applied

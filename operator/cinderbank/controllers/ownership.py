@@ -2,7 +2,8 @@
 
 The owner is the namespace whose uid is in the manifest. A status proves nothing, as a copy of the cluster has it too. A
 cluster that has run at the same time as this one is not its predecessor and may only be down, so it counts as active
-while its marker is kept. An adoption is not stored, so an owner that comes back is protected again.
+while its marker is kept, except for a backup without an owner that is newer than its VolumeBackup. An adoption is not
+stored, so an owner that comes back is protected again.
 """
 
 from __future__ import annotations

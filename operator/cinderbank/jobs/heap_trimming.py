@@ -18,6 +18,7 @@ _M_MMAP_THRESHOLD = -3
 
 
 def start_trimming() -> None:
+    """Start a thread that calls `shrink_if_large` until the process ends. Do nothing without glibc."""
     if sys.platform == "linux" and hasattr(libc := ctypes.CDLL(None), "gnu_get_libc_version"):
         threading.Thread(target=_trim_forever, args=(libc,), name="heap", daemon=True).start()
 

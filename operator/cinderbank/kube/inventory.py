@@ -124,7 +124,7 @@ class ResourceInventory:
             return self.waiting_for(key) + ((policy,) if policy else ())
 
     def waiting_for(self, on: Key) -> tuple[Key, ...]:
-        """Return the unfinished objects that refer to `on`, so that a bank does not wake thousands of others."""
+        """Return the unfinished objects that refer to `on`. A recovered bank must not wake finished ones."""
         with self._lock:
             needed_by = self._needed_by.get((on.namespace, on.kind, on.name), ())
             return tuple(key for key in needed_by if not self._objects[key].finished)

@@ -380,6 +380,7 @@ class KubeJobs:
                 found = self._api.get(path)
 
     def _holds_nothing(self, job: Raw) -> bool:
+        """Return True if the Job's container has terminated, and its Pod has no device to release."""
         states = (
             []
             if VOLUME_ANNOTATION in job["metadata"].get("annotations", {})

@@ -1,4 +1,4 @@
-"""Merges and validates the files of a kubeconfig as kubectl does. No error message quotes a credential."""
+"""Merges the files of a kubeconfig as kubectl does, and validates them. No error message quotes a credential."""
 
 from __future__ import annotations
 

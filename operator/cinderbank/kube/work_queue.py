@@ -84,7 +84,7 @@ class WorkQueue(Generic[K]):
             self._schedule(key, self._clock() + after_seconds)
 
     def wake(self, key: K, interval_seconds: float = 1.0) -> None:
-        """Request a reconciliation, throttled for frequent events: `interval_seconds` after the last one began."""
+        """Request a reconciliation for a frequent event, no sooner than `interval_seconds` after the last began."""
         with self._changed:
             entry = self._entries.get(key, _Entry())
             self._schedule(key, max(self._clock(), entry.started_at + interval_seconds))
@@ -154,6 +154,7 @@ class WorkQueue(Generic[K]):
             self._changed.notify_all()
 
     def depth(self) -> int:
+        """Return the number of keys that are due and wait for a thread."""
         with self._changed:
             now, waiting = self._clock(), (each for each in self._entries.values() if not each.running)
             return sum(each.due_at is not None and each.due_at <= now for each in waiting)
@@ -187,6 +188,7 @@ class WorkQueue(Generic[K]):
         heapq.heappush(self._later, (due_at, self._sequence, key))
 
     def _next_due_at(self) -> float | None:
+        """Return when the next key becomes due, ignoring those that already are; None if there is none."""
         while self._later:
             due_at, _, key = self._later[0]
             if _is_current(self._entries.get(key), due_at):

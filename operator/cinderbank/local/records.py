@@ -218,7 +218,8 @@ class RunFolder:
             return CommandRuns(own, outdated, busy)
 
     def retire(self, runs: Sequence[FileRecords]) -> None:
-        """Delete the records of these locked runs. Keep one that may still have cloud resources, for clean-up only."""
+        """Delete the records of these locked runs, whose results must no longer be needed. Keep one that may still have
+        cloud resources, for clean-up only."""
         with self._lock_and_list():
             for run in runs:
                 if run.has_ended and not intents.has_lost(run.memory):

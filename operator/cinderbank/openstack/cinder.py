@@ -345,6 +345,7 @@ class OpenStackCinder:
     def _read_if_supported(
         self, path: str, call: Call, params: Mapping[str, str] | None = None, microversion: str | None = None
     ) -> Mapping[str, Any] | None:
+        """GET a JSON object. Return None if this cloud does not support the request, or does not allow it."""
         try:
             return read(self._cinder, path, call, params=params, microversion=microversion)
         except (SourceGone, Unsupported, Forbidden):

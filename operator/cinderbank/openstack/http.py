@@ -217,6 +217,7 @@ def _no_response_error(exc: Exception, call: Call) -> CinderbankError:
 
 
 def _exception_chain(exc: BaseException) -> Iterator[BaseException]:
+    """Yield the exception and its causes, including those that urllib3 keeps in `reason` and `args`."""
     pending: list[object] = [exc]
     seen_ids: set[int] = set()
     while pending and len(seen_ids) < 50:
@@ -477,6 +478,7 @@ class JsonBody:
         return JsonBody(self._content.get(key), self._call)
 
     def names(self) -> list[str]:
+        """Return the keys whose values are not empty."""
         return [key for key, value in self._content.items() if value]
 
     def objects(self, key: str) -> list[JsonBody]:

@@ -25,6 +25,7 @@ def newest_microversions(connection: Connection) -> dict[str, tuple[int, ...]]:
 
 
 def roles(connection: Connection) -> list[str]:
+    """Return the sorted roles of these credentials in their project; empty if Keystone does not report them."""
     with suppress(KeyError, TypeError):
         return sorted(sanitize(each) for each in _access_info(connection).role_names or ())
     return []

@@ -60,9 +60,9 @@ class OpenStackNova:
         return None if server is None else self.describe(server, set_id).attachment_of(volume_id)
 
     def describe(self, server: ServerFacts, set_id: str) -> ServerDescription:
-        """Return the server's current description, without the temporary volumes that we attach to a cluster node. If
-        Nova fails, return only its id, name and volumes, because that must not stop a backup. Raises InvalidSpec if the
-        server has too many volumes."""
+        """Return the server's current description. The temporary volumes that we attach to a cluster node are marked as
+        excluded. If Nova fails, return only its id, name and volumes, because that must not stop a backup. Raises
+        InvalidSpec if the server has more than `MAX_SERVER_VOLUMES`."""
         if len(server.volume_ids) > MAX_SERVER_VOLUMES:
             raise InvalidSpec(
                 f"server {server.id} has more than {MAX_SERVER_VOLUMES} volumes; select them as volumes instead"

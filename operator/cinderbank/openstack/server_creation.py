@@ -97,6 +97,7 @@ class ServerCreator:
         return parse_created(response, call, lambda found: JsonBody(found, call).inner("server").id())
 
     def status(self, server_id: str) -> str:
+        """Return the server's status, followed by Nova's fault message if it has one."""
         call = Call("read", f"server {server_id}")
         server = JsonBody(read(self._nova, f"{self._endpoint('compute', call)}/servers/{server_id}", call), call).inner(
             "server"

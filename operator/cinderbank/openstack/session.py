@@ -292,11 +292,13 @@ SERVICES = {"block-storage": "block_storage", "image": "image"}
 API_VERSIONS = {"block-storage": "3", "image": "2"}
 
 LOGIN_BACKOFF = BackoffCurve(300, 3600)
-"""The wait after a refused login. Keystone usually locks an account after five failures within 30 minutes."""
+"""The wait after a refused login. It must prevent five failures within 30 minutes, which usually lock an account."""
 
 
 @dataclass
 class _LoginState:
+    """The state of one set of credentials, which several Secrets may contain."""
+
     lock: threading.Lock = field(default_factory=threading.Lock)
     last_error: AuthRefused | None = None
     refusals: int = 0
@@ -585,6 +587,7 @@ def _with_api_version(url: str, version: str | None) -> str:
 
 
 def _check_catalog(cloud: CloudEntry, session: keystone_session.Session) -> None:
+    """Raise InvalidSpec for a token without a project, a missing service, or an ambiguous region."""
     auth: Any = session.auth
     access = auth.get_access(session)
     if not access.project_id:

@@ -133,6 +133,7 @@ class CheckReconciler:
         progress: CheckProgress | None = None,
         **changes: Any,
     ) -> None:
+        """Write the status with these changes. Without `progress`, the last progress and list of damage stay."""
         update = {
             "observed_generation": raw["metadata"].get("generation", 0),
             "phase": phase,

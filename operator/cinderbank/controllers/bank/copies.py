@@ -97,7 +97,7 @@ def _damaged_backup_ids(store: ObjectStore, site: str) -> set[BackupId]:
 
 
 def _list_backups(store: ObjectStore, site: str, states: Container[str]) -> Iterator[CommitKey]:
-    """Yield the backups whose commit record is in `states` or has a duplicate (VOID ones have none), oldest first."""
+    """Yield the backups whose commit record is in `states` or has a second copy (VOID has none), oldest first."""
     duplicates_folder = layout.second_copy(layout.folder(site, "seals"))
     duplicated = {layout.first_copy(row.key) for row in store.list_keys(duplicates_folder)}
     for key in list_backup_keys(store, BackupFilter(site)):

@@ -100,7 +100,8 @@ class BankReconciler:
         return min([seconds, self._find_losses(key, raw, spec), *map(_requeue_delay, delays)])
 
     def _find_losses(self, key: Key, raw: Raw, spec: BackupBankSpec, why_gone: str = "") -> float:
-        """Compare the bank with its VolumeBackups, even if spec.catalog excludes them. Return the seconds to wait."""
+        """Compare the bank with its VolumeBackups, even if spec.catalog excludes them or is suspended. Return the
+        seconds to wait."""
         if spec.at is not None:
             return float("inf")  # a point-in-time view does not show what the bank has now
         try:

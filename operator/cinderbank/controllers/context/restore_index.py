@@ -59,6 +59,7 @@ class RestoreIndex:
             return {each: self._peers[each][0] for each in self._groups.get((namespace, "claim", claim), ())}
 
     def peers(self, namespace: str, claim: str, set_name: str) -> list[PeerRestore]:
+        """Return the restores into this PVC, and also those of this set."""
         with self._lock:
             groups = (
                 self._groups.get(each, ()) for each in ((namespace, "claim", claim), (namespace, "set", set_name))

@@ -147,7 +147,8 @@ def _adopt_orphans(
 
 
 def _adoption_spec(state: ValidPolicy, backup: BackupDescription, run_size: int) -> dict[str, object]:
-    """Return the spec that adopts a backup. It omits the template's deletionPolicy, hooks and copies on purpose."""
+    """Return the spec that adopts a backup. It omits the template's deletionPolicy, hooks and copies, because the
+    object only describes what the bank has."""
     template, tags = state.spec.template.spec, backup.tags
     own = [(k, v) for k, v in tags.items() if 0 < len(k) <= 63 and len(v) <= 255 and not k.startswith("cinderbank.io/")]
     spec: dict[str, object] = {

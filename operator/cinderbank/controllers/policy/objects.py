@@ -194,7 +194,8 @@ class PolicyObjects:
         """Return the volumes of the PVCs with these labels; without `now` they may be a minute old.
 
         A PVC may name any volume, so it counts only if it is bound and its PV refers back to it. A PV is read once per
-        resourceVersion of its PVC: a bound PV cannot change its source, and its forced removal sets the PVC to Lost.
+        resourceVersion of its PVC: a bound PV cannot be deleted, be replaced or change its source, and its forced
+        removal sets the PVC to Lost.
         """
         selector = ",".join(f"{key}={value}" for key, value in sorted(labels.items()))
 
@@ -338,6 +339,7 @@ class PolicyObjects:
         return tuple(found.values())
 
     def is_unchanged(self, raw: Raw) -> bool:
+        """Return True if the policy still exists, is not being deleted, and has the same spec as in `raw`."""
         key = key_of(raw)
         existing = self._api.get(object_path(VOLUME_BACKUP_POLICY, key.namespace, key.name))
         new, old = {} if existing is None else existing["metadata"], raw["metadata"]

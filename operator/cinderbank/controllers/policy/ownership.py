@@ -12,6 +12,7 @@ from cinderbank.policy.retention import RetentionReason, RetentionVerdict
 from cinderbank.policy.volume_selection import Child, ChildState
 
 MAX_PREFETCHED_MANIFESTS = 200
+"""The limit for one reconciliation."""
 MAX_MANIFEST_ERRORS = 5
 """After this many errors the store counts as down."""
 

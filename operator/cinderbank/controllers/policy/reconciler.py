@@ -604,6 +604,7 @@ class PolicyReconciler:
 
 
 def _seconds_until(at: datetime | None, now: datetime) -> float:
+    """Return the seconds until just after `at`, so that it has passed by then; infinity for None."""
     return inf if at is None else max(MIN_DELAY_SECONDS, (at - now).total_seconds() + 0.5)
 
 

@@ -96,7 +96,8 @@ class KubeStandbys:
 def _why_irreplaceable(
     entry: StandbyVolume, entries: Sequence[StandbyVolume], found: BackupDescription, bank: StoredBank
 ) -> str:
-    """Return a refusal if older data would overwrite a run, and the bank can restore neither it nor its successor."""
+    """Return a refusal if older data would overwrite a run, unless the bank can restore that run or its successor for
+    every member that was not handed over."""
     if not has_newer_data(entry, found.snapshot_at):
         return ""
     damaged, run = cache(bank.damaged_backups), entry.target and entry.target.run

@@ -345,7 +345,7 @@ def _reclaim_policy(text: object) -> ReclaimPolicy:
 
 
 def csi_of(volume: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return spec.csi of a PersistentVolume, or {}. Kubernetes gives an old spec.cinder to the CSI driver too."""
+    """Return spec.csi of a PersistentVolume, or {}. An in-tree spec.cinder is converted, as Kubernetes does."""
     spec = volume.get("spec") or {}
     if in_tree := spec.get("cinder"):
         return {"driver": CSI_DRIVER, "volumeHandle": in_tree.get("volumeID"), "fsType": in_tree.get("fsType")}

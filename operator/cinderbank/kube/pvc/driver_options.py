@@ -20,6 +20,7 @@ _DELETION_SECRET = "volume.kubernetes.io/provisioner-deletion-secret-"  # noqa: 
 
 
 def class_facts(found: Mapping[str, Any]) -> StorageClassFacts | None:
+    """Parse a StorageClass. Return None if it belongs to another driver."""
     if found.get("provisioner") not in PROVISIONERS:
         return None
     parameters = found.get("parameters") or {}
