@@ -333,7 +333,9 @@ no hypervisor, so a device is a loop device over FUSE, which is slower than the 
 The effects of TLS and packet loss are not measured.
 
 Each part keeps its results until `make bench PARTS=...` runs it again. The JSON file also contains the tool versions,
-the measurement noise, and results for NFS volumes, Glance on Ceph and compressible data.
+the measurement noise, and results for NFS volumes, Glance on Ceph and compressible data. The parts with a day in 2026 used
+zstd level 1 for all data. With the [current levels](adr/0052-compression-level.md), compressible data takes less space,
+and more CPU time and memory, than they show.
 
 {runs}
 """

@@ -58,18 +58,14 @@ def backup(arguments: argparse.Namespace) -> int:
       cinderbank backup --pvc data-postgres-0 --tag before=upgrade
       cinderbank backup --all-volumes --bank bank.yaml --os-cloud paris
     """
-    if arguments.selector == "":
-        raise InvalidSpec("--selector is empty; give labels such as app=db")
     has_names = arguments.volumes or arguments.claim or arguments.selector or arguments.server
     if arguments.all and has_names:
         raise InvalidSpec("specify --all-volumes or names, not both")
     if arguments.exclude and not arguments.all:
         raise InvalidSpec("--exclude needs --all-volumes")
     with open_backend(arguments) as backend:
-        if arguments.selector:
-            if not isinstance(backend, OperatorBackend):
-                raise InvalidSpec("--selector needs a cluster to find the PVCs; without one, name the volumes")
-            arguments.claim = [*arguments.claim, *select_by_labels(backend.cluster, arguments.selector).names]
+        if arguments.selector is not None:
+            arguments.claim = [*arguments.claim, *_selected_pvcs(backend, arguments.selector)]
         request, bank, credentials = request_of(UserBackupRequest, arguments), backend.bank_name, backend.credentials
         specs = backup_specs(request, bank, credentials)
         if not (has_names or arguments.all):
@@ -152,3 +148,11 @@ def _plan_row(label: str, volume: VolumeFacts | None) -> Row:
     if volume is None:
         return {"volume": label, "volumeID": None, "sizeBytes": None}
     return {"volume": volume.name, "volumeID": volume.id, "sizeBytes": volume.size_gib * GIB}
+
+
+def _selected_pvcs(backend: Backend, labels: str) -> list[str]:
+    if not labels:
+        raise InvalidSpec("--selector is empty; give labels such as app=db")
+    if not isinstance(backend, OperatorBackend):
+        raise InvalidSpec("--selector needs a cluster to find the PVCs; without one, name the volumes")
+    return [*select_by_labels(backend.cluster, labels).names]
