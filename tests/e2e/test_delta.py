@@ -60,7 +60,7 @@ class BackedUp:
         self.operator = site.operator({**settings, "CINDERBANK_NAMESPACES": home.name})
         self.operator.start()
         at_end.callback(self.operator.stop)
-        at_end.callback(home.run, "delete", "vrs,vbk", "--all", "--timeout=120s")
+        at_end.callback(home.run, "delete", "vrs,vbk,bank", "--all", "--timeout=120s")
         self.volume_id, self.before = site.make_volume("data", CONTENT), {*site.cloud.temporaries()}
         at_end.callback(lambda: site.cloud.delete_volume(self.volume_id))
         home.apply(backup("data", source={"volumeID": self.volume_id}))
