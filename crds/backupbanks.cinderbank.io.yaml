@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: bf2da637270faa9a
+    cinderbank.io/schema-hash: 15cd3f12bfec28e7
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -644,10 +644,22 @@ spec:
                   helps to find the time. The bank is then read-only, regardless of accessMode.
                 type: string
                 format: date-time
+              clusterBank:
+                description: The ClusterBackupBank that maintains this object. The operator sets it, reads
+                  the Secrets from its own namespace, and reverts all changes of this spec.
+                type: string
+                maxLength: 253
+                x-kubernetes-validations:
+                - message: must be the name of a Kubernetes object in this namespace, such as openstack
+                  rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
             x-kubernetes-validations:
             - fieldPath: .site
               message: site cannot be changed; create a new BackupBank instead
               rule: self.site == oldSelf.site
+            - fieldPath: .clusterBank
+              message: clusterBank cannot be changed; create a new BackupBank instead
+              rule: has(self.clusterBank) == has(oldSelf.clusterBank) && (!has(self.clusterBank) || self.clusterBank
+                == oldSelf.clusterBank)
             - fieldPath: .encryption
               message: encryption can be added and its keys changed, but not removed; create a new BackupBank
                 with another prefix for unencrypted backups

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 558991e8569947ea
+    cinderbank.io/schema-hash: 03ce1302ea9d9fa0
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -88,12 +88,11 @@ spec:
           spec:
             description: The backups to check, and how thoroughly.
             type: object
-            required:
-            - bankRef
             properties:
               bankRef:
                 description: The BackupBank to check. Damage is also recorded in the bank, unless its
-                  accessMode is ReadOnly.
+                  accessMode is ReadOnly. Required, unless a ClusterBackupBank provides the only bank
+                  of the namespace.
                 type: object
                 required:
                 - name
@@ -140,7 +139,7 @@ spec:
             x-kubernetes-validations:
             - fieldPath: .bankRef
               message: 'bankRef cannot be changed; create a new BankCheck instead: each runs once'
-              rule: self.bankRef == oldSelf.bankRef
+              rule: '!has(oldSelf.bankRef) || has(self.bankRef) && self.bankRef == oldSelf.bankRef'
             - fieldPath: .backupID
               message: 'backupID cannot be changed; create a new BankCheck instead: each runs once'
               rule: has(self.backupID) == has(oldSelf.backupID) && (!has(self.backupID) || self.backupID

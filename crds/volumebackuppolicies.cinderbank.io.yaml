@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: ad7dffa326bc540b
+    cinderbank.io/schema-hash: 8480072be3603565
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -109,7 +109,6 @@ spec:
             type: object
             required:
             - schedule
-            - template
             properties:
               schedule:
                 description: Cron schedule with five fields (minute, hour, day of month, month, day of
@@ -244,6 +243,10 @@ spec:
                     x-kubernetes-validations:
                     - message: set at least one of ids, names and metadata
                       rule: has(self.ids) || has(self.names) || has(self.metadata)
+                  remainingPVCs:
+                    description: If true, selects the bound PVCs of this namespace that no other working
+                      policy selects. The default policy of a ClusterBackupBank comes last.
+                    type: boolean
                   exclude:
                     description: Volumes to leave out, even if other fields match them.
                     type: object
@@ -333,9 +336,9 @@ spec:
                         || has(self.servers)
                 x-kubernetes-validations:
                 - message: set at least one of volumeIDs, volumeNames, metadata, persistentVolumeClaims
-                    and servers
+                    and servers, or remainingPVCs
                   rule: has(self.volumeIDs) || has(self.volumeNames) || has(self.metadata) || has(self.persistentVolumeClaims)
-                    || has(self.servers)
+                    || has(self.servers) || has(self.remainingPVCs) && self.remainingPVCs
               maxVolumes:
                 description: Maximum number of volumes to back up, as a protection against a selector
                   that matches far too many. Volumes that already have backups of this policy come first,
@@ -348,8 +351,6 @@ spec:
               template:
                 description: Template for the VolumeBackups of this policy.
                 type: object
-                required:
-                - spec
                 properties:
                   metadata:
                     description: Labels for the VolumeBackups.
@@ -374,16 +375,11 @@ spec:
                     description: Spec of the VolumeBackups, without source, server, set, cancel, hold
                       and backupID. A change applies to new VolumeBackups.
                     type: object
-                    required:
-                    - cloudCredentialsRef
-                    - bankRef
                     properties:
                       cloudCredentialsRef:
-                        description: Credentials for the OpenStack project of the volume.
+                        description: Credentials for the OpenStack project of the volume. Required, unless
+                          a ClusterBackupBank provides the only bank of the namespace.
                         type: object
-                        required:
-                        - secretName
-                        - cloudName
                         properties:
                           secretName:
                             description: Name of a Secret in this namespace that has the OpenStack credentials
@@ -413,8 +409,23 @@ spec:
                             x-kubernetes-validations:
                             - message: must be the name of an entry below `clouds:` in clouds.yaml
                               rule: self.matches(r'^[^ ]+$')
+                          clusterBank:
+                            description: Name of a ClusterBackupBank whose credentials are used instead
+                              of a Secret. They reach only the PVCs of this namespace, and work only with
+                              the BackupBank of a ClusterBackupBank.
+                            type: string
+                            maxLength: 253
+                            x-kubernetes-validations:
+                            - message: must be the name of a Kubernetes object in this namespace, such
+                                as openstack
+                              rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                        x-kubernetes-validations:
+                        - message: set either secretName and cloudName, or only clusterBank
+                          rule: 'has(self.clusterBank) ? !(has(self.secretName) || has(self.cloudName)
+                            || has(self.nodesCloudName)) : has(self.secretName) && has(self.cloudName)'
                       bankRef:
-                        description: The BackupBank that stores the backup.
+                        description: The BackupBank that stores the backup. Required, unless a ClusterBackupBank
+                          provides the only bank of the namespace.
                         type: object
                         required:
                         - name

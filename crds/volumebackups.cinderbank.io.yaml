@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5efdd3cb18bdcc37
+    cinderbank.io/schema-hash: fe1874d8a1321304
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -110,8 +110,6 @@ spec:
             type: object
             required:
             - source
-            - cloudCredentialsRef
-            - bankRef
             properties:
               source:
                 description: The volume to back up. It may be in use.
@@ -160,11 +158,9 @@ spec:
                   rule: '[has(self.volumeID), has(self.volumeName), has(self.persistentVolumeClaim), has(self.snapshotID)].filter(one,
                     one).size() == 1'
               cloudCredentialsRef:
-                description: Credentials for the OpenStack project of the volume.
+                description: Credentials for the OpenStack project of the volume. Required, unless a ClusterBackupBank
+                  provides the only bank of the namespace.
                 type: object
-                required:
-                - secretName
-                - cloudName
                 properties:
                   secretName:
                     description: Name of a Secret in this namespace that has the OpenStack credentials
@@ -192,8 +188,22 @@ spec:
                     x-kubernetes-validations:
                     - message: must be the name of an entry below `clouds:` in clouds.yaml
                       rule: self.matches(r'^[^ ]+$')
+                  clusterBank:
+                    description: Name of a ClusterBackupBank whose credentials are used instead of a Secret.
+                      They reach only the PVCs of this namespace, and work only with the BackupBank of
+                      a ClusterBackupBank.
+                    type: string
+                    maxLength: 253
+                    x-kubernetes-validations:
+                    - message: must be the name of a Kubernetes object in this namespace, such as openstack
+                      rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                x-kubernetes-validations:
+                - message: set either secretName and cloudName, or only clusterBank
+                  rule: 'has(self.clusterBank) ? !(has(self.secretName) || has(self.cloudName) || has(self.nodesCloudName))
+                    : has(self.secretName) && has(self.cloudName)'
               bankRef:
-                description: The BackupBank that stores the backup.
+                description: The BackupBank that stores the backup. Required, unless a ClusterBackupBank
+                  provides the only bank of the namespace.
                 type: object
                 required:
                 - name
@@ -671,10 +681,11 @@ spec:
               rule: self.source == oldSelf.source
             - fieldPath: .cloudCredentialsRef
               message: cloudCredentialsRef cannot be changed; create a new VolumeBackup instead
-              rule: self.cloudCredentialsRef == oldSelf.cloudCredentialsRef
+              rule: '!has(oldSelf.cloudCredentialsRef) || has(self.cloudCredentialsRef) && self.cloudCredentialsRef
+                == oldSelf.cloudCredentialsRef'
             - fieldPath: .bankRef
               message: bankRef cannot be changed; create a new VolumeBackup instead
-              rule: self.bankRef == oldSelf.bankRef
+              rule: '!has(oldSelf.bankRef) || has(self.bankRef) && self.bankRef == oldSelf.bankRef'
             - fieldPath: .backupName
               message: backupName cannot be changed; create a new VolumeBackup instead
               rule: has(self.backupName) == has(oldSelf.backupName) && (!has(self.backupName) || self.backupName
@@ -721,7 +732,8 @@ spec:
                 && self.encryptedVolumes == 'Reencrypt'
             - fieldPath: .copies
               message: a copy must go to another bank than bankRef
-              rule: '!has(self.copies) || self.copies.all(one, one.bankRef.name != self.bankRef.name)'
+              rule: '!has(self.copies) || !has(self.bankRef) || self.copies.all(one, one.bankRef.name
+                != self.bankRef.name)'
             - fieldPath: .copies
               message: each bank can have one copy
               rule: '!has(self.copies) || self.copies.all(one, self.copies.exists_one(other, other.bankRef.name

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 9723fcaa555c9e6d
+    cinderbank.io/schema-hash: c7bcdaabc51df69b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -114,7 +114,6 @@ spec:
             type: object
             required:
             - source
-            - cloudCredentialsRef
             properties:
               source:
                 description: The backup to restore.
@@ -138,11 +137,10 @@ spec:
                   bank:
                     description: A backup in a bank, by its ID or by criteria. It needs no VolumeBackup.
                     type: object
-                    required:
-                    - bankRef
                     properties:
                       bankRef:
-                        description: The BackupBank to read from. It may be ReadOnly.
+                        description: The BackupBank to read from. It may be ReadOnly. Required, unless
+                          a ClusterBackupBank provides the only bank of the namespace.
                         type: object
                         required:
                         - name
@@ -313,11 +311,9 @@ spec:
                   rule: '[has(self.backupRef), has(self.bank), has(self.recoveryPointRef), has(self.undoRef)].filter(one,
                     one).size() == 1'
               cloudCredentialsRef:
-                description: Credentials for the OpenStack project that gets the new volume.
+                description: Credentials for the OpenStack project that gets the new volume. Required,
+                  unless a ClusterBackupBank provides the only bank of the namespace.
                 type: object
-                required:
-                - secretName
-                - cloudName
                 properties:
                   secretName:
                     description: Name of a Secret in this namespace that has the OpenStack credentials
@@ -345,6 +341,19 @@ spec:
                     x-kubernetes-validations:
                     - message: must be the name of an entry below `clouds:` in clouds.yaml
                       rule: self.matches(r'^[^ ]+$')
+                  clusterBank:
+                    description: Name of a ClusterBackupBank whose credentials are used instead of a Secret.
+                      They reach only the PVCs of this namespace, and work only with the BackupBank of
+                      a ClusterBackupBank.
+                    type: string
+                    maxLength: 253
+                    x-kubernetes-validations:
+                    - message: must be the name of a Kubernetes object in this namespace, such as openstack
+                      rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                x-kubernetes-validations:
+                - message: set either secretName and cloudName, or only clusterBank
+                  rule: 'has(self.clusterBank) ? !(has(self.secretName) || has(self.cloudName) || has(self.nodesCloudName))
+                    : has(self.secretName) && has(self.cloudName)'
               target:
                 description: Properties of the new volume. Unset fields default to those of the backed-up
                   volume.
@@ -703,10 +712,11 @@ spec:
             x-kubernetes-validations:
             - fieldPath: .source
               message: source cannot be changed; create a new VolumeRestore instead
-              rule: self.source == oldSelf.source
+              rule: self.source == oldSelf.source || has(oldSelf.source.bank) && !has(oldSelf.source.bank.bankRef)
             - fieldPath: .cloudCredentialsRef
               message: cloudCredentialsRef cannot be changed; create a new VolumeRestore instead
-              rule: self.cloudCredentialsRef == oldSelf.cloudCredentialsRef
+              rule: '!has(oldSelf.cloudCredentialsRef) || has(self.cloudCredentialsRef) && self.cloudCredentialsRef
+                == oldSelf.cloudCredentialsRef'
             - fieldPath: .target
               message: target cannot be changed; create a new VolumeRestore instead
               rule: has(self.target) == has(oldSelf.target) && (!has(self.target) || self.target == oldSelf.target)

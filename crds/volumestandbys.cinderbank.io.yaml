@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 69d34445b7954c3d
+    cinderbank.io/schema-hash: d9ca734941321c81
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -85,12 +85,11 @@ spec:
             description: Which volumes to keep ready, and where.
             type: object
             required:
-            - bankRef
             - site
-            - cloudCredentialsRef
             properties:
               bankRef:
-                description: The BackupBank to read from. It may be ReadOnly.
+                description: The BackupBank to read from. It may be ReadOnly. Required, unless a ClusterBackupBank
+                  provides the only bank of the namespace.
                 type: object
                 required:
                 - name
@@ -111,11 +110,9 @@ spec:
                   rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?$')
               cloudCredentialsRef:
                 description: Credentials for the OpenStack project that gets the standby volumes. The
-                  project cannot be changed.
+                  project cannot be changed. Required, unless a ClusterBackupBank provides the only bank
+                  of the namespace.
                 type: object
-                required:
-                - secretName
-                - cloudName
                 properties:
                   secretName:
                     description: Name of a Secret in this namespace that has the OpenStack credentials
@@ -143,6 +140,19 @@ spec:
                     x-kubernetes-validations:
                     - message: must be the name of an entry below `clouds:` in clouds.yaml
                       rule: self.matches(r'^[^ ]+$')
+                  clusterBank:
+                    description: Name of a ClusterBackupBank whose credentials are used instead of a Secret.
+                      They reach only the PVCs of this namespace, and work only with the BackupBank of
+                      a ClusterBackupBank.
+                    type: string
+                    maxLength: 253
+                    x-kubernetes-validations:
+                    - message: must be the name of a Kubernetes object in this namespace, such as openstack
+                      rule: self.matches(r'^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                x-kubernetes-validations:
+                - message: set either secretName and cloudName, or only clusterBank
+                  rule: 'has(self.clusterBank) ? !(has(self.secretName) || has(self.cloudName) || has(self.nodesCloudName))
+                    : has(self.secretName) && has(self.cloudName)'
               selector:
                 description: Selects the volumes that match any entry of volumes, pvcs or namespaces.
                   If these are empty, all volumes of the site are selected. The limit is 256 volumes.
@@ -304,7 +314,7 @@ spec:
             x-kubernetes-validations:
             - fieldPath: .bankRef
               message: bankRef cannot be changed; create another VolumeStandby instead
-              rule: self.bankRef == oldSelf.bankRef
+              rule: '!has(oldSelf.bankRef) || has(self.bankRef) && self.bankRef == oldSelf.bankRef'
             - fieldPath: .site
               message: site cannot be changed; create another VolumeStandby instead
               rule: self.site == oldSelf.site

@@ -21,6 +21,9 @@ from cinderbank.config import Settings, installed_version
 from cinderbank.controllers.bank.check_reconciler import CheckReconciler
 from cinderbank.controllers.bank.copies import CopyReconciler
 from cinderbank.controllers.bank.reconciler import BankReconciler
+from cinderbank.controllers.cluster_bank.defaults import missing_references, set_default_references
+from cinderbank.controllers.cluster_bank.namespaces import NAMESPACES_PATH
+from cinderbank.controllers.cluster_bank.reconciler import ClusterBankReconciler
 from cinderbank.controllers.context.banks import BankClients
 from cinderbank.controllers.context.clients import Context, DeviceSettings
 from cinderbank.controllers.context.clouds import CloudCache
@@ -47,6 +50,7 @@ from cinderbank.kube.namespaces import NAMESPACE, ServedNamespaces
 from cinderbank.kube.objects import (
     BACKUP_BANK,
     BANK_CHECK,
+    CLUSTER_BACKUP_BANK,
     CONFIG_MAP,
     PVC,
     SECRET,
@@ -58,6 +62,8 @@ from cinderbank.kube.objects import (
     Raw,
     key_of,
 )
+from cinderbank.kube.optional_watch import OptionalWatch
+from cinderbank.kube.paths import kind_path
 from cinderbank.kube.pvc.watch import PvcWatches
 from cinderbank.kube.standby_watch import StandbyWatch
 from cinderbank.kube.status_writer import KubeEvents, StatusWriter, WriteLimit
@@ -103,7 +109,7 @@ def run_operator(settings: Settings) -> int:
         api = connect(
             settings.kube_connect_timeout_seconds,
             settings.kube_read_timeout_seconds,
-            pool_size=settings.max_concurrent_ticks + 6 + 2 * len(settings.namespaces),  # each ListWatch holds one
+            pool_size=settings.max_concurrent_ticks + 8 + 2 * len(settings.namespaces),  # each ListWatch holds one
         )
         lease = None
         if is_in_pod():
@@ -156,7 +162,9 @@ class Operator:
         copies, errors = CopyReconciler(context, banks.reconcile), ErrorReporter(context)
         standby_restores = StandbyRestores(lambda key: self._queue.wake(key, SET_WAKE_SECONDS))
         standbys = StandbyReconciler(context, standby_restores)
-        self._reconcilers: dict[str, Work] = {
+        self._cluster_banks = cluster_banks = ClusterBankReconciler(context, self._queue.wake)
+        reconcilers: dict[str, Work] = {
+            CLUSTER_BACKUP_BANK: cluster_banks.reconcile,
             VOLUME_STANDBY: partial(errors.run, standbys.reconcile),
             VOLUME_BACKUP_POLICY: PolicyReconciler(context).reconcile,  # it reports its failures itself
             BACKUP_BANK: partial(errors.run, copies.reconcile),
@@ -164,11 +172,18 @@ class Operator:
             VOLUME_RESTORE: partial(errors.run, restores.reconcile),
             BANK_CHECK: partial(errors.run, CheckReconciler(context).reconcile),
         }
+        set_defaults = partial(errors.run, partial(set_default_references, api))
+        self._reconcilers: dict[str, Work] = dict.fromkeys(
+            reconcilers, lambda key, raw: (set_defaults if missing_references(raw) else reconcilers[key.kind])(key, raw)
+        )
         self._pvc_watches = PvcWatches(api, settings.namespaces, self._on_event)
         self._populator = Populator(context, self._queue.wake, self._pvc_watches.is_watched)
         self._observers = [
             _Observer(lambda key: context.writer.forget(key.uid)),
-            _Observer(context.sets.forget, context.sets.see, lambda _, raw: is_in_set(raw)),
+            _Observer(
+                context.sets.forget, context.sets.see, lambda _, raw: is_in_set(raw) and not missing_references(raw)
+            ),
+            _Observer(cluster_banks.forget, cluster_banks.see),
             _Observer(context.claim_restores.forget, context.claim_restores.see),
             _Observer(self._populator.forget, lambda _, raw: self._populator.see(raw)),
             _Observer(backups.forget, backups.see, lambda it, _: it.must_run and it.key.kind == VOLUME_BACKUP),
@@ -230,6 +245,13 @@ class Operator:
         for namespace in self._settings.namespaces or (None,):
             watch = StandbyWatch(self._context.api, namespace, self._on_event, self._namespaces.is_lost)
             threading.Thread(target=watch.run, args=(self._stop,), name="standbys", daemon=True).start()
+        cluster_watches: dict[str, Callable[[bool, Raw], None]] = {
+            kind_path(CLUSTER_BACKUP_BANK, None): self._on_event,
+            NAMESPACES_PATH: self._cluster_banks.wake_all,
+        }
+        for path, on_event in () if self._settings.namespaces else cluster_watches.items():
+            run = OptionalWatch(self._context.api, path, on_event).run
+            threading.Thread(target=run, args=(self._stop,), name="cluster-banks", daemon=True).start()
         self._workers.start()
         self._resync.start()
         while not self._stop.wait(1.0):
@@ -294,6 +316,8 @@ class Operator:
     def _on_event(self, is_deleted: bool, raw: Raw) -> None:
         if raw["kind"] == PVC:
             self._on_pvc(raw)
+        elif raw["kind"] == CLUSTER_BACKUP_BANK:
+            self._cluster_banks.on_event(is_deleted, raw)
         elif is_deleted:
             self._populator.see(raw)
             self._queue.add(key_of(raw))  # a worker handles the deletion, outside the event loop
@@ -302,6 +326,8 @@ class Operator:
 
     def _on_pvc(self, raw: Raw) -> None:
         pvc = key_of(raw)
+        if pvc.namespace != self._context.devices.namespace:
+            self._cluster_banks.wake_all()
         self._populator.see(raw)
         for key, peer in self._context.claim_restores.of_claim(pvc.namespace, pvc.name).items():
             if not peer.is_final:
@@ -437,6 +463,7 @@ class Operator:
             "bank_ready": inventory.banks(),
             "bank_intact": inventory.banks_intact(),
             "bank_copy_lag_seconds": inventory.copy_lags(),
+            **self._cluster_banks.gauges(),
             **inventory.policies(),
             **inventory.standby_gauges(),
             "unprotected_volumes": inventory.unprotected_counts(),

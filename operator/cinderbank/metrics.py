@@ -48,6 +48,11 @@ GAUGES = {
             " one, it is the time for which copying has been failing, or 0."
         ),
     ),
+    "cluster_bank_ready": (
+        ("name",),
+        "1 if the ClusterBackupBank is Ready and its last reconciliation succeeded, else 0.",
+    ),
+    "cluster_bank_pvcs": (("name", "state"), "Bound PVCs of the cluster: protected, pending, unprotected or skipped."),
     "standby_ready": (BY_OBJECT, "1 if the VolumeStandby is Ready, else 0."),
     "standby_lag_seconds": (
         BY_OBJECT,

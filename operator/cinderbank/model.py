@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import cache
-from typing import Annotated, Any, ClassVar, Literal, Self, TypeVar
+from typing import Annotated, Any, ClassVar, Final, Literal, Self, TypeVar
 
 from pydantic import (
     AfterValidator,
@@ -27,6 +27,7 @@ from pydantic import (
     TypeAdapter,
     ValidationError,
     WithJsonSchema,
+    model_validator,
 )
 from pydantic.json_schema import JsonSchemaValue
 from pydantic_core import PydanticCustomError
@@ -121,6 +122,12 @@ def immutable_rule(field: str, way_out: str, *, required: bool = False) -> dict[
     same = f"self.{field} == oldSelf.{field}"
     if not required:
         same = f"has(self.{field}) == has(oldSelf.{field}) && (!has(self.{field}) || {same})"
+    return rule(same, f"{field} cannot be changed; {way_out}", field=field)
+
+
+def set_once_rule(field: str, way_out: str) -> dict[str, str]:
+    """Return a CEL rule that allows setting `field`, but forbids changing or removing it."""
+    same = f"!has(oldSelf.{field}) || has(self.{field}) && self.{field} == oldSelf.{field}"
     return rule(same, f"{field} cannot be changed; {way_out}", field=field)
 
 
@@ -294,18 +301,42 @@ CloudName = Annotated[
 ]
 
 
+_CREDENTIALS_MESSAGE: Final = "set either secretName and cloudName, or only clusterBank"
+DEFAULTED_KEY = "x-defaulted"
+DEFAULTED = Field(json_schema_extra={DEFAULTED_KEY: True})
+"""Marks a required field that the CRD lets users omit, because the operator sets it before it reads the spec."""
+
+
 class CloudCredentialsRef(ApiModel):
     """The cloud to use, and the Secret with its credentials."""
 
-    secret_name: ObjectName
+    rules = (
+        rule(
+            "has(self.clusterBank) ? !(has(self.secretName) || has(self.cloudName) || has(self.nodesCloudName))"
+            " : has(self.secretName) && has(self.cloudName)",
+            _CREDENTIALS_MESSAGE,
+        ),
+    )
+
+    secret_name: ObjectName | None = None
     """Name of a Secret in this namespace that has the OpenStack credentials under the key clouds.yaml, in the standard
     format. For a private certificate authority, add its certificate (PEM) under the key cacert."""
-    cloud_name: CloudName
+    cloud_name: CloudName | None = None
     """Name of the entry under `clouds:` in clouds.yaml, for example openstack."""
     nodes_cloud_name: CloudName | None = None
     """Name of a second entry in the same clouds.yaml, for the project of the cluster's nodes. Set it to use the Device
     transport for volumes in another project. The temporary or new volume is then transferred to the nodes' project
     while it is attached."""
+    cluster_bank: ObjectName | None = None
+    """Name of a ClusterBackupBank whose credentials are used instead of a Secret. They reach only the PVCs of this
+    namespace, and work only with the BackupBank of a ClusterBackupBank."""
+
+    @model_validator(mode="after")
+    def _require_one_source(self) -> Self:
+        own = self.secret_name, self.cloud_name
+        if any((*own, self.nodes_cloud_name)) if self.cluster_bank else not all(own):
+            raise PydanticCustomError("one_source", _CREDENTIALS_MESSAGE)
+        return self
 
 
 class ObjectRef(ApiModel):
@@ -373,6 +404,7 @@ class Resource:
     """The status of a new object, before the operator has seen it."""
     watched: bool = True
     """False for a kind that kopf does not watch: the operator does not work on it, or must run without access to it."""
+    is_namespaced: bool = field(default=True, kw_only=True)
 
     @property
     def crd_name(self) -> str:

@@ -13,7 +13,7 @@ from uuid import UUID
 import urllib3
 
 from cinderbank.api.crds import structural_schema
-from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.kinds import ALL_RESOURCES
 from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import CinderbankError, Forbidden, SourceGone
 from cinderbank.kube.paths import kind_path
@@ -30,9 +30,9 @@ ADMITTED = {
     "statefulsets": {},
 }
 """The kinds that the control plane acts on, and what the API server adds to a new object."""
-SPECS = {each.kind: structural_schema(each.spec) for each in RESOURCES}
-WATCHED = {each.kind for each in RESOURCES if each.watched} | {CLAIM, "VolumeStandby"}
-LISTS = {*PLURALS, "persistentvolumeclaims", "pods", "events"}
+SPECS = {each.kind: structural_schema(each.spec) for each in ALL_RESOURCES}
+WATCHED = {each.kind for each in ALL_RESOURCES if each.watched} | {CLAIM, "VolumeStandby", "ClusterBackupBank"}
+LISTS = {*PLURALS, "persistentvolumeclaims", "pods", "events", "clusterbackupbanks", "namespaces"}
 
 
 class Killed(BaseException):

@@ -1,7 +1,7 @@
 """The controllers of Kubernetes and of the CSI driver that act on claims, PersistentVolumes and Pods.
 
 Each method names the code whose rules it follows. They run in any order, up to two seconds after a change, so the
-operator sees the states in between. All is in the namespace `team`, on one node.
+operator sees the states in between. All Pods are in the namespace `team`, on one node.
 """
 
 import math
@@ -60,6 +60,7 @@ def _fits(volume, claim):
 class ControlPlane:
     def __init__(self, kube, cloud, rng):
         self.kube, self.cloud, self.rng, self.clock = kube, cloud, rng, kube.clock
+        self.pvcs_path = pvc_path("team")
         self.due = math.inf
         self.on_provision = lambda volume: None
         self.history = []
@@ -76,7 +77,7 @@ class ControlPlane:
             controllers = [
                 *((self._keep_replicas, each) for each in self.kube.objects.paths(STATEFUL_SETS)),
                 *((do, each) for each in self.kube.objects.paths(PODS) for do in (self._schedule, self._run)),
-                *((do, each) for each in self.kube.objects.paths(pvc_path("team")) for do in self._of_claims),
+                *((do, each) for each in self.kube.objects.paths(self.pvcs_path) for do in self._of_claims),
                 *((do, each) for each in self.kube.objects.paths(persistent_volume_path()) for do in self._of_volumes),
             ]
             for do, path in self.rng.sample(controllers, len(controllers)):
@@ -96,9 +97,9 @@ class ControlPlane:
     def _of_volumes(self):
         return self._release, self._reclaim, self._protect_volume
 
-    def volume_of(self, claim_name):
+    def volume_of(self, claim_name, namespace="team"):
         """The PersistentVolume of a claim that is bound."""
-        claim = self.kube.get(pvc_path("team", claim_name))
+        claim = self.kube.get(pvc_path(namespace, claim_name))
         if claim is None or claim["status"]["phase"] != "Bound":
             return None
         return self.kube.get(persistent_volume_path(claim["spec"]["volumeName"]))
@@ -218,7 +219,7 @@ class ControlPlane:
             return
         volume = self.cloud.add_volume(self.cloud.new_id("volume"), name=name, size_gib=_gib(claim), content="empty")
         if self.rng.random() < 0.7:  # it needs --extra-create-metadata
-            named = {"pvc/name": name_of(claim), "pvc/namespace": "team", "pv/name": name}
+            named = {"pvc/name": name_of(claim), "pvc/namespace": claim["metadata"]["namespace"], "pv/name": name}
             volume.metadata = {f"csi.storage.k8s.io/{key}": value for key, value in named.items()}
         of_class, csi = self._class_of(claim), {"driver": DRIVER, "volumeHandle": volume.id}
         if spec["volumeMode"] != "Block":

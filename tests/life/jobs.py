@@ -65,7 +65,7 @@ class Jobs:
             self.ended[key] = JobFailed(error.reason, error.message, isinstance(error, Retryable))
 
     def _open(self, bank):
-        store = self.site.stores[bank.location.bucket]
+        store = self.site.store_at(bank.location)
         keys = {"keks": bank.keks, "accepts_plain": bank.accepts_plain, "newest_data_key": bank.newest_data_key}
         return StoredBank(store, bank.site, bank.read_only, bank.bank_id, **keys)
 

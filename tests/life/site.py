@@ -9,12 +9,13 @@ import threading
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from contextlib import redirect_stderr, redirect_stdout
+from dataclasses import replace
 from datetime import datetime
 from types import SimpleNamespace
 from uuid import UUID
 
 from cinderbank import cli
-from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.kinds import ALL_RESOURCES
 from cinderbank.app import Operator
 from cinderbank.bank import layout
 from cinderbank.bank.store.interface import ListingRow
@@ -181,7 +182,7 @@ class OnFakes(Operator):
         super().__init__(load_settings(site.settings), Mortal(site), site.folder, threading.Event())
         site.kube.changed.clear()
         self._resync.run_once()
-        for raw in site.all("VolumeStandby"):
+        for raw in site.all("VolumeStandby", "ClusterBackupBank"):
             self._on_event(False, raw)
 
     def _make_runner(self, api, kind, *slots, **spare):
@@ -189,10 +190,9 @@ class OnFakes(Operator):
 
     def _make_context(self, api):
         context = super()._make_context(api)
+        context.devices = replace(context.devices, namespace=self.site.operator_namespace or context.devices.namespace)
         context.clouds = FakeClouds(self._secrets, self.site.cloud)
-        context.banks = BankClients(
-            self._secrets, 8, self.site.folder, lambda at, *_, **__: self.site.stores[at.bucket]
-        )
+        context.banks = BankClients(self._secrets, 8, self.site.folder, lambda at, *_, **__: self.site.store_at(at))
         return context
 
     def work(self, may_doze):
@@ -237,6 +237,7 @@ class OnFakes(Operator):
 
 class Site:
     settings, job_runner = SETTINGS, Jobs
+    operator_namespace = ""
     exact_seconds = 2 * MINUTE
     """A run that stays longer in one stage is polled less often than it asks for."""
 
@@ -270,10 +271,13 @@ class Site:
         self.jobs.clear()
         for path in [*self.kube.objects]:
             del self.kube.objects[path]
-        for each in RESOURCES:
+        for each in ALL_RESOURCES:
             self.kube.put(crd_path(each.kind), {"metadata": {}})
         self.may_watch_claims = self.fate.random() < 0.7
         self.restart()
+
+    def store_at(self, location):
+        return self.stores[location.bucket]
 
     def restart(self):
         self.operator = OnFakes(self)

@@ -24,6 +24,7 @@ from cinderbank.model import (
     CASecretRef,
     Column,
     Duration,
+    ObjectName,
     ObjectRef,
     RegexRule,
     Resource,
@@ -333,6 +334,7 @@ class BackupBankSpec(ApiModel):
 
     rules = (
         immutable_rule("site", "create a new BackupBank instead", required=True),
+        immutable_rule("clusterBank", "create a new BackupBank instead"),
         rule(
             "!has(oldSelf.encryption) || has(self.encryption)",
             "encryption can be added and its keys changed, but not removed; create a new BackupBank"
@@ -387,6 +389,9 @@ class BackupBankSpec(ApiModel):
     """Opens a point-in-time view of a versioned bucket, for example 2026-03-01T04:00:00Z. Use it to restore after
     objects were deleted or overwritten; `cinderbank bank history` helps to find the time. The bank is then read-only,
     regardless of accessMode."""
+    cluster_bank: ObjectName | None = None
+    """The ClusterBackupBank that maintains this object. The operator sets it, reads the Secrets from its own namespace,
+    and reverts all changes of this spec."""
 
 
 def is_read_only(spec: BackupBankSpec) -> bool:

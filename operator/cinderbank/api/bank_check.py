@@ -14,6 +14,7 @@ from cinderbank.api.run_status import LastErrorStatus
 from cinderbank.facts import BackupId, Condition, JobFailed
 from cinderbank.model import (
     AGE_COLUMN,
+    DEFAULTED,
     INITIAL_CONDITIONS,
     MESSAGE_COLUMN,
     REASON_COLUMN,
@@ -29,6 +30,7 @@ from cinderbank.model import (
     condition_path,
     immutable_rule,
     rule,
+    set_once_rule,
 )
 from cinderbank.ports.jobs import CheckEnded, CheckProgress, CheckRequest
 
@@ -53,14 +55,15 @@ class BankCheckSpec(ApiModel):
     """The backups to check, and how thoroughly."""
 
     rules = (
-        immutable_rule("bankRef", _IMMUTABLE_HINT, required=True),
+        set_once_rule("bankRef", _IMMUTABLE_HINT),
         *(immutable_rule(each, _IMMUTABLE_HINT) for each in ("backupID", "level", "samplePercent", "seed")),
         rule("!has(self.seed) || has(self.samplePercent)", "seed requires samplePercent"),
         SAMPLE_RULE,
     )
 
-    bank_ref: ObjectRef
-    """The BackupBank to check. Damage is also recorded in the bank, unless its accessMode is ReadOnly."""
+    bank_ref: Annotated[ObjectRef, DEFAULTED]
+    """The BackupBank to check. Damage is also recorded in the bank, unless its accessMode is ReadOnly.
+    Required, unless a ClusterBackupBank provides the only bank of the namespace."""
     backup_id: BackupULID | None = None
     """ID of a single backup to check. If unset, all backups of all sites are checked."""
     level: CheckLevel = CheckLevel.EXISTENCE

@@ -67,7 +67,7 @@ class CopyTarget(ApiModel):
 
 COPIES_RULES = (
     rule(
-        "!has(self.copies) || self.copies.all(one, one.bankRef.name != self.bankRef.name)",
+        "!has(self.copies) || !has(self.bankRef) || self.copies.all(one, one.bankRef.name != self.bankRef.name)",
         "a copy must go to another bank than bankRef",
         field="copies",
     ),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from cinderbank.api.backup_bank import BACKUP_BANK
 from cinderbank.api.bank_check import BANK_CHECK
+from cinderbank.api.cluster_backup_bank import CLUSTER_BACKUP_BANK
 from cinderbank.api.recovery_point import RECOVERY_POINT
 from cinderbank.api.volume_backup import VOLUME_BACKUP
 from cinderbank.api.volume_backup_policy import VOLUME_BACKUP_POLICY
@@ -20,5 +21,6 @@ RESOURCES: tuple[Resource, ...] = (
     RECOVERY_POINT,
     VOLUME_STANDBY,
 )
-"""All kinds, in the order of the reference and of listings: the objects that a policy creates precede the policy."""
+"""The namespaced kinds, in the order of the reference and of listings: the objects that a policy creates precede the policy."""
+ALL_RESOURCES = (*RESOURCES, CLUSTER_BACKUP_BANK)
 PLURALS = {resource.kind: resource.plural for resource in RESOURCES}

@@ -28,6 +28,7 @@ from pydantic.fields import FieldInfo
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_check import BankCheckSpec, BankCheckStatus
 from cinderbank.api.bank_status import BackupBankStatus
+from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec, ClusterBackupBankStatus
 from cinderbank.api.recovery_point import RecoveryPointSpec, RecoveryPointStatus
 from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumeBackupPolicyStatus
@@ -171,6 +172,10 @@ class VolumeRestore(ObjectView[VolumeRestoreSpec, VolumeRestoreStatus]):
 
 class VolumeStandby(ObjectView[VolumeStandbySpec, VolumeStandbyStatus]):
     spec_model, status_model = VolumeStandbySpec, VolumeStandbyStatus
+
+
+class ClusterBackupBank(ObjectView[ClusterBackupBankSpec, ClusterBackupBankStatus]):
+    spec_model, status_model = ClusterBackupBankSpec, ClusterBackupBankStatus
 
 
 RunView = VolumeBackup | VolumeRestore

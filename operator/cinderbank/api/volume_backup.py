@@ -25,6 +25,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, SnapshotId, VolumeId
 from cinderbank.model import (
     AGE_COLUMN,
+    DEFAULTED,
     GROUP,
     LOCKED_UNTIL_COLUMN,
     MESSAGE_COLUMN,
@@ -51,6 +52,7 @@ from cinderbank.model import (
     one_way_rule,
     parse_duration,
     rule,
+    set_once_rule,
     uuid_checks,
 )
 from cinderbank.runs import state
@@ -325,8 +327,8 @@ class VolumeBackupSpec(ApiModel):
 
     rules = (
         immutable_rule("source", _IMMUTABLE_HINT, required=True),
-        immutable_rule("cloudCredentialsRef", _IMMUTABLE_HINT, required=True),
-        immutable_rule("bankRef", _IMMUTABLE_HINT, required=True),
+        set_once_rule("cloudCredentialsRef", _IMMUTABLE_HINT),
+        set_once_rule("bankRef", _IMMUTABLE_HINT),
         *(
             immutable_rule(each, _IMMUTABLE_HINT)
             for each in (
@@ -360,10 +362,12 @@ class VolumeBackupSpec(ApiModel):
 
     source: BackupSource
     """The volume to back up. It may be in use."""
-    cloud_credentials_ref: CloudCredentialsRef
-    """Credentials for the OpenStack project of the volume."""
-    bank_ref: ObjectRef
-    """The BackupBank that stores the backup."""
+    cloud_credentials_ref: Annotated[CloudCredentialsRef, DEFAULTED]
+    """Credentials for the OpenStack project of the volume.
+    Required, unless a ClusterBackupBank provides the only bank of the namespace."""
+    bank_ref: Annotated[ObjectRef, DEFAULTED]
+    """The BackupBank that stores the backup.
+    Required, unless a ClusterBackupBank provides the only bank of the namespace."""
     server: ServerDescription | None = None
     """Description of the Nova server that the volume is attached to, which is stored with the backup. It is set by a
     policy with selector.servers, and by `cinderbank backup --server`."""

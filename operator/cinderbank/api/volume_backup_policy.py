@@ -16,6 +16,7 @@ from cinderbank.api.volume_restore import EmptyIfNone, Mappings
 from cinderbank.errors import InvalidSpec
 from cinderbank.model import (
     AGE_COLUMN,
+    DEFAULTED,
     INITIAL_CONDITIONS,
     MESSAGE_COLUMN,
     REASON_COLUMN,
@@ -298,6 +299,16 @@ class VolumePattern(ApiModel):
 class VolumeSelector(VolumePattern):
     """Selects volumes of the project, except those that exclude matches."""
 
+    rules = (
+        rule(
+            f"{VolumePattern.rules[0]['rule']} || has(self.remainingPVCs) && self.remainingPVCs",
+            f"{VolumePattern.rules[0]['message']}, or remainingPVCs",
+        ),
+    )
+
+    remaining_pvcs: bool | None = Field(alias="remainingPVCs", default=None)
+    """If true, selects the bound PVCs of this namespace that no other working policy selects. The default policy of a
+    ClusterBackupBank comes last."""
     exclude: VolumePattern | None = None
     """Volumes to leave out, even if other fields match them."""
 
@@ -345,7 +356,7 @@ class BackupTemplate(ApiModel):
 
     metadata: TemplateMetadata = TemplateMetadata()
     """Labels for the VolumeBackups."""
-    spec: TemplateSpec
+    spec: Annotated[TemplateSpec, DEFAULTED]
     """Spec of the VolumeBackups, without source, server, set, cancel, hold and backupID. A change applies to new
     VolumeBackups."""
 
@@ -519,7 +530,7 @@ class VolumeBackupPolicySpec(ApiModel):
     """Maximum number of volumes to back up, as a protection against a selector that matches far too many. Volumes that
     already have backups of this policy come first, then the others by ID. Condition Ready says how many are left
     out."""
-    template: BackupTemplate
+    template: Annotated[BackupTemplate, DEFAULTED]
     """Template for the VolumeBackups of this policy."""
     retention: RetentionSpec = RetentionSpec()
     """Retention rules, which apply to each volume separately. A good backup is kept if any keep rule matches it, or if

@@ -16,6 +16,7 @@ from cinderbank.errors import InvalidSpec
 from cinderbank.facts import MAX_LOST_RANGES, BackupId, BackupSelector, NamedBackup
 from cinderbank.model import (
     AGE_COLUMN,
+    DEFAULTED,
     MESSAGE_COLUMN,
     REASON_COLUMN,
     ApiModel,
@@ -39,6 +40,7 @@ from cinderbank.model import (
     immutable_rule,
     one_way_rule,
     rule,
+    set_once_rule,
     type_adapter,
 )
 from cinderbank.restore.drill import read_back_format
@@ -126,8 +128,9 @@ class BankSource(ApiModel):
         rule("!has(self.emptyIfNone) || has(self.selector)", "emptyIfNone needs a selector"),
     )
 
-    bank_ref: ObjectRef
-    """The BackupBank to read from. It may be ReadOnly."""
+    bank_ref: Annotated[ObjectRef, DEFAULTED]
+    """The BackupBank to read from. It may be ReadOnly.
+    Required, unless a ClusterBackupBank provides the only bank of the namespace."""
     backup_id: BackupULID | None = None
     """ID of the backup: 26 letters and digits, as in status.backupID of its VolumeBackup."""
     site: SiteName | None = None
@@ -617,8 +620,12 @@ class VolumeRestoreSpec(ApiModel):
     """What to restore, and its new properties. Only onDelete and cancel can be changed later."""
 
     rules = (
-        immutable_rule("source", _IMMUTABLE_HINT, required=True),
-        immutable_rule("cloudCredentialsRef", _IMMUTABLE_HINT, required=True),
+        rule(  # nothing is done with a source until it has its bankRef
+            "self.source == oldSelf.source || has(oldSelf.source.bank) && !has(oldSelf.source.bank.bankRef)",
+            f"source cannot be changed; {_IMMUTABLE_HINT}",
+            field="source",
+        ),
+        set_once_rule("cloudCredentialsRef", _IMMUTABLE_HINT),
         *(immutable_rule(each, _IMMUTABLE_HINT) for each in ("target", "mappings", "dryRun", "drill")),
         *DRILL_RULES,
         rule(
@@ -644,8 +651,9 @@ class VolumeRestoreSpec(ApiModel):
 
     source: RestoreSource
     """The backup to restore."""
-    cloud_credentials_ref: CloudCredentialsRef
-    """Credentials for the OpenStack project that gets the new volume."""
+    cloud_credentials_ref: Annotated[CloudCredentialsRef, DEFAULTED]
+    """Credentials for the OpenStack project that gets the new volume.
+    Required, unless a ClusterBackupBank provides the only bank of the namespace."""
     target: RestoreTarget = Field(default_factory=RestoreTarget)
     """Properties of the new volume. Unset fields default to those of the backed-up volume."""
     mappings: Mappings = Field(default_factory=Mappings)

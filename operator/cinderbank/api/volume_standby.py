@@ -10,6 +10,7 @@ from pydantic import Field
 from cinderbank.api.volume_restore import Mappings, Name, SourceName
 from cinderbank.model import (
     AGE_COLUMN,
+    DEFAULTED,
     INITIAL_CONDITIONS,
     MESSAGE_COLUMN,
     REASON_COLUMN,
@@ -30,6 +31,7 @@ from cinderbank.model import (
     Time,
     condition_path,
     immutable_rule,
+    set_once_rule,
 )
 from cinderbank.restore.standby_state import StandbyMode
 
@@ -58,14 +60,16 @@ class StandbySelector(ApiModel):
 class VolumeStandbySpec(ApiModel):
     """Which volumes to keep ready, and where."""
 
-    rules = tuple(immutable_rule(each, _IMMUTABLE_HINT, required=True) for each in ("bankRef", "site"))
+    rules = (set_once_rule("bankRef", _IMMUTABLE_HINT), immutable_rule("site", _IMMUTABLE_HINT, required=True))
 
-    bank_ref: ObjectRef
-    """The BackupBank to read from. It may be ReadOnly."""
+    bank_ref: Annotated[ObjectRef, DEFAULTED]
+    """The BackupBank to read from. It may be ReadOnly.
+    Required, unless a ClusterBackupBank provides the only bank of the namespace."""
     site: SiteName
     """The site whose backups are followed."""
-    cloud_credentials_ref: CloudCredentialsRef
-    """Credentials for the OpenStack project that gets the standby volumes. The project cannot be changed."""
+    cloud_credentials_ref: Annotated[CloudCredentialsRef, DEFAULTED]
+    """Credentials for the OpenStack project that gets the standby volumes. The project cannot be changed.
+    Required, unless a ClusterBackupBank provides the only bank of the namespace."""
     selector: StandbySelector = StandbySelector()
     """Selects the volumes that match any entry of volumes, pvcs or namespaces. If these are empty, all volumes of the
     site are selected. The limit is 256 volumes."""

@@ -151,6 +151,7 @@ class BackupCopies:
         context, key, seal = self._context, backup.key, backup.seal
         try:
             first, other = (context.open_bank(key.namespace, each) for each in (backup.spec.bank_ref.name, copy.bank))
+            access = context.job_access(first, target=other)
             require_copyable(seal.site, require_live(first.bank), other.bank)
             transfer = plan_copy(first.bank, other.bank, seal, allow_plain=target.plain_copy is PlainCopy.ALLOWED)
             if transfer is None:
@@ -163,7 +164,7 @@ class BackupCopies:
                 return backup.moved(copy, "Completed", "Copied", "the copy is committed to its bank", **done)
             if self._copied_by_bank(backup) == copy.bank:
                 return backup.moved(copy, "Pending", "Pending", "spec.copyTo of its BackupBank makes the copy")
-            context.transfers.of(key, context.job_access(first, target=other)).start(transfer)
+            context.transfers.of(key, access).start(transfer)
         except CinderbankError as error:
             if error.reason == NO_TRANSFER_SLOT:
                 return backup.moved(copy, "Pending", error.reason, error.message)

@@ -11,7 +11,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
@@ -30,6 +30,7 @@ from cinderbank.kube.objects import (
 )
 from cinderbank.kube.summaries import ResourceSummary, exceeds_rpo, next_try_at, summarize
 from cinderbank.metrics import Gauges
+from cinderbank.model import CloudCredentialsRef
 from cinderbank.policy.volume_selection import Child, ChildState
 from cinderbank.runs.state import Phase
 
@@ -41,6 +42,14 @@ class ProjectKey:
     namespace: str
     secret_name: str
     cloud_name: str
+    cluster_bank: str | None = field(default=None, kw_only=True)
+    """If set, the names of the Secret and the cloud are empty."""
+
+    @classmethod
+    def of(cls, namespace: str, reference: CloudCredentialsRef) -> ProjectKey:
+        return cls(
+            namespace, reference.secret_name or "", reference.cloud_name or "", cluster_bank=reference.cluster_bank
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,6 +170,11 @@ class ResourceInventory:
             key = self._banks.get((namespace, name))
             return key is not None and self._objects[key].is_read_only
 
+    def accepts_backups(self, namespace: str, bank: str) -> bool:
+        with self._lock:
+            key = self._banks.get((namespace, bank))
+            return key is not None and self._objects[key].ready and not self._objects[key].is_read_only
+
     def is_finished(self, key: Key) -> bool:
         with self._lock:
             summary = self._objects.get(key)
@@ -211,6 +225,12 @@ class ResourceInventory:
     def select(self, key: Key, project: ProjectKey, volumes: frozenset[VolumeId]) -> None:
         with self._lock:
             self._selected[key] = (project, volumes)
+
+    def selection_of(self, key: Key) -> frozenset[VolumeId] | None:
+        """Return the volumes that a policy selected at its last reconciliation, or None if that is unknown."""
+        with self._lock:
+            project, volumes = self._selected.get(key, (None, frozenset()))
+            return None if project is None else volumes
 
     def of_namesakes(self, key: Key) -> set[VolumeId] | None:
         """Return the volumes that same-named policies in other namespaces select; None until all have listed theirs."""

@@ -11,6 +11,7 @@ VOLUME_RESTORE = "VolumeRestore"
 VOLUME_BACKUP_POLICY = "VolumeBackupPolicy"
 VOLUME_STANDBY = "VolumeStandby"
 BACKUP_BANK = "BackupBank"
+CLUSTER_BACKUP_BANK = "ClusterBackupBank"
 BANK_CHECK = "BankCheck"
 RECOVERY_POINT = "RecoveryPoint"
 SECRET = "Secret"  # noqa: S105 - a kind
@@ -38,4 +39,4 @@ class Key:
 
 def key_of(raw: Mapping[str, Any]) -> Key:
     metadata = raw["metadata"]
-    return Key(raw["kind"], metadata["namespace"], metadata["name"], metadata["uid"])
+    return Key(raw["kind"], metadata.get("namespace", ""), metadata["name"], metadata["uid"])

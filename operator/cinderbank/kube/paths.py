@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from urllib.parse import quote
 
-from cinderbank.api.kinds import PLURALS
+from cinderbank.api.kinds import ALL_RESOURCES
 from cinderbank.model import API_VERSION, GROUP
 
 GROUP_VERSION_PATH = f"/apis/{API_VERSION}"
+_BY_KIND = {each.kind: each for each in ALL_RESOURCES}
 
 
 def kind_path(kind: str, namespace: str | None) -> str:
-    if namespace is None:
-        return f"{GROUP_VERSION_PATH}/{PLURALS[kind]}"
-    return f"{GROUP_VERSION_PATH}/namespaces/{quote(namespace, safe='')}/{PLURALS[kind]}"
+    if namespace is None or not _BY_KIND[kind].is_namespaced:
+        return f"{GROUP_VERSION_PATH}/{_BY_KIND[kind].plural}"
+    return f"{GROUP_VERSION_PATH}/namespaces/{quote(namespace, safe='')}/{_BY_KIND[kind].plural}"
 
 
 def object_path(kind: str, namespace: str, name: str) -> str:
@@ -41,4 +42,4 @@ def events_path(namespace: str) -> str:
 
 
 def crd_path(kind: str) -> str:
-    return f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{PLURALS[kind]}.{GROUP}"
+    return f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{_BY_KIND[kind].plural}.{GROUP}"

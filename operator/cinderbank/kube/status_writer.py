@@ -3,7 +3,7 @@
 The status is written by server-side apply on /status, always complete and always with resourceVersion. A second
 operator, or one with an outdated view, gets a Conflict and not a merge. That also protects a re-created object of the
 same name, as resource versions are revisions of etcd and are never reused (the API server does not compare a uid in an
-apply on /status). Outside of status we only ever write our finalizer: no label, annotation or spec.
+apply on /status). Outside of status we only write our finalizer and omitted references to a user's object.
 """
 
 from __future__ import annotations
@@ -48,10 +48,12 @@ MAX_WAIT_SECONDS = 10.0
 
 def apply_status(api: KubeApi, target: Mapping[str, Any], status: Mapping[str, Any]) -> dict[str, Any]:
     """Write a status. Raises Conflict if the object has changed since `target` was read."""
-    metadata = {key: target["metadata"][key] for key in ("namespace", "name", "resourceVersion")}
+    metadata = {
+        key: target["metadata"][key] for key in ("namespace", "name", "resourceVersion") if key in target["metadata"]
+    }
     body = {"apiVersion": API_VERSION, "kind": target["kind"], "metadata": metadata, "status": status}
     # always /status: an apply on the main resource would create an object that is gone
-    path = object_path(target["kind"], metadata["namespace"], metadata["name"])
+    path = object_path(target["kind"], metadata.get("namespace", ""), metadata["name"])
     updated = api.apply(f"{path}/status", body, FIELD_MANAGER)
     # An apply cannot remove what someone else has written, so the step that clears such a field would repeat for ever.
     if foreign := _owned_fields(updated) - status.keys():
@@ -83,7 +85,7 @@ def remove_finalizer(api: KubeApi, target: Mapping[str, Any]) -> dict[str, Any]:
 def _patch_if_unchanged(api: KubeApi, target: Mapping[str, Any], *operations: Mapping[str, Any]) -> dict[str, Any]:
     """Apply a JSON Patch. Raises Conflict if the object has changed since `target` was read."""
     metadata = target["metadata"]
-    path = object_path(target["kind"], metadata["namespace"], metadata["name"])
+    path = object_path(target["kind"], metadata.get("namespace", ""), metadata["name"])
     tests = [{"op": "test", "path": f"/metadata/{key}", "value": metadata[key]} for key in ("uid", "resourceVersion")]
     return api.json_patch(path, [*tests, *operations], FIELD_MANAGER)
 
@@ -300,12 +302,12 @@ class KubeEvents:
     def say(self, about: Mapping[str, Any], reason: str, message: str, *, warning: bool = False) -> None:
         """Queue an Event for `about`, an object as the API server returns it. Never blocks or raises."""
         metadata = about["metadata"]
-        subject = {key: metadata[key] for key in ("namespace", "name", "uid")}
+        subject = {key: metadata[key] for key in ("namespace", "name", "uid") if key in metadata}
         name = f"{subject['name'][:200]}.{uuid.uuid4().hex[:16]}"
         event = {
             "apiVersion": "events.k8s.io/v1",
             "kind": "Event",
-            "metadata": {"name": name, "namespace": subject["namespace"]},
+            "metadata": {"name": name, "namespace": subject.get("namespace", "default")},
             "eventTime": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ"),
             "reportingController": f"{GROUP}/operator",
             "reportingInstance": self._instance[:128],

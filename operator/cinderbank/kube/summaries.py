@@ -38,6 +38,7 @@ from cinderbank.facts import BackupId, VolumeId
 from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, SECRET, VOLUME_BACKUP, VOLUME_RESTORE
 from cinderbank.model import ApiCondition, kubernetes_time, parse_duration
 from cinderbank.policy.volume_selection import (
+    NOTHING_REMAINS,
     POLICY_LABEL,
     REPEAT_LABEL,
     RUN_LABEL,
@@ -157,7 +158,7 @@ def _references(resource: ResourceView) -> Iterator[tuple[str, str]]:
         yield VOLUME_BACKUP, source.backup_ref.name
     if source.recovery_point_ref:
         yield RECOVERY_POINT, source.recovery_point_ref.name
-    yield SECRET, backup.cloud_credentials_ref.secret_name
+    yield SECRET, backup.cloud_credentials_ref.secret_name or ""
     if isinstance(resource, BackupBank):
         yield from _bank_references(resource.spec)
 
@@ -165,6 +166,8 @@ def _references(resource: ResourceView) -> Iterator[tuple[str, str]]:
 def _bank_references(spec: BackupBankSpec) -> Iterator[tuple[str, str]]:
     if spec.copy_to:
         yield BACKUP_BANK, spec.copy_to.name
+    if spec.cluster_bank:
+        return  # its Secrets are in another namespace
     if spec.s3.credentials_secret_ref:
         yield SECRET, spec.s3.credentials_secret_ref.name
     if spec.s3.ca_secret_ref:
@@ -317,6 +320,8 @@ def exceeds_rpo(figures: Mapping[str, float | None], now: datetime) -> bool:
 
 def _oldest_point(policy: VolumeBackupPolicy) -> float | None:
     found, created = policy.status.oldest_recovery_point, policy.metadata.creation_timestamp
+    if policy.condition("Ready").reason == NOTHING_REMAINS:
+        return None
     if found is None and created is not None:  # no reconciliation of this release has succeeded
         points = (each.recovery_point or max(created, each.created_time or created) for each in policy.status.volumes)
         found = min(points, default=created)

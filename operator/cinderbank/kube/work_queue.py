@@ -20,11 +20,13 @@ from dataclasses import dataclass
 from typing import Generic, NamedTuple, TypeGuard, TypeVar
 
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, SourceGone, Unavailable
-from cinderbank.jobs.job import TRANSFER, no_slot_error
+from cinderbank.jobs.job import RETRY_SECONDS, TRANSFER, no_slot_error
 from cinderbank.kube.client import KubeApi, find_object
 from cinderbank.kube.objects import Key, Raw
+from cinderbank.kube.shared_slots import SharedSlots
 from cinderbank.logs import log_context
 from cinderbank.runs.quota_reservations import Reservations
+from cinderbank.runs.retry import NO_TRANSFER_SLOT
 
 log = logging.getLogger(__name__)
 
@@ -262,6 +264,9 @@ class RunQueue:
 
     For each backup that only waits until its volume is detached, one more gets a slot, so that the kubelet's waits
     overlap. That at most doubles the number of runs that have resources.
+
+    The namespaces of a ClusterBackupBank also share twice as many slots as one has. Otherwise every PVC of the cluster
+    would have a temporary volume at the same time.
     """
 
     def __init__(self, slots: int, wake: Callable[[Key], None]) -> None:
@@ -272,6 +277,7 @@ class RunQueue:
         self._runs: dict[Key, _QueuedRun] = {}
         self._sizes_gib: dict[Key, int] = {}
         self._detaching: set[Key] = set()
+        self._shared: dict[tuple[str, str], SharedSlots] = {}
         self._arrivals = itertools.count()
         self._lock = threading.RLock()
 
@@ -285,10 +291,17 @@ class RunQueue:
                 if has_turn != old.waits:
                     return
                 self._remove(old)
+                if not has_turn:
+                    self._release_shared(old)
             created = raw["metadata"].get("creationTimestamp", "")
             arrival = next(self._arrivals) if old is None else old.arrival
             holds_nothing = not ("set" in status and "snapshotTime" in status)
-            run = self._runs[key] = _QueuedRun(not has_turn, holds_nothing, created, arrival, key, queue_key)
+            shared = None
+            if cluster_bank := raw["spec"]["cloudCredentialsRef"].get("clusterBank"):
+                shared = self._shared.setdefault((key.kind, cluster_bank), SharedSlots(2 * self._slots))
+                if has_turn:
+                    shared.hold(key)
+            run = self._runs[key] = _QueuedRun(not has_turn, holds_nothing, created, arrival, key, queue_key, shared)
             insort(queue := self._queues.setdefault(queue_key, []), run)
             if old is not None and run.waits:
                 for each in queue[: self._slots + self._count_detaching(queue)]:
@@ -303,9 +316,13 @@ class RunQueue:
             queue = self._queues[run.queue_key]
             position = bisect_left(queue, run) + 1 - at_once - min(self._count_detaching(queue), at_once)
             if run.waits and position > 0:
+                self._release_shared(run)
                 return no_slot_error(
                     TRANSFER, position, f"{at_once} run at once; nothing is created in the cloud meanwhile"
                 )
+            if run.waits and run.shared is not None and not run.shared.request(key):
+                message = "in the queue of the whole cluster; nothing is created in the cloud meanwhile"
+                return Unavailable(message, reason=NO_TRANSFER_SLOT, retry_after_seconds=RETRY_SECONDS)
             self.enter(key, raw, has_turn=True)
             return None
 
@@ -333,7 +350,12 @@ class RunQueue:
             if key in self._runs:
                 del self._sizes_gib[key]
                 self._detaching.discard(key)
+                self._release_shared(self._runs[key])
                 self._wake_next(self._remove(self._runs.pop(key)))
+
+    def _release_shared(self, run: _QueuedRun) -> None:
+        for key in run.shared.release(run.key) if run.shared else ():
+            self._wake(key)
 
     def _wake_next(self, queue: list[_QueuedRun]) -> None:
         for each in queue[: self._slots + self._count_detaching(queue) + MAX_UPDATED_POSITIONS]:
@@ -364,6 +386,7 @@ class _QueuedRun(NamedTuple):
     arrival: int
     key: Key
     queue_key: Hashable
+    shared: SharedSlots | None
 
 
 def reconcile(key: Key, api: KubeApi, works: Mapping[str, Work], on_gone: Callable[[Key], None]) -> float | None:

@@ -18,6 +18,8 @@ from cinderbank.runs.intents import is_temporary
 MAX_SELECTED_PVCS = 5000
 """If a selector matches more PVCs, the first by name are used and the status reports it."""
 
+NOTHING_REMAINS = "NoRemainingPVCs"
+"""The reason of a Ready policy with selector.remainingPVCs that has nothing to back up."""
 TRANSIENT_STATUSES = frozenset({"creating", "deleting", "error_deleting"})
 
 

@@ -90,8 +90,9 @@ class BankReconciler:
         if not verdict.is_served:
             if verdict.conditions[0].reason == "BankIdMismatch":
                 seconds = min(seconds, self._find_losses(key, raw, spec, verdict.conditions[0].message))
-            # An invalid bank needs no early retry: a change of its Secrets wakes it.
-            return seconds if isinstance(found, InvalidSpec) else min(seconds, self._context.retry_seconds)
+            # An invalid bank needs no early retry: a change of the Secrets in its namespace wakes it.
+            is_woken = isinstance(found, InvalidSpec) and not spec.cluster_bank
+            return seconds if is_woken else min(seconds, self._context.retry_seconds)
         generation = raw["metadata"].get("generation", 0)
         delays = (
             maintenance_due_seconds(spec, before, self._context.clock.now()),
@@ -138,7 +139,8 @@ class BankReconciler:
             # The writer id distinguishes operators that use the same site name (`bank.verify.store_check`). BackupBanks
             # of one cluster may share a name, as namespaces can share a cloud; two clusters may not.
             writer = self._cluster_uid() or key.uid
-            return self._context.banks.validate(key.namespace, spec, before.bank_id, writer, before.encryption, tested)
+            namespace = self._context.secrets_namespace(key.namespace, key.name, spec, before.bank_id)
+            return self._context.banks.validate(namespace, spec, before.bank_id, writer, before.encryption, tested)
         except CinderbankError as error:
             return error
         except Exception as error:

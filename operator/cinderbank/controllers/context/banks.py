@@ -50,6 +50,7 @@ MAX_KEYS = 16
 LISTING_SECONDS = 300.0
 COMMIT_READ_SECONDS = 20.0
 """The time limit for reading commit records in one validation of a bank; the next validation continues there."""
+MAX_BANKS_WITH_SIZES = 2000
 MAX_CACHED_SIZES = 300_000
 """The maximum number of backup sizes that are kept in memory, for all banks together: about 100 MiB."""
 
@@ -104,7 +105,7 @@ class BankClients:
         self._ca_directory = authorities
         # Sizes from the commit records that were read, so that a validation reads only new ones. BackupBanks with the
         # same cache key have the same bank; if they are validated at the same time, some records are read twice.
-        self._sizes: Cache[tuple[str, str, str], BackupSizeCache] = Cache(size)
+        self._sizes: Cache[tuple[str, str, str], BackupSizeCache] = Cache(max(size, MAX_BANKS_WITH_SIZES))
         self._cache: Cache[tuple[str, str, str, str | None], OpenBank] = Cache(size, lambda bank: bank.store.close())
 
     def open(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime
+from functools import cached_property
 
 from cinderbank import facts
 from cinderbank.address_filter import list_denied_networks
@@ -15,6 +16,7 @@ from cinderbank.cache import Cache
 from cinderbank.config import CephCluster
 from cinderbank.controllers.context.banks import BankClients, OpenBank
 from cinderbank.controllers.context.clouds import CloudCache, CloudClients
+from cinderbank.controllers.context.cluster_access import ClusterAccess, NamespaceCloud, require_same_owner
 from cinderbank.controllers.context.orphans import OrphanCleaner
 from cinderbank.controllers.context.owner_cache import OwnerCache
 from cinderbank.controllers.context.restore_index import RestoreIndex
@@ -23,7 +25,7 @@ from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.jobs.credential_renewal import RENEWAL_WAIT_SECONDS
 from cinderbank.jobs.job import JobAccess
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.inventory import ResourceInventory
+from cinderbank.kube.inventory import ProjectKey, ResourceInventory
 from cinderbank.kube.jobs import Runner
 from cinderbank.kube.objects import BACKUP_BANK, Raw
 from cinderbank.kube.paths import namespace_path, object_path
@@ -92,6 +94,23 @@ class Context:
     started_at: datetime | None = None
     """When this operator began to work."""
 
+    @cached_property
+    def cluster_access(self) -> ClusterAccess:
+        return ClusterAccess(self.api, self.clock, self.devices.namespace)
+
+    def open_cloud(self, project: ProjectKey, *, has_begun: bool = False) -> CloudClients:
+        """Open a cloud as its namespace may use it. Work that `has_begun` outlasts the selection of the namespace."""
+        if project.cluster_bank is None:
+            return self.clouds.open(project.namespace, project.secret_name, project.cloud_name)
+        return self.cluster_access.open_cloud(self.clouds, project.namespace, project.cluster_bank, has_begun=has_begun)
+
+    def secrets_namespace(self, namespace: str, name: str, spec: BackupBankSpec, bank_id: str | None) -> str:
+        """Return the namespace of a BackupBank's Secrets. Raises CinderbankError for an edited or forged child."""
+        if spec.cluster_bank is None:
+            return namespace
+        self.cluster_access.require_genuine(namespace, name, spec, was_validated=bank_id is not None)
+        return self.cluster_access.secrets_namespace
+
     def open_bank(self, namespace: str, name: str) -> OpenBank:
         """Open the bank of a BackupBank. Raises CinderbankError with a reason if it is missing or unusable."""
         raw = self.api.get(object_path(BACKUP_BANK, namespace, name))
@@ -119,11 +138,17 @@ class Context:
                     " source.bank restores them"
                 )
             raise error
-        return self.banks.open(namespace, spec, status.bank_id, status.encryption)
+        secrets_namespace = self.secrets_namespace(namespace, name, spec, status.bank_id)
+        return self.banks.open(secrets_namespace, spec, status.bank_id, status.encryption)
 
     def job_access(
         self, bank: OpenBank, cloud: CloudClients | None = None, *, target: OpenBank | None = None
     ) -> JobAccess:
+        """Return the credentials of a job. Raises Unsupported if only some of them belong to ClusterBackupBanks."""
+        if target is not None:
+            require_same_owner(bank, bool(target.spec.cluster_bank))
+        if cloud is not None:
+            require_same_owner(bank, isinstance(cloud, NamespaceCloud))
         return JobAccess(
             bank.for_job(self.transfer_slots),
             None if cloud is None else cloud.for_job(),

@@ -8,6 +8,7 @@ from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumeSe
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import CloudClients
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec
+from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.status_writer import remove_finalizer
 from cinderbank.model import FINALIZER
@@ -53,6 +54,8 @@ def release(context: Context, key: Key, raw: Raw) -> Raw:
 
 
 def _are_deleted(context: Context, key: Key, spec: VolumeBackupPolicySpec) -> bool:
+    if spec.template.spec.cloud_credentials_ref.cluster_bank:
+        return True  # it cannot have any
     children = context.inventory.children(key.namespace, key.name)
     if any(each.state is ChildState.WORKING for each in children):
         return False
@@ -66,5 +69,4 @@ def _are_deleted(context: Context, key: Key, spec: VolumeBackupPolicySpec) -> bo
 
 
 def _cloud(context: Context, key: Key, spec: VolumeBackupPolicySpec) -> CloudClients:
-    credentials = spec.template.spec.cloud_credentials_ref
-    return context.clouds.open(key.namespace, credentials.secret_name, credentials.cloud_name)
+    return context.open_cloud(ProjectKey.of(key.namespace, spec.template.spec.cloud_credentials_ref))

@@ -18,6 +18,7 @@ from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.bank.bank import StoredBank
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import CloudClients
+from cinderbank.controllers.context.cluster_access import NamespaceCloud, unrestricted
 from cinderbank.controllers.policy.backup_presence import BackupPresence, require_live
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, FreeQuota, ServerFacts, VolumeFacts, VolumeId
@@ -138,7 +139,7 @@ class VerifiedBackups:
 
 
 def open_cloud(context: Context, project: ProjectKey) -> CloudClients:
-    return context.clouds.open(project.namespace, project.secret_name, project.cloud_name)
+    return context.open_cloud(project)
 
 
 class PolicyObjects:
@@ -161,7 +162,7 @@ class PolicyObjects:
         cloud = open_cloud(self._context, project)
 
         def read(last: _CachedVolumes | None) -> _CachedVolumes:
-            found = tuple(cloud.cinder.volumes())
+            found = tuple(unrestricted(cloud).cinder.volumes())
             wanted = expected if last is None else expected | last.missing
             return _CachedVolumes(found, wanted.difference(each.id for each in found))
 
@@ -170,7 +171,8 @@ class PolicyObjects:
             created = (each.id for each in last.found if each.status != "creating")
             return bool(expected and expected.difference(last.missing, created))
 
-        return self._volumes.get(cloud.origin, read, lacks_expected).found
+        volumes = self._volumes.get(unrestricted(cloud).origin, read, lacks_expected).found
+        return cloud.volumes.select_own(volumes) if isinstance(cloud, NamespaceCloud) else volumes
 
     def quota_left(self, project: ProjectKey) -> FreeQuota | None:
         """Return the free Cinder quota of the project; None if it cannot be read."""

@@ -18,16 +18,17 @@ from cinderbank.api.volume_backup_policy import (
     PolicyRepeat,
     VolumeBackupPolicySpec,
     VolumeBackupPolicyStatus,
-    VolumePattern,
 )
 from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.controllers.context.clients import Context
+from cinderbank.controllers.context.cluster_access import NOT_ALLOWED
 from cinderbank.controllers.context.owner_cache import SCAN_SLICE_DELAY
 from cinderbank.controllers.policy.adoption import confirm_gone, find_and_adopt_orphans, find_gone_volumes
 from cinderbank.controllers.policy.compat_checks import verify
 from cinderbank.controllers.policy.compat_volume_group import holds_snapshot, release, with_members
 from cinderbank.controllers.policy.objects import COPIES_MISSING, PolicyObjects
 from cinderbank.controllers.policy.ownership import DeletionGuard
+from cinderbank.controllers.policy.selector import PolicySelector
 from cinderbank.controllers.policy.sets import build_set_specs, divide_into_sets, group_dependent_volumes
 from cinderbank.controllers.policy.status import (
     PolicyResult,
@@ -39,6 +40,7 @@ from cinderbank.controllers.policy.status import (
     failed_status,
     format_clock_ahead,
     format_missed_runs,
+    has_nothing_remaining,
     last_known_volumes,
     rejection_condition,
 )
@@ -52,7 +54,7 @@ from cinderbank.errors import (
     Unavailable,
     needs_human,
 )
-from cinderbank.facts import Condition, ServerFacts, VolumeFacts, VolumeId
+from cinderbank.facts import Condition, VolumeFacts, VolumeId
 from cinderbank.kube.client import find_object
 from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import VOLUME_RESTORE, Key, Raw
@@ -85,14 +87,12 @@ from cinderbank.policy.stuck_cleanup import leftovers_by_volume, volumes_lacking
 from cinderbank.policy.volume_selection import (
     Child,
     ChildState,
-    Pattern,
     PvcVolumes,
     RetryAttempt,
     Selection,
     limit_volumes,
     protectable_ids,
     run_number,
-    select_volumes,
 )
 
 log = logging.getLogger(__name__)
@@ -117,6 +117,7 @@ class PolicyReconciler:
     def __init__(self, context: Context, clock: Callable[[], float] = time.monotonic) -> None:
         self._context = context
         self.objects = PolicyObjects(context, clock)
+        self._selector = PolicySelector(context, self.objects)
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
         """Reconcile once, and return the seconds until the next call. Any error that it raises, except Conflict, is
@@ -161,8 +162,7 @@ class PolicyReconciler:
             delay = parse_duration((spec.repeat or PolicyRepeat()).delay, "spec.repeat.delay")
         except CinderbankError as error:
             return self._report_blocked(PolicyState(*fields, rpo), error, human=True)
-        cloud_ref = spec.template.spec.cloud_credentials_ref
-        state = ValidPolicy(*fields, rpo, spec, ProjectKey(key.namespace, cloud_ref.secret_name, cloud_ref.cloud_name))
+        state = ValidPolicy(*fields, rpo, spec, ProjectKey.of(key.namespace, spec.template.spec.cloud_credentials_ref))
         if self._context.inventory.is_bank_read_only(key.namespace, bank := spec.template.spec.bank_ref.name):
             message = (
                 f"BackupBank {bank} is read-only, so this policy makes and deletes no backups; it still populates PVCs."
@@ -171,13 +171,13 @@ class PolicyReconciler:
             state = replace(state, bank_refusal=Forbidden(message, reason="BankReadOnly"))
         try:
             state = replace(state, spec=with_members(self._context, key, spec))
-            volumes, selection = self._select(state)
+            volumes, selection = self._selector.select(state)
             # without volumes no run would begin, so nothing else would refresh the PVCs
-            if not selection.volumes and self._pvcs_changed(state, selection):
-                volumes, selection = self._select(state)
+            if not selection.volumes and self._selector.pvcs_changed(state, selection):
+                volumes, selection = self._selector.select(state)
             coverage = self._check_coverage(state, volumes, selection)
         except CinderbankError as error:
-            return self._report_blocked(state, error, human=False)
+            return self._report_blocked(state, error, human=error.reason == NOT_ALLOWED)
         return self._run_policy(state, rules, delay, volumes, selection, coverage)
 
     def _run_policy(
@@ -198,6 +198,10 @@ class PolicyReconciler:
         chosen = limit_volumes(selection.volumes, state.spec.max_volumes, {child.volume_id for child in children})
         can_run = bool(selected) and state.bank_refusal is None
         decision = decide_run(rules, state.before.to(RunMemory), children, state.since, now, selected=can_run)
+        if has_nothing_remaining(state.spec, selection):  # a run without work is not missed
+            before = state.before
+            memory = replace(decision.memory, missed=before.missed, last_missed_at=before.last_missed_at)
+            decision = replace(decision, memory=memory, missed=0)
         units = group_dependent_volumes(chosen, selection.servers, has_hooks=state.spec.is_one_unit)
         # Exclude the backups of the current run, so that an interrupted repeat finds the same volumes again.
         earlier = [
@@ -209,7 +213,7 @@ class PolicyReconciler:
         run = memory.run
         wanted = attempts_due_in(run, repeats, rules) if run is not None and run.repeat else dict.fromkeys(chosen)
         try:
-            if decision.began and self._pvcs_changed(state, selection):
+            if decision.began and self._selector.pvcs_changed(state, selection):
                 return MIN_DELAY_SECONDS  # the next reconciliation continues the run
             outcome = self._continue_run(state, memory, selection, wanted, decision.next_at)
         except Conflict:
@@ -241,26 +245,6 @@ class PolicyReconciler:
         max_seconds = self._context.retry_seconds if is_waiting else MAX_DELAY_SECONDS
         check_at = checks.status.next_run_time if checks and checks.status else None
         return min(max_seconds, *(_seconds_until(at, now) for at in (rpo_at, decision.next_at, repeat_at, check_at)))
-
-    def _select(self, state: ValidPolicy) -> tuple[Sequence[VolumeFacts], Selection]:
-        """Return all volumes of the project, and the selected ones."""
-        include, included = self._resolve_pattern(state, state.spec.volumes)
-        exclude, excluded = self._resolve_pattern(state, state.spec.volumes.exclude)
-        volumes = self.objects.volumes(state.project, frozenset(map(VolumeId, include.ids)))
-        selection = select_volumes(volumes, include, exclude, claims_cut=included.cut or excluded.cut)
-        servers, spec = self._select_servers(state, state.spec.volumes), state.spec.volumes.servers
-        absent = (set(spec.ids if spec else ()) - {each.id for each in servers}).union(selection.absent)
-        unseen = {each: pvc for each, pvc in included.names.items() if each in absent and each not in exclude.ids}
-        return volumes, replace(selection, servers=servers, absent=tuple(sorted(absent)), unseen=unseen)
-
-    def _pvcs_changed(self, state: ValidPolicy, selection: Selection) -> bool:
-        """Read the PVCs again, and return True if that changes the selection. With a cached list, a run would miss a
-        new PVC, or back up the volume that a PVC had before a rollback."""
-        patterns = filter(None, (state.spec.volumes, state.spec.volumes.exclude))
-        selectors = [each.persistent_volume_claims for each in patterns if each.persistent_volume_claims is not None]
-        for each in selectors:
-            self.objects.claimed(state.key.namespace, each.match_labels, now=True)
-        return bool(selectors) and self._select(state)[1] != selection
 
     def _check_coverage(self, state: ValidPolicy, volumes: Sequence[VolumeFacts], selection: Selection) -> Coverage:
         """Find the volumes that are no longer selected: released if an edit of the selector dropped them, else lost."""
@@ -306,11 +290,6 @@ class PolicyReconciler:
         lost = tuple(each for each in coverage.lost if each.id not in dropped)
         return replace(coverage, lost=lost, released=coverage.released | dropped)
 
-    def _select_servers(self, state: ValidPolicy, spec: VolumePattern) -> tuple[ServerFacts, ...]:
-        if spec.servers is None:
-            return ()
-        return tuple(filter(spec.servers.to(Pattern).matches, self.objects.servers(state.project)))
-
     def _describe_server(
         self, state: ValidPolicy, selection: Selection, volume_id: VolumeId, run: Run
     ) -> ServerDescription | None:
@@ -319,23 +298,13 @@ class PolicyReconciler:
             return None
         return self.objects.described(state.key, state.project, server, run).excluding(selection.excluded)
 
-    def _resolve_pattern(self, state: ValidPolicy, spec: VolumePattern | None) -> tuple[Pattern, PvcVolumes]:
-        """Return the pattern with its PVCs and servers resolved to volume ids, and the matching PVCs."""
-        if spec is None:
-            return Pattern(), PvcVolumes()
-        selector, pvcs = spec.persistent_volume_claims, PvcVolumes()
-        if selector is not None:
-            pvcs = self.objects.claimed(state.key.namespace, selector.match_labels)
-        ids = pvcs.volumes.union(
-            map(VolumeId, spec.volume_ids), *(each.volume_ids for each in self._select_servers(state, spec))
-        )
-        return Pattern(ids, spec.volume_names, spec.metadata), pvcs
-
     def _find_unprotected(
         self, state: ValidPolicy, volumes: Sequence[VolumeFacts], chosen: frozenset[VolumeId]
     ) -> list[VolumeFacts] | None:
         project, inventory = state.project, self._context.inventory
         inventory.select(state.key, project, chosen)
+        if project.cluster_bank:
+            return None  # the ClusterBackupBank reports them
         found = inventory.unprotected(state.key, project, protectable_ids(volumes))
         return None if found is None else [volume for volume in volumes if volume.id in found]
 

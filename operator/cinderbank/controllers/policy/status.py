@@ -35,7 +35,14 @@ from cinderbank.policy.health import backups_succeeded_condition, consistent_con
 from cinderbank.policy.retention import RetentionReason, RetentionVerdict
 from cinderbank.policy.rpo import RpoVerdict, evaluate_rpo, rpo_start_time
 from cinderbank.policy.schedule import RunMemory
-from cinderbank.policy.volume_selection import MAX_SELECTED_PVCS, Child, ChildState, Selection, newest_good_backups
+from cinderbank.policy.volume_selection import (
+    MAX_SELECTED_PVCS,
+    NOTHING_REMAINS,
+    Child,
+    ChildState,
+    Selection,
+    newest_good_backups,
+)
 from cinderbank.runs.conditions import error_conditions, ready_conditions, retrying_conditions, stalled_conditions
 
 # Conditions of a policy. No message has an age or the current time, or the status would be written again and again.
@@ -63,11 +70,17 @@ TOO_MANY_PVCS = (
 )
 
 
+def has_nothing_remaining(spec: VolumeBackupPolicySpec, selection: Selection) -> bool:
+    return bool(spec.volumes.remaining_pvcs) and not (selection.volumes or selection.unseen)
+
+
 def selection_conditions(spec: VolumeBackupPolicySpec, selection: Selection, left_out: int) -> tuple[Condition, ...]:
     """Return Ready, Reconciling and Stalled of a policy whose volumes could be listed."""
     count, absent = len(selection.volumes), selection.absent
     if selection.claims_cut:
         return stalled_conditions("TooManyClaims", TOO_MANY_PVCS)
+    if has_nothing_remaining(spec, selection):
+        return ready_conditions(NOTHING_REMAINS, "the namespace has no Cinder PVC that needs this policy")
     if count == 0:
         return stalled_conditions("NothingSelected", NOTHING_SELECTED)
     if count > spec.max_volumes:
@@ -254,7 +267,9 @@ def build_status(
     conditions = _health_conditions(tick, outcome, selection, standing)
     unseen = (VolumeFacts(volume_id, pvc, "", 0) for volume_id, pvc in selection.unseen.items())
     required = [*volumes, *coverage.lost, *unseen] if volumes else []
-    met, rpo_due_at = _evaluate_rpo(tick, required, standing)
+    met, rpo_due_at = (
+        (None, None) if has_nothing_remaining(tick.spec, selection) else _evaluate_rpo(tick, required, standing)
+    )
     checked = outcome.checks.checked if outcome.checks else None
     conditions += filter(None, (met, _evaluate_retention(tick, outcome), outcome.drilled, checked))
     ends = [before.last_success_time, *(child.ended_at for child in newest.values())]

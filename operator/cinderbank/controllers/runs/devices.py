@@ -13,6 +13,7 @@ from itertools import islice
 
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import CloudClients, csi_trust_problem
+from cinderbank.controllers.context.cluster_access import unrestricted
 from cinderbank.errors import Forbidden, Unsupported
 from cinderbank.facts import DeviceFacts, VolumeFacts, VolumeId
 from cinderbank.kube.jobs import OBJECT_ANNOTATION
@@ -56,7 +57,7 @@ class KubeDevices:
                 message = f"no node of this cluster runs the CSI driver {CSI_DRIVER}; install it"
                 raise Unsupported(message, reason="DriverMissing")
             self._node_affinity(zone)
-        cloud = self._nodes_cloud()
+        cloud = unrestricted(self._nodes_cloud())
         project_id = cloud.connection.session.get_project_id()
         if not any(found and found.project_id == project_id for found in map(cloud.nova.find_server, servers)):
             raise Unsupported(

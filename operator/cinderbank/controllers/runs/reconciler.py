@@ -31,11 +31,13 @@ from cinderbank.controllers.context.banks import OpenBank
 from cinderbank.controllers.context.ceph import allowed_ceph_keys
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import CloudClients, csi_trust_problem
+from cinderbank.controllers.context.cluster_access import NamespaceCloud, require_same_owner
 from cinderbank.controllers.context.orphans import CLEANUP_TIMEOUT
 from cinderbank.controllers.context.set_index import SetView
 from cinderbank.controllers.ownership import Ownership, requests_adoption
 from cinderbank.controllers.runs.devices import KubeDevices
 from cinderbank.controllers.runs.standbys import KubeStandbys, StandbyBank
+from cinderbank.controllers.runs.team_checks import with_team_checks
 from cinderbank.controllers.runs.unavailable_bank import UnavailableBank, works_without_bank
 from cinderbank.errors import (
     AuthRefused,
@@ -52,6 +54,7 @@ from cinderbank.errors import (
 from cinderbank.facts import BackupId, NamedBackup, PointKey, VolumeId
 from cinderbank.kube.client import is_torn_down
 from cinderbank.kube.hooks import PodHooks
+from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Key, Raw
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.pvc.client import KubePvcs, VolumeHandles
@@ -212,8 +215,13 @@ class RunReconciler(ABC):
             memory, project=memory.project or run_context.project, cloud=memory.cloud or run_context.whereabouts or None
         )
         has_bank = not isinstance(run_context.bank, UnavailableBank)
+        kind, cloud = self.kind, self._opened[key.uid][0]
+        if isinstance(cloud, NamespaceCloud):
+            kind = with_team_checks(kind, cloud)
+            if isinstance(spec, VolumeRestoreSpec):
+                spec = spec.model_copy(update={"mappings": cloud.with_default_mappings(spec.mappings)})
         record = Record(identity, replace(request(), **extra), self._reset_backoff(key, memory, has_bank))
-        result = reconcile_run(self.kind, record, run_context)
+        result = reconcile_run(kind, record, run_context)
         if result.step == "DeleteFromBank" and result.error is None and memory.source:
             deleted = PointKey(memory.site, memory.backup_id, memory.source.id)
             delete_recovery_point(self._context.api, key.namespace, source.bank_name, deleted)
@@ -273,9 +281,10 @@ class RunReconciler(ABC):
         context, credentials = self._context, spec.cloud_credentials_ref
         is_deleted = "deletionTimestamp" in raw["metadata"]
         is_ending = (is_deleted or bool(spec.cancel)) if memory.outcome is None else not memory.outcome.final
+        has_begun = bool(memory.intents or memory.outcome or getattr(memory, "swap", None))
         cloud, bank = self._opened.get(key.uid, (None, None))
         try:
-            cloud = context.clouds.open(key.namespace, credentials.secret_name, credentials.cloud_name)
+            cloud = context.open_cloud(ProjectKey.of(key.namespace, credentials), has_begun=has_begun)
         except CinderbankError:
             if not (is_ending or holds_freeze(memory)) or cloud is None:
                 raise
@@ -286,7 +295,9 @@ class RunReconciler(ABC):
                 unread = Unsupported("spec.standby is AsIs, so the bank is not read", reason=UNAVAILABLE)
                 bank, closed = None, cast(Bank, StandbyBank(unread, context, key.namespace, bank_name))
             else:
-                bank = context.open_bank(key.namespace, bank_name)
+                opened = context.open_bank(key.namespace, bank_name)
+                require_same_owner(opened, isinstance(cloud, NamespaceCloud))
+                bank = opened
         except CinderbankError as error:
             if not (is_ending and is_deleted and bank):  # a BackupBank is deleted with its namespace
                 if bank_name and not works_without_bank(memory, is_ending=is_ending):
@@ -320,7 +331,7 @@ class RunReconciler(ABC):
             whereabouts=cloud.whereabouts,
             is_bank_read_only=bank is not None and bank.bank.read_only,
             try_bank=lambda: bank.bank.try_writing() if bank else None,
-            ceph=partial(allowed_ceph_keys, context.ceph_clusters, key.namespace, cloud)
+            ceph=partial(allowed_ceph_keys, context.ceph_clusters, cloud.secret.namespace, cloud)
             if context.ceph_clusters
             else None,
             devices=KubeDevices(context, key, cloud, open_nodes),

@@ -116,11 +116,15 @@ class _VolumePlacer:
         context, key, credentials = self._context, self._o.key, self._o.spec.cloud_credentials_ref
         no_ceph, nodes = ENCRYPTED_OBSTACLE, credentials.nodes_cloud_name
         try:
-            if not is_encrypted and allowed_ceph_keys(context.ceph_clusters, key.namespace, self._cloud, writes=True):
+            if not is_encrypted and allowed_ceph_keys(
+                context.ceph_clusters, self._cloud.secret.namespace, self._cloud, writes=True
+            ):
                 return ""
         except Permanent as error:
             no_ceph = error.message
-        open_nodes = partial(context.clouds.open, key.namespace, credentials.secret_name, nodes) if nodes else None
+        open_nodes = (
+            partial(context.clouds.open, key.namespace, credentials.secret_name or "", nodes) if nodes else None
+        )
         try:
             KubeDevices(context, key, self._cloud, open_nodes).check(zone)
         except Permanent as error:

@@ -13,6 +13,7 @@ from cinderbank.api.view import VolumeStandby
 from cinderbank.api.volume_standby import StandbyVolume, VolumeStandbySpec, VolumeStandbyStatus
 from cinderbank.controllers.context.clients import Context, status_conditions
 from cinderbank.controllers.context.clouds import CloudClients
+from cinderbank.controllers.context.cluster_access import NamespaceCloud, require_same_owner
 from cinderbank.controllers.context.orphans import CLEANUP_TIMEOUT
 from cinderbank.controllers.standby.bank_scan import BankScanner, check_volume_limit
 from cinderbank.controllers.standby.placement import with_placements
@@ -20,6 +21,7 @@ from cinderbank.controllers.standby.restores import StandbyRestores
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, OutcomeUnknown, Retryable, needs_human
 from cinderbank.facts import Condition, VolumeId
 from cinderbank.kube.client import KubeApi, create_object, is_torn_down
+from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import VOLUME_RESTORE, VOLUME_STANDBY, Key, Raw
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.status_writer import add_finalizer, remove_finalizer
@@ -76,7 +78,12 @@ class StandbyReconciler:
                 if waited >= CLEANUP_TIMEOUT:
                     return self._remove_finalizer(raw)
         try:
-            cloud = context.clouds.open(key.namespace, credentials.secret_name, credentials.cloud_name)
+            cloud = context.open_cloud(
+                ProjectKey.of(key.namespace, credentials), has_begun=standby.is_deleting and bool(before.volumes)
+            )
+            if isinstance(cloud, NamespaceCloud) and not standby.is_deleting:
+                cloud.require_offered_types([spec.volume_type, *spec.mappings.volume_type.values()])
+                spec = copy_with(spec, mappings=cloud.with_default_mappings(spec.mappings))
             o = self._observe(key, spec, before, cloud, is_deleting=standby.is_deleting)
         except CinderbankError as error:
             is_lasting = needs_human(error.reason, retryable=isinstance(error, Retryable))
@@ -167,8 +174,9 @@ class StandbyReconciler:
         if not cache.timers.is_scan_due(entries, o):
             return replace(o, scan=cache.scan)
         try:
-            bank = self._context.open_bank(o.key.namespace, o.spec.bank_ref.name).bank
-            cache.scan, cache.bank_error = cache.scanner.scan(bank, o.spec, o.key.namespace, o.now), None
+            bank = self._context.open_bank(o.key.namespace, o.spec.bank_ref.name)
+            require_same_owner(bank, bool(o.spec.cloud_credentials_ref.cluster_bank))
+            cache.scan, cache.bank_error = cache.scanner.scan(bank.bank, o.spec, o.key.namespace, o.now), None
             check_volume_limit(len({*cache.scan.newest, *(each.source for each in entries)}))
         except CinderbankError as error:
             self._context.metrics.error(error.reason)

@@ -107,24 +107,27 @@ class KubePvcs:
         return None if found is None else persistent_volume_facts(found)
 
     def find_claim_of(self, volume_id: VolumeId) -> tuple[PvcFacts, PersistentVolumeFacts] | None:
-        try:
-            for found in self._api.list_all(pvc_path(self._namespace)):
-                pvc = pvc_facts(found)
-                if pvc.phase != "Bound" or not pvc.volume_name:
-                    continue
-                cache_key = pvc.uid, found["metadata"]["resourceVersion"]
-                if self._handles.get(cache_key, partial(self._read_volume_handle, pvc.volume_name)) != volume_id:
-                    continue
-                volume = self.find_persistent_volume(pvc.volume_name)
-                if volume is not None and has_volume(pvc, volume, volume_id):
-                    return pvc, volume
-        except SourceGone as error:  # the list has expired between two pages
-            raise Unavailable(error.message) from error
+        for handle, pvc in self._bound_pvcs():
+            volume = self.find_persistent_volume(pvc.volume_name) if handle == volume_id else None
+            if volume is not None and has_volume(pvc, volume, volume_id):
+                return pvc, volume
         return None
 
-    def _read_volume_handle(self, name: str) -> str:
-        found = self.find_persistent_volume(name)
-        return "" if found is None else found.volume_handle
+    def bound_volumes(self) -> dict[VolumeId, PvcFacts]:
+        """Return the PVCs by their Cinder volume, if its PersistentVolume refers back to them."""
+        return {VolumeId(handle): pvc for handle, pvc in self._bound_pvcs() if handle}
+
+    def _bound_pvcs(self) -> Iterator[tuple[str, PvcFacts]]:
+        try:
+            for pvc in map(pvc_facts, self._api.list_all(pvc_path(self._namespace))):
+                if pvc.phase == "Bound" and pvc.volume_name:
+                    yield self._handles.get((pvc.uid, pvc.version), partial(self._read_volume_handle, pvc)), pvc
+        except SourceGone as error:  # the list has expired between two pages
+            raise Unavailable(error.message) from error
+
+    def _read_volume_handle(self, pvc: PvcFacts) -> str:
+        found = self.find_persistent_volume(pvc.volume_name)
+        return found.volume_handle if found is not None and has_volume(pvc, found, found.volume_handle) else ""
 
     def has_nodes_in(self, zone: str) -> bool:
         if not _LABEL_VALUE.fullmatch(zone):

@@ -1,0 +1,73 @@
+"""Creates, repairs and deletes the BackupBank and the default policy of one namespace.
+
+They have no owner reference and none of the parent's labels or annotations. So neither Kubernetes nor a GitOps tool
+deletes a bank while its runs still need it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+
+from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL
+from cinderbank.api.view import AnyKind, BackupBank, VolumeBackupPolicy
+from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
+from cinderbank.errors import Conflict, InvalidSpec
+from cinderbank.kube.client import KubeApi, create_object
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP_POLICY, Key, Raw, key_of
+from cinderbank.kube.paths import object_path
+from cinderbank.model import GROUP, ApiModel
+
+TRIGGER_ANNOTATION = f"{GROUP}/cluster-trigger"
+"""The last trigger that the parent has passed on. Until that changes, spec.trigger belongs to the team."""
+
+
+def is_child(raw: Raw) -> bool:
+    """Return True if the ClusterBackupBank of the same name maintains this BackupBank or policy."""
+    metadata = AnyKind(raw).metadata
+    is_bank = raw["kind"] == BACKUP_BANK
+    return metadata.name == (BackupBank(raw).spec.cluster_bank if is_bank else metadata.labels.get(CLUSTER_BANK_LABEL))
+
+
+def delete_child(api: KubeApi, raw: Raw | None) -> None:
+    if raw is not None and is_child(raw) and not AnyKind(raw).is_deleting:
+        key = key_of(raw)
+        api.delete(object_path(key.kind, key.namespace, key.name), key.uid)
+
+
+def ensure_policy(api: KubeApi, namespace: str, name: str, spec: VolumeBackupPolicySpec, raw: Raw | None) -> Raw:
+    policy, trigger = VolumeBackupPolicy(raw), spec.trigger or ""
+    if policy.metadata.annotations.get(TRIGGER_ANNOTATION) == trigger:
+        spec = spec.model_copy(update={"trigger": policy.spec.trigger})
+    return ensure_child(api, Key(VOLUME_BACKUP_POLICY, namespace, name, ""), spec, raw, {TRIGGER_ANNOTATION: trigger})
+
+
+def ensure_child(api: KubeApi, key: Key, spec: ApiModel, raw: Raw | None, annotations: Mapping[str, str]) -> Raw:
+    """Give the object `raw` this spec, or create it, and return it. Raises InvalidSpec (ChildNameTaken) and API errors."""
+    metadata = {"labels": {CLUSTER_BANK_LABEL: key.name}, "annotations": dict(annotations)}
+    if raw is None:
+        return create_object(api, key.kind, key.namespace, key.name, spec.dump(), **metadata)
+    if not is_child(raw) or AnyKind(raw).is_deleting:
+        raise InvalidSpec(
+            f"{key.kind} {key.name} of this namespace does not belong to the ClusterBackupBank, or a finalizer delays"
+            " its deletion; delete it, or give the ClusterBackupBank another name",
+            reason="ChildNameTaken",
+        )
+    with suppress(InvalidSpec):
+        if spec.read(raw["spec"], "spec") == spec and annotations.items() <= AnyKind(raw).metadata.annotations.items():
+            return raw
+    version = {"resourceVersion": raw["metadata"]["resourceVersion"]}
+    patch = {"metadata": {**metadata, **version}, "spec": _replacement_patch(raw["spec"], spec.dump())}
+    try:
+        return api.merge_patch(object_path(key.kind, key.namespace, key.name), patch)
+    except InvalidSpec as error:
+        if "cannot be changed" not in error.message and "removed; create" not in error.message:
+            raise
+        delete_child(api, raw)  # an immutable field differs; the next reconciliation creates the object again
+        raise Conflict(error.message) from error
+
+
+def _replacement_patch(old: object, new: object) -> object:
+    if not (isinstance(old, dict) and isinstance(new, dict)):
+        return new
+    return {name: _replacement_patch(old.get(name), new.get(name)) for name in {**old, **new}}

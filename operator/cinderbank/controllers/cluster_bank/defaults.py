@@ -1,0 +1,68 @@
+"""Sets a missing bankRef and cloudCredentialsRef to the namespace's only bank, if that belongs to a ClusterBackupBank.
+
+They are written into the spec once, as Kubernetes does with the default StorageClass of a PVC. So a second bank changes
+no existing object.
+"""
+
+from __future__ import annotations
+
+from functools import reduce
+
+from cinderbank.api.view import BackupBank
+from cinderbank.errors import InvalidSpec, format_names
+from cinderbank.kube.client import KubeApi
+from cinderbank.kube.objects import (
+    BACKUP_BANK,
+    BANK_CHECK,
+    VOLUME_BACKUP,
+    VOLUME_BACKUP_POLICY,
+    VOLUME_RESTORE,
+    VOLUME_STANDBY,
+    Key,
+    Raw,
+)
+from cinderbank.kube.paths import kind_path, object_path
+from cinderbank.kube.work_queue import CONFLICT_SECONDS
+
+_PATHS = {
+    VOLUME_BACKUP: ("spec.bankRef", "spec.cloudCredentialsRef"),
+    VOLUME_STANDBY: ("spec.bankRef", "spec.cloudCredentialsRef"),
+    VOLUME_RESTORE: ("spec.source.bank.bankRef", "spec.cloudCredentialsRef"),
+    VOLUME_BACKUP_POLICY: ("spec.template.spec.bankRef", "spec.template.spec.cloudCredentialsRef"),
+    BANK_CHECK: ("spec.bankRef",),
+}
+
+
+def missing_references(raw: Raw) -> list[str]:
+    """Return the paths of the references that an object needs and lacks."""
+    paths = _PATHS.get(raw["kind"], ())
+    if raw["kind"] == VOLUME_RESTORE and not _value_at(raw, "spec.source.bank"):
+        paths = paths[1:]
+    return [each for each in paths if not _value_at(raw, each)]
+
+
+def set_default_references(api: KubeApi, key: Key, raw: Raw) -> float | None:
+    """Complete the spec, and return the seconds until it is reconciled. Raises InvalidSpec without a single choice."""
+    if "deletionTimestamp" in raw["metadata"]:
+        return None
+    missing, paths = missing_references(raw), _PATHS[key.kind]
+    banks = {it.metadata.name: it.spec for it in map(BackupBank, api.list_all(kind_path(BACKUP_BANK, key.namespace)))}
+    copies = {each.copy_to.name for each in banks.values() if each.copy_to}
+    choices = [name for name, each in banks.items() if each.at is None and name not in copies] or [*banks]
+    if named := _value_at(raw, paths[0]).get("name") or _value_at(raw, paths[-1]).get("clusterBank"):
+        choices = [name for name in banks if name == named]
+    if len(choices) != 1 or not banks[choices[0]].cluster_bank:
+        raise InvalidSpec(
+            f"set {' and '.join(missing)}: there is a default only if a ClusterBackupBank provides the namespace's only"
+            f" BackupBank, and it has {format_names(sorted(banks)) or 'none'}"
+        )
+    patch: Raw = {"metadata": {"resourceVersion": raw["metadata"]["resourceVersion"]}}
+    for path in missing:
+        reference = reduce(lambda part, name: part.setdefault(name, {}), path.split("."), patch)
+        reference["name" if path == paths[0] else "clusterBank"] = choices[0]
+    api.merge_patch(object_path(key.kind, key.namespace, key.name), patch)
+    return CONFLICT_SECONDS
+
+
+def _value_at(raw: Raw, path: str) -> Raw:
+    return reduce(lambda part, name: part.get(name) or {}, path.split("."), raw)

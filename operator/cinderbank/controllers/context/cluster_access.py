@@ -1,0 +1,148 @@
+"""Decides whether a namespace gets the credentials of a ClusterBackupBank; see docs/security-teams.md."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterable
+from dataclasses import dataclass, fields
+from typing import NoReturn, cast
+
+from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
+from cinderbank.api.view import AnyKind
+from cinderbank.api.volume_restore import Mappings
+from cinderbank.cache import Cache
+from cinderbank.controllers.context.banks import OpenBank
+from cinderbank.controllers.context.clouds import CloudCache, CloudClients
+from cinderbank.controllers.context.namespace_quota import read_class_types
+from cinderbank.controllers.context.namespace_volumes import NamespaceVolumes
+from cinderbank.errors import CinderbankError, Forbidden, Unavailable, Unsupported, format_names
+from cinderbank.jobs.job import JobCloud
+from cinderbank.kube.client import KubeApi
+from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, Raw
+from cinderbank.kube.paths import namespace_path, object_path
+from cinderbank.kube.pvc.client import KubePvcs, VolumeHandles
+from cinderbank.kube.pvc.volume_owners import VolumeOwners
+from cinderbank.ports.clock import Clock
+
+NOT_ALLOWED = "NotAllowedForTeams"
+NOT_SERVED = "NamespaceNotServed"
+
+
+def not_allowed_error(what: str, remedy: str) -> Unsupported:
+    return Unsupported(f"{what} cannot be used with a ClusterBackupBank; {remedy}", reason=NOT_ALLOWED)
+
+
+def require_same_owner(bank: OpenBank, is_of_cluster: bool) -> None:
+    """Raise Unsupported unless the bank and its counterpart, a cloud or a bank, are both the cluster's or the team's."""
+    if bool(bank.spec.cluster_bank) != is_of_cluster:
+        raise not_allowed_error(
+            "a bank or a cloud Secret of the namespace",
+            "use the cluster's bank with cloudCredentialsRef.clusterBank, or your own bank with your own Secret",
+        )
+
+
+class _NoKeyManager:
+    def __getattr__(self, name: str) -> NoReturn:
+        raise not_allowed_error("the key manager", "use encryptedVolumes: Reencrypt, with the Device transport")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NamespaceCloud(CloudClients):
+    """The cloud of a ClusterBackupBank, as one namespace may use it."""
+
+    unrestricted: CloudClients
+    cluster_bank: ClusterBackupBankSpec
+
+    @property
+    def volumes(self) -> NamespaceVolumes:
+        return cast(NamespaceVolumes, self.cinder)
+
+    @property
+    def nova(self) -> NoReturn:
+        raise not_allowed_error("servers", "select PVCs instead")
+
+    @property
+    def groups(self) -> NoReturn:
+        raise not_allowed_error("volume groups", "select PVCs instead")
+
+    def for_job(self) -> JobCloud:
+        return self.unrestricted.for_job()
+
+    def with_default_mappings(self, own: Mappings) -> Mappings:
+        defaults = self.cluster_bank.mappings or Mappings()
+        return Mappings(**{name: {**(getattr(defaults, name) or {}), **(values or {})} for name, values in own})
+
+    def require_offered_types(self, names: Iterable[str | None]) -> None:
+        """Raise Unsupported for a volume type that neither a StorageClass nor the ClusterBackupBank names."""
+        policy, offered = self.cluster_bank.policy, {*(self.cluster_bank.mappings or Mappings()).volume_type.values()}
+        offered.add((policy and policy.drill and policy.drill.volume_type) or "")
+        if wanted := set(filter(None, names)) - offered:
+            offered.update(read_class_types(self.volumes.api).values())
+        if refused := wanted - offered:
+            remedy = (
+                f"remove it, or choose one that the cluster offers: {format_names(sorted(offered - {''})) or 'none'}"
+            )
+            raise not_allowed_error(f'the volume type "{min(refused)}"', remedy)
+
+
+def unrestricted(cloud: CloudClients) -> CloudClients:
+    """Return the clients of the whole project. What they read must not reach a status unfiltered."""
+    return cloud.unrestricted if isinstance(cloud, NamespaceCloud) else cloud
+
+
+class ClusterAccess:
+    """Checks each use of a ClusterBackupBank against the API server. Thread-safe. Raises CinderbankError."""
+
+    def __init__(self, api: KubeApi, clock: Clock, secrets_namespace: str) -> None:
+        self.secrets_namespace = secrets_namespace
+        self.owners = VolumeOwners(api, clock)
+        self._api = api
+        self._handles = VolumeHandles()
+        self._quota_locks: Cache[str, threading.Lock] = Cache(10_000)
+
+    def selects(self, spec: ClusterBackupBankSpec, namespace: Raw | None) -> bool:
+        metadata = AnyKind(namespace).metadata
+        return metadata.name not in ("", self.secrets_namespace) and spec.namespace_selector.matches(metadata.labels)
+
+    def require_genuine(self, namespace: str, name: str, bank: BackupBankSpec, *, was_validated: bool) -> None:
+        """Raise unless this BackupBank is the one that its ClusterBackupBank defines for the namespace. One that
+        `was_validated` outlasts the selection of its namespace, so that its runs can clean up before it is deleted."""
+        if name != bank.cluster_bank:
+            raise not_allowed_error(f"BackupBank {name}", f"delete it, and use BackupBank {bank.cluster_bank}")
+        if bank != self._read(name, namespace, was_admitted=was_validated).bank_for(name, namespace):
+            message = f"BackupBank {name} differs from its ClusterBackupBank; waiting until the operator has updated it"
+            raise Unavailable(message, reason="BankNotReady")
+
+    def open_cloud(self, clouds: CloudCache, namespace: str, name: str, *, has_begun: bool) -> NamespaceCloud:
+        """Open the cloud of a ClusterBackupBank for a selected namespace, or for work that `has_begun` in one."""
+        spec = self._read(name, namespace, was_admitted=has_begun)
+        reference = spec.cloud_credentials_ref
+        try:
+            cloud = clouds.open(self.secrets_namespace, reference.secret_name, reference.cloud_name)
+        except CinderbankError as error:  # its message may quote clouds.yaml
+            message = f"the cloud of ClusterBackupBank {name} cannot be opened; an administrator sees why in its status"
+            raise Unavailable(message, reason=error.reason) from None
+        pvcs, lock = (
+            KubePvcs(self._api, namespace, None, self._handles),
+            self._quota_locks.get(namespace, threading.Lock),
+        )
+        volumes = NamespaceVolumes(
+            cloud.cinder, self._api, pvcs, self.owners, namespace, self.secrets_namespace, spec.bank.site, lock
+        )
+        values = {each.name: getattr(cloud, each.name) for each in fields(CloudClients)}
+        values |= {"cinder": volumes, "key_manager": _NoKeyManager(), "origin": f"{namespace} {cloud.origin}"}
+        return NamespaceCloud(**values, unrestricted=cloud, cluster_bank=spec)
+
+    def _read(self, name: str, namespace: str, *, was_admitted: bool) -> ClusterBackupBankSpec:
+        raw = self._api.get(object_path(CLUSTER_BACKUP_BANK, "", name))
+        if raw is not None:
+            spec, parent = ClusterBackupBankSpec.read(raw.get("spec"), "spec"), AnyKind(raw)
+            is_open = parent.holds("Accepted") and not parent.is_deleting
+            if was_admitted or (is_open and self.selects(spec, self._api.get(namespace_path(namespace)))):
+                return spec
+        raise Forbidden(
+            f"ClusterBackupBank {name} does not exist, is not accepted, or does not select namespace {namespace}; ask"
+            " an administrator",
+            reason=NOT_SERVED,
+        )

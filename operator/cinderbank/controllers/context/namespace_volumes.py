@@ -1,0 +1,181 @@
+"""Restricts the Cinder project of a ClusterBackupBank to the volumes of one namespace; see docs/security-teams.md."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any
+
+from cinderbank import facts
+from cinderbank.controllers.context.namespace_quota import (
+    UnchargedVolume,
+    read_class_types,
+    read_storage_limits,
+    require_within_limits,
+)
+from cinderbank.errors import Conflict, SourceGone
+from cinderbank.facts import ImageId, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
+from cinderbank.kube.client import KubeApi
+from cinderbank.kube.pvc.client import KubePvcs
+from cinderbank.kube.pvc.volume_owners import VolumeOwners
+from cinderbank.ports.cloud import Cinder
+from cinderbank.runs.intents import BACKUP_TAG, STANDBY_TAG
+
+NAMESPACE_TAG = "cinderbank.io/namespace"
+"""On every volume and snapshot that is created for a namespace: SITE/NAMESPACE. Clusters may share a project."""
+MAX_SNAPSHOTS_PER_VOLUME = 4
+"""The members of a set take their snapshots before they queue, so the transfer slots do not limit these."""
+
+_UNRESTRICTED = frozenset({"url", "volume_types", "availability_zones", "quota_left", "messages", "delete_snapshot"})
+"""Facts about the project, and methods that get their IDs only from `snapshots_tagged` or `volumes_tagged`."""
+_FOR_OWN_VOLUME = frozenset(
+    {"volume_encryption", "set_description", "add_metadata", "upload_to_image", "set_bootable"}
+    | {"delete_image_metadata", "set_image_metadata"}
+)
+
+
+@dataclass(frozen=True)
+class NamespaceVolumes:
+    """Implements `ports.Cinder` for one reconciliation. Foreign volumes appear not to exist. A method that is not
+    listed here does not exist either. Errors of the API server propagate, and never make a volume appear absent."""
+
+    cinder: Cinder
+    api: KubeApi
+    pvcs: KubePvcs
+    owners: VolumeOwners
+    namespace: str
+    operator_namespace: str
+    site: str
+    quota_lock: threading.Lock
+    _shown: dict[VolumeId, VolumeFacts] = field(default_factory=dict)
+
+    def __getattr__(self, name: str) -> Any:
+        if name in _UNRESTRICTED:
+            return getattr(self.cinder, name)
+        if name in _FOR_OWN_VOLUME:
+            return partial(self._call_for_own_volume, name)
+        raise AttributeError(f"Cinder.{name} is not available with a ClusterBackupBank")
+
+    def select_own(self, volumes: Iterable[VolumeFacts], *, is_fresh: bool = False) -> list[VolumeFacts]:
+        """Return the volumes of this namespace. With `is_fresh`, no cached PersistentVolume is used."""
+        volumes = list(volumes)
+        own = {each.id for each in volumes if self._is_tagged(each) and BACKUP_TAG in each.metadata}
+        if len(own) < len(volumes):
+            own.update(self.pvcs.bound_volumes())
+        if unbound := [each for each in volumes if each.id not in own]:
+            owners = self.owners.by_volume(is_fresh=is_fresh)
+            for volume in unbound:
+                # The Device transport binds a volume to a PVC in the operator's namespace.
+                namespaces = {each.namespace for each in owners.get(volume.id, ())} - {self.operator_namespace}
+                if namespaces == {self.namespace} or (not namespaces and self._is_tagged(volume)):
+                    own.add(volume.id)
+        found = [each for each in volumes if each.id in own]
+        self._shown.update((each.id, each) for each in found)
+        return found
+
+    def find_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
+        return next(iter(self.select_own(filter(None, [self.cinder.find_volume(volume_id)]), is_fresh=True)), None)
+
+    def volumes_named(self, name: str) -> Sequence[VolumeFacts]:
+        return self.select_own(self.cinder.volumes_named(name), is_fresh=True)
+
+    def volumes(self) -> Sequence[VolumeFacts]:
+        return self.select_own(self.cinder.volumes())
+
+    def volumes_tagged(self, key: str, value: str) -> Sequence[VolumeFacts]:
+        return self.select_own(self.cinder.volumes_tagged(key, value))
+
+    def find_snapshot(self, snapshot_id: SnapshotId) -> None:
+        """Find nothing: an existing snapshot may have the data of its volume's previous owner."""
+
+    def snapshots_tagged(self, key: str, value: str) -> Sequence[SnapshotFacts]:
+        found = self.cinder.snapshots_tagged(key, value)
+        if key != STANDBY_TAG:  # the other tags are generated IDs, which a team cannot choose
+            return found
+        return [each for each in found if each.volume_id in self._shown or self.find_volume(each.volume_id)]
+
+    def create_snapshot(self, volume_id: VolumeId, *, metadata: Mapping[str, str], **fields: Any) -> SnapshotFacts:
+        if BACKUP_TAG not in metadata:
+            self._require_own(volume_id)
+        elif self.pvcs.find_claim_of(volume_id) is None:
+            raise self._not_found_error(volume_id)
+        existing = self.cinder.snapshots_tagged(NAMESPACE_TAG, self._tag)
+        if sum(each.volume_id == volume_id for each in existing) >= MAX_SNAPSHOTS_PER_VOLUME:
+            raise Conflict(
+                f"volume {volume_id} has {MAX_SNAPSHOTS_PER_VOLUME} temporary snapshots; waiting until its other"
+                " backups have deleted one",
+                reason="VolumeBusy",
+            )
+        return self.cinder.create_snapshot(volume_id, metadata=self._with_tag(metadata), **fields)
+
+    def create_volume_from_snapshot(
+        self, snapshot: SnapshotFacts, *, metadata: Mapping[str, str], **fields: Any
+    ) -> VolumeFacts:
+        with self.quota_lock:
+            if BACKUP_TAG not in metadata:
+                self.require_quota(snapshot.size_gib, self._require_own(snapshot.volume_id).volume_type)
+            return self.cinder.create_volume_from_snapshot(snapshot, metadata=self._with_tag(metadata), **fields)
+
+    def clone_volume(self, source_id: VolumeId, *, metadata: Mapping[str, str], **fields: Any) -> VolumeFacts:
+        self._shown.pop(source_id, None)
+        with self.quota_lock:
+            self.require_quota(fields["size_gib"], self._require_own(source_id).volume_type)
+            return self.cinder.clone_volume(source_id, metadata=self._with_tag(metadata), **fields)
+
+    def create_volume(self, image_id: ImageId | None, *, metadata: Mapping[str, str], **fields: Any) -> VolumeFacts:
+        with self.quota_lock:
+            self.require_quota(fields["size_gib"], fields["volume_type"] or "")
+            return self.cinder.create_volume(image_id, metadata=self._with_tag(metadata), **fields)
+
+    def extend_volume(self, volume_id: VolumeId, size_gib: int) -> None:
+        with self.quota_lock:
+            self.require_quota(size_gib, self._require_own(volume_id).volume_type, instead_of=volume_id)
+            self.cinder.extend_volume(volume_id, size_gib)
+
+    def update_volume(self, volume_id: VolumeId, *, name: str, metadata: Mapping[str, str]) -> None:
+        self.cinder.update_volume(self._require_own(volume_id).id, name=name, metadata=self._with_tag(metadata))
+
+    def delete_volume(self, volume_id: VolumeId) -> None:
+        volume = self._shown.get(volume_id) or self.cinder.find_volume(volume_id)
+        if volume is not None and self.select_own([volume], is_fresh=True):
+            self.cinder.delete_volume(volume_id)
+
+    def require_quota(self, gib: int, volume_type: str, instead_of: str = "") -> None:
+        """Raise ResourceFailed unless the namespace's ResourceQuotas allow another volume without a PVC."""
+        if not (limits := read_storage_limits(self.api, self.namespace)):
+            return
+        volumes = {each.id: each for each in self.volumes_tagged(NAMESPACE_TAG, self._tag)}
+        for handle, owners in self.owners.by_volume().items():
+            is_retained = any(each.is_retained and each.namespace == self.namespace for each in owners)
+            if is_retained and handle not in volumes and (found := self.cinder.find_volume(VolumeId(handle))):
+                volumes[found.id] = found
+        charged_gib = {each: facts.size_gib(pvc.requested_bytes) for each, pvc in self.pvcs.bound_volumes().items()}
+        held = [
+            UnchargedVolume(max(0, it.size_gib - charged_gib.get(it.id, 0)), it.volume_type, it.id in charged_gib)
+            for it in volumes.values()
+            if it.id != instead_of and it.status != "deleting" and BACKUP_TAG not in it.metadata
+        ]
+        require_within_limits(limits, read_class_types(self.api), held, UnchargedVolume(gib, volume_type))
+
+    def _call_for_own_volume(self, method: str, volume_id: VolumeId, *arguments: Any, **fields: Any) -> Any:
+        return getattr(self.cinder, method)(self._require_own(volume_id).id, *arguments, **fields)
+
+    def _require_own(self, volume_id: VolumeId) -> VolumeFacts:
+        if (volume := self._shown.get(volume_id) or self.find_volume(volume_id)) is None:
+            raise self._not_found_error(volume_id)
+        return volume
+
+    def _not_found_error(self, volume_id: VolumeId) -> SourceGone:
+        return SourceGone(f"no PVC of namespace {self.namespace} has volume {volume_id}", reason="VolumeNotFound")
+
+    @property
+    def _tag(self) -> str:
+        return f"{self.site}/{self.namespace}"
+
+    def _is_tagged(self, volume: VolumeFacts) -> bool:
+        return volume.metadata.get(NAMESPACE_TAG) == self._tag
+
+    def _with_tag(self, metadata: Mapping[str, str]) -> dict[str, str]:
+        return {**metadata, NAMESPACE_TAG: self._tag}
