@@ -7,16 +7,18 @@ import re
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import unquote
 
-from cinderbank.api.backup_bank import is_read_only
+from cinderbank.api.backup_bank import BackupBankSpec, is_read_only
+from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
 from cinderbank.api.kinds import RESOURCES
 from cinderbank.api.view import (
     AnyKind,
     BackupBank,
+    ClusterBackupBank,
     RunView,
     VolumeBackup,
     VolumeBackupPolicy,
@@ -30,6 +32,7 @@ from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import (
     BACKUP_BANK,
+    CLUSTER_BACKUP_BANK,
     VOLUME_BACKUP,
     VOLUME_BACKUP_POLICY,
     VOLUME_RESTORE,
@@ -48,6 +51,13 @@ WITHOUT_CLUSTER = (
 )
 NOT_INSTALLED = (
     f"cinderbank is not installed in this cluster; docs/tutorial.md explains how to install it. {WITHOUT_CLUSTER}"
+)
+DEFAULT_CLUSTER_BANK = "cluster"
+CLUSTER_CREDENTIALS = "cluster:"
+"""Precedes the name of a ClusterBackupBank in credentials as text. The name of a Secret has no colon."""
+TEAM_ADVICE = (
+    "Without them, use `cinderbank backup --pvc NAME`, `cinderbank get points` and `cinderbank restore --pvc NAME`. To"
+    " get single files, restore into a second PVC with --to-pvc (docs/teams.md)"
 )
 POLL_SECONDS = 1.0
 MAX_GETS_PER_POLL = 50
@@ -85,7 +95,7 @@ def split_kind_name(given: str) -> tuple[str | None, str]:
 
 def unserved_errors(kind: str) -> tuple[type[Exception], ...]:
     """Return the errors which only mean that the CRDs or the user's Role are older than this kind."""
-    return (Forbidden, SourceGone) if kind == VOLUME_STANDBY else ()
+    return (Forbidden, SourceGone) if kind in (VOLUME_STANDBY, CLUSTER_BACKUP_BANK) else ()
 
 
 def title(raw: Raw) -> str:
@@ -119,6 +129,25 @@ def new_object(kind: str, label: str, spec: Mapping[str, Any], volume_name: str 
     if volume_name and value_at(spec, "source.volumeID"):
         metadata["annotations"] = {VOLUME_NAME_ANNOTATION: volume_name}
     return {"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": dict(spec)}
+
+
+def default_banks(specs: Mapping[str, BackupBankSpec]) -> list[str]:
+    """Return the banks that are neither a point-in-time view nor the copy of a cluster's bank; else all of them."""
+    copies = {each.copy_to.name for each in specs.values() if each.cluster_bank and each.copy_to}
+    return [name for name, each in specs.items() if each.at is None and name not in copies] or list(specs)
+
+
+@contextmanager
+def administrators_only(bank: str) -> Iterator[None]:
+    """Explain a refused read of the ClusterBackupBank `bank` or of its Secrets."""
+    try:
+        yield
+    except Forbidden as error:
+        error.message = (
+            f"Kubernetes does not let you read the credentials of bank/{bank}, which belongs to the cluster; ask an"
+            f" administrator. {TEAM_ADVICE}"
+        )
+        raise
 
 
 @dataclass(frozen=True)
@@ -175,14 +204,28 @@ class Cluster:
 
     def bank(self, name: str | None = None) -> Raw:
         """Return the BackupBank with this name; by default the only one, or `main`. A bank with spec.at counts only if
-        there is no other, so that a point-in-time view changes no default. Raises InvalidSpec."""
+        there is no other, so that a point-in-time view changes no default. Likewise, the bank of a ClusterBackupBank
+        counts only if the team has none, and if it does not receive the copies of another. Raises InvalidSpec."""
         banks = {raw["metadata"]["name"]: raw for raw in self.all(BACKUP_BANK)}
-        usual = [each for each, raw in banks.items() if BackupBank(raw).spec.at is None] or list(banks)
+        specs = {each: BackupBank(raw).spec for each, raw in banks.items()}
+        usual = default_banks({each: spec for each, spec in specs.items() if not spec.cluster_bank} or specs)
         name = name or (usual[0] if len(usual) == 1 else "main")
         if name not in banks:
             hint = f"choose one with --bank: {', '.join(banks)}" if banks else "create it with `cinderbank init`"
             raise InvalidSpec(f"namespace {self.namespace} has no BackupBank {name!r}; {hint}", reason="BankNotFound")
         return banks[name]
+
+    def cluster_bank(self, name: str) -> tuple[ClusterBackupBankSpec, Cluster]:
+        """Return the spec of a ClusterBackupBank, and the namespace of its Secrets. Raises InvalidSpec, Forbidden."""
+        parent = ClusterBackupBank(self.get(CLUSTER_BACKUP_BANK, name))
+        if not (parent.status.secrets_namespace and parent.holds("Accepted")):
+            raise InvalidSpec(
+                f"ClusterBackupBank {name} does not exist, or is not accepted; see `cinderbank get cbank`",
+                reason="BankNotFound",
+            )
+        return ClusterBackupBankSpec.read(parent.raw["spec"], "spec"), Cluster(
+            self.api, parent.status.secrets_namespace
+        )
 
     def require_writable(self, backup_specs: Iterable[Raw]) -> None:
         """Raise InvalidSpec (BankReadOnly, BankNotWritable) if one of these specs requests a new backup in a bank that
@@ -203,11 +246,16 @@ class Cluster:
 
     def credentials(self, bank: Raw) -> dict[str, str]:
         """Return the default cloudCredentialsRef: the one that `init` has noted on the bank, else the one that the
-        objects of the namespace use, else that of the samples. Raises InvalidSpec if the objects use several."""
+        objects of the namespace use, else that of the samples. Raises InvalidSpec if the objects use several.
+        The credentials of a ClusterBackupBank are used for its own bank, and for no other."""
+        if parent := BackupBank(bank).spec.cluster_bank:
+            return {"clusterBank": parent}
         if annotation := BackupBank(bank).metadata.annotations.get(CLOUD_ANNOTATION):
             return parse_credentials(annotation)
         for kind in (VOLUME_BACKUP_POLICY, VOLUME_BACKUP, VOLUME_RESTORE):
-            used = sorted(set(map(credentials_of, self.all(kind))))
+            used = sorted(
+                {it for it in map(credentials_of, self.all(kind)) if it and not it.startswith(CLUSTER_CREDENTIALS)}
+            )
             if len(used) > 1:
                 raise InvalidSpec(
                     f"namespace {self.namespace} uses several clouds; choose one with --credentials: {', '.join(used)}"
@@ -222,6 +270,10 @@ class Cluster:
 
     def cloud(self, credentials: Mapping[str, str]) -> JobCloud:
         """Read the Secret of a cloudCredentialsRef. Raises InvalidSpec."""
+        if name := credentials.get("clusterBank"):
+            with administrators_only(name):
+                spec, home = self.cluster_bank(name)
+                return home.cloud(spec.cloud_credentials_ref.dump())
         where = f"Secret {self.namespace}/{credentials['secretName']}"
         data = self.secret(credentials["secretName"]) or {}
         if "clouds.yaml" not in data:
@@ -279,13 +331,17 @@ def credentials_of(raw: Raw) -> str:
 
 
 def format_credentials(reference: Mapping[str, str]) -> str:
-    """Convert a cloudCredentialsRef to SECRET[/CLOUD[/NODES]]. A slash within a name becomes %2F, as in a URL."""
+    """Convert a cloudCredentialsRef to SECRET[/CLOUD[/NODES]] or cluster:NAME. A slash within a name becomes %2F."""
+    if name := reference.get("clusterBank"):
+        return CLUSTER_CREDENTIALS + name
     names = (reference.get(each, "").replace("%", "%25").replace("/", "%2F") for each in _CREDENTIAL_FIELDS)
     return "/".join(names).rstrip("/")
 
 
 def parse_credentials(given: str) -> dict[str, str]:
-    """Convert SECRET[/CLOUD[/NODES]] to a cloudCredentialsRef."""
+    """Convert SECRET[/CLOUD[/NODES]] or cluster:NAME to a cloudCredentialsRef."""
+    if given.startswith(CLUSTER_CREDENTIALS):
+        return {"clusterBank": given.removeprefix(CLUSTER_CREDENTIALS) or DEFAULT_CLUSTER_BANK}
     defaults = {"secretName": "openstack", "cloudName": "openstack"}
     names = map(unquote, given.split("/", 2))
     return defaults | {field: name for field, name in zip(_CREDENTIAL_FIELDS, names, strict=False) if name}

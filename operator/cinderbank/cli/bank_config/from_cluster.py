@@ -15,14 +15,16 @@ from cinderbank.api.backup_bank import (
     BackupBankSpec,
     PlainBackups,
 )
+from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
 from cinderbank.bank.format.crypto import parse_kek
+from cinderbank.bank.layout import is_site
 from cinderbank.cli import kube_context
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, ClusterBank
-from cinderbank.client.cluster import Cluster, split_kind_name, title
+from cinderbank.client.cluster import Cluster, administrators_only, default_banks, split_kind_name, title
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.client import namespace_may_exist
-from cinderbank.kube.objects import VOLUME_BACKUP
+from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP, Raw
 from cinderbank.process import secret_files
 from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.user_credentials import key_in_file
@@ -50,12 +52,38 @@ def _connect(place: ClusterBank) -> Cluster:
     return Cluster(api, place.namespace or namespace)
 
 
+def find_bank(cluster: Cluster, name: str | None) -> tuple[Raw, Cluster]:
+    """Return a BackupBank, and the namespace of its Secrets. Raises InvalidSpec and what `KubeApi` raises.
+
+    The spec of a cluster's bank is computed from its ClusterBackupBank, because a team could forge one that sends the
+    administrator's credentials to its own server. Such a bank needs neither its object nor its namespace."""
+    try:
+        raw = cluster.bank(name)
+    except InvalidSpec:
+        if not is_site(cluster.namespace) or (not name and any(cluster.all(BACKUP_BANK))):  # both are DNS labels
+            raise
+        parents = {it["metadata"]["name"]: it["spec"] for it in cluster.all_if_served(CLUSTER_BACKUP_BANK)}
+        specs = {
+            each: ClusterBackupBankSpec.read(it, "spec").bank_for(each, cluster.namespace)
+            for each, it in parents.items()
+        }
+        if len(names := default_banks({each: it for each, it in specs.items() if name in (None, each)})) != 1:
+            raise
+        raw = {"kind": BACKUP_BANK, "metadata": {"name": names[0]}, "spec": {"clusterBank": names[0]}}
+    if not (parent := BackupBank(raw).spec.cluster_bank):
+        return raw, cluster
+    if parent != raw["metadata"]["name"]:
+        raise InvalidSpec(f"ClusterBackupBank {parent} did not create {title(raw)}; use --bank {parent}")
+    with administrators_only(parent):
+        spec, home = cluster.cluster_bank(parent)
+    return raw | {"spec": spec.bank_for(parent, cluster.namespace).dump()}, home
+
+
 @contextmanager
 def load_bank_file(place: ClusterBank) -> Iterator[ClusterBankFile]:
     """Yield a BackupBank as a bank configuration file, whose keys stay in memory. With a web identity, it names no S3
     credentials, so the user's own are used. Raises InvalidSpec and what `KubeApi` raises."""
-    cluster = _connect(place)
-    raw = cluster.bank(place.name)
+    raw, cluster = find_bank(_connect(place), place.name)
     spec, status = BackupBankSpec.read(raw["spec"], "spec"), BackupBank(raw).status
     s3, key_status = spec.s3, status.encryption
     secret = s3.credentials_secret_ref
@@ -125,7 +153,7 @@ def writer_and_namespaces(place: ClusterBank, namespaces: Set[str]) -> tuple[str
     """Return the writer ID of the BackupBank's operator, and which of `namespaces`, other than its own, may exist."""
     cluster = _connect(place)
     others = {each for each in namespaces if each != cluster.namespace and namespace_may_exist(cluster.api, each)}
-    return BackupBank(cluster.bank(place.name)).status.writer_id or "", others
+    return BackupBank(find_bank(cluster, place.name)[0]).status.writer_id or "", others
 
 
 def resolve_namespace(place: ClusterBank) -> str:
