@@ -5,6 +5,7 @@ kind: Kustomization
 resources:
 - backupbanks.cinderbank.io.yaml
 - bankchecks.cinderbank.io.yaml
+- clusterbackupbanks.cinderbank.io.yaml
 - recoverypoints.cinderbank.io.yaml
 - volumebackuppolicies.cinderbank.io.yaml
 - volumebackups.cinderbank.io.yaml

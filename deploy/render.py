@@ -66,7 +66,7 @@ def main(check: bool) -> None:
 def manifests(helm: str) -> dict[str, str]:
     """The CRDs come last, and as they are in crds/, so that `make crds` can write them without Helm."""
     crds = "".join(path.read_text("utf-8") for path in sorted(DEPLOY.parent.glob("crds/*.cinderbank.io.yaml")))
-    optional = rendered(helm, *CLAIMS, "devices.enabled=true")
+    optional = rendered(helm, *CLAIMS, "devices.enabled=true", "clusterBanks=true")
     beside = "# Apply with cinderbank.yaml,"
     return {
         "cinderbank.yaml": "# The whole operator, for all namespaces: kubectl apply -f cinderbank.yaml\n"
@@ -75,6 +75,8 @@ def manifests(helm: str) -> dict[str, str]:
         f"{RENDERED}{optional.of('devices')}",
         "persistent-volumes.yaml": f"{beside} for backups and restores of PersistentVolumeClaims"
         f" (docs/kubernetes-volumes.md).\n{RENDERED}{optional.of('persistent-volumes', 'watch-claims')}",
+        "cluster-banks.yaml": "# Apply with persistent-volumes.yaml, for ClusterBackupBanks (docs/cluster-bank.md).\n"
+        f"{RENDERED}{optional.of('cluster-banks')}",
         "replace-claims.yaml": "# Apply with persistent-volumes.yaml, to replace the volumes of PVCs that are in use"
         f" (docs/rollback.md).\n{RENDERED}{optional.of('replace-volumes', 'swap-guard', 'replace-claims')}",
     }

@@ -19,7 +19,14 @@ from tests.rig import kubernetes
 from tests.rig.rig import Rig
 
 DEPLOY = Path(__file__).resolve().parent.parent / "deploy"
-MANIFESTS = ("cinderbank.yaml", "persistent-volumes.yaml", "replace-claims.yaml", "devices.yaml", "hooks.yaml")
+MANIFESTS = (
+    "cinderbank.yaml",
+    "persistent-volumes.yaml",
+    "replace-claims.yaml",
+    "devices.yaml",
+    "hooks.yaml",
+    "cluster-banks.yaml",
+)
 ACCOUNT = "cinderbank-operator"
 
 

@@ -49,6 +49,14 @@ persistentVolumes: false
 # Requires persistentVolumes. docs/security.md describes what this allows users to do.
 replaceClaims: false
 
+# Grants the RBAC permissions for ClusterBackupBanks, which protect the PVCs of all namespaces (docs/cluster-bank.md).
+# Requires persistentVolumes, and cannot be combined with `namespaces`.
+clusterBanks: false
+
+# Allows hooks in all served namespaces (docs/hooks.md). The operator's ServiceAccount may then run commands in every Pod
+# there, including kube-system unless `namespaces` is set. To allow single namespaces, apply deploy/hooks.yaml instead.
+hooks: false
+
 # Jobs read and write volumes as block devices, through the Cinder CSI driver: docs/transport.md.
 # It needs CINDERBANK_CSI_AUTH_URLS in `settings`, and Kubernetes 1.30.
 devices:

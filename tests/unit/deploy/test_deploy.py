@@ -12,7 +12,7 @@ import kubernetes.client
 import pytest
 import yaml
 
-from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.kinds import ALL_RESOURCES, RESOURCES
 from cinderbank.config import load_settings
 from cinderbank.kube.leader_election import LEASE_NAME
 
@@ -82,13 +82,13 @@ def test_versions_are_the_package_s() -> None:
 
 def test_an_uninstallation_leaves_the_crds() -> None:
     crds = [each for each in INSTALLED if each["kind"] == "CustomResourceDefinition"]
-    assert {each["metadata"]["name"] for each in crds} == {resource.crd_name for resource in RESOURCES}
+    assert {each["metadata"]["name"] for each in crds} == {resource.crd_name for resource in ALL_RESOURCES}
     assert {each["metadata"]["annotations"]["helm.sh/resource-policy"] for each in crds} == {"keep"}
 
 
 def test_the_kustomization_of_the_crds_has_them_all() -> None:
     [listing] = documents(ROOT / "crds/kustomization.yaml")
-    assert listing["resources"] == sorted(f"{resource.crd_name}.yaml" for resource in RESOURCES)
+    assert listing["resources"] == sorted(f"{resource.crd_name}.yaml" for resource in ALL_RESOURCES)
 
 
 def test_each_file_of_the_earlier_layout_names_its_successor() -> None:
@@ -131,6 +131,22 @@ def test_persistent_volumes_are_only_had_by_name() -> None:
 def rights(objects: list[Object]) -> set[tuple[str, str]]:
     rules = [rule for each in objects for rule in each.get("rules", ())]
     return {(resource, verb) for rule in rules for resource in rule["resources"] for verb in rule["verbs"]}
+
+
+def test_cluster_banks_add_only_the_permissions_that_they_need() -> None:
+    added = rights(documents(DEPLOY / "cluster-banks.yaml"))
+    assert added == {
+        *(("clusterbackupbanks", verb) for verb in ("get", "list", "watch", "patch")),
+        *((kind, verb) for kind in ("backupbanks", "volumebackuppolicies") for verb in ("create", "delete")),
+        *((kind, "patch") for kind in ("clusterbackupbanks/status", "backupbanks", "bankchecks")),
+        *((kind, "list") for kind in ("namespaces", "persistentvolumes", "resourcequotas", "storageclasses")),
+        ("namespaces", "watch"),
+    }
+    assert not added & rights([{"rules": OPERATOR_RULES}, *PERSISTENT_VOLUMES])
+
+
+def test_no_user_role_includes_cluster_banks() -> None:
+    assert not any(resource.startswith("clusterbackupbanks") for resource, _ in rights(INSTALLED))
 
 
 def test_a_file_with_a_dangerous_right_has_its_admission_policy_first() -> None:
@@ -266,10 +282,10 @@ def test_the_image_with_libguestfs_is_not_the_default_and_starts_no_operator() -
 
 
 def test_samples_are_valid_and_hold_no_secret() -> None:
-    kinds = {resource.kind: resource for resource in RESOURCES}
+    kinds = {resource.kind: resource for resource in ALL_RESOURCES}
     [listing] = documents(DEPLOY / "samples/kustomization.yaml")
     files = {path.name for path in (DEPLOY / "samples").glob("*.yaml")} - {"kustomization.yaml"}
-    assert files == set(listing["resources"])
+    assert files ^ set(listing["resources"]) == {"cluster-bank.yaml"} <= files, "it affects all namespaces"
     seen = set()
     for document in (each for name in files for each in documents(DEPLOY / "samples" / name)):
         seen.add(document["kind"])
