@@ -25,6 +25,7 @@ from cinderbank.cli.restore.in_place import roll_back, undo_rollback
 from cinderbank.cli.restore.pvc_options import NEED_CLUSTER, PVC_OPTIONS, check_pvc_options, label_of, used_flags
 from cinderbank.cli.restore.reserve import reserve
 from cinderbank.cli.time_options import AS_OF_HELP, BUCKET_TIME, read_as_of
+from cinderbank.client.pvc.all_namespaces import default_cluster_bank
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.plan_volumes import plan_all, plan_named
 from cinderbank.client.restore.requests import AllVolumesRequest, ServerRequest
@@ -98,6 +99,13 @@ VOLUME_OPTIONS = (
     *VOLUME_OPTIONS,
     BUCKET_TIME,
     *PVC_OPTIONS,
+    Option(
+        "--cluster-bank",
+        metavar="NAME",
+        help="with --all-namespaces: restore from this ClusterBackupBank, and create the missing namespaces (default:"
+        " the only one)",
+    ),
+    list_option("--exclude-namespace", "with a ClusterBackupBank: do not restore this namespace"),
     *SERVER_OPTIONS,
     CONFIRMATION,
     *RUN_OPTIONS,
@@ -120,6 +128,10 @@ def restore(arguments: argparse.Namespace) -> int:
     refuse_ceph_in_cluster(arguments)
     if is_local(arguments) and (found := used_flags(arguments, *NEED_CLUSTER)):
         raise InvalidSpec(f"{label_of(found[0])} needs a cluster, and cannot be used with a bank configuration file")
+    if name := _cluster_bank_of(arguments):
+        from cinderbank.cli.restore.all_namespaces import ClusterRestore  # only this mode needs the S3 client
+
+        return ClusterRestore(cluster_of(arguments), name, arguments).run()
     for option, handler in _MODE_HANDLERS.items():
         if used_flags(arguments, option):
             return handler(OperatorBackend(cluster_of(arguments), arguments), arguments)
@@ -140,6 +152,28 @@ def restore(arguments: argparse.Namespace) -> int:
         if isinstance(request, AllVolumesRequest):
             return _run_plan(backend, plan_all(backend, request, _warn), arguments)
         return _run_plan(backend, plan_named(backend, request), arguments)
+
+
+def _cluster_bank_of(arguments: argparse.Namespace) -> str | None:
+    """Return the ClusterBackupBank whose namespaces are all restored, if any. Raises InvalidSpec."""
+    name, is_as_is = None, arguments.standby == "as-is"
+    if len(used_flags(arguments, "--cluster-bank", "--bank")) > 1:
+        raise InvalidSpec("--cluster-bank cannot be combined with --bank")
+    if arguments.all_namespaces and not (is_as_is and arguments.bank):
+        name = arguments.cluster_bank or default_cluster_bank(cluster_of(arguments), arguments.bank)
+    if not name and (found := used_flags(arguments, "--cluster-bank", "--exclude-namespace")):
+        raise InvalidSpec(f"{found[0]} needs --all-pvcs, --all-namespaces and a ClusterBackupBank")
+    if name and (found := used_flags(arguments, "--map-namespace", "--credentials")):
+        raise InvalidSpec(
+            f"{found[0]} cannot be used with ClusterBackupBank {name}, which restores each namespace under its own name"
+            " and with the cluster's credentials"
+        )
+    if name and is_as_is:
+        raise InvalidSpec(
+            f"--standby as-is does not read the bank, so it cannot find missing namespaces; with --bank {name}, it"
+            " restores those that exist"
+        )
+    return name
 
 
 def _check_server_options(arguments: argparse.Namespace) -> None:

@@ -1,0 +1,131 @@
+"""Prepares the namespaces of a ClusterBackupBank for a disaster recovery, and combines their plans."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from dataclasses import replace
+
+from cinderbank.api.cluster_backup_bank import NamespaceSelector
+from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank
+from cinderbank.bank.catalog.name_resolution import MAX_ORIGINAL_LAG
+from cinderbank.client.advice import ObjectProblem
+from cinderbank.client.cluster import Cluster, default_banks
+from cinderbank.client.restore.plan import RestorePlan
+from cinderbank.errors import Conflict, InvalidSpec, Unavailable, format_names
+from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK
+from cinderbank.kube.paths import namespace_path
+
+ACCEPT_TIMEOUT_SECONDS = 120.0
+
+
+def own_banks(cluster: Cluster) -> list[str]:
+    """Return NAMESPACE/NAME of the BackupBanks that belong to no ClusterBackupBank."""
+    banks = map(BackupBank, cluster.all(BACKUP_BANK, everywhere=True))
+    return [f"{it.metadata.namespace}/{it.metadata.name}" for it in banks if not it.spec.cluster_bank]
+
+
+def default_cluster_bank(cluster: Cluster, bank: str | None) -> str | None:
+    """Return the ClusterBackupBank that --all-namespaces means with this --bank, if any. Raises InvalidSpec."""
+    specs = {
+        it.metadata.name: it.spec.bank for it in map(ClusterBackupBank, cluster.all_if_served(CLUSTER_BACKUP_BANK))
+    }
+    if bank or not specs:
+        return bank if bank in specs else None
+    copies, own = {each.copy_to.name for each in specs.values() if each.copy_to}, own_banks(cluster)
+    if len(names := default_banks({name: it for name, it in specs.items() if name not in copies})) != 1 or own:
+        other = f"; or use --bank NAME for the namespaces' own banks: {format_names(own)}" * bool(own)
+        raise InvalidSpec(f"choose a ClusterBackupBank with --cluster-bank: {format_names(specs)}{other}")
+    return names[0]
+
+
+def wait_until_accepted(cluster: Cluster, name: str, deadline: float) -> ClusterBackupBank:
+    """Return a ClusterBackupBank once the operator has checked its prefix. Raises InvalidSpec, Unavailable."""
+    deadline = min(deadline, time.monotonic() + ACCEPT_TIMEOUT_SECONDS)
+    while not (parent := ClusterBackupBank(cluster.get(CLUSTER_BACKUP_BANK, name))).holds("Accepted"):
+        if not parent.raw:
+            raise InvalidSpec(f"there is no ClusterBackupBank {name!r}; apply its manifest", reason="BankNotFound")
+        if parent.holds("Accepted") is False or time.monotonic() > deadline:
+            ready, error_type = parent.condition("Ready"), InvalidSpec if parent.holds("Stalled") else Unavailable
+            raise error_type(f"ClusterBackupBank {name} is not accepted: {ready.message}", reason=ready.reason)
+        cluster.pause()
+    return parent
+
+
+def check_namespace(cluster: Cluster, selector: NamespaceSelector, operator_namespace: str) -> bool:
+    """Return True if the namespace exists. Raises InvalidSpec if it would get no bank, even after it is created."""
+    found, name = AnyKind(cluster.api.get(namespace_path(cluster.namespace))), cluster.namespace
+    if found.is_deleting:
+        cause = "it is Terminating; wait until it is gone"
+    elif name == operator_namespace:
+        cause = "the operator's own namespace is never served; install the operator in another one"
+    elif not selector.matches(found.metadata.labels if found.raw else _new_labels(name, selector)):
+        cause = f"spec.namespaceSelector does not match it; {'label it' if found.raw else 'create it with its labels'}"
+    else:
+        return bool(found.raw)
+    raise InvalidSpec(f"{cause}, or add --exclude-namespace {name}", reason="NamespaceNotServed")
+
+
+def _new_labels(name: str, selector: NamespaceSelector) -> dict[str, str]:
+    return {**selector.match_labels, "kubernetes.io/metadata.name": name}
+
+
+def create_namespace(cluster: Cluster, selector: NamespaceSelector) -> None:
+    metadata = {"name": cluster.namespace, "labels": _new_labels(cluster.namespace, selector)}
+    with suppress(Conflict):
+        cluster.api.create("/api/v1/namespaces", {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+
+
+def wait_for_banks(cluster: Cluster, name: str, namespaces: Collection[str], deadline: float) -> dict[str, str]:
+    """Wait until the namespaces' banks have their catalogs. Return the cause for each namespace whose bank has not."""
+    causes, stalled = dict.fromkeys(namespaces, "the operator has not created it"), set[str]()
+    while True:
+        with suppress(Unavailable):
+            for bank in map(BackupBank, cluster.all(BACKUP_BANK, everywhere=True)):
+                namespace, catalog, ready = bank.metadata.namespace, bank.status.catalog, bank.condition("Ready")
+                if bank.metadata.name != name or namespace not in causes:
+                    continue
+                causes[namespace] = "its catalog is not complete" if bank.holds("Ready") else ready.message
+                if bank.spec.cluster_bank != name:
+                    causes[namespace] = "it does not belong to the ClusterBackupBank"
+                    stalled.add(namespace)
+                elif bank.holds("Stalled"):
+                    stalled.add(namespace)
+                elif bank.spec.catalog.suspend or (catalog and catalog.last_sync_time and not catalog.pending):
+                    del causes[namespace]
+        if causes.keys() <= stalled or time.monotonic() > deadline:
+            return causes
+        cluster.pause()
+
+
+def refused_plan(namespace: str, problem: ObjectProblem) -> RestorePlan:
+    return RestorePlan("", [], [], {f"namespace {namespace}": problem})
+
+
+def merge_plans(columns: str, plans: Collection[RestorePlan]) -> RestorePlan:
+    return RestorePlan(
+        columns,
+        [row for each in plans for row in each.rows],
+        [*dict.fromkeys(text for each in plans for text in each.warnings)],
+        {label: it for each in plans for label, it in each.problems.items()},
+        sorted({cloud for each in plans for cloud in each.clouds}),
+        reminders=[*dict.fromkeys(text for each in plans for text in each.reminders)],
+        objects={label: it for each in plans for label, it in each.objects.items()},
+        dry_runs=[it for each in plans for it in each.dry_runs],
+        namespaces={name: it for each in plans for name, it in each.namespaces.items()},
+    )
+
+
+def with_age_warnings(plans: Mapping[str, RestorePlan]) -> dict[str, RestorePlan]:
+    """Warn of the namespaces whose backups ended early. Nothing prunes the bank of a deleted namespace."""
+    last_at = {name: max(row["snapshotAt"] for row in plan.rows) for name, plan in plans.items() if plan.rows}
+    found = dict(plans)
+    for name, at in last_at.items():
+        if (lag := max(last_at.values()) - at) > MAX_ORIGINAL_LAG:
+            text = (
+                f"the last backup of namespace {name} is {lag.total_seconds() / 86400:.0f} days older than that of"
+                f" others. If it was deleted on purpose, add --exclude-namespace {name}"
+            )
+            found[name] = replace(plans[name], warnings=[*plans[name].warnings, text])
+    return found
