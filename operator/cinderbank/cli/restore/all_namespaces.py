@@ -28,6 +28,7 @@ from cinderbank.cli.output.formats import say
 from cinderbank.cli.restore.confirm import confirm, print_plan
 from cinderbank.cli.restore.reserve import _report_readiness
 from cinderbank.client.advice import ObjectProblem, explain_reason
+from cinderbank.client.catalog.cached_store import CachedStore
 from cinderbank.client.catalog.from_bank import history_in_bank
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc import all_namespaces
@@ -205,6 +206,7 @@ class ClusterRestore:
         file = file.model_copy(update={"prefix": self._spec.bank_for(self._name, name).s3.prefix})
         with closing(file.store()) as store:
             bank = file.bank(store, writes=False)
+            bank.store = CachedStore(bank.store)
             if find_header(bank.store) is None:
                 return RestorePlan("", [], [f"folder {name} is skipped: it is not a bank"])
             bank.open()

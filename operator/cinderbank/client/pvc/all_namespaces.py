@@ -18,6 +18,8 @@ from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK
 from cinderbank.kube.paths import namespace_path
 
 ACCEPT_TIMEOUT_SECONDS = 120.0
+IDLE_TIMEOUT_SECONDS = 180.0
+"""If no further bank gets ready for this long, the others no longer wait for the rest."""
 
 
 def own_banks(cluster: Cluster) -> list[str]:
@@ -80,6 +82,7 @@ def create_namespace(cluster: Cluster, selector: NamespaceSelector) -> None:
 def wait_for_banks(cluster: Cluster, name: str, namespaces: Collection[str], deadline: float) -> dict[str, str]:
     """Wait until the namespaces' banks have their catalogs. Return the cause for each namespace whose bank has not."""
     causes, stalled = dict.fromkeys(namespaces, "the operator has not created it"), set[str]()
+    ends_at = deadline
     while True:
         with suppress(Unavailable):
             for bank in map(BackupBank, cluster.all(BACKUP_BANK, everywhere=True)):
@@ -94,7 +97,8 @@ def wait_for_banks(cluster: Cluster, name: str, namespaces: Collection[str], dea
                     stalled.add(namespace)
                 elif bank.spec.catalog.suspend or (catalog and catalog.last_sync_time and not catalog.pending):
                     del causes[namespace]
-        if causes.keys() <= stalled or time.monotonic() > deadline:
+                    ends_at = min(deadline, time.monotonic() + IDLE_TIMEOUT_SECONDS)
+        if causes.keys() <= stalled or time.monotonic() > ends_at:
             return causes
         cluster.pause()
 

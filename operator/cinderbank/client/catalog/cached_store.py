@@ -1,0 +1,40 @@
+"""A read cache for a command that searches one bank several times within seconds."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from cinderbank.bank.store.interface import ListingRow, ObjectStore
+
+MAX_ENTRIES = 1000
+MAX_OBJECT_BYTES = 32 << 10
+MAX_LISTING_ROWS = 5000
+
+
+class CachedStore:
+    """Requests each small object and short listing once. Nothing expires, so it suits only a short-lived reader."""
+
+    def __init__(self, store: ObjectStore) -> None:
+        self._store = store
+        self._objects: dict[str, bytes] = {}
+        self._listings: dict[tuple[str, str, str], list[ListingRow]] = {}
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._store, name)
+
+    def get(self, key: str, max_bytes: int) -> bytes | None:
+        if (body := self._objects.get(key)) is None or len(body) > max_bytes:
+            body = self._store.get(key, max_bytes)
+        if body is not None and len(body) <= MAX_OBJECT_BYTES and len(self._objects) < MAX_ENTRIES:
+            self._objects[key] = body
+        return body
+
+    def list_keys(self, prefix: str, delimiter: str = "", start_after: str = "") -> Iterator[ListingRow]:
+        query, rows = (prefix, delimiter, start_after), list[ListingRow]()
+        for row in self._listings[query] if query in self._listings else self._store.list_keys(*query):
+            if len(rows) < MAX_LISTING_ROWS:
+                rows.append(row)
+            yield row
+        if len(rows) < MAX_LISTING_ROWS and len(self._listings) < MAX_ENTRIES:
+            self._listings[query] = rows
