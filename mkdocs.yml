@@ -25,6 +25,7 @@ nav:
 - How to set up:
   - Install and uninstall: getting-started.md
   - Upgrade: upgrade.md
+  - Protect all PVCs of a cluster: cluster-bank.md
   - Set up a bank: banks.md
   - Choose an object store: stores.md
   - Back up to a directory: directory-banks.md
@@ -34,6 +35,7 @@ nav:
   - Back up directly from Ceph: ceph.md
   - Use GitOps: gitops.md
 - How to back up:
+  - Back up and restore as a team: teams.md
   - Schedules and retention: policies.md
   - Back up PVCs: kubernetes-volumes.md
   - Back up servers: servers.md
@@ -48,6 +50,7 @@ nav:
   - Roll back a StatefulSet: rollback.md
   - Delta restore: delta.md
   - Disaster recovery: disaster-recovery.md
+  - Restore all namespaces: cluster-recovery.md
   - Warm standby: standby.md
   - Recover databases: databases.md
   - Failback and planned move: failback.md
@@ -62,6 +65,7 @@ nav:
   - Glossary: glossary.md
   - Transports: transport.md
   - Security model: security.md
+  - Isolation of teams: security-teams.md
   - Limits and sizing: sizing.md
   - Comparison: comparison.md
 - Reference:
@@ -161,3 +165,4 @@ nav:
     - adr/0050-one-choice-of-runs.md
     - adr/0051-delta-restore.md
     - adr/0052-compression-level.md
+    - adr/0053-cluster-backup-bank.md

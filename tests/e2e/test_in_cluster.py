@@ -129,8 +129,8 @@ def only_name(home: Namespace, kind: str) -> str:
 
 
 def test_the_readme(stage: Stage, tmp_path: Path, image: str, volume_id: str) -> None:
-    """test_installed.py runs the first two blocks, which install the CLI."""
-    push, *quick_start = blocks("README.md")[2:]
+    """test_installed.py runs the first two blocks, which install the CLI, and test_cluster_bank.py those for PVCs."""
+    push, _cluster_bank, _team, *quick_start = blocks("README.md")[2:]
     assert push == UPGRADE_PUSH == PUSH  # the fixture `image` has run it
     user = User(stage.site("a"), tmp_path, image, volume_id)
     with_openrc(tmp_path)

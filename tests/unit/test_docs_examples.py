@@ -5,7 +5,7 @@ import re
 import shlex
 import subprocess
 from contextlib import suppress
-from functools import cache
+from functools import cache, reduce
 from itertools import takewhile
 from pathlib import Path
 from textwrap import dedent
@@ -13,10 +13,11 @@ from textwrap import dedent
 import pytest
 import yaml
 
-from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.kinds import ALL_RESOURCES
 from cinderbank.cli import registry
 from cinderbank.cli.bank_config.file import BankFile
 from cinderbank.cli.command import build_parser, options_of
+from cinderbank.controllers.cluster_bank.defaults import missing_references
 from cinderbank.errors import InvalidSpec
 from cinderbank.model import API_VERSION
 
@@ -31,7 +32,7 @@ COMMAND = re.compile(r"(?:^ *|^\$ |[|;&] +|[$<]\(|/bin/|\* +|\b[A-Z_]+=\S+ +)(?=
 BACKUP_ID = "01JGZ0000000000000000000AB"
 VARIABLES = {"AT": "2026-03-01T12:00:00Z", "TIME": "yesterday 09:00", "LABELS": "app=db"}
 VARIABLES |= {"S3_ENDPOINT": "https://s3.example.org"} | dict.fromkeys(("BACKUP", "BACKUP_ID", "BACKUP_IDS"), BACKUP_ID)
-SPECS = {each.kind: each.spec for each in RESOURCES}
+SPECS = {each.kind: each.spec for each in ALL_RESOURCES}
 
 
 def blocks_in(page):
@@ -95,7 +96,7 @@ def unknown_fields(value, schema):
 
 @cache
 def schema_of(kind):
-    [path] = [ROOT / f"crds/{each.crd_name}.yaml" for each in RESOURCES if each.kind == kind]
+    [path] = [ROOT / f"crds/{each.crd_name}.yaml" for each in ALL_RESOURCES if each.kind == kind]
     return yaml.load(path.read_text(), yaml.CSafeLoader)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
 
 
@@ -103,6 +104,14 @@ def parse_manifest(manifest):
     assert manifest["apiVersion"] == API_VERSION
     assert not unknown_fields(manifest, schema_of(manifest["kind"])), manifest
     SPECS[manifest["kind"]].read(manifest["spec"], "spec")
+
+
+def with_default_references(manifest):
+    """Adds the references that the operator fills in for a team."""
+    for path in missing_references(manifest):
+        reference = reduce(lambda part, name: part.setdefault(name, {}), path.split("."), manifest)
+        reference["name" if path.endswith("bankRef") else "clusterBank"] = "cluster"
+    return manifest
 
 
 def is_valid_excerpt(fields):
@@ -125,7 +134,7 @@ def test_the_manifests_parse(page):
         texts = [block] if language == "yaml" else re.findall(r"-f - <<END\n(.*?)^END", block, re.MULTILINE | re.DOTALL)
         for document in (each for text in texts for each in yaml.safe_load_all(expanded(text))):
             if document.get("kind") in SPECS or document.get("apiVersion") == API_VERSION:
-                parse_manifest(document)
+                parse_manifest(with_default_references(document) if page == "docs/teams.md" else document)
             elif not document.keys() & {"kind", "metadata", "scrape_configs"}:  # those are for other programs
                 assert is_valid_excerpt(document), document
 
