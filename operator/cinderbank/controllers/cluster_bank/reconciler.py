@@ -18,6 +18,7 @@ from cinderbank.api.cluster_backup_bank import (
     PvcEntry,
 )
 from cinderbank.api.view import AnyKind, ClusterBackupBank, or_empty, raw_json
+from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.controllers.cluster_bank.children import delete_child, ensure_child, ensure_policy, is_child
 from cinderbank.controllers.cluster_bank.namespaces import (
     NamespaceState,
@@ -42,8 +43,8 @@ from cinderbank.stores.namespace_banks import PREFIX_IS_BANK, list_namespace_ban
 log = logging.getLogger(__name__)
 
 WAKE_SECONDS = 2.0
-MAX_BUSY_SHARE = 0.05
-"""A reconciliation lists all PVCs. Changes of other objects trigger it for at most this share of the time."""
+MAX_BUSY_SHARE = 0.02
+"""A reconciliation lists all PVCs. Changes of other objects may keep it listing for this share of the time."""
 MAX_PROBLEMS = 10
 
 
@@ -143,7 +144,7 @@ class ClusterBankReconciler:
                 if not state.is_selected:
                     self._release(name, key.name, state)
                 elif may_create and _needs_children(key.name, spec, state, is_stored=name in stored):
-                    self._update_children(name, key.name, spec, state)
+                    self._update_children(name, key.name, spec, policy, state)
                     banks.append(bank := AnyKind(state.banks.get(key.name)))
                     _require_working(bank, AnyKind(None if is_read_only(spec.bank) else state.policies.get(key.name)))
             except CinderbankError as error:
@@ -169,8 +170,15 @@ class ClusterBankReconciler:
         self._write(raw, status, conditions)
         return is_newly_accepted
 
-    def _update_children(self, namespace: str, name: str, spec: ClusterBackupBankSpec, state: NamespaceState) -> None:
-        api, key, policy = self._context.api, Key(BACKUP_BANK, namespace, name, ""), spec.policy_for(name)
+    def _update_children(
+        self,
+        namespace: str,
+        name: str,
+        spec: ClusterBackupBankSpec,
+        policy: VolumeBackupPolicySpec | None,
+        state: NamespaceState,
+    ) -> None:
+        api, key = self._context.api, Key(BACKUP_BANK, namespace, name, "")
         try:
             state.banks[name] = ensure_child(api, key, spec.bank_for(name, namespace), state.banks.get(name), {})
             if policy is None:

@@ -58,7 +58,7 @@ class NamespaceVolumes:
             return partial(self._call_for_own_volume, name)
         raise AttributeError(f"Cinder.{name} is not available with a ClusterBackupBank")
 
-    def select_own(self, volumes: Iterable[VolumeFacts], *, is_fresh: bool = False) -> list[VolumeFacts]:
+    def _select_own(self, volumes: Iterable[VolumeFacts], *, is_fresh: bool = False) -> list[VolumeFacts]:
         """Return the volumes of this namespace. With `is_fresh`, no cached PersistentVolume is used."""
         volumes = list(volumes)
         own = {each.id for each in volumes if self._is_tagged(each) and BACKUP_TAG in each.metadata}
@@ -76,16 +76,16 @@ class NamespaceVolumes:
         return found
 
     def find_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
-        return next(iter(self.select_own(filter(None, [self.cinder.find_volume(volume_id)]), is_fresh=True)), None)
+        return next(iter(self._select_own(filter(None, [self.cinder.find_volume(volume_id)]), is_fresh=True)), None)
 
     def volumes_named(self, name: str) -> Sequence[VolumeFacts]:
-        return self.select_own(self.cinder.volumes_named(name), is_fresh=True)
+        return self._select_own(self.cinder.volumes_named(name), is_fresh=True)
 
     def volumes(self) -> Sequence[VolumeFacts]:
-        return self.select_own(self.cinder.volumes())
+        return self._select_own(self.cinder.volumes())
 
     def volumes_tagged(self, key: str, value: str) -> Sequence[VolumeFacts]:
-        return self.select_own(self.cinder.volumes_tagged(key, value))
+        return self._select_own(self.cinder.volumes_tagged(key, value))
 
     def find_snapshot(self, snapshot_id: SnapshotId) -> None:
         """Find nothing: an existing snapshot may have the data of its volume's previous owner."""
@@ -139,7 +139,7 @@ class NamespaceVolumes:
 
     def delete_volume(self, volume_id: VolumeId) -> None:
         volume = self._shown.get(volume_id) or self.cinder.find_volume(volume_id)
-        if volume is not None and self.select_own([volume], is_fresh=True):
+        if volume is not None and self._select_own([volume], is_fresh=True):
             self.cinder.delete_volume(volume_id)
 
     def require_quota(self, gib: int, volume_type: str, instead_of: str = "") -> None:

@@ -172,7 +172,10 @@ class PolicyObjects:
             return bool(expected and expected.difference(last.missing, created))
 
         volumes = self._volumes.get(unrestricted(cloud).origin, read, lacks_expected).found
-        return cloud.volumes.select_own(volumes) if isinstance(cloud, NamespaceCloud) else volumes
+        if not isinstance(cloud, NamespaceCloud):
+            return volumes
+        bound = cloud.volumes.pvcs.bound_volumes()  # a team can back up no others
+        return [each for each in volumes if each.id in bound]
 
     def quota_left(self, project: ProjectKey) -> FreeQuota | None:
         """Return the free Cinder quota of the project; None if it cannot be read."""

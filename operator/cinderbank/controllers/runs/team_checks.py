@@ -51,6 +51,8 @@ def _check_restore(seen: RestoreObserved, cloud: NamespaceCloud) -> None:
     if request.standby is StandbyMode.UPDATE:
         return  # it only writes a volume that its VolumeStandby has created
     if request.claim is None and not request.drill:
+        if request.dry_run:
+            return  # clients look up a backup in this way
         raise not_allowed_error("a restore without a PVC", "set spec.target.persistentVolumeClaim (--pvc)")
     cloud.require_offered_types([request.wanted.volume_type, *(request.wanted.volume_types or {}).values()])
     if seen.found and seen.offered and not seen.offers:

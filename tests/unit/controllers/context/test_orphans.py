@@ -84,7 +84,9 @@ class House:
     def open_bank(self, namespace: str, name: str) -> Any:
         if not self.has_secrets:
             raise InvalidSpec("BackupBank team/main does not exist", reason="BankNotFound")
-        return SimpleNamespace(bank=self.bank, spec=SimpleNamespace(site="site-a", limits=BankLimits()))
+        return SimpleNamespace(
+            bank=self.bank, spec=SimpleNamespace(site="site-a", limits=BankLimits(), cluster_bank=None)
+        )
 
     def projects(self) -> dict[str, Any]:
         return {"p-1": (self.clients.cinder, self.clients.glance)} if self.has_secrets else {}
