@@ -26,7 +26,8 @@ CREDENTIALS = Option(
     type=parse_credentials,
     metavar="SECRET[/CLOUD[/NODES]]",
     help="the Secret with clouds.yaml, the cloud in it, and the cloud of the nodes if they are in another project"
-    " (default: the credentials that init stored). URL-encode a slash within a name",
+    " (default: the credentials that init stored). URL-encode a slash within a name. cluster:NAME stands for those of"
+    " a ClusterBackupBank",
 )
 SET = pair_option("--set", "FIELD=VALUE", "set any field of the spec, or remove it with an empty value")
 OBJECTS = Option("objects", nargs="+", metavar="OBJECT", help="NAME or KIND/NAME, such as backup/db-x7k2p")

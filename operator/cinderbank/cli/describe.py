@@ -20,12 +20,13 @@ from cinderbank.api.view import (
     view_by_kind,
 )
 from cinderbank.cli.cluster import OBJECTS, cluster_of, print_labeled, problem_lines
+from cinderbank.cli.cluster_banks import CLUSTER_BANK_WORDS, show_cluster_banks
 from cinderbank.cli.command import CLUSTER, OUTPUT, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.object_lookup import MAX_RECENT, cells_of, describe_catalog, find_objects, format_age, next_step_for
 from cinderbank.cli.output.formats import print_json
 from cinderbank.client.advice import describe_activity, explain_reason, find_problems, policy_remarks
-from cinderbank.client.cluster import has_ended, title, value_at
+from cinderbank.client.cluster import describe_credentials, has_ended, title, value_at
 from cinderbank.client.diagnostics.operator_status import has_worked_lately, operator_problem
 from cinderbank.client.object_lock import format_lock
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
@@ -45,7 +46,12 @@ def describe(arguments: argparse.Namespace) -> int:
     Examples:
       cinderbank describe db
       cinderbank describe bank/main
+      cinderbank describe cbank/cluster
     """
+    word, _, name = arguments.objects[0].partition("/")
+    names = {name, *(each.removeprefix(f"{word}/") for each in arguments.objects[1:])} - {""}
+    if word.lower() in CLUSTER_BANK_WORDS and names:
+        return show_cluster_banks(names, arguments, describes=True)
     cluster = cluster_of(arguments)
     objects, events = find_objects(cluster, arguments.objects, by_volume=True), []
     with suppress(Forbidden):
@@ -109,7 +115,7 @@ def _describe_policy(policy: VolumeBackupPolicy) -> Iterator[tuple[str, object]]
 
 def _describe_run(run: RunView) -> Iterator[tuple[str, object]]:
     cloud, status = run.spec.cloud_credentials_ref, run.status
-    yield "Cloud:", f"{cloud.cloud_name} in Secret {cloud.secret_name}{f': {status.cloud}' if status.cloud else ''}"
+    yield "Cloud:", f"{describe_credentials(cloud)}{f': {status.cloud}' if status.cloud else ''}"
     if isinstance(run, VolumeBackup) and (counts := status.progress):
         written, reused, zero = map(format_binary_size, (counts.bytes_stored, counts.bytes_reused, counts.bytes_zero))
         read = "" if counts.bytes_read is None else f"{format_binary_size(counts.bytes_read)} read, "

@@ -9,6 +9,7 @@ import sys
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
+from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import chain
 from pathlib import Path
@@ -23,19 +24,31 @@ from cinderbank.api.backup_bank import (
     PlainBackups,
     is_read_only,
 )
+from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
 from cinderbank.api.view import BackupBank, view_as
 from cinderbank.bank.bank import find_header, no_bank_error
-from cinderbank.bank.format.crypto import encode_kek
+from cinderbank.bank.format.crypto import encode_kek, list_keys, parse_kek
 from cinderbank.bank.history.point_in_time import PointInTimeStore, format_exact_time
 from cinderbank.bank.metadata.keyring import read_key_file
 from cinderbank.bank.object_lock.locks import MAX_LOCK_DAYS, LockSetting, require_enabled
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.bank.store.versions import LockMode
-from cinderbank.cli import init_failover, kube_context
+from cinderbank.cli import init_cluster, init_failover, kube_context
+from cinderbank.cli.backends.in_cluster import start
 from cinderbank.cli.bank_config.location import is_path_or_url
 from cinderbank.cli.bank_config.warnings import first_key_warning, lock_warning, new_bank_warning
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, print_labeled, problem_lines, suggest
-from cinderbank.cli.command import CLOUDS_FILE, CLUSTER, CONFIRMATION, OUTPUT, SITE_NAME, Option, int_arg, options
+from cinderbank.cli.command import (
+    CLOUDS_FILE,
+    CLUSTER,
+    CONFIRMATION,
+    OUTPUT,
+    SITE_NAME,
+    Option,
+    argument_type,
+    int_arg,
+    options,
+)
 from cinderbank.cli.doctor import print_findings
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say
@@ -43,18 +56,21 @@ from cinderbank.cli.restore.confirm import confirm
 from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.client.advice import find_problems, is_ready
 from cinderbank.client.clouds import MAX_CA_BYTES, open_connection, read_cloud
-from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster, format_credentials, title
+from cinderbank.client.cluster import CLOUD_ANNOTATION, DEFAULT_CLUSTER_BANK, Cluster, format_credentials, title
 from cinderbank.client.diagnostics.doctor import examine_cloud, examine_objects
 from cinderbank.client.diagnostics.findings import is_unreachable
+from cinderbank.client.policy.specs import parse_labels
+from cinderbank.client.policy.updates import change_spec
 from cinderbank.client.spec_overrides import deep_merge, with_fields
 from cinderbank.controllers.context.banks import s3_location_of
 from cinderbank.controllers.context.clouds import CACERT, CLOUDS_YAML
-from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec
-from cinderbank.kube.objects import BACKUP_BANK, Raw
+from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec, format_names
+from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, Raw
 from cinderbank.kube.paths import namespace_path, secret_path
 from cinderbank.model import API_VERSION
 from cinderbank.openstack.session import describe_connection, load_clouds, parse_cloud
 from cinderbank.process import secret_files
+from cinderbank.stores.namespace_banks import list_namespace_banks
 from cinderbank.stores.s3.aws_profile import MAX_FILE_BYTES
 from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.store import S3Store
@@ -103,6 +119,17 @@ def _file_option(name: str, text: str) -> Option:
     _file_option("--ca-file", "the CA certificates of the object store, if it has a private CA"),
     _file_option(
         "--key-file", "encrypt the backups with this key, from `cinderbank bank key generate`; cannot be undone"
+    ),
+    Option(
+        "--cluster",
+        action="store_true",
+        help="create a ClusterBackupBank, which protects the PVCs of all namespaces (docs/cluster-bank.md)",
+    ),
+    Option(
+        "--namespace-selector",
+        type=argument_type(parse_labels),
+        metavar="LABELS",
+        help="with --cluster: serve only the namespaces with these labels, such as backup=true",
     ),
     Option("--read-only", action="store_true", help="use this bank only for restores"),
     Option(
@@ -155,9 +182,14 @@ def init(arguments: argparse.Namespace) -> int:
     If the BackupBank exists, the command changes only the settings that you
     specify.
 
+    With --cluster, it creates the ClusterBackupBank `cluster` with a daily policy,
+    and the Secrets in the operator's namespace. --dry-run then prints the manifest.
+
     Examples:
       cinderbank init --site paris-1 --endpoint https://s3.example.org --bucket backups
       cinderbank init --clouds-file clouds.yaml
+      cinderbank init --cluster --site paris-1 --bucket s3://backups/production --key-file bank.key
+      cinderbank init --cluster --set policy.retention.keepDaily=14
       cinderbank init --failover-from lost --site lyon-1 --all-namespaces
     """
     if is_path_or_url(arguments.bank or ""):
@@ -168,13 +200,19 @@ def init(arguments: argparse.Namespace) -> int:
         (each or "").lower().startswith(("file:/", "/", "./", "../")) for each in (arguments.bucket, arguments.endpoint)
     ):
         raise InvalidSpec(f"--bucket and --endpoint cannot name a directory. {_S3_ONLY}")
+    if "clusterBank" in (arguments.credentials or {}):
+        raise InvalidSpec("--credentials must name the Secret in which init stores the cloud")
+    if vars(arguments).get("cluster"):
+        return _init_cluster(arguments)
+    if vars(arguments).get("namespace_selector"):
+        raise InvalidSpec("--namespace-selector needs --cluster")
     if vars(arguments).get("failover_from"):
         return _fail_over(arguments)
     if vars(arguments).get("all_namespaces"):
         raise InvalidSpec("--all-namespaces needs --failover-from")
     cluster = cluster_of(arguments)
     kube_context.announce()
-    has_banks = any(cluster.all(BACKUP_BANK))
+    has_banks = any(not (arguments.bucket and BackupBank(raw).spec.cluster_bank) for raw in cluster.all(BACKUP_BANK))
     name = arguments.bank or (BackupBank(cluster.bank()).metadata.name if has_banks else "main")
     if (written := _write_bank(cluster, name, arguments)) is None:
         return OK if vars(arguments).get("dry_run") else FAILED
@@ -185,6 +223,34 @@ def init(arguments: argparse.Namespace) -> int:
     words = ("get", "points") if is_read_only(BackupBank(bank).spec) else ("backup", "VOLUME", "--wait")
     say(f"Next: {suggest(arguments, *words)}")
     return OK
+
+
+def _init_cluster(arguments: argparse.Namespace) -> int:
+    name = arguments.bank or DEFAULT_CLUSTER_BANK
+    cluster, old = init_cluster.find_parent(arguments, name)
+    kube_context.announce()
+    say(f"The Secrets belong in the operator's namespace, {cluster.namespace}.")
+    _complete_location(arguments, is_new=old is None)
+    before = old and init_cluster.as_bank(old)
+    fields = [(field, value) for path, value in arguments.set if (field := init_cluster.bank_field(path))]
+    bank_spec = _build_spec(argparse.Namespace(**vars(arguments) | {"set": fields}), name, before)
+    spec = init_cluster.parent_spec(arguments, name, bank_spec, old)
+    bank = BackupBankSpec.read(spec["bank"], "spec.bank")
+    secrets = deep_merge(
+        _bank_secrets(cluster, arguments, bank, before),
+        _cloud_secret(cluster, arguments, spec["cloudCredentialsRef"], is_new=old is None),
+    )
+    needs_consent = _warn_about_lock(bank, BackupBank(before).spec)
+    body = {"apiVersion": API_VERSION, "kind": CLUSTER_BACKUP_BANK, "metadata": {"name": name}, "spec": spec}
+    if arguments.dry_run:
+        say(f"This would also write the Secrets {', '.join(secrets)}.")
+        return start(cluster, [body], arguments)
+    if needs_consent and not confirm("Enable S3 Object Lock with these settings?", arguments):
+        say("Nothing was changed.")
+        return FAILED
+    _store_secrets(cluster, secrets)
+    written = change_spec(cluster, old, spec, ClusterBackupBankSpec) if old else cluster.create(body)
+    return init_cluster.await_parent(cluster, written, VALIDATION_SECONDS, arguments.output)
 
 
 def _fail_over(arguments: argparse.Namespace) -> int:
@@ -240,6 +306,11 @@ def _write_bank(
     """Write the BackupBank and its Secrets. Return the validated bank and the cloud credentials, or None if nothing was
     changed. With a `template`, the bank becomes writable, and a new bank gets the template's settings and Secrets."""
     base = old = cluster.get(BACKUP_BANK, name)
+    if parent := BackupBank(old).spec.cluster_bank or BackupBank(template).spec.cluster_bank:
+        raise InvalidSpec(
+            f"bank/{parent} belongs to the cluster, and needs no init; start with `cinderbank backup --pvc NAME`. An"
+            " administrator changes it with `cinderbank init --cluster`. For a bank of your own, add --bank main"
+        )
     if template:
         base = deep_merge(old or {**template, "status": {}}, {"spec": {"accessMode": "ReadWrite"}})
     _complete_location(arguments, is_new=base is None)
@@ -402,11 +473,35 @@ def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupB
         location = s3_location_of(spec, str(folder / "ca") if authorities else None)
         with closing(S3Store(location, access)) as store:
             now = datetime.now(UTC)
-            _print_consequences(PointInTimeStore(store, spec.at, now) if spec.at else store, spec)
+            view = PointInTimeStore(store, spec.at, now) if spec.at else store
+            if not vars(arguments).get("cluster"):
+                _print_consequences(view, spec)
+            elif names := list_namespace_banks(view):
+                say(f"The prefix has the banks of these namespaces: {format_names(names)}.")
+                prefix = f"{(spec.s3.prefix or '').strip('/')}/{names[0]}".lstrip("/")
+                with closing(S3Store(replace(location, prefix=prefix), access)) as first:
+                    if not (spec.at or BackupBank(old).status.bank_id):
+                        _require_key(cluster, first, spec, found)
+                    _print_consequences(PointInTimeStore(first, spec.at, now) if spec.at else first, spec)
+            elif not BackupBank(old).status.bank_id:
+                say(
+                    new_bank_warning(
+                        f"{store.where().rstrip('/')}/NAMESPACE", spec.site, is_encrypted=bool(spec.encryption)
+                    )
+                )
             if spec.lock and not is_read_only(spec):
                 with suppress(Forbidden):  # the operator tests locking later
                     require_enabled(store)
     return found
+
+
+def _require_key(cluster: Cluster, store: ObjectStore, spec: BackupBankSpec, new: SecretData) -> None:
+    """Raise InvalidSpec if no key opens this bank. The operator would notice only once its namespace exists."""
+    name = spec.encryption.key_secret_ref.name if spec.encryption else ""
+    keys = (cluster.secret(name) or {}) | new.get(name, {}) if name else {}
+    needed = {kek_id for each in list_keys(store).wrapped.values() for kek_id in each}
+    if needed and needed.isdisjoint(parse_kek(key, entry).id for entry, key in keys.items()):
+        raise InvalidSpec(f"{store.where()} is encrypted; give the key {' or '.join(sorted(needed))} with --key-file")
 
 
 def _warn_about_lock(spec: BackupBankSpec, before: BackupBankSpec) -> bool:

@@ -11,10 +11,11 @@ from contextlib import redirect_stdout
 from datetime import UTC, datetime
 
 from cinderbank import kube_yaml
+from cinderbank.api.view import BackupBank
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.bank.layout import is_uuid
 from cinderbank.cli import kube_context
-from cinderbank.cli.backends.in_cluster import OperatorBackend
+from cinderbank.cli.backends.in_cluster import OperatorBackend, require_own_cloud
 from cinderbank.cli.bank_config.location import CLUSTER_OPTIONS, is_path_or_url
 from cinderbank.cli.cluster import BANK_NAME, CREDENTIALS, SET, cluster_of, print_labeled, problem_lines, suggest
 from cinderbank.cli.command import (
@@ -35,7 +36,7 @@ from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.cli.restore.confirm import confirm
 from cinderbank.cli.retention_options import RETENTION_OPTIONS, retention_of, time_zone_of
 from cinderbank.cli.volume_lookup import VolumeLookup, find_volumes
-from cinderbank.client.cluster import new_object, parse_credentials, title
+from cinderbank.client.cluster import describe_credentials, new_object, parse_credentials, title, value_at
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
 from cinderbank.client.policy.specs import (
     DAILY_SCHEDULE,
@@ -48,12 +49,12 @@ from cinderbank.client.policy.specs import (
     selector_of,
 )
 from cinderbank.client.policy.stateful_set_labels import labels_of_stateful_set
-from cinderbank.client.policy.updates import change_policy, change_warnings, with_schedule
+from cinderbank.client.policy.updates import change_policy, change_warnings, require_lasting_change, with_schedule
 from cinderbank.client.spec_overrides import deep_merge, with_fields
 from cinderbank.client.times import parse_time_of_day
 from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec, format_names
-from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.policy.volume_selection import POLICY_LABEL, select_volumes
 
 WIDTH = 15
@@ -144,9 +145,11 @@ def schedule(arguments: argparse.Namespace) -> int:
     spec = _changed_spec(old, selector, backend, arguments) if old else _new_spec(selector, backend, arguments)
     runs = next_runs(spec, datetime.now(UTC))
     template = spec["template"]["spec"]
-    if not old or arguments.now or template.get("bankRef") != old["spec"]["template"]["spec"].get("bankRef"):
+    if not old or arguments.now or template.get("bankRef") != value_at(old, "spec.template.spec.bankRef"):
         cluster.require_writable([template])  # a policy that already uses a read-only bank can still be changed
     backend.credentials = spec["template"]["spec"]["cloudCredentialsRef"]
+    if arguments.server:
+        require_own_cloud(backend.credentials)
     lookup = find_volumes(backend, "schedule", [each for each in arguments.volumes if not re.search(r"[*?\[]", each)])
     body = policy_body(name, spec)
     with redirect_stdout(sys.stdout if arguments.dry_run and arguments.output != "json" else sys.stderr):
@@ -232,12 +235,26 @@ def _changed_spec(old: Raw, selector: Raw, backend: OperatorBackend, arguments: 
     if selector:
         spec["selector"] = deep_merge(selector, {"exclude": before.get("selector", {}).get("exclude")})
     template = {"bankRef": arguments.bank and {"name": backend.bank_name}, "cloudCredentialsRef": arguments.credentials}
+    if template["bankRef"] or arguments.credentials:
+        # The cluster's credentials work only with its bank, so the two change together.
+        parent = BackupBank(backend.cluster.get(BACKUP_BANK, arguments.bank or "")).spec.cluster_bank
+        if (
+            parent
+            or value_at(template, "cloudCredentialsRef.clusterBank")
+            or not value_at(before, "template.spec.cloudCredentialsRef.secretName")
+        ):
+            spec = deep_merge(spec, {"template": {"spec": {"cloudCredentialsRef": None}}})
+            template = {"bankRef": {"name": backend.bank_name}, "cloudCredentialsRef": backend.credentials}
     spec = deep_merge(spec, {"template": {"spec": {field: it for field, it in template.items() if it}}})
+    if not {"bankRef", "cloudCredentialsRef"} <= spec["template"]["spec"].keys():
+        raise InvalidSpec(f"{title(old)} has no bank or no credentials yet; add --bank NAME")
     if cron := _cron_of(arguments):
         spec = with_schedule(spec, cron)
     if arguments.exclude:
         spec = deep_merge(spec, {"selector": {"exclude": None}})
-    return _with_options(spec, arguments)
+    spec = _with_options(spec, arguments)
+    require_lasting_change(old, spec)
+    return spec
 
 
 def _print_yaml(name: str, selector: Raw, arguments: argparse.Namespace) -> int:
@@ -266,14 +283,14 @@ def _print_yaml(name: str, selector: Raw, arguments: argparse.Namespace) -> int:
 def _print_policy(body: Raw, runs: list[datetime], lookup: VolumeLookup) -> None:
     spec = VolumeBackupPolicySpec.read(body["spec"], "spec")
     selector, volumes = spec.volumes, ""
-    if lookup.project and not (selector.persistent_volume_claims or selector.servers):
+    if lookup.project and not (selector.persistent_volume_claims or selector.remaining_pvcs or selector.servers):
         found = select_volumes(lookup.project.volumes, pattern_of(selector), pattern_of(selector.exclude)).volumes
         volumes = format_names([each.name or each.id for each in found]) or "none matches now"
     cloud = spec.template.spec.cloud_credentials_ref
     print_labeled([
         ("Policy:", body["metadata"]["name"]),
         kube_context.plan_line(),
-        ("Cloud:", lookup.project.whereabouts if lookup.project else f"{cloud.cloud_name} in Secret {cloud.secret_name}"),
+        ("Cloud:", lookup.project.whereabouts if lookup.project else describe_credentials(cloud)),
         ("Bank:", spec.template.spec.bank_ref.name),
         ("Selects:", selection_in_words(spec)),
         ("Volumes:", volumes),

@@ -95,4 +95,6 @@ def _cinderbank_flags(words: list[str], arguments: argparse.Namespace) -> Mappin
             "bank": bank if takes in ("BANK", "NAME") and not is_file else None,
             **_pick(arguments, CLUSTER_OPTIONS),
         }
+    if "--cluster" in words:  # `init` finds the operator's namespace
+        wanted.pop("namespace", None)
     return {option: value for option, value in wanted.items() if option in offered}

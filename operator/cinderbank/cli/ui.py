@@ -15,6 +15,7 @@ from cinderbank.cli.bank_config.location import ClusterBank
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.command import CLUSTER, Option, options
 from cinderbank.cli.output.formats import say
+from cinderbank.client.cluster import TEAM_ADVICE
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.facts import BackupId
 from cinderbank.file_restore.filesystems import GuestVolume, open_guest_volume
@@ -71,6 +72,8 @@ def open_volume(arguments: argparse.Namespace, source: BackupLocation) -> Iterat
             with load_bank_file(location):
                 pass
         except Forbidden as error:
+            if TEAM_ADVICE in error.message:
+                raise
             raise Forbidden(
                 f"To read files you need permission to get the Secrets of {title}, which `view` and `cinderbank-edit`"
                 f" do not grant. {error.message}"

@@ -50,7 +50,7 @@ def find_volumes(backend: Backend, command: str, names: Sequence[str]) -> Volume
 def project_if_reachable(backend: Backend) -> ProjectVolumes | None:
     """Return the project's volumes. If the cloud fails, return None in a cluster: the operator may have access."""
     try:
-        return backend.project()
+        return None if "clusterBank" in backend.credentials else backend.project()
     except CinderbankError as error:
         if backend.is_local:
             raise

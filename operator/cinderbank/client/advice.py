@@ -25,7 +25,7 @@ from cinderbank.api.view import (
     view_by_kind,
 )
 from cinderbank.api.volume_restore import BankSource, ResolvedStatus
-from cinderbank.client.cluster import KIND_WORDS, credentials_of
+from cinderbank.client.cluster import KIND_WORDS, credentials_of, parse_credentials
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS, advice_without_cluster, reword_for_local_run
 from cinderbank.client.reasons import BAD_IF_TRUE, StatusVerdict, classify_condition, classify_outcome, classify_reason
 from cinderbank.kube.objects import Raw
@@ -40,6 +40,9 @@ _LOCAL = "without Kubernetes"
 """Follows the reason in a row that is for the CLI without a cluster."""
 
 _INIT = re.compile("`cinderbank init[^`]*")
+_NEEDS_ADMINISTRATOR = re.compile(
+    r"`cinderbank (init|bank|files)|`openstack |\b(Secret|bucket|store|project|chart|helm|PersistentVolume|BackupBank)s?\b"
+)
 _LINK = re.compile(r"\[([^]]+)\]\(([^)#]*)(#[^)]*)?\)")
 
 
@@ -102,7 +105,26 @@ def find_problems(raw: Raw, now: datetime | None = None) -> list[ObjectProblem]:
             found[reason] = replace(first, message=first.message or message, passes=passes)
     if not subject.metadata.namespace and raw.get("spec", {}).get("cloudCredentialsRef") == LOCAL_CREDENTIALS:
         return list(map(_for_local_run, found.values()))
+    parent = BackupBank(raw).spec.cluster_bank or parse_credentials(credentials_of(raw)).get("clusterBank")
+    if parent:
+        return [_for_team(each, parent) for each in found.values()]
     return [replace(each, action=_INIT.sub(partial(_complete_init, raw), each.action)) for each in found.values()]
+
+
+def with_cluster_init(action: str, parent: str) -> str:
+    """Make the `init` commands of the advice change the ClusterBackupBank `parent`."""
+    return _INIT.sub(
+        lambda it: it[0] if "--cluster" in it[0] else f"{it[0]} --cluster --bank {shlex.quote(parent)}", action
+    )
+
+
+def _for_team(problem: ObjectProblem, parent: str) -> ObjectProblem:
+    if "administrator" in problem.action or not _NEEDS_ADMINISTRATOR.search(f"{problem.meaning} {problem.action}"):
+        return replace(problem, action=with_cluster_init(problem.action, parent))
+    note = (
+        "The bank and the cloud belong to the cluster, so ask an administrator for the steps that need access to them."
+    )
+    return replace(problem, action=f"{note} {with_cluster_init(problem.action, parent)}")
 
 
 def policy_remarks(policy: VolumeBackupPolicy) -> list[ObjectProblem]:

@@ -40,7 +40,7 @@ from cinderbank.kube.objects import (
     Raw,
 )
 from cinderbank.kube.paths import GROUP_VERSION_PATH, kind_path, object_path, secret_path
-from cinderbank.model import API_VERSION, GROUP
+from cinderbank.model import API_VERSION, GROUP, CloudCredentialsRef
 
 CLOUD_ANNOTATION = f"{GROUP}/cloud"
 """Annotation of a BackupBank: the default of --credentials. The operator ignores it."""
@@ -100,7 +100,8 @@ def unserved_errors(kind: str) -> tuple[type[Exception], ...]:
 
 def title(raw: Raw) -> str:
     """Return how commands name this object, such as backup/db-x7k2p."""
-    return f"{KIND_WORDS[raw['kind']]}/{raw['metadata']['name']}"
+    word = "cbank" if raw["kind"] == CLUSTER_BACKUP_BANK else KIND_WORDS[raw["kind"]]
+    return f"{word}/{raw['metadata']['name']}"
 
 
 def value_at(raw: Mapping[str, Any] | None, path: str) -> Any:
@@ -118,7 +119,7 @@ def condition(raw: Raw, name: str) -> Raw:
 
 
 def has_ended(raw: Raw) -> bool:
-    found = view_by_kind(raw)
+    found = raw["kind"] != CLUSTER_BACKUP_BANK and view_by_kind(raw)
     return isinstance(found, RunView) and found.status.completed_at is not None
 
 
@@ -186,7 +187,7 @@ class Cluster:
         )
 
     def path(self, raw: Raw) -> str:
-        return object_path(raw["kind"], raw["metadata"]["namespace"], raw["metadata"]["name"])
+        return object_path(raw["kind"], raw["metadata"].get("namespace", ""), raw["metadata"]["name"])
 
     def find(self, given: str) -> Raw:
         """Return the object KIND/NAME, or the only object with this NAME. Raises SourceGone, InvalidSpec."""
@@ -234,6 +235,9 @@ class Cluster:
         for name in sorted({each.bank_ref.name for each in specs if each.bank_ref.name and not each.backup_id}):
             with suppress(Forbidden):
                 bank = BackupBank(self.get(BACKUP_BANK, name))
+                if is_read_only(bank.spec) and bank.spec.cluster_bank:
+                    message = f"bank/{name} belongs to the cluster and is read-only; ask an administrator"
+                    raise InvalidSpec(message, reason="BankReadOnly")
                 if is_read_only(bank.spec):
                     raise InvalidSpec(
                         f"bank/{name} is read-only, so it accepts no backups; choose another bank, or create one with"
@@ -328,6 +332,12 @@ def credentials_of(raw: Raw) -> str:
     """Return the cloudCredentialsRef of an object as text; empty if its kind has none."""
     own, of_template = VolumeBackup(raw).spec, VolumeBackupPolicy(raw).spec.template.spec
     return format_credentials(raw_json(own.cloud_credentials_ref) or raw_json(of_template.cloud_credentials_ref))
+
+
+def describe_credentials(reference: CloudCredentialsRef) -> str:
+    if reference.cluster_bank:
+        return f"the cloud of ClusterBackupBank {reference.cluster_bank}"
+    return f"{reference.cloud_name} in Secret {reference.secret_name}" if reference.secret_name else "not set"
 
 
 def format_credentials(reference: Mapping[str, str]) -> str:

@@ -26,9 +26,10 @@ from cinderbank.client.cluster import Cluster, new_object, title
 from cinderbank.client.creation import create_once
 from cinderbank.client.object_lock import format_utc, is_locked, locked_data_note
 from cinderbank.client.pvc.rollbacks import PvcRestore, digest
+from cinderbank.controllers.cluster_bank.children import is_child
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, SourceGone, Unavailable
 from cinderbank.kube.client import spec_patch
-from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
+from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.lineage import NOT_OWNER, OBJECT_TAG
 from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.restore.steps import OnDelete
@@ -51,6 +52,8 @@ class DeletionPlan:
 
 def plan_deletion(cluster: Cluster, raw: Raw, *, keeps_data: bool = False) -> DeletionPlan:
     """Describe what deleting this object would do, and change nothing. Raises InvalidSpec if it is not allowed."""
+    if raw["kind"] in (BACKUP_BANK, VOLUME_BACKUP_POLICY) and is_child(raw):
+        return DeletionPlan(raw, "It belongs to the cluster, so the operator creates it again. Its backups stay.")
     match view_by_kind(raw):
         case RecoveryPoint() as point:
             return _plan_for_point(cluster, point, keeps_data=keeps_data)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from cinderbank.bank.layout import is_backup_id, is_uuid
-from cinderbank.client.cluster import format_credentials, split_kind_name
+from cinderbank.client.cluster import format_credentials, split_kind_name, value_at
 from cinderbank.client.spec_overrides import deep_merge, with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
@@ -104,7 +104,9 @@ def restore_specs(arguments: UserRestoreRequest, bank: str, credentials: Raw, na
     }
     for given, source in _parse_pvcs(arguments, namespace).items():
         spec = pvc_spec(arguments, bank, credentials, source)
-        specs[f"claim/{given}"] = deep_merge({"target": {"persistentVolumeClaim": {"name": source[1]}}}, spec)
+        specs[f"claim/{given}"] = with_team_defaults(
+            deep_merge({"target": {"persistentVolumeClaim": {"name": source[1]}}}, spec)
+        )
     return specs
 
 
@@ -182,6 +184,13 @@ def restore_spec(arguments: UserRestoreRequest, source: Raw, credentials: Raw) -
     spec = with_fields(VOLUME_RESTORE, spec, arguments.set)
     if "dryRun" in spec:
         raise InvalidSpec("--set dryRun: use --dry-run instead")
+    return with_team_defaults(spec)
+
+
+def with_team_defaults(spec: Raw) -> Raw:
+    """Default to the reclaim policy Inherit with a cluster's bank, because teams cannot delete PersistentVolumes."""
+    if value_at(spec, "cloudCredentialsRef.clusterBank") and value_at(spec, "target.persistentVolumeClaim"):
+        return deep_merge({"target": {"persistentVolumeClaim": {"reclaimPolicy": "Inherit"}}}, spec)
     return spec
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from cinderbank import user_yaml
 from cinderbank.api.crds import structural_schema
-from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.kinds import ALL_RESOURCES
 from cinderbank.errors import InvalidSpec
 
 _EXCLUSIVE_FIELDS = {
@@ -60,7 +60,7 @@ def _clear_exclusive(change: Mapping[str, Any], parent: str = "") -> dict[str, A
 
 @cache
 def _schema(kind: str) -> dict[str, Any]:
-    return next(structural_schema(each.spec) for each in RESOURCES if each.kind == kind)
+    return next(structural_schema(each.spec) for each in ALL_RESOURCES if each.kind == kind)
 
 
 def _parse_change(schema: Mapping[str, Any], path: str, text: str, parent: str) -> dict[str, Any]:

@@ -28,7 +28,7 @@ from cinderbank.client.cancellation import CancelRefusal, cancel, cancel_refusal
 from cinderbank.client.catalog import from_cluster
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.catalog.sync import CatalogSyncResult, sync_and_wait
-from cinderbank.client.cluster import Cluster, title
+from cinderbank.client.cluster import Cluster, title, value_at
 from cinderbank.client.policy.specs import policies_by_volume
 from cinderbank.client.restore.dry_run import (
     PlannedRestore,
@@ -38,12 +38,13 @@ from cinderbank.client.restore.dry_run import (
     with_lost_warnings,
 )
 from cinderbank.client.restore.plan import RestorePlan, start_plan
+from cinderbank.client.run_specs import with_team_defaults
 from cinderbank.client.standby import only_other_site
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.facts import BackupSelector, RunWarning, VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
-from cinderbank.kube.paths import pvc_path
+from cinderbank.kube.paths import persistent_volume_path, pvc_path
 
 FIRST_STATUS_TIMEOUT_SECONDS = 900
 """Without --timeout, how long a command waits for the operator to write any status."""
@@ -71,7 +72,7 @@ class OperatorBackend:
 
     @cached_property
     def _bank(self) -> Raw:
-        return self.cluster.bank(self._arguments.bank)
+        return self.cluster.bank(self._arguments.bank or value_at(vars(self._arguments), "credentials.clusterBank"))
 
     @cached_property
     def _synced_bank(self) -> CatalogSyncResult:
@@ -95,17 +96,28 @@ class OperatorBackend:
         return dict(self._arguments.credentials or self.cluster.credentials(self._bank))
 
     def cloud(self) -> JobCloud:
+        require_own_cloud(self.credentials)
         return self.cluster.cloud(self.credentials)
 
     def project(self) -> ProjectVolumes:
-        cloud = self.cloud()
+        cloud = self.cluster.cloud(self.credentials)
         # The SDK takes a second to load.
         from cinderbank.client.clouds import open_connection
         from cinderbank.openstack.cinder import OpenStackCinder
         from cinderbank.openstack.session import describe_connection
 
         with open_connection(cloud) as connection:
-            return ProjectVolumes(describe_connection(connection), OpenStackCinder(connection).volumes())
+            volumes = OpenStackCinder(connection).volumes()
+            if "clusterBank" in self.credentials:  # the operator refuses the volumes of other namespaces
+                bound = filter(
+                    None,
+                    (value_at(it, "spec.volumeName") for it in self.cluster.api.list_all(pvc_path(self.namespace))),
+                )
+                own = {
+                    value_at(self.cluster.api.get(persistent_volume_path(it)), "spec.csi.volumeHandle") for it in bound
+                }
+                volumes = [each for each in volumes if each.id in own]
+            return ProjectVolumes(describe_connection(connection), volumes)
 
     def missing_claims(self, names: Sequence[str]) -> list[str]:
         with suppress(Forbidden):  # a backup does not need permission to read PVCs
@@ -154,7 +166,8 @@ class OperatorBackend:
         ref = view_as(VolumeRestoreSpec, spec).source.backup_ref
         if ref is None or self._arguments.credentials or not (backup := self.cluster.get(VOLUME_BACKUP, ref.name)):
             return spec
-        return spec | {"cloudCredentialsRef": dict(raw_json(VolumeBackup(backup).spec.cloud_credentials_ref))}
+        credentials = dict(raw_json(VolumeBackup(backup).spec.cloud_credentials_ref))
+        return with_team_defaults(spec | {"cloudCredentialsRef": credentials})
 
     def with_known_backups(self, plans: list[PlannedRestore]) -> list[PlannedRestore]:
         return self.with_lost(plans)
@@ -208,6 +221,16 @@ class OperatorBackend:
             else:
                 say(f"{title(raw)} {'would be' if is_dry else 'is being'} canceled")
         return code
+
+
+def require_own_cloud(credentials: Raw) -> None:
+    """Raise InvalidSpec for the credentials of a ClusterBackupBank, with which the operator refuses servers."""
+    if name := credentials.get("clusterBank"):
+        raise InvalidSpec(
+            f"bank/{name} belongs to the cluster, and protects only PVCs. Select PVCs instead of --server, or create a"
+            " bank with your own credentials (docs/teams.md)",
+            reason="NotAllowedForTeams",
+        )
 
 
 def _has_selector(plans: Iterable[PlannedRestore]) -> bool:

@@ -41,13 +41,16 @@ def policy(arguments: argparse.Namespace) -> int:
     """
     if isinstance(arguments.bank, ClusterBank):
         from cinderbank.api.backup_bank import BackupBankSpec, is_read_only  # these are slow to import
+        from cinderbank.cli.bank_config.from_cluster import find_bank
         from cinderbank.cli.cluster import cluster_of
 
-        spec = BackupBankSpec.read(cluster_of(arguments).bank(arguments.bank.name)["spec"], "spec")
+        spec = BackupBankSpec.read(find_bank(cluster_of(arguments), arguments.bank.name)[0]["spec"], "spec")
         bucket, prefix, site, read_only = spec.s3.bucket, spec.s3.prefix or "", spec.site, is_read_only(spec)
         lock = LockSetting(spec.lock.mode, spec.lock.days) if spec.lock else None
+        if is_shared := bool(spec.cluster_bank):  # all namespaces share the credentials and the lifecycle rule
+            prefix = prefix.rpartition("/")[0]
     else:
-        file = BankFile.read(arguments.bank)
+        file, is_shared = BankFile.read(arguments.bank), False
         if file.directory is not None:
             raise Unsupported(
                 "a policy needs an S3 bucket, and this bank is a directory; the permissions of its files decide who may"
@@ -61,6 +64,10 @@ def policy(arguments: argparse.Namespace) -> int:
         document = lifecycle_configuration(folder)
     else:
         document = access_policy(bucket, folder, writer, lock, arguments.principal)
+        if is_shared and writer:  # allow the same writes in the bank of every namespace
+            resources = {each["Sid"]: each["Resource"] for each in document["Statement"]}
+            root = resources["Read"][0].removesuffix("*")
+            resources["Write"][:] = [f"{root}*/{each.removeprefix(root)}" for each in resources["Write"]]
         locks = f", with locks of {lock.days} days" if lock else ", without locks"
         print(
             f"This policy allows {f'backups as site {writer}{locks}' if writer else 'only restores'}.", file=sys.stderr

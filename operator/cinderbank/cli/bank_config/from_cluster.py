@@ -16,7 +16,7 @@ from cinderbank.api.backup_bank import (
     PlainBackups,
 )
 from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
-from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup
+from cinderbank.api.view import AnyKind, BackupBank, RecoveryPoint, VolumeBackup
 from cinderbank.bank.format.crypto import parse_kek
 from cinderbank.bank.layout import is_site
 from cinderbank.cli import kube_context
@@ -25,6 +25,7 @@ from cinderbank.client.cluster import Cluster, administrators_only, default_bank
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.client import namespace_may_exist
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP, Raw
+from cinderbank.kube.paths import namespace_path
 from cinderbank.process import secret_files
 from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.user_credentials import key_in_file
@@ -153,7 +154,10 @@ def writer_and_namespaces(place: ClusterBank, namespaces: Set[str]) -> tuple[str
     """Return the writer ID of the BackupBank's operator, and which of `namespaces`, other than its own, may exist."""
     cluster = _connect(place)
     others = {each for each in namespaces if each != cluster.namespace and namespace_may_exist(cluster.api, each)}
-    return BackupBank(find_bank(cluster, place.name)[0]).status.writer_id or "", others
+    bank = BackupBank(find_bank(cluster, place.name)[0])
+    if bank.spec.cluster_bank and not bank.status.writer_id:  # an unserved bank has no status
+        return AnyKind(cluster.api.get(namespace_path("kube-system"))).metadata.uid, others
+    return bank.status.writer_id or "", others
 
 
 def resolve_namespace(place: ClusterBank) -> str:

@@ -112,7 +112,8 @@ def _print_retained_volumes(arguments: argparse.Namespace, completed: Sequence[P
     if not kept:
         return
     with redirect_stdout(sys.stderr if arguments.output == "json" else sys.stdout):
-        print("\nThe previous volumes of the PVCs are retained until you delete them (docs/rollback.md):")
+        who = "an administrator deletes" if completed[0].view.spec.cloud_credentials_ref.cluster_bank else "you delete"
+        print(f"\nThe previous volumes of the PVCs are retained until {who} them (docs/rollback.md):")
         rows = ({"claim": it.claim, "retained": it.swap.old_volume, "volumeID": it.swap.old_volume_id} for it in kept)
         print_table("claim retained volumeID", rows)
         print_labeled([("To undo:", suggest(arguments, "rollback", "--undo", kept[0].title))], width=9)

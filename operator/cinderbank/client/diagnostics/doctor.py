@@ -10,11 +10,12 @@ from operator import call
 
 from cinderbank.api.backup_bank import AccessMode, is_read_only
 from cinderbank.api.crds import HASH_ANNOTATION, schema_hash
-from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.kinds import ALL_RESOURCES
 from cinderbank.api.view import BackupBank
-from cinderbank.client.advice import ObjectProblem, find_problems, is_ready, is_reserved
+from cinderbank.client.advice import ObjectProblem, describe_activity, find_problems, is_ready, is_reserved
 from cinderbank.client.clouds import open_connection
 from cinderbank.client.cluster import KIND_WORDS, Cluster, has_ended, title, value_at
+from cinderbank.client.cluster_banks import cluster_bank_problems
 from cinderbank.client.diagnostics.findings import Finding, Level, format_problem, run_check
 from cinderbank.client.diagnostics.operator_status import (
     find_operators,
@@ -25,7 +26,7 @@ from cinderbank.client.diagnostics.operator_status import (
 from cinderbank.errors import Forbidden, Permanent, format_names
 from cinderbank.facts import FreeQuota, VolumeFacts
 from cinderbank.jobs.job import JobCloud
-from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import crd_path
 from cinderbank.openstack import limits, server_creation
 from cinderbank.openstack.cinder import SNAPSHOTS_MICROVERSION, OpenStackCinder
@@ -61,9 +62,9 @@ def _format_few(names: Sequence[str]) -> str:
 
 def _check_crds(cluster: Cluster) -> Iterator[Finding]:
     mismatched = []
-    for each in RESOURCES:
+    for each in ALL_RESOURCES:
         annotations = value_at(cluster.api.get(crd_path(each.kind)), "metadata.annotations") or {}
-        if annotations.get(HASH_ANNOTATION) != schema_hash(each):
+        if (annotations or each.is_namespaced) and annotations.get(HASH_ANNOTATION) != schema_hash(each):
             mismatched.append(each.kind)
     if mismatched:
         text = f"Missing, or from a different release than this CLI: {_format_few(mismatched)}. Install the same release of both."
@@ -86,13 +87,30 @@ def _check_operator(cluster: Cluster) -> Iterator[Finding]:
 
 
 def _check_objects(cluster: Cluster) -> Iterator[Finding]:
+    parents = list(cluster.all_if_served(CLUSTER_BACKUP_BANK))
+    yield from examine_cluster_banks(parents)
     for kind, word in KIND_WORDS.items():
         objects = list(cluster.all_if_served(kind))
         yield from examine_objects(objects)
-        if not objects and kind == BACKUP_BANK:
+        if not objects and kind == BACKUP_BANK and parents:
+            yield Finding(
+                "note",
+                word,
+                f"Namespace {cluster.namespace} has no BackupBank. A selected namespace gets one with its first PVC.",
+            )
+        elif not objects and kind == BACKUP_BANK:
             yield Finding("problem", word, f"Namespace {cluster.namespace} has no BackupBank. Run `cinderbank init`.")
         if not objects and kind == VOLUME_BACKUP_POLICY:
             yield Finding("note", word, "There is no policy, so nothing is backed up on a schedule (docs/policies.md).")
+
+
+def examine_cluster_banks(parents: Sequence[Raw]) -> Iterator[Finding]:
+    for raw in parents:
+        if is_ready(raw):
+            yield Finding("ok", "cbank", f"{title(raw)} is ready: {describe_activity(raw)}.")
+        for problem in cluster_bank_problems(raw):
+            level: Level = "warning" if is_ready(raw) or problem.passes else "problem"
+            yield Finding(level, "cbank", f"{title(raw)}: {format_problem(problem)}")
 
 
 def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:

@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import NamedTuple
 
 from cinderbank.api.view import parse_time_or_none
-from cinderbank.client.cluster import Cluster, value_at
+from cinderbank.client.cluster import CLUSTER_CREDENTIALS, Cluster, credentials_of, title, value_at
 from cinderbank.client.diagnostics.operator_status import APP_SELECTOR, find_operators
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.kube.jobs import KIND_LABEL, NAMESPACE_LABEL
@@ -49,6 +49,10 @@ def collect_log(cluster: Cluster, raw: Raw | None) -> ObjectLog:
             lines.extend(reading)
         except Forbidden as error:
             gaps.append(f"{label} cannot be read: {error.message}")
+    if gaps and raw and credentials_of(raw).startswith(CLUSTER_CREDENTIALS):
+        gaps.append(
+            f"The bank belongs to the cluster; ask an administrator, or use `cinderbank describe {title(raw)}`."
+        )
     return ObjectLog(sorted(lines, key=lambda each: each.time.timestamp() if each.time else float("inf")), gaps)
 
 

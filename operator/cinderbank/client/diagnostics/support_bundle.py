@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import asdict
 from functools import partial
 from typing import Any
@@ -15,6 +16,7 @@ from cinderbank.client.diagnostics.doctor import examine
 from cinderbank.client.diagnostics.operator_status import APP_SELECTOR, find_operators
 from cinderbank.config import installed_version
 from cinderbank.errors import CinderbankError
+from cinderbank.kube.objects import CLUSTER_BACKUP_BANK
 from cinderbank.kube.paths import events_path, namespace_path
 from cinderbank.logs import REDACTED, redact
 
@@ -70,6 +72,9 @@ def collect_bundle(cluster: Cluster) -> dict[str, str]:
     add("doctor", lambda: map(asdict, examine(cluster, None, None)))
     for kind, plural in PLURALS.items():
         add(plural, partial(cluster.all, kind))
+    with suppress(CinderbankError):  # most clusters have none, and only administrators can read them
+        if parents := list(cluster.all(CLUSTER_BACKUP_BANK)):
+            add("clusterbackupbanks", lambda: parents)
     events = api.list_all(events_path(cluster.namespace))
     add("events", lambda: (each for each in events if value_at(each, "regarding.kind") in PLURALS))
     for namespace in {value_at(it, "metadata.namespace") for it in add("operators", partial(find_operators, cluster))}:

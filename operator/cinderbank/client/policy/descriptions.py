@@ -95,7 +95,10 @@ def selection_in_words(spec: VolumeBackupPolicySpec) -> str:
     if spec.selector is None:
         return f"the volumes of Cinder group {spec.group.group_id}" if spec.group else "nothing"
     excluded = " and ".join(_describe_pattern(spec.selector.exclude)) if spec.selector.exclude else ""
-    return (" and ".join(_describe_pattern(spec.selector)) or "nothing") + (excluded and f", except {excluded}")
+    remaining = ["the PVCs that no other policy selects"] if spec.selector.remaining_pvcs else []
+    return (" and ".join([*remaining, *_describe_pattern(spec.selector)]) or "nothing") + (
+        excluded and f", except {excluded}"
+    )
 
 
 def _describe_pattern(pattern: VolumePattern) -> Iterator[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
+from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL
 from cinderbank.api.view import VolumeBackupPolicy
 from cinderbank.api.volume_backup_policy import RetentionSpec, VolumeBackupPolicySpec
 from cinderbank.client.cluster import Cluster, title
@@ -26,8 +27,24 @@ _MANAGERS = {
 }
 
 
+def is_default_policy(policy: Raw) -> bool:
+    metadata = VolumeBackupPolicy(policy).metadata
+    return metadata.labels.get(CLUSTER_BANK_LABEL) == metadata.name
+
+
+def require_lasting_change(policy: Raw, spec: Raw) -> None:
+    """Raise InvalidSpec if the operator would revert this change, as it does for all of a default policy but `trigger`."""
+    if is_default_policy(policy) and _build_patch(policy["spec"], spec).keys() - {"trigger"}:
+        raise InvalidSpec(
+            f"{title(policy)} belongs to the cluster, so the operator would revert this change. Create your own policy"
+            " with `cinderbank schedule --selector LABELS`, which then takes over those PVCs, or ask an administrator"
+        )
+
+
 def manager_of(policy: Raw) -> str:
     """Return the tool that applies this policy according to its labels and annotations, or ""."""
+    if is_default_policy(policy):
+        return f"ClusterBackupBank {policy['metadata']['name']}"
     metadata = VolumeBackupPolicy(policy).metadata
     marks = {**metadata.labels, **metadata.annotations}
     return next((f"{it} {marks[key].partition(':')[0]}".strip() for key, it in _MANAGERS.items() if marks.get(key)), "")
@@ -51,7 +68,7 @@ def change_warnings(policy: Raw, spec: Raw) -> Iterator[str]:
         yield "Volumes that only the old selector matches get no more backups."
     if changed & {"retention", "timeZone"} and retention.has_rules and not retention.dry_run:
         yield "Existing backups that the new rules do not keep are deleted. With retention.dryRun they are only listed."
-    if changed and (manager := manager_of(policy)):
+    if changed and not is_default_policy(policy) and (manager := manager_of(policy)):
         if changed != {"trigger"}:
             yield f"This policy is managed by {manager}, whose next sync may undo the change. Make it in Git, too."
         elif "trigger" in policy["spec"]:
@@ -60,6 +77,7 @@ def change_warnings(policy: Raw, spec: Raw) -> Iterator[str]:
 
 def change_policy(cluster: Cluster, policy: Raw, spec: Raw) -> Raw:
     """Replace a policy's spec. Idempotent. Raises Conflict if it changed since `policy` was read, and SourceGone."""
+    require_lasting_change(policy, spec)
     return change_spec(cluster, policy, spec, VolumeBackupPolicySpec)
 
 

@@ -25,7 +25,7 @@ from cinderbank.api.volume_restore import (
 from cinderbank.bank.catalog.selector import Point, group_by_volume, has_tags, is_in_time, limit_warnings, skip_warnings
 from cinderbank.client.advice import ObjectProblem, explain_reason, find_problems, is_ready
 from cinderbank.client.catalog.from_cluster import lacks_volumes, point_of
-from cinderbank.client.cluster import Cluster, new_object, title
+from cinderbank.client.cluster import Cluster, describe_credentials, new_object, title
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.facts import BackupSelector, RunBackup, RunWarning
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Raw
@@ -65,7 +65,7 @@ class PlannedRestore:
     def cloud(self) -> str:
         """The target cloud, project and region. An earlier operator reports less."""
         status, named = self.restore.status, self.restore.spec.cloud_credentials_ref
-        return status.cloud or status.project or f"{named.cloud_name} in Secret {named.secret_name}"
+        return status.cloud or status.project or describe_credentials(named)
 
     @property
     def problem(self) -> ObjectProblem | None:

@@ -1,0 +1,29 @@
+"""Reports the problems of a ClusterBackupBank to an administrator."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import UTC, datetime
+
+from cinderbank.api.view import EPOCH, ClusterBackupBank
+from cinderbank.client.advice import FIRST_STATUS_TIMEOUT, ObjectProblem, explain_reason, with_cluster_init
+from cinderbank.kube.objects import Raw
+
+ENABLE_ADVICE = (
+    "Install this release with its CRDs and the chart's value clusterBanks=true, or apply deploy/cluster-banks.yaml"
+    " (docs/cluster-bank.md)"
+)
+
+
+def cluster_bank_problems(raw: Raw) -> list[ObjectProblem]:
+    """Return why the bank is not ready, why PVCs are unprotected, and the problems of its namespaces."""
+    parent = ClusterBackupBank(raw)
+    if not parent.status.observed_generation:
+        is_new = datetime.now(UTC) - (parent.metadata.creation_timestamp or EPOCH) <= FIRST_STATUS_TIMEOUT
+        return [ObjectProblem("NotSeen", "no operator has written a status", "", f"{ENABLE_ADVICE}.", is_new)]
+    failed = ["Ready"] * (not parent.holds("Ready")) + ["Protected"] * (parent.holds("Protected") is False)
+    found = [explain_reason(it.reason, it.message) for it in map(parent.condition, failed)]
+    found += [
+        explain_reason(it.reason, f"namespace {it.namespace}: {it.message}") for it in parent.status.problems or ()
+    ]
+    return [replace(it, action=with_cluster_init(it.action, parent.metadata.name)) for it in dict.fromkeys(found)]

@@ -1,0 +1,226 @@
+"""Scenes of the CLI with a ClusterBackupBank: for a team that has only the role `edit`, and for an administrator."""
+
+import io
+import json
+from contextlib import contextmanager
+from urllib.parse import urlsplit
+
+import urllib3
+import yaml
+
+from cinderbank.kube.paths import GROUP_VERSION_PATH, kind_path, namespace_path, object_path, secret_path
+from tests.fakes.s3_server import serving
+from tests.life.shared_cluster import SPEC, SharedCluster
+
+PARENT, BANK, POLICY = "ClusterBackupBank", "BackupBank", "VolumeBackupPolicy"
+OPERATOR = {
+    "metadata": {"name": "cinderbank", "namespace": SharedCluster.operator_namespace},
+    "spec": {"template": {"spec": {"containers": []}}},
+    "status": {"readyReplicas": 1},
+}
+
+
+class Terminal(SharedCluster):
+    def __init__(self, clock, folder):
+        send = urllib3.PoolManager.urlopen
+        super().__init__(clock, folder)
+        self.is_team, self.refused = False, []
+        self.answers = {
+            "/apis/apps/v1/deployments": (200, {"metadata": {}, "items": [OPERATOR]}),
+            GROUP_VERSION_PATH: (200, {"kind": "APIResourceList"}),
+        }
+        serve = urllib3.PoolManager.urlopen
+
+        def authorize(pool, verb, address, **options):
+            if urlsplit(address).hostname == "127.0.0.1":  # the S3 server of a scene
+                return send(pool, verb, address, **options)
+            path = urlsplit(address).path
+            answer = self.answers.get(path)
+            if self.is_team and "/namespaces/team/" not in f"{path}/" and path not in (GROUP_VERSION_PATH, "/version"):
+                self.refused.append(path)
+                answer = 403, {"kind": "Status", "reason": "Forbidden", "message": f"{path} is forbidden"}
+            if answer is None:
+                return serve(pool, verb, address, **options)
+            return urllib3.HTTPResponse(
+                io.BytesIO(json.dumps(answer[1]).encode()), status=answer[0], preload_content=False
+            )
+
+        urllib3.PoolManager.urlopen = authorize
+
+    def admin(self, line, code=0, is_team=False):
+        self.is_team = is_team
+        done = self.command(*line.split())
+        assert done.code == code and "None" not in done.text, done.text
+        return done
+
+    def team(self, line, code=0):
+        return self.admin(line, code, is_team=True)
+
+
+def prepare(clock, folder):
+    site = Terminal(clock, folder)
+    site.add_pvc("team", "data", "orders", {"app": "db"})
+    site.add_pvc("shop", "data", "prices")
+    site.add_secret(site.operator_namespace, "bank", {"access-key-id": b"user", "secret-access-key": b"secret"})
+    site.add_secret(site.operator_namespace, "openstack", {"clouds.yaml": b"clouds: {openstack: {}}"})
+    site.install(bank={"s3": {"bucket": "bucket"}})
+    site.back_up_all()
+    return site
+
+
+@contextmanager
+def _store(site):
+    with serving(site.stores["bucket"]) as s3:
+        site.edit(PARENT, "", bank={"s3": {"endpoint": s3.url}})
+        site.run(30)
+        yield s3
+
+
+def _uninstall(site):
+    site.kube.delete(object_path(PARENT, "", "cluster"), site.get(PARENT, "")["metadata"]["uid"])
+    site.run(30)
+
+
+def _init(s3, prefix):
+    location = f"--endpoint {s3.url} --bucket s3://bucket/{prefix}"
+    return f"init --cluster --site site-b {location} --set s3.credentialsSecretRef.name=bank"
+
+
+def a_team_backs_up_and_restores(site):
+    name = site.team("backup --pvc data").out.strip()
+    site.team(f"cancel {name}")
+    site.team(f"wait {name}", 1)
+    site.team(f"retry {name} --wait")
+    site.team("backup -l app=db --dry-run")
+    name = site.team("backup -l app=db --credentials cluster:cluster").out.strip()
+    site.team(f"wait {name}")
+    assert "ClusterBackupBank cluster" in site.team(f"describe {name}").out
+    site.team("restore --pvc data --to-pvc copy --yes --wait")
+    assert site.volume("team", "copy").content == "orders"
+    assert site.plane.volume_of("copy")["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
+    for line in ("get", "get points", "get volumes", f"delete {name} --yes"):
+        site.team(line)
+    assert not site.refused, site.refused
+
+
+def a_team_rolls_back_and_undoes(site):
+    site.volume("team", "data").content = "newer"
+    assert "an administrator deletes" in site.team("rollback --pvc data --yes --wait").text
+    assert site.volume("team", "data").content == "orders"
+    site.team("rollback --undo --pvc data --yes --wait")
+    assert site.volume("team", "data").content == "newer"
+    path = f"{namespace_path('team')}/persistentvolumeclaims/data"
+    site.kube.delete(path, site.kube.get(path)["metadata"]["uid"])
+    site.run(30)
+    site.team("restore --all-pvcs --yes --wait")
+    site.team("standby --all-pvcs --site site-b")
+    assert site.get("VolumeStandby", "team", "site-b")["spec"]["cloudCredentialsRef"] == {"clusterBank": "cluster"}
+    assert not site.refused, site.refused
+
+
+def a_team_runs_the_default_policy_but_cannot_change_it(site):
+    assert "would revert" in site.team("schedule --name cluster --keep-last 1 --yes", 64).text
+    assert "no other policy selects" in site.team("schedule --name cluster --now").text
+    site.run(120)
+    assert len(site.all("VolumeBackup")) == 3
+    assert "creates it again" in site.team("delete policy/cluster --dry-run").text
+    site.team("schedule -l app=db --keep-last 1")
+    assert not site.refused, site.refused
+
+
+def a_team_keeps_the_defaults_of_its_own_bank(site):
+    def references():
+        spec = yaml.safe_load(site.team("schedule -l app=db -o yaml").out)["spec"]["template"]["spec"]
+        return spec["bankRef"]["name"], spec["cloudCredentialsRef"]
+
+    site.install("second", bank={"s3": {"prefix": "copies"}}, policy=None)
+    site.edit(PARENT, "", bank={"copyTo": {"name": "second"}})
+    site.run(30)
+    assert references() == ("cluster", {"clusterBank": "cluster"})
+    site.create(BANK, "team", "own", SPEC["bank"])
+    assert references() == ("own", {"secretName": "openstack", "cloudName": "openstack"})
+    site.team("schedule -l app=db")
+    for bank, fields in (("cluster", {"clusterBank"}), ("own", {"secretName", "cloudName"})):
+        site.team(f"schedule --name db --bank {bank} --yes")
+        assert site.get(POLICY, "team", "db")["spec"]["template"]["spec"]["cloudCredentialsRef"].keys() == fields
+
+
+def commands_that_need_secrets_tell_a_team_why(site):
+    codes = {"init": 64, "doctor": 0, "bank list": 66, "logs data": 0, "backup --all-volumes": 66}
+    for line, code in (codes | {"backup --server web": 64, "schedule --server web": 64}).items():
+        assert "belongs to the cluster" in site.team(line, code).text, line
+    site.team("init --cluster", 66)
+    site.add_secret(site.operator_namespace, "bank", {})
+    site.run(400)
+    assert "administrator" in site.team("describe bank/cluster").out
+
+
+def an_administrator_ignores_the_spec_of_a_child(site):
+    with _store(site), serving() as other:
+        site.edit(BANK, "team", s3={"endpoint": other.url})
+        assert "team/data" in site.admin("bank list").out
+        site.create(BANK, "team", "forged", site.get(BANK, "team")["spec"])
+        site.admin("bank list --bank forged", 64)
+        assert not other.requests
+    assert "bucket/production/*/sites/site-a/*" in site.admin("bank policy --bank cluster").out
+
+
+def an_administrator_finds_and_prunes_an_unserved_bank(site):
+    site.back_up_all()
+    for path in [each for each in site.kube.objects if "/namespaces/shop" in each]:
+        del site.kube.objects[path]
+    site.restart()
+    site.add_pvc("team", "logs", "lines")
+    with _store(site):
+        for line in ("get -A", "get cbank", "describe cbank/cluster"):
+            out = site.admin(line).out
+            assert "NoBackupYet: team/logs" in out and "bank list --bank cluster -n shop" in out, out
+        assert site.admin("bank list --bank cluster -n shop").out.count("shop/data") == 2
+        site.admin("bank prune -n shop --adopt --keep-last 1 --yes")
+        assert site.admin("bank list -n shop").out.count("shop/data") == 1
+    listed = json.loads(site.admin("get -A -o json").out)
+    assert len(listed.pop("clusterBanks")) == 1
+    for status in (403, 404):
+        site.answers[kind_path(PARENT, None)] = status, {"message": "no"}
+        assert json.loads(site.admin("get -A -o json").out) == listed
+    assert "clusterBanks=true" in site.admin("init --cluster", 64).text
+
+
+def init_creates_the_bank_and_is_safe_to_repeat(site):
+    with _store(site) as s3:
+        _uninstall(site)
+        site.admin(f"bank key generate {site.folder}/new.key")
+        line = f"{_init(s3, 'new')} --key-file {site.folder}/new.key"
+        key_path = secret_path(site.operator_namespace, "cluster-key")
+        assert yaml.safe_load(site.admin(f"{line} --dry-run").out)["spec"]["policy"]["rpo"] == "26h"
+        for wrong in ("-n team", "--set policy.schedule=never", "--set polcy.rpo=1h", "--credentials cluster:a", "-A"):
+            site.admin(f"{line} {wrong}", 64)
+        assert not (site.all(PARENT) or site.kube.get(key_path))
+        site.admin(line)
+        before = site.kube.get(key_path), site.get(PARENT, "")["spec"]
+        for again in (line, "init --cluster"):
+            site.admin(again)
+            assert (site.kube.get(key_path), site.get(PARENT, "")["spec"]) == before
+        site.back_up_all()
+        assert site.summary["pvcs"]["protected"] == 2
+        site.admin("init --cluster --prefix other", 64)
+        site.admin("init --cluster --namespace-selector kubernetes.io/metadata.name=team --set policy.schedule=@hourly")
+        assert (site.summary["namespaces"], site.get(PARENT, "")["spec"]["policy"]["rpo"]) == (1, "3h")
+
+
+def init_at_a_recovery_site_needs_the_key(site):
+    with _store(site) as s3:
+        _uninstall(site)
+        assert "itself a bank" in site.admin(_init(s3, "production/team"), 64).text
+        assert "is encrypted" in site.admin(_init(s3, "production"), 64).text
+        site.admin(f"{_init(s3, 'production')} --read-only --set bank.encryption.keySecretRef.name=bank-key")
+        site.team("restore --pvc data --to-pvc copy --yes --wait")
+        assert site.volume("team", "copy").content == "orders"
+        assert "administrator" in site.team("backup --pvc data", 66).text
+
+
+def init_names_the_value_of_the_chart(site):
+    with _store(site) as s3:
+        _uninstall(site)
+        site.clock.on_sleep = site.clock.advance  # the operator sees nothing
+        assert "clusterBanks=true" in site.admin(_init(s3, "new"), 1).text
