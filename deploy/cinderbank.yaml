@@ -8916,7 +8916,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: d9ca734941321c81
+    cinderbank.io/schema-hash: 50b6b18bbe68f030
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -9226,6 +9226,11 @@ spec:
             - fieldPath: .site
               message: site cannot be changed; create another VolumeStandby instead
               rule: self.site == oldSelf.site
+            - message: cloudCredentialsRef.clusterBank cannot be changed; create another VolumeStandby
+                instead
+              rule: '!has(oldSelf.cloudCredentialsRef) || has(self.cloudCredentialsRef) && has(self.cloudCredentialsRef.clusterBank)
+                == has(oldSelf.cloudCredentialsRef.clusterBank) && (!has(self.cloudCredentialsRef.clusterBank)
+                || self.cloudCredentialsRef == oldSelf.cloudCredentialsRef)'
           status:
             description: The state of the standby. Only the operator writes it.
             type: object

@@ -31,6 +31,7 @@ from cinderbank.model import (
     Time,
     condition_path,
     immutable_rule,
+    rule,
     set_once_rule,
 )
 from cinderbank.restore.standby_state import StandbyMode
@@ -60,7 +61,16 @@ class StandbySelector(ApiModel):
 class VolumeStandbySpec(ApiModel):
     """Which volumes to keep ready, and where."""
 
-    rules = (set_once_rule("bankRef", _IMMUTABLE_HINT), immutable_rule("site", _IMMUTABLE_HINT, required=True))
+    rules = (
+        set_once_rule("bankRef", _IMMUTABLE_HINT),
+        immutable_rule("site", _IMMUTABLE_HINT, required=True),
+        rule(
+            "!has(oldSelf.cloudCredentialsRef) || has(self.cloudCredentialsRef)"
+            " && has(self.cloudCredentialsRef.clusterBank) == has(oldSelf.cloudCredentialsRef.clusterBank)"
+            " && (!has(self.cloudCredentialsRef.clusterBank) || self.cloudCredentialsRef == oldSelf.cloudCredentialsRef)",
+            f"cloudCredentialsRef.clusterBank cannot be changed; {_IMMUTABLE_HINT}",
+        ),
+    )
 
     bank_ref: Annotated[ObjectRef, DEFAULTED]
     """The BackupBank to read from. It may be ReadOnly.

@@ -98,6 +98,7 @@ class NamespaceVolumes:
 
     def create_snapshot(self, volume_id: VolumeId, *, metadata: Mapping[str, str], **fields: Any) -> SnapshotFacts:
         if BACKUP_TAG not in metadata:
+            self._shown.pop(volume_id, None)
             self._require_own(volume_id)
         elif self.pvcs.find_claim_of(volume_id) is None:
             raise self._not_found_error(volume_id)
