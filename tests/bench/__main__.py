@@ -18,6 +18,7 @@ from typing import Any
 from tests.bench import (
     backups,
     ceph,
+    cluster,
     delta,
     far,
     files,
@@ -68,6 +69,7 @@ RUN: dict[str, Callable[[Bench, Any], None]] = {
     "policies": policies.run,
     "backups": backups.run,
     "jobs": jobs.run,
+    "cluster": cluster.run,
     "search": search.run,
     "page": page.run,
 }

@@ -132,7 +132,7 @@ def _figures() -> dict[str, Figure]:
         **{name: partial(_ratio, ratio) for name, ratio in RATIOS.items()},
         **{
             name: partial(_of_part, part, figure)
-            for part, titled in (("standby", STANDBY), ("delta", DELTA), ("text", TEXT))
+            for part, titled in (("standby", STANDBY), ("delta", DELTA), ("text", TEXT), ("cluster", CLUSTER))
             for name, (figure, _) in titled.items()
         },
         "small_file_fetched_mib": partial(_of_files, small_file_mib),
@@ -393,6 +393,56 @@ TEXT: Titled = {
             f"time, against {short}",
         )
         for short, peer in (("borg", names.BORG), ("restic", names.RESTIC))
+    },
+}
+
+
+def _of_cluster(
+    action: str, value: Callable[[Measurement], float], rows: Sequence[Measurement], size: int = names.CLUSTER_SIZES[1]
+) -> float | str:
+    case = names.NAMESPACES.format(size)
+    row = next((row for row in rows if (row.action, row.case) == (action, case) and not row.error), None)
+    return why_missing(rows, action, names.OWN, case) if row is None else round(value(row), DIGITS)
+
+
+def _cluster_growth(value: Callable[[Measurement], float], rows: Sequence[Measurement]) -> float | str:
+    """Divide the cost of the setup and one run in the large cluster by that in the small one."""
+    steps = product(names.CLUSTER_SIZES, (names.SETUP, names.ONE_RUN))
+    found = [_of_cluster(action, value, rows, size) for size, action in steps]
+    if reasons := [each for each in found if isinstance(each, str)]:
+        return reasons[0]
+    small, large = sum(found[:2]), sum(found[2:])
+    return round(large / small, DIGITS) if small else "nothing was counted"
+
+
+def _counted(name: str, row: Measurement) -> int:
+    return row.counts.get(name, 0)
+
+
+CLUSTER_RATIOS: Titled = {
+    "cluster_cpu_200_times_20": (partial(_cluster_growth, lambda row: row.mover_cpu_seconds), "growth of CPU time"),
+    **{
+        f"cluster_{service.lower()}_requests_200_times_20": (
+            partial(_cluster_growth, partial(_counted, service)),
+            f"growth of requests to {service}",
+        )
+        for service in names.SERVICES
+    },
+    "cluster_idle_cores": (
+        partial(_of_cluster, names.AT_REST, lambda row: row.mover_cpu_seconds / row.seconds),
+        "CPU cores when idle, with 200 namespaces",
+    ),
+}
+CLUSTER: Titled = {
+    **CLUSTER_RATIOS,
+    **{
+        f"cluster_{name}": (partial(_of_cluster, action, value), name)
+        for name, action, value in (
+            ("idle_rss_mib", names.AT_REST, lambda row: row.peak_mib),
+            ("run_peak_rss_mib", names.ONE_RUN, lambda row: row.peak_mib),
+            ("peak_temporary_volumes", names.ONE_RUN, partial(_counted, names.TEMPORARY_VOLUMES)),
+            ("restore_plan_seconds", names.PLAN, lambda row: row.seconds),
+        )
     },
 }
 

@@ -35,6 +35,7 @@ GROUPS = {
     "memory": (),
     "policies": ("kubernetes",),
     "backups": (),
+    "cluster": (),
     "search": (),
     "page": (),
     "jobs": ("kubernetes",),

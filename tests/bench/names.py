@@ -120,6 +120,12 @@ CYCLE = AFTER_FAILOVER, AFTER_FAILBACK = "standby after a failover", "standby af
 """Part `delta`, which also has LARGE. There, CHANGED_BYTES is the stored size of the chunks that differ."""
 BY_SIZE, BY_USE = "by size", "by use"
 """The curves of part `growth`; each case begins with one of them."""
+CLUSTER_SIZES, NAMESPACES = (20, 200), "{} namespaces"
+SETUP, PLAN = "setup", "restore plan"
+"""Part `cluster`, which also has ONE_RUN and AT_REST."""
+SERVICES = KUBERNETES, KEYSTONE, CINDER, GLANCE, S3 = "Kubernetes", "Keystone", "Cinder", "Glance", "S3"
+FROM_JOBS, TEMPORARY_VOLUMES = " from Jobs", "Temporary volumes at once"
+"""The counts of part `cluster`. A service without FROM_JOBS stands for the requests of the operator."""
 
 HEADLINE = {
     "large_backup": ("First backup, 8 GiB", LARGE, FULL),

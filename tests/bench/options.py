@@ -11,7 +11,7 @@ from tests.bench.names import CEPH_CASES, WORKLOADS
 
 PARTS = (
     "headline", "nights", "locks", "files", "far", "fleet", "peers", "ceph", "transports", "standby", "delta", "path",
-    "import", "text", "growth", "memory", "policies", "backups", "jobs", "search", "page",
+    "import", "text", "growth", "memory", "policies", "backups", "jobs", "cluster", "search", "page",
 )  # fmt: skip
 """In the order in which they run."""
 
@@ -32,6 +32,8 @@ class Options:
     into: Path | None = None
     """The folder of the report, if it is not the usual one."""
     has_default_rounds: bool = field(default=False, compare=False)
+    namespaces: tuple[int, ...] = field(default=(), kw_only=True)
+    """The sizes of part `cluster`, if they are not the usual ones."""
 
     def of_part(self, part: str) -> Options:
         return replace(self, rounds=CEPH_ROUNDS) if part in WITH_MORE_ROUNDS and self.has_default_rounds else self
@@ -54,12 +56,17 @@ def parse(words: Sequence[str]) -> Options:
         "--only", action="append", default=[], choices=ONLY, help="a workload of nights, a tool of far, a case of ceph"
     )
     parser.add_argument("--into", type=Path, metavar="FOLDER", help="write the report there, and leave docs/ alone")
+    parser.add_argument(
+        "--namespaces", action="append", default=[], type=int, metavar="N", help="a size of cluster; may be repeated"
+    )
     chosen = parser.parse_args(list(words))
     unknown = [part for part in chosen.parts if part not in (*PARTS, REPORT)]
     if unknown:
         parser.error(f"no part is called {', '.join(unknown)}; there are {', '.join(PARTS)}")
     if chosen.rounds is not None and chosen.rounds < 1:
         parser.error(f"--rounds is {chosen.rounds}; at least 1")
+    if chosen.namespaces and (min(chosen.namespaces) < 1 or not (chosen.quick or chosen.into)):
+        parser.error("--namespaces must be at least 1, and needs --quick or --into, because docs/ has fixed sizes")
     wanted = chosen.parts or list(PARTS)
     return Options(
         parts=tuple(part for part in PARTS if part in wanted),
@@ -67,5 +74,6 @@ def parse(words: Sequence[str]) -> Options:
         quick=chosen.quick,
         only=tuple(chosen.only),
         into=chosen.into,
+        namespaces=tuple(sorted(set(chosen.namespaces))),
         has_default_rounds=not (chosen.rounds or chosen.quick),
     )

@@ -301,6 +301,37 @@ are the bottleneck.
 
 {costs}
 """,
+    "cluster": """
+## One ClusterBackupBank for many namespaces
+
+One encrypted ClusterBackupBank serves namespaces with five PVCs each. The API server, the Kubernetes controllers and the
+operator are real. The tables show the operator's CPU time, its memory, and its requests to each service.
+
+{costs}
+
+- The **setup** lasts from creating the ClusterBackupBank until every bank has had its first garbage collection.
+- The **run** is triggered in all namespaces at once, and lasts until all PVCs are reported as protected. Afterwards, an
+  independent reader decrypts the first chunk of each PVC's backup. The larger run had at most {volumes} temporary volumes at
+  once. Its Jobs sent another {keystone} requests to Keystone and {s3} to S3.
+- The **idle** time includes two validations and one catalog sync of each bank, and one list of all objects. It excludes
+  the daily garbage collection and the weekly check. Each PVC has one backup.
+- The **restore plan** is `cinderbank restore --all-pvcs --all-namespaces --dry-run`, after all PVCs have been deleted.
+  Its requests to S3 include those of the CLI.
+
+Growth is the cost of the setup and the run with 200 namespaces, divided by that with 20. Linear growth is 10.
+
+{figures}
+
+The test uses the chart's defaults with `clusterBanks` and `persistentVolumes`, except for the following:
+
+- OpenStack and S3 are simulated on loopback, without TLS, and complete every request at once. Each volume has two blocks
+  of data, which pass through Glance. Real backups take longer, and need [more polling](reference/sizing.md).
+- `CINDERBANK_CLOUD_REQUESTS_PER_SECOND` is 1,000 instead of 10, so that the rate limit does not determine the duration.
+- The operator runs outside a Pod, without leader election, probes or metric scrapes. A simulated node runs the real
+  code of each Job, in a process that is forked after Python's imports.
+- etcd runs without fsync, and the controller manager has a higher rate limit. The smaller cluster stays idle on the same
+  machine while the larger one is measured.
+""",
     "search": """
 ## Finding backups in a large bank
 

@@ -443,6 +443,18 @@ def _jobs(rows: Rows) -> Blanks:
     return {"costs": _costs(rows, ("slots", "S3 requests", "cloud requests", "bytes of one object"), rows[-1].case)}
 
 
+def _cluster(rows: Rows) -> Blanks:
+    cases = dict.fromkeys(row.case for row in rows)
+    run = {row.action: row.counts for row in rows if row.case == [*cases][-1] and not row.error}.get(names.ONE_RUN, {})
+    return {
+        "costs": "\n\n".join(_costs((row for row in rows if row.case == it), names.SERVICES, it) for it in cases),
+        "figures": table(("", "result"), _titled(rows, figures.CLUSTER_RATIOS)),
+        "volumes": _number(run.get(names.TEMPORARY_VOLUMES), 0),
+        "keystone": _number(run.get(names.KEYSTONE + names.FROM_JOBS), 0),
+        "s3": _number(run.get(names.S3 + names.FROM_JOBS), 0),
+    }
+
+
 def _search(rows: Rows) -> Blanks:
     largest = [row for row in _of_last_case(rows) if not row.error]
     lines = [
@@ -486,6 +498,7 @@ OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "policies": _policies,
     "backups": _backups,
     "jobs": _jobs,
+    "cluster": _cluster,
     "search": _search,
     "page": _page,
 }
