@@ -1,0 +1,129 @@
+"""Which volumes of a shared project a namespace can see and change."""
+
+import threading
+from contextlib import suppress
+
+import pytest
+
+from cinderbank.controllers.context.namespace_volumes import MAX_SNAPSHOTS_PER_VOLUME, NAMESPACE_TAG, NamespaceVolumes
+from cinderbank.errors import Conflict, ResourceFailed, SourceGone, Unavailable
+from cinderbank.kube.paths import namespace_path, persistent_volume_path
+from cinderbank.kube.pvc.client import KubePvcs
+from cinderbank.kube.pvc.volume_owners import VolumeOwners
+from cinderbank.runs.intents import BACKUP_TAG, STANDBY_TAG
+from cinderbank.runs.pvc.interface import CSI_DRIVER
+from tests.fakes.cinder import FakeCinder
+from tests.fakes.clock import FakeClock
+from tests.fakes.cloud import FakeCloud
+from tests.fakes.faults import Faults
+from tests.fakes.kube import FakeKube
+
+OWN, NAMED = "site-a/team", {"name": "new", "description": ""}
+CHANGES = {
+    "delete": lambda it: it.delete_volume("v"),
+    "clone": lambda it: it.clone_volume("v", size_gib=1, metadata={}, **NAMED),
+    "snapshot": lambda it: it.create_snapshot("v", metadata={STANDBY_TAG: "warm"}, **NAMED),
+    "extend": lambda it: it.extend_volume("v", 2),
+    "update": lambda it: it.update_volume("v", name="new", metadata={}),
+    "tag": lambda it: it.add_metadata("v", {"a": "b"}),
+    "upload": lambda it: it.upload_to_image("v", image_name="new", disk_format="raw"),
+}
+
+
+def project(*namespaces, tag=OWN):
+    """Return the team's view of a project with the volume `v`, which has a PersistentVolume for each namespace."""
+    kube, cloud = FakeKube(), FakeCloud(FakeClock(), Faults())
+    cloud.add_volume("v", metadata={NAMESPACE_TAG: tag})
+    clients = FakeCinder(cloud), kube, KubePvcs(kube, "team", None), VolumeOwners(kube, cloud.clock)
+    volumes = NamespaceVolumes(*clients, "team", "operator", "site-a", threading.Lock())
+    for each in namespaces:
+        reserve(volumes, each)
+    return volumes
+
+
+def reserve(volumes, namespace):
+    spec = {"csi": {"driver": CSI_DRIVER, "volumeHandle": "v"}, "claimRef": namespace and {"namespace": namespace}}
+    volumes.api.put(persistent_volume_path(f"for-{namespace}"), {"spec": spec})
+
+
+def has_effect(volumes, change):
+    with suppress(SourceGone):
+        CHANGES[change](volumes)
+    return bool(volumes.cinder.cloud.faults.tried)
+
+
+@pytest.mark.parametrize(
+    ("tag", "namespaces", "is_own"),
+    [
+        (OWN, [], True),
+        (OWN, ["operator"], True),
+        ("site-a/shop", ["team"], True),
+        ("", [], False),
+        ("", ["operator"], False),
+        ("site-b/team", [], False),
+        (OWN, ["shop"], False),
+        (OWN, ["team", "shop"], False),
+        (OWN, [None], False),
+    ],
+)
+def test_only_an_own_volume_is_found_and_changed(tag, namespaces, is_own):
+    it = project(*namespaces, tag=tag)
+    found = it.find_volume("v"), it.volumes(), it.volumes_named("db"), it.volumes_tagged(NAMESPACE_TAG, tag)
+    assert [*map(bool, found)] == [is_own] * 4
+    assert {each: has_effect(project(*namespaces, tag=tag), each) for each in CHANGES} == dict.fromkeys(CHANGES, is_own)
+
+
+@pytest.mark.parametrize("change", ["delete", "clone", "snapshot"])
+def test_the_owner_is_read_again_before_a_change(change):
+    volumes = project()
+    assert volumes.volumes()
+    reserve(volumes, "shop")
+    assert not has_effect(volumes, change)
+
+
+def test_a_backup_needs_a_bound_pvc():
+    with pytest.raises(SourceGone):
+        project("team").create_snapshot("v", metadata={BACKUP_TAG: "1"}, **NAMED)
+
+
+def test_snapshots_are_limited_and_cannot_be_named():
+    volumes = project()
+    for _ in range(MAX_SNAPSHOTS_PER_VOLUME):
+        assert volumes.find_snapshot(CHANGES["snapshot"](volumes).id) is None
+    with pytest.raises(Conflict):
+        CHANGES["snapshot"](volumes)
+
+
+def test_the_standby_snapshots_of_a_foreign_volume_are_hidden():
+    volumes = project("shop")
+    CHANGES["snapshot"](volumes.cinder)
+    assert not volumes.snapshots_tagged(STANDBY_TAG, "warm")
+
+
+def test_the_namespace_tag_cannot_be_replaced_and_no_volume_leaves_the_project():
+    volumes = project()
+    volumes.update_volume("v", name="new", metadata={NAMESPACE_TAG: "site-a/shop"})
+    assert volumes.find_volume("v").metadata == {NAMESPACE_TAG: OWN}
+    assert not hasattr(volumes, "offer_volume")
+
+
+def test_an_extended_volume_counts_once():
+    volumes = project()
+    volumes.api.put(f"{namespace_path('team')}/resourcequotas/a", {"spec": {"hard": {"requests.storage": "2Gi"}}})
+    with pytest.raises(ResourceFailed):
+        volumes.extend_volume("v", 3)
+    assert has_effect(volumes, "extend")
+
+
+@pytest.mark.parametrize("plural", ["persistentvolumes", "persistentvolumeclaims"])
+@pytest.mark.parametrize("error", [Unavailable, SourceGone])
+def test_a_failed_list_does_not_make_a_volume_absent(plural, error):
+    def list_all(path):
+        if path.endswith(plural):
+            raise error("no list")
+        return ()
+
+    volumes = project()
+    volumes.api.list_all = list_all
+    with pytest.raises(Unavailable):
+        volumes.find_volume("v")
