@@ -14,6 +14,16 @@ groups:
       summary: No cinderbank operator is active, so nothing is being backed up.
       runbook: docs/alerts.md#cinderbanknooperator
 
+  - alert: CinderbankClusterUnprotected
+    expr: |
+      min without (instance, pod, state) (last_over_time(cinderbank_cluster_bank_pvcs{state="unprotected"}[10m])) > 0
+        or max without (instance, pod) (last_over_time(cinderbank_cluster_bank_ready[10m])) == 0
+    for: 30m
+    labels: {severity: critical}
+    annotations:
+      summary: ClusterBackupBank {{ $labels.name }} reports unprotected PVCs, or is not Ready.
+      runbook: docs/alerts.md#cinderbankclusterunprotected
+
   - alert: CinderbankBankNotReady
     expr: max without (instance, pod) (last_over_time(cinderbank_bank_ready[10m])) == 0
     for: 30m
@@ -50,12 +60,17 @@ groups:
       runbook: docs/alerts.md#cinderbankrponotmet
 
   - alert: CinderbankNoGoodBackup  # only for policies without spec.rpo
+    # A policy that is Ready without any volume has nothing to back up (NoRemainingPVCs).
     expr: |
       max without (instance, pod) (last_over_time(cinderbank_policy_volumes_selected[10m]))
         unless max without (instance, pod) (last_over_time(cinderbank_policy_rpo_met[10m]))
         unless max without (instance, pod) (last_over_time(cinderbank_policy_rpo_seconds[10m]))
         unless max without (instance, pod) (last_over_time(cinderbank_policy_last_success_timestamp_seconds[10m]))
           > time() - 7 * 86400
+        unless (
+          max without (instance, pod) (last_over_time(cinderbank_policy_volumes_selected[10m])) == 0
+          and max without (instance, pod) (last_over_time(cinderbank_policy_ready[10m])) == 1
+        )
     for: 2d
     labels: {severity: warning}
     annotations:

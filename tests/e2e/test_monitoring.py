@@ -95,14 +95,14 @@ class Alert:
         return (ROOT / "docs/alerts.md").read_text().split(f"\n## {self.name}\n")[1].split("\n## ")[0]
 
     def states(self) -> list[str]:
-        is_about_object = "$labels.name" in RULES[self.name]["annotations"]["summary"]
+        is_about_object = "$labels.namespace" in RULES[self.name]["annotations"]["summary"]
         about = {"namespace": self.home.name, "name": NAME} if is_about_object else {}
         return [each["state"] for each in self.monitored.prometheus.alerts(alertname=self.name, **about)]
 
-    def fires(self, *, showing: str = "") -> None:
+    def fires(self, *, showing: str = "", **names: str) -> None:
         """Waits until it fires. The first commands of its runbook must then show the cause."""
         until(lambda: self.states() == ["firing"], LIMIT_SECONDS, f"{self.name} to fire")
-        assert showing in self.run(self.runbook.split("```")[1])
+        assert showing in self.run(self.runbook.split("```")[1], **names)
         assert self.states() == ["firing"]
 
     def clears(self) -> None:
@@ -129,7 +129,9 @@ def alert(request: pytest.FixtureRequest, monitored: Monitored, home: Namespace)
     return found
 
 
-WITH_SCENARIO: set[str] = set()
+# These need an operator for all namespaces, so test_cluster_bank_views.py tests them alone.
+WITH_SCENARIO = {"CinderbankClusterUnprotected"}
+[CLUSTER_QUERY] = [each for each in QUERIES if "cinderbank_cluster_bank" in each["expr"]]
 
 
 def scenario(name: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
@@ -400,7 +402,7 @@ def test_every_query_of_the_dashboard_has_data(monitored: Monitored, home: Names
     [variable] = [each for each in DASHBOARD["templating"]["list"] if each["type"] == "query"]
     [(metric, label)] = re.findall(r"label_values\((.+), (\w+)\)", variable["query"])
     assert home.name in {labels[label] for labels, _ in prometheus.query(metric)}
-    for query in QUERIES:
+    for query in (each for each in QUERIES if each is not CLUSTER_QUERY):
         expr = query["expr"].replace("$namespace", home.name).replace("$__rate_interval", "1m")
         samples = prometheus.query(expr, 0 if query.get("instant") else int(time.time() - started))
         assert samples, expr

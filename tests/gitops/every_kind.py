@@ -13,6 +13,7 @@ from functools import cache
 from tests.gitops.recorded import Recorded
 from tests.gitops.recorded_banks import record_banks
 from tests.gitops.recorded_checks import record_checks
+from tests.gitops.recorded_cluster_banks import record_cluster_banks
 from tests.gitops.recorded_points import record_points
 from tests.gitops.recorded_policies import record_policies
 from tests.gitops.recorded_runs import record_backups, record_restores
@@ -26,6 +27,7 @@ RECORDERS: dict[str, Callable[[], Iterator[Recorded]]] = {
     "BankCheck": record_checks,
     "RecoveryPoint": record_points,
     "VolumeStandby": record_standbys,
+    "ClusterBackupBank": record_cluster_banks,
 }
 
 NEVER = {"VolumeBackup": {"CreatingVolume", "Comparing"}, "VolumeRestore": {"Snapshotting", "Cloning", "Committing"}}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.kinds import ALL_RESOURCES
 from cinderbank.model import API_VERSION
 from tests.gitops.kstatus import IN_PROGRESS
 
@@ -43,5 +43,5 @@ def an_object(
 
 def unseen(kind: str) -> Recorded:
     """As the API server makes it of a manifest, before any operator has looked."""
-    [resource] = [each for each in RESOURCES if each.kind == kind]
+    [resource] = [each for each in ALL_RESOURCES if each.kind == kind]
     return Recorded("unseen", an_object(kind, resource.status_default), IN_PROGRESS)

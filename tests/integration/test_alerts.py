@@ -43,6 +43,31 @@ CASES: dict[str, tuple[str, str, dict[str, str], dict[int, bool]]] = {
         {f'cinderbank_leader{{namespace="here",{A}}}': "0x30", f'cinderbank_leader{{namespace="here",{B}}}': "1x30"},
         {25: False},
     ),
+    "a PVC of the cluster is unprotected, then its bank is not Ready, then PVCs are only pending": (
+        "CinderbankClusterUnprotected",
+        'name="cluster"',
+        {
+            f'cinderbank_cluster_bank_pvcs{{name="cluster",state="unprotected",{A}}}': "0x9 1x49 0x80",
+            f'cinderbank_cluster_bank_pvcs{{name="cluster",state="pending",{A}}}': "2x140",
+            f'cinderbank_cluster_bank_ready{{name="cluster",{A}}}': "1x49 0x39 1x50",
+        },
+        {35: False, 45: True, 55: True, 65: True, 91: False, 135: False},
+    ),
+    "no PVC remains for a default policy": (
+        "CinderbankNoGoodBackup",
+        POLICY,
+        {
+            f"cinderbank_policy_volumes_selected{{{POLICY},{A}}}": f"0x{3 * DAY}",
+            f"cinderbank_policy_ready{{{POLICY},{A}}}": f"1x{3 * DAY}",
+        },
+        {3 * DAY: False},
+    ),
+    "a policy selects nothing by mistake": (
+        "CinderbankNoGoodBackup",
+        POLICY,
+        {f"cinderbank_policy_{each}{{{POLICY},{A}}}": f"0x{3 * DAY}" for each in ("volumes_selected", "ready")},
+        {3 * DAY: True},
+    ),
     "a short outage of a bank, and a long one": (
         "CinderbankBankNotReady",
         BANK,

@@ -28,10 +28,10 @@ FLUX, ARGO_CD = "kustomize-controller", "argocd-controller"
 
 
 def manifests() -> list[Object]:
-    """One of each kind, as a user has it in Git. Without the Secrets: then nothing goes far."""
+    """One of each namespaced kind, as a user has it in Git. Without the Secrets: then nothing goes far."""
     files = sorted((ROOT / "deploy" / "samples").glob("*.yaml"))
     found = [each for file in files for each in yaml.safe_load_all(file.read_text()) if each]
-    return [each for each in found if each["apiVersion"] == GROUP]
+    return [each for each in found if each["apiVersion"] == GROUP and each["kind"] != "ClusterBackupBank"]
 
 
 def ended(phase: str) -> list[tuple[Object, Object]]:

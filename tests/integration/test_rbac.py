@@ -51,8 +51,11 @@ MADE = (*CHANGED, f"{GROUP}/bankchecks")
 @pytest.fixture(scope="module")
 def without_optional_rights(cluster: Cluster) -> None:
     """Other tests leave them installed."""
-    files = [f"--filename={ROOT}/deploy/{each}.yaml" for each in ("replace-claims", "persistent-volumes")]
+    files = [
+        f"--filename={ROOT}/deploy/{each}.yaml" for each in ("replace-claims", "persistent-volumes", "cluster-banks")
+    ]
     in_namespace(cluster, OPERATOR_NAMESPACE).run("delete", "--ignore-not-found", *files)
+    until(lambda: not may(cluster, OPERATOR, "watch", "/namespaces", ""), 240, "the end of the rights")
     until(lambda: not may(cluster, OPERATOR, "watch", "/persistentvolumeclaims", "any"), 240, "the end of the rights")
 
 
@@ -124,5 +127,6 @@ def test_users_get_our_kinds_with_the_cluster_s_own_roles(
         assert not may(cluster, user, "patch", f"{kind}/status", namespace.name)
     assert may(cluster, user, "list", MIRROR, namespace.name)
     assert may(cluster, user, "delete", MIRROR, namespace.name) == ("delete" in verbs)
+    assert not any(may(cluster, user, verb, f"{GROUP}/clusterbackupbanks", namespace.name) for verb in verbs)
     written = [(v, k) for v in ("create", "update", "patch") for k in (MIRROR, f"{MIRROR}/status")]
     assert not any(may(cluster, user, verb, kind, namespace.name) for verb, kind in written)

@@ -33,6 +33,10 @@ for _, kind in ipairs({"Intact", "RPOMet", "Drilled"}) do
   end
 end
 if is("Ready", "True") then
+  -- One team's unprotected PVC must not block the sync of a ClusterBackupBank.
+  if is("Protected", "False") then
+    return health("Healthy", conditions.Protected.message)
+  end
   return health("Healthy", conditions.Ready.message)
 end
 if conditions.Ready ~= nil then

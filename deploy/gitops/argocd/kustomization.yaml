@@ -15,6 +15,7 @@ configMapGenerator:
   - resource.customizations.health.cinderbank.io_BankCheck=health.lua
   - resource.customizations.health.cinderbank.io_RecoveryPoint=health.lua
   - resource.customizations.health.cinderbank.io_VolumeStandby=health.lua
+  - resource.customizations.health.cinderbank.io_ClusterBackupBank=health.lua
   - resource.customizations.actions.cinderbank.io_VolumeBackup=actions-volumebackup.yaml
   - resource.customizations.actions.cinderbank.io_VolumeRestore=actions-volumerestore.yaml
   - resource.customizations.actions.cinderbank.io_VolumeBackupPolicy=actions-volumebackuppolicy.yaml

@@ -82,6 +82,8 @@ def test_both_pods_have_the_image_with_its_digest(tag, ending):
         ({"jobs": {"podAnnotations": {"a: b": "c"}}}, "a: b"),
         ({"jobs": {"podAnnotations": {"nested": {"a": "b"}}}}, "nested"),
         ({"image": {"tag": "0.1.0@sha256:short"}}, "tag"),
+        ({"clusterBanks": True}, "persistentVolumes=true"),
+        ({"clusterBanks": True, "persistentVolumes": True, "namespaces": ["shop"]}, "namespaceSelector"),
         ({"enabled": False}, "condition: cinderbank.enabled"),
         ({"ceph": {"clusters": [CEPH, CEPH]}}, "name main twice"),
         ({"ceph": {"clusters": [CEPH | {"authURL": "http://keystone"}]}}, "allowHTTP"),
@@ -92,6 +94,14 @@ def test_both_pods_have_the_image_with_its_digest(tag, ending):
 def test_a_value_that_cannot_work_is_refused_by_its_name(values, said):
     done = run_helm(values)
     assert done.returncode and said in done.stderr
+
+
+@pytest.mark.parametrize("namespaces", [[], ["shop", "team"]])
+def test_hooks_are_allowed_only_in_the_served_namespaces(namespaces):
+    objects = yaml.load_all(run_helm({"hooks": True, "namespaces": namespaces}).stdout, yaml.CSafeLoader)
+    role, *bindings = (each for each in objects if each and each["metadata"]["name"].startswith("cinderbank-hooks"))
+    assert role["rules"] == next(yaml.safe_load_all((ROOT / "deploy/hooks.yaml").read_text()))["rules"]
+    assert [each["metadata"].get("namespace") for each in bindings] == (namespaces or [None])
 
 
 def test_only_the_operator_mounts_the_ceph_secrets_and_starts_without_them():
@@ -119,7 +129,7 @@ def test_reused_values_of_a_release_without_ceph_give_the_same_objects(tmp_path)
     """`helm upgrade --reuse-values` replaces the chart's defaults by those of the installed release."""
     shutil.copytree(CHART, tmp_path / "chart")
     defaults = yaml.safe_load((CHART / "values.yaml").read_text())
-    del defaults["ceph"], defaults["networkPolicy"]["allowCeph"]
+    del defaults["ceph"], defaults["networkPolicy"]["allowCeph"], defaults["clusterBanks"], defaults["hooks"]
     (tmp_path / "chart/values.yaml").write_text(json.dumps(defaults))
     values = {"crds": False, "networkPolicy": {"enabled": True, "deny": ["10.0.0.0/8"]}}
     for given in (values, values | {"ceph": {"clusters": [CEPH]}}):

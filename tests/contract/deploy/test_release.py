@@ -22,6 +22,7 @@ def test_a_release_has_all_manifests_and_they_name_its_image_and_docs(tmp_path: 
     assert set(os.listdir(dist)) == {
         *(
             "cinderbank.yaml",
+            "cluster-banks.yaml",
             "devices.yaml",
             "hooks.yaml",
             "persistent-volumes.yaml",

@@ -80,6 +80,13 @@ def test_trigger_suspend_and_resume() -> None:
         assert changed(each.found, after) == {".spec.suspend": not suspended}
 
 
+@pytest.mark.parametrize("kind", [*RUNS, "VolumeBackupPolicy"])
+def test_actions_need_no_bank_credentials_or_template(kind: str) -> None:
+    found = an_object(kind, {}, spec={})
+    for name in argocd.discovered(found):
+        assert len(changed(found, argocd.act(found, name))) == 1
+
+
 def test_check_makes_a_bank_check() -> None:
     bank = an_object("BackupBank", {}, spec=SPEC)
     BackupBankSpec.read(bank["spec"], "spec")

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from cinderbank.api.crds import KEEP_ANNOTATIONS
-from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.kinds import ALL_RESOURCES
 from cinderbank.model import API_VERSION
 from tests.gitops import argocd, flux
 
@@ -30,7 +30,7 @@ def test_nothing_is_written_twice() -> None:
     text = flux.FILE.read_text()
     for field, _ in flux.ORDER:
         assert text.count(f"{field}: &{field} ") == 1
-        assert text.count(f"{field}: *{field}\n") == len(RESOURCES) - 1
+        assert text.count(f"{field}: *{field}\n") == len(ALL_RESOURCES) - 1
 
 
 def test_entries_and_script_are_small_enough() -> None:
@@ -40,7 +40,7 @@ def test_entries_and_script_are_small_enough() -> None:
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda each: str(each.get("kind", "lines")))
 def test_examples_of_ours_are_taken(example: dict[str, Any]) -> None:
-    kinds = {resource.kind: resource for resource in RESOURCES}
+    kinds = {resource.kind: resource for resource in ALL_RESOURCES}
     if example.get("apiVersion") == API_VERSION:
         spec = kinds[example["kind"]].spec.read(example["spec"], "spec")
         assert set(example["spec"]) <= set(spec.dump())

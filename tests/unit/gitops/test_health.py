@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 
 from cinderbank.api.crds import build_crd
-from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.kinds import ALL_RESOURCES
 from cinderbank.model import API_VERSION, Resource
 from tests.gitops import argocd, flux, kstatus
 from tests.gitops.every_kind import NEVER, RECORDERS, recorded
 from tests.gitops.kstatus import CURRENT, FAILED, IN_PROGRESS, TERMINATING
 from tests.gitops.recorded import Recorded, an_object
 
-KINDS = [resource.kind for resource in RESOURCES]
+KINDS = [resource.kind for resource in ALL_RESOURCES]
 HEALTH = {CURRENT: "Healthy", IN_PROGRESS: "Progressing", FAILED: "Degraded", TERMINATING: "Progressing"}
 
 
@@ -45,7 +45,7 @@ def test_no_other_kind_is() -> None:
     assert named | {kind for _, kind in flux.expressions()} <= set(KINDS)
 
 
-@pytest.mark.parametrize("resource", RESOURCES, ids=lambda each: each.kind)
+@pytest.mark.parametrize("resource", ALL_RESOURCES, ids=lambda each: each.kind)
 def test_every_phase_is_recorded(resource: Resource) -> None:
     phase = status_schema(resource)["properties"].get("phase")
     if phase is None:
@@ -54,7 +54,7 @@ def test_every_phase_is_recorded(resource: Resource) -> None:
     assert seen - {None} == set(phase["enum"]) - NEVER.get(resource.kind, set())
 
 
-@pytest.mark.parametrize("resource", RESOURCES, ids=lambda each: each.kind)
+@pytest.mark.parametrize("resource", ALL_RESOURCES, ids=lambda each: each.kind)
 def test_an_object_that_nobody_has_seen_is_never_current(resource: Resource) -> None:
     """Of a status without conditions kstatus says Current, so a kind that has some begins with one."""
     if "conditions" not in status_schema(resource)["properties"]:
@@ -115,3 +115,9 @@ def test_a_status_that_somebody_has_emptied_is_never_healthy(status: dict[str, A
     found["status"] = status
     assert argocd.health(found)[0] == "Progressing"
     assert status is None or flux.verdict(found) == IN_PROGRESS
+
+
+def test_an_unprotected_pvc_blocks_no_sync_and_argo_cd_names_it() -> None:
+    [found] = [each.found for each in recorded("ClusterBackupBank") if each.situation == "TooOld"]
+    status, message = argocd.health(found)
+    assert (flux.verdict(found), status) == (CURRENT, "Healthy") and "shop/data" in message

@@ -48,3 +48,8 @@ spec:
     inProgress: *inProgress
     failed: *failed
     current: *current
+  - apiVersion: cinderbank.io/v1alpha1
+    kind: ClusterBackupBank  # Protected is ignored, so that one team's PVC does not block dependent Kustomizations
+    inProgress: *inProgress
+    failed: *failed
+    current: *current
