@@ -35,7 +35,12 @@ MAX_SYNCS = 20
 
 
 class ViewRequest(ApiModel):
-    lists: tuple[Literal["volumes", "backups", "activity", "running", "problems", "banks", "policies", "standbys"], ...]
+    lists: tuple[
+        Literal[
+            "volumes", "backups", "activity", "running", "problems", "banks", "policies", "standbys", "clusterBanks"
+        ],
+        ...,
+    ]
     search: str = ""
     start: int = 0
     size: Annotated[int, Field(ge=1, le=500)] = 50

@@ -31,11 +31,12 @@ from cinderbank.client.catalog.sync import can_request_sync
 from cinderbank.client.cluster import KIND_WORDS
 from cinderbank.client.object_lock import format_lock_setting
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
-from cinderbank.client.policy.updates import manager_of
+from cinderbank.client.policy.updates import is_default_policy, manager_of
 from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import (
     BACKUP_BANK,
     BANK_CHECK,
+    CLUSTER_BACKUP_BANK,
     RECOVERY_POINT,
     VOLUME_BACKUP,
     VOLUME_BACKUP_POLICY,
@@ -47,6 +48,7 @@ from cinderbank.kube.summaries import rpo_seconds
 from cinderbank.lineage import RESTORED_FROM
 from cinderbank.runs.state import TERMINAL_PHASES
 from cinderbank.ui.backup_history import Verifications, daily_history
+from cinderbank.ui.cluster_banks import cluster_bank_problems, cluster_bank_row
 from cinderbank.ui.object_cache import CachedObject, unix_time
 
 Row = dict[str, Any]
@@ -124,14 +126,16 @@ def build_lists(items: Iterable[CachedObject], now: float) -> Lists:
         "problems": list(_problem_rows(by_kind, now)),
         "policies": sorted((_policy_row(item, now) for item in by_kind[VOLUME_BACKUP_POLICY]), key=_policy_order),
         "banks": [_bank_row(item) for item in by_kind[BACKUP_BANK]],
+        "clusterBanks": [cluster_bank_row(item) for item in by_kind[CLUSTER_BACKUP_BANK]],
         "standbys": [_standby_row(item) for item in by_kind[VOLUME_STANDBY]],
     }
     severities = Counter(row["severity"] for row in volumes if not row["superseded"])
     superseded_keys = {(row["namespace"], row["volumeID"]) for row in volumes if row["superseded"]}
     without_policy = sum(_count_unprotected(policy, superseded_keys) for policy in by_kind[VOLUME_BACKUP_POLICY])
+    unprotected_pvcs = (row["pvcs"].get("unprotected", 0) for row in rows["clusterBanks"])
     counts = {
         "protected": severities["good"],
-        "atRisk": max(severities["bad"] + severities["warning"], without_policy),
+        "atRisk": max(severities["bad"] + severities["warning"], without_policy, *unprotected_pvcs),
         "otherSites": severities["neutral"],
         "running": len(rows["running"]),
         "problems": len(_group_problems(rows["problems"], 0)),
@@ -159,6 +163,7 @@ def _backup_rows(by_kind: Mapping[str, list[CachedObject]], now: float) -> tuple
     points = by_location(item for item in by_kind[RECOVERY_POINT] if item.reason != "Pending")
     own_sites = {(bank.namespace, bank.site) for bank in by_kind[BACKUP_BANK]}
     past = {(bank.namespace, bank.name) for bank in by_kind[BACKUP_BANK] if BackupBank(bank.raw).spec.at}
+    of_cluster = {(it.namespace, it.name) for it in by_kind[BACKUP_BANK] if BackupBank(it.raw).spec.cluster_bank}
     catalogued_until = dict(_complete_catalogs(by_kind[BACKUP_BANK], points.values()))
     rows, by_bank = [], defaultdict(list)
     for key, item in (points | completed).items():
@@ -196,6 +201,7 @@ def _backup_rows(by_kind: Mapping[str, list[CachedObject]], now: float) -> tuple
                 "lockedUntil": locked_until or None,
                 "locked": locked_until > now,
                 "past": (item.namespace, item.bank) in past,
+                "inClusterBank": (item.namespace, item.bank) in of_cluster,
                 "origin": describe_restore_origin(shown.metadata) if shown else "",
                 "inBankAt": item.ended_at if key in completed else item.created_at,
             }
@@ -443,6 +449,8 @@ def _run_order(row: Row) -> tuple[Any, ...]:
 def _problem_rows(by_kind: Mapping[str, list[CachedObject]], now: float) -> Iterator[Row]:
     """Yield problems, first those of banks, which cause others. Omit runs that were canceled, only wait, or were
     retried successfully."""
+    for item in by_kind[CLUSTER_BACKUP_BANK]:
+        yield from cluster_bank_problems(item)
     succeeded = (item for kind in RUN_KINDS for item in by_kind[kind] if item.ready)
     succeeded_at = {
         key: item.created_at for item in sorted(succeeded, key=lambda each: each.created_at) for key in _task_keys(item)
@@ -521,6 +529,7 @@ def _policy_row(item: CachedObject, now: float) -> Row:
         "runs": schedule_in_words(spec.schedule),
         "selects": selection_in_words(spec),
         "keeps": retention_in_words(spec.retention),
+        "isDefault": is_default_policy(item.raw or {}),
         "manager": manager_of(item.raw or {}),
     }
 
@@ -550,6 +559,7 @@ def _bank_row(item: CachedObject) -> Row:
         "namespace": item.namespace,
         "name": item.name,
         "site": item.site,
+        "clusterBank": bank.spec.cluster_bank,
         "readOnly": is_read_only(bank.spec),
         "lock": format_lock_setting(bank.spec),
         "at": unix_time(bank.spec.at) or None,

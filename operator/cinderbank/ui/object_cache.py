@@ -17,6 +17,7 @@ from cinderbank.api.run_status import PvcStatus, RunStatus, SourceVolume
 from cinderbank.api.view import (
     BackupBank,
     BankCheck,
+    ClusterBackupBank,
     RecoveryPoint,
     ResourceView,
     TaskView,
@@ -34,7 +35,7 @@ from cinderbank.client.catalog.from_cluster import point_of, source_pvc_of
 from cinderbank.client.cluster import NOT_INSTALLED, Cluster, unserved_errors
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, SourceGone
 from cinderbank.kube.list_watch import ListWatch
-from cinderbank.kube.objects import Raw
+from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, Raw
 from cinderbank.kube.paths import kind_path
 from cinderbank.kube.summaries import child_of
 from cinderbank.policy.volume_selection import POLICY_LABEL
@@ -92,7 +93,7 @@ def unix_time(value: object) -> float:
 
 def to_cached_object(raw: Raw) -> CachedObject:
     raw["metadata"].pop("managedFields", None)
-    resource = view_by_kind(raw)
+    resource = ClusterBackupBank(raw) if raw["kind"] == CLUSTER_BACKUP_BANK else view_by_kind(raw)
     metadata, ready = resource.metadata, resource.condition("Ready")
     phase = resource.status.phase if isinstance(resource, TaskView) else None
     is_backup = isinstance(resource, VolumeBackup | RecoveryPoint)
@@ -134,7 +135,7 @@ class _Subject(NamedTuple):
     missed_change: str = ""
 
 
-def _subject_of(resource: ResourceView) -> _Subject:
+def _subject_of(resource: ResourceView | ClusterBackupBank) -> _Subject:
     match resource:
         case VolumeBackup():
             return _backup_subject(resource)
@@ -268,6 +269,8 @@ class ObjectCache:
     def __init__(self, cluster: Cluster, *, everywhere: bool) -> None:
         self._cluster = cluster
         self._caches = [KindCache(cluster, kind, everywhere=everywhere) for kind in PLURALS]
+        if everywhere:
+            self._caches.append(KindCache(cluster, CLUSTER_BACKUP_BANK, everywhere=False))
         for each in self._caches:
             threading.Thread(target=each.follow, name=each.kind, daemon=True).start()
 
@@ -279,7 +282,8 @@ class ObjectCache:
         return [item for each in self._caches for item in each.items.copy().values()]
 
     def state(self) -> Raw:
-        served = [each for each in self._caches if each.is_served]
+        # Teams may not read ClusterBackupBanks, and their lists are complete without them.
+        served = [each for each in self._caches if each.is_served and each.kind in PLURALS]
         allowed = [each for each in served if not isinstance(each.error, Forbidden)]
         failing = [(each.current_at, error) for each in allowed if (error := each.error)]
         everywhere = any(each.everywhere for each in allowed)

@@ -9,12 +9,12 @@ from datetime import UTC, datetime
 
 from pydantic import Field
 
-from cinderbank.api.view import VolumeBackupPolicy, view_as
+from cinderbank.api.view import VolumeBackupPolicy, raw_json, view_as
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.policy.descriptions import describe_policy
 from cinderbank.client.policy.specs import next_runs
-from cinderbank.client.policy.updates import change_policy, change_warnings
+from cinderbank.client.policy.updates import change_policy, change_warnings, require_lasting_change
 from cinderbank.errors import Conflict, InvalidSpec, SourceGone
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.summaries import child_of
@@ -43,6 +43,8 @@ class _PolicyMutation(Mutation):
 def _plan_change(
     cluster: Cluster, raw: Raw, spec: Raw, lines: Mapping[str, object], effect: str, verb: str, warnings: Iterable[str]
 ) -> MutationPlan:
+    require_lasting_change(raw, spec)
+
     def start() -> Raw:
         try:
             change_policy(cluster, raw, spec)
@@ -72,7 +74,7 @@ def _readiness_warnings(policy: VolumeBackupPolicy) -> Iterator[str]:
 class RunNow(_PolicyMutation):
     def plan(self, cluster: Cluster, lists: Lists) -> MutationPlan:
         policy = VolumeBackupPolicy(raw := self.load(cluster))
-        cluster.require_writable([raw["spec"]["template"]["spec"]])
+        cluster.require_writable([dict(raw_json(policy.spec.template.spec))])
         spec = raw["spec"] | {"trigger": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}-{secrets.token_hex(2)}"}
         lines = {**_summary_lines(spec), "Hooks that run": [it.name for it in policy.spec.template.spec.hooks or ()]}
         warnings = [*_readiness_warnings(policy)]

@@ -3,24 +3,32 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import Annotated
 
 from pydantic import Field
 
-from cinderbank.api.view import EPOCH, BackupBank, VolumeBackup, VolumeBackupPolicy, raw_json
+from cinderbank.api.view import EPOCH, AnyKind, BackupBank, VolumeBackup, VolumeBackupPolicy, raw_json
 from cinderbank.api.volume_backup import ShortName, VolumeBackupSpec
 from cinderbank.api.volume_backup_policy import KeepCount, VolumeBackupPolicySpec
 from cinderbank.bank.layout import is_uuid
 from cinderbank.client.cluster import Cluster, credentials_of, format_credentials, new_object, parse_credentials, title
 from cinderbank.client.creation import create_once, with_name
-from cinderbank.client.policy.descriptions import schedule_in_words
-from cinderbank.client.policy.specs import DAILY_SCHEDULE, default_rpo, policy_body, policy_spec, selector_of
-from cinderbank.errors import Forbidden, InvalidSpec
+from cinderbank.client.policy.descriptions import schedule_in_words, selection_in_words
+from cinderbank.client.policy.specs import (
+    DAILY_SCHEDULE,
+    default_rpo,
+    parse_labels,
+    policy_body,
+    policy_spec,
+    selector_of,
+)
+from cinderbank.errors import Forbidden, InvalidSpec, format_names
 from cinderbank.kube.client import LIST_PAGE_SIZE
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.kube.paths import pvc_path
 from cinderbank.ui.lists import Lists, VolumeSummary
 from cinderbank.ui.plans import KindPermission, Mutation, MutationPlan, created_response, done_response
 from cinderbank.ui.policies import format_next_runs
@@ -28,7 +36,7 @@ from cinderbank.ui.policies import format_next_runs
 
 class _VolumeMutation(Mutation):
     volume: Annotated[str, Field(max_length=255)] = ""
-    """The id of a volume of the lists, or a name or id that the user has typed."""
+    """The id of a volume of the lists, or a name or id that the user has typed; with a cluster's bank, that of a PVC."""
     bank: str = ""
     credentials: str = ""
 
@@ -52,6 +60,10 @@ class _VolumeMutation(Mutation):
         """The volume's ID; empty if the user has typed a name."""
         return self.volume.lower() if is_uuid(self.volume.lower()) else ""
 
+    @property
+    def uses_cluster_bank(self) -> bool:
+        return "clusterBank" in parse_credentials(self.credentials)
+
     def known(self, lists: Lists) -> VolumeSummary:
         return lists.volumes.get((self.namespace, self.volume_id)) or VolumeSummary()
 
@@ -60,7 +72,7 @@ class _VolumeMutation(Mutation):
 
     def checked_lines(self, cluster: Cluster, lists: Lists) -> dict[str, object]:
         """Return the plan's common lines. Raises InvalidSpec unless the form names a volume and a writable bank."""
-        if not self.volume:
+        if not (self.volume or self.uses_cluster_bank):
             raise InvalidSpec("request.volume is empty; give the name or ID of a Cinder volume")
         if cluster.get(BACKUP_BANK, self.bank) is None:
             raise InvalidSpec(
@@ -68,6 +80,8 @@ class _VolumeMutation(Mutation):
             )
         cluster.require_writable([{"bankRef": {"name": self.bank}}])
         volume = list(dict.fromkeys((self.label(lists), self.volume)))
+        if self.uses_cluster_bank:
+            return {"Volume": volume, "Bank": self.bank}
         credentials = format_credentials(parse_credentials(self.credentials))
         return {
             "Volume": volume,
@@ -77,7 +91,7 @@ class _VolumeMutation(Mutation):
         }
 
     def doubts(self, lists: Lists) -> Iterator[str]:
-        if not self.known(lists).known_by:
+        if not (self.known(lists).known_by or self.uses_cluster_bank):
             yield "The web UI does not query the cloud, so only the operator can tell whether this volume exists."
 
 
@@ -105,10 +119,12 @@ class BackUp(_VolumeMutation):
         policy = VolumeBackupPolicy(cluster.get(VOLUME_BACKUP_POLICY, policies[0].name) if policies else None)
         spec = {
             **raw_json(policy.spec.template.spec),
-            "source": {"volumeID": self.volume_id} if self.volume_id else {"volumeName": self.volume},
+            "source": self._source(cluster, lists),
             "bankRef": {"name": self.bank},
             "cloudCredentialsRef": parse_credentials(self.credentials),
         }
+        if pvc := spec["source"].get("persistentVolumeClaim"):
+            lines = {"PVC": pvc["name"], "Bank": self.bank}
         hooks = VolumeBackupSpec.read(spec, "spec").hooks or ()
         lines |= {"Settings of policy": policy.metadata.name, "Hooks that run": [each.name for each in hooks]}
         body = with_name(new_object(VOLUME_BACKUP, self.label(lists), spec, self.known(lists).name))
@@ -123,6 +139,21 @@ class BackUp(_VolumeMutation):
             lines, "The volume may stay in use. The backup is kept until you delete it.", start, warnings
         )
 
+    def _source(self, cluster: Cluster, lists: Lists) -> Raw:
+        """With a cluster's bank, prefer the PVC: the operator refuses the volume that it had before a rollback."""
+        known = (row["claim"].partition("/")[2] for row in self.known(lists).counted if row["claim"])
+        pvc = next(known, None) if self.volume_id else self.volume
+        if pvc is None or not self.uses_cluster_bank:
+            return {"volumeID": self.volume_id} if self.volume_id else {"volumeName": self.volume}
+        if pvc not in _pvc_names(cluster, {}):
+            raise InvalidSpec(f"namespace {self.namespace} has no PVC {pvc!r}")
+        return {"persistentVolumeClaim": {"name": pvc}}
+
+
+def _pvc_names(cluster: Cluster, labels: Mapping[str, str]) -> list[str]:
+    found = (AnyKind(raw).metadata for raw in cluster.api.list_all(pvc_path(cluster.namespace)))
+    return [each.name for each in found if labels.items() <= each.labels.items()]
+
 
 class Protect(_VolumeMutation):
     name: ShortName | None = None
@@ -133,6 +164,8 @@ class Protect(_VolumeMutation):
     keep_monthly: KeepCount = None
     at_once: bool = False
     """True if the first run begins now."""
+    labels: str = ""
+    """With a cluster's bank, the PVC labels to select instead of the volume. Empty selects the remaining PVCs."""
 
     def rights(self) -> Sequence[KindPermission]:
         return [("create", VOLUME_BACKUP_POLICY)]
@@ -173,11 +206,19 @@ class Protect(_VolumeMutation):
             "RPO": rpo,
         }
         effect = "The policy creates backups and keeps those listed above." + " It deletes the others." * bool(kept)
+        if self.uses_cluster_bank:
+            lines |= {"Volume": "", "Selects": selection_in_words(VolumeBackupPolicySpec.read(spec, "spec"))}
+            if self.labels:
+                lines["Matching PVCs"] = format_names(_pvc_names(cluster, parse_labels(self.labels))) or "none yet"
+            return MutationPlan(lines, f"{effect} The cluster's default policy then skips these PVCs.", start)
         return MutationPlan(lines, effect, start, [*self.doubts(lists), *self._warnings(lists)])
 
     def _selector(self, lists: Lists) -> Raw:
         """Select by name, which also matches a restored volume that takes the name over. Use the ID if the name is
         ambiguous or not known exactly."""
+        if self.uses_cluster_bank:
+            pvcs = self.labels and {"matchLabels": parse_labels(self.labels)}
+            return {"persistentVolumeClaims": pvcs} if pvcs else {"remainingPVCs": True}
         name = self.known(lists).cinder_name
         count = sum(key[0] == self.namespace and name in (it.name, it.cinder_name) for key, it in lists.volumes.items())
         is_unique = name and count == 1 and not is_uuid(name.lower())

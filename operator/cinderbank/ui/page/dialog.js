@@ -1,7 +1,7 @@
 // The dialog for every mutation. It checks permissions, shows a form and then the plan, and starts the mutation.
 //
 // A mutation has `title`, `subject`, `button`, optionally `waiting` (progress text) and `isDangerous`, and these functions:
-//   prepare()     returns {refusal}, or {fields, skipsForm}
+//   prepare()     returns {refusal}, or {fields, skipsForm} and optionally a more exact `title`
 //   plan(values)  returns {problem}, or {lines, effect, warnings, start}
 //   start()       returns {done, view, search}
 
@@ -23,6 +23,8 @@ export const field = (label, name, value, attributes) =>
 export const checkbox = (label, name, checked) =>
   el("label.choice", el("input", { name, type: "checkbox" }, checked && { checked: "" }), label);
 export const credentialsField = (value) => field("Cloud credentials", "credentials", value, { required: "", placeholder: "SECRET/CLOUD" });
+export const usesClusterBank = ({ credentials }) => credentials.startsWith("cluster:");
+export const hiddenField = (name, value) => el("input", { name, value, type: "hidden" });
 export const moreOptions = (isOpen, fields, ...rest) =>
   el("details", isOpen && { open: "" }, el("summary", "More options"), el("div.fields", fields), rest);
 
@@ -66,6 +68,7 @@ export async function openDialog(chosen) {
   const response = await requestWithProgress(mutation.prepare, "Checking your permissions …", () => null);
   if (!response) return;
   if (response.refusal) return show(null, notice("warning", prose(response.refusal)));
+  if (response.title) find("#title").textContent = response.title;
   fieldset.append(...(response.fields ?? []).filter(Boolean));
   show("show-plan");
   if (response.skipsForm) return form.requestSubmit();

@@ -32,8 +32,8 @@ function button(text, mutation, subject, description) {
 const buttons = (...all) => all.flat().some(Boolean) && el("div.buttons", all);
 
 function backupButton(text, mutation, backup) {
-  const { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault, isNewest } = backup;
-  const subject = { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault, isNewest };
+  const { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault, isNewest, inClusterBank } = backup;
+  const subject = { namespace, bank, site, backupID, name, volume, volumeID, claim, time, own, fault, isNewest, inClusterBank };
   return button(text, mutation, subject, `${volumeName(backup)} as of ${date(time)}`);
 }
 
@@ -48,8 +48,9 @@ function volumeButtons(row) {
     row.newest && backupButton("Restore", "restore", { ...row.newest, isNewest: true }));
 }
 
-function policyButtons({ namespace, name, suspended }) {
+function policyButtons({ namespace, name, suspended, isDefault }) {
   const change = (text, mutation) => button(text, mutation, { namespace, name }, `policy ${name}`);
+  if (isDefault) return buttons(change("Run now", "run"));
   return buttons(
     change("Run now", "run"),
     suspended ? change("Resume", "resume") : change("Suspend", "suspend"),
@@ -90,11 +91,25 @@ function problem(group) {
     el("h3", badge("bad", group.reason), " ", prose(group.meaning)),
     el("ul", group.objects.map((each) => el("li",
       el("div",
-        el("small", joinParts(`${each.what} ${each.namespace}/${each.name}`, each.volume, each.time && age(each.time))),
+        el("small", joinParts(`${each.what} ${each.namespace && `${each.namespace}/`}${each.name}`, each.volume, each.time && age(each.time))),
         each.message),
       canRetry(each) && buttons(objectButton("Retry", each))))),
     more > 0 && el("p", link({ view: "problems", search: group.reason }, `and ${number(more)} more`)),
     advice(group));
+}
+
+function clusterBank({ name, site, fault, message, pvcs, notProtected, problems }) {
+  const counts = ["protected", "pending", "unprotected", "skipped"].map((state) => state in pvcs && `${number(pvcs[state])} ${state}`);
+  const unlisted = pvcs.unprotected + pvcs.pending + pvcs.skipped - notProtected.length;
+  const pvcsWith = (reason) => notProtected.filter((it) => it.reason === reason).map((it) => `${it.namespace}/${it.name}`).join(", ");
+  const entry = (heading, text) => el("li", el("div", el("small", heading), text));
+  return el("article",
+    el("h3", name, " ", health(fault, "Ready"), " ", pvcs.unprotected > 0 && badge("bad", "Unprotected PVCs")),
+    el("p", lines(counts.some(Boolean) && `PVCs: ${joinParts(...counts)}`, joinParts(`site ${site}`, message))),
+    el("ul",
+      [...new Set(notProtected.map((it) => it.reason))].map((reason) => entry(`Not protected: ${reason}`, pvcsWith(reason))),
+      unlisted > 0 && el("li", `and ${number(unlisted)} more`),
+      problems.map((it) => entry(`Problem in namespace ${it.namespace}: ${it.reason}`, it.message))));
 }
 
 const lock = (row) => row.lockedUntil && el("small", `${row.locked ? "Locked until" : "Lock expired"} ${date(row.lockedUntil)}`);
@@ -125,6 +140,7 @@ export function volumeHeader(row) {
 /** `early` replaces `show` until all objects are loaded, because partial data would give wrong states, such as "No backup". */
 export const LISTS = {
   problems: { title: "Problems", empty: "No problem is reported.", show: (rows) => rows.map(problem), early: null },
+  clusterBanks: { title: "Cluster banks", optional: true, empty: "No ClusterBackupBank is visible to you.", show: (rows) => rows.map(clusterBank) },
   running: { title: "Running", empty: "Nothing is running.", show: runTable },
   activity: { title: "Activity", empty: "There are no backups, restores or checks.", show: runTable },
   volumes: {
@@ -162,7 +178,7 @@ export const LISTS = {
     empty: "There is no policy. Choose Protect beside a volume.",
     show: table({
       Policy: (row) => [
-        lines(el("b", row.name), joinParts(row.namespace, `bank ${row.bank}`, row.manager && `managed by ${row.manager}`)),
+        lines(el("b", row.name), joinParts(row.namespace, `bank ${row.bank}`, row.isDefault ? "default policy of the cluster" : row.manager && `managed by ${row.manager}`)),
         el("small", `Selects ${row.selects}`),
       ],
       State: (row) => lines(badge(row.severity, row.state), `${number(row.covered)} of ${number(row.selected)} volumes backed up`),
@@ -186,7 +202,7 @@ export const LISTS = {
     title: "Banks",
     empty: "There is no bank. `cinderbank init` creates one.",
     show: table({
-      Bank: (row) => lines(el("b", row.name), joinParts(row.namespace, row.site)),
+      Bank: (row) => lines(el("b", row.name), joinParts(row.namespace, row.site, row.clusterBank && "belongs to the cluster")),
       State: (row) => lines(health(row.fault, "Ready"), access(row)),
       Backups: (row) => lines(number(row.backups), joinParts(row.stored, row.syncedAt && `synced ${age(row.syncedAt)}`)),
       "Copied to": (row) => lines(row.copyTo ?? "–", row.uncopied && `${number(row.uncopied)} not copied yet`),

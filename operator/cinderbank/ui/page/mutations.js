@@ -1,6 +1,6 @@
 // The titles and forms of the mutations in ui/mutations.py, for dialog.js.
 
-import { checkbox, credentialsField, field, moreOptions } from "./dialog.js";
+import { checkbox, credentialsField, field, hiddenField, moreOptions, usesClusterBank } from "./dialog.js";
 import { call, el } from "./parts.js";
 import { describeBackup, restore } from "./restore.js";
 
@@ -28,7 +28,10 @@ function volumeMutation(kind, { namespace, volume, volumeID, bank }, appearance,
   const name = () => !volumeID && field("Name or ID of the Cinder volume", "volume", "", REQUIRED);
   const bankOptions = (values) => moreOptions(!values.bank || !values.credentials, [field("Bank", "bank", values.bank, REQUIRED), credentialsField(values.credentials)]);
   return serverMutation({ deed: kind, namespace, volume: volumeID, bank }, { title, subject: `Namespace ${namespace}`, ...appearance }, (values) => {
-    const { fields = [], skipsForm } = form(values);
+    const { fields = [], skipsForm, pvcField, pvcTitle } = form(values);
+    if (usesClusterBank(values)) {
+      return { title: pvcTitle, fields: [pvcField, ...fields, hiddenField("bank", values.bank), hiddenField("credentials", values.credentials)], skipsForm };
+    }
     return { fields: [name(), ...fields, bankOptions(values)], skipsForm };
   });
 }
@@ -79,12 +82,16 @@ export const MUTATIONS = {
   cancel: objectMutation("cancel", "Cancel", true),
   delete: objectMutation("delete", "Delete", true),
 
-  backup: (row) => volumeMutation("backup", row, { verb: "Back up", button: "Start backup" },
-    (values) => ({ skipsForm: row.volumeID && values.bank && values.credentials })),
+  backup: (row) => volumeMutation("backup", row, { verb: "Back up", button: "Start backup" }, (values) => ({
+    skipsForm: row.volumeID && values.bank && values.credentials,
+    pvcField: !row.volumeID && field("Name of the PVC", "volume", "", REQUIRED),
+  })),
 
   protect: (row) => volumeMutation("protect", row, { verb: "Protect", button: "Create policy" }, (values) => ({
+    pvcTitle: "Protect PVCs",
+    pvcField: field("PVC labels, such as app=db", "labels", "", { placeholder: "all PVCs without another policy of yours" }),
     fields: [
-      field("Policy name", "name", values.name, { maxlength: 63, placeholder: "based on the volume name" }),
+      field("Policy name", "name", values.name, { maxlength: 63, placeholder: usesClusterBank(values) && !row.volumeID ? "nightly" : "based on the volume name" }),
       el("div.fields",
         field("Schedule (cron)", "schedule", values.schedule, REQUIRED),
         field("Time zone", "timeZone", Intl.DateTimeFormat().resolvedOptions().timeZone, REQUIRED)),
@@ -108,7 +115,7 @@ export const MUTATIONS = {
     return serverMutation({ deed: "rollback", namespace, bank, site, backupID }, appearance, (values) => ({
       fields: [
         field("Other PVCs to roll back to the same backup run", "others", values.others, { maxlength: 2000, placeholder: "none" }),
-        moreOptions(!values.credentials, credentialsField(values.credentials)),
+        usesClusterBank(values) ? hiddenField("credentials", values.credentials) : moreOptions(!values.credentials, credentialsField(values.credentials)),
       ],
     }));
   },

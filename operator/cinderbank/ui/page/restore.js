@@ -1,6 +1,6 @@
 // The restore mutation, for dialog.js.
 
-import { checkbox, credentialsField, field, moreOptions } from "./dialog.js";
+import { checkbox, credentialsField, field, hiddenField, moreOptions, usesClusterBank } from "./dialog.js";
 import { call, date, joinParts, size } from "./parts.js";
 
 const AS_IN_BACKUP = { placeholder: "as in the backup" };
@@ -23,15 +23,20 @@ export function restore(row) {
       }
       // Two volumes with one name would make backups by name ambiguous.
       const newName = row.own && row.volume ? `${[...row.volume].slice(0, 240).join("")}-restored` : "";
+      const zone = field("Availability zone", "zone", "", AS_IN_BACKUP);
       const options = [
         field("Volume type", "volumeType", "", AS_IN_BACKUP),
-        field("Availability zone", "zone", "", AS_IN_BACKUP),
+        zone,
         field("PersistentVolumeClaim", "claim", "", { placeholder: "none" }),
         credentialsField(response.credentials),
       ];
       const salvage = checkbox("Salvage: restore zeros in place of missing or damaged data", "salvage");
       const keepStandby = checkbox("Practice restore: do not take a standby volume", "keepStandby");
       const isOpen = !response.credentials || row.fault;
+      if (usesClusterBank(response)) {
+        const pvc = field("Name of the new PVC", "claim", row.claim && `${row.claim.split("/").at(-1).slice(0, 240)}-restored`, { required: "" });
+        return { fields: [pvc, hiddenField("credentials", response.credentials), moreOptions(isOpen, zone, [salvage, keepStandby])] };
+      }
       return { fields: [field("Name of the new volume", "name", newName, AS_IN_BACKUP), moreOptions(isOpen, options, [salvage, keepStandby])] };
     },
 
