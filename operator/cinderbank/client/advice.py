@@ -25,7 +25,7 @@ from cinderbank.api.view import (
     view_by_kind,
 )
 from cinderbank.api.volume_restore import BankSource, ResolvedStatus
-from cinderbank.client.cluster import KIND_WORDS, credentials_of, parse_credentials
+from cinderbank.client.cluster import KIND_WORDS, credentials_of
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS, advice_without_cluster, reword_for_local_run
 from cinderbank.client.reasons import BAD_IF_TRUE, StatusVerdict, classify_condition, classify_outcome, classify_reason
 from cinderbank.kube.objects import Raw
@@ -105,8 +105,8 @@ def find_problems(raw: Raw, now: datetime | None = None) -> list[ObjectProblem]:
             found[reason] = replace(first, message=first.message or message, passes=passes)
     if not subject.metadata.namespace and raw.get("spec", {}).get("cloudCredentialsRef") == LOCAL_CREDENTIALS:
         return list(map(_for_local_run, found.values()))
-    parent = BackupBank(raw).spec.cluster_bank or parse_credentials(credentials_of(raw)).get("clusterBank")
-    if parent:
+    spec = subject.spec.template.spec if isinstance(subject, VolumeBackupPolicy) else VolumeBackup(raw).spec
+    if parent := BackupBank(raw).spec.cluster_bank or spec.cloud_credentials_ref.cluster_bank:
         return [_for_team(each, parent) for each in found.values()]
     return [replace(each, action=_INIT.sub(partial(_complete_init, raw), each.action)) for each in found.values()]
 

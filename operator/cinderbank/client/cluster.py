@@ -213,6 +213,7 @@ class Cluster:
         name = name or (usual[0] if len(usual) == 1 else "main")
         if name not in banks:
             hint = f"choose one with --bank: {', '.join(banks)}" if banks else "create it with `cinderbank init`"
+            hint += "" if banks else ". A ClusterBackupBank creates one when a selected namespace gets its first PVC"
             raise InvalidSpec(f"namespace {self.namespace} has no BackupBank {name!r}; {hint}", reason="BankNotFound")
         return banks[name]
 

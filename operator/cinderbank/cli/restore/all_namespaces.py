@@ -26,7 +26,7 @@ from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.object_lookup import format_age
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.restore.confirm import confirm, print_plan
-from cinderbank.cli.restore.reserve import _report_readiness
+from cinderbank.cli.restore.reserve import report_readiness
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.catalog.cached_store import CachedStore
 from cinderbank.client.catalog.from_bank import history_in_bank
@@ -148,7 +148,7 @@ class ClusterRestore:
                 replace(plan, warnings=[*plan.warnings, *filter(None, [quota_warning(plan.dry_runs)])]), arguments
             )
         has_problems = any(each.problems for each in self._plans.values())
-        return _report_readiness(self._cluster, plan, self._request, arguments, FAILED if has_problems else OK)
+        return report_readiness(self._cluster, plan, self._request, arguments, FAILED if has_problems else OK)
 
     def _notes(self) -> list[str]:
         notes = ["volume types, zones, quotas, standbys and the backups' chunks are checked after the confirmation"]

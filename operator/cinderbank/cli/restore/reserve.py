@@ -37,10 +37,10 @@ def reserve(backend: OperatorBackend, arguments: argparse.Namespace) -> int:
             say(f"Namespace {namespace} is not complete: {error.reason}: {error.message}")
             code = FAILED
         parts[namespace] = replace(part, existing=restores)
-    return _report_readiness(backend.cluster, replace(plan, namespaces=parts), request, arguments, code)
+    return report_readiness(backend.cluster, replace(plan, namespaces=parts), request, arguments, code)
 
 
-def _report_readiness(
+def report_readiness(
     cluster: Cluster, plan: RestorePlan, request: ReserveRequest, arguments: argparse.Namespace, code: int
 ) -> int:
     """Wait for the restores if requested, print whether GitOps may create the PVCs, and return the exit code."""
