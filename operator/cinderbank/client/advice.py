@@ -19,6 +19,7 @@ from cinderbank.api.view import (
     RecoveryPoint,
     ResourceView,
     RunView,
+    VolumeBackup,
     VolumeBackupPolicy,
     VolumeRestore,
     or_empty,
