@@ -156,6 +156,12 @@ def test_omitted_references_are_filled_in_and_reach_only_own_volumes(shared):
     assert team.find(POLICY, "short")["spec"] == policy["spec"]
 
 
+def test_a_volume_type_without_a_storage_class_is_refused(shared):
+    spec = {"source": {"bank": {"selector": {"volumeName": "orders"}}}, "drill": True, "target": {"volumeType": "gold"}}
+    shared.team.apply(manifest(RESTORE, "gold", spec))
+    assert '"gold"' in str(shared.team.reaches(RESTORE, "gold", "NotAllowedForTeams")["status"])
+
+
 def test_an_object_cannot_change_its_credentials_or_bank(shared):
     source = {"bank": CLUSTER_BANK | {"selector": {"volumeName": "none"}}}
     own = {"cloudCredentialsRef": {"secretName": "own", "cloudName": "openstack"}}

@@ -10,10 +10,13 @@ from __future__ import annotations
 import hashlib
 import os
 import re
+import ssl
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cache
 from ipaddress import IPv4Address, IPv4Network
+from pathlib import Path
 from typing import Any, cast
 from urllib.parse import SplitResult, quote, unquote, urlencode, urlsplit
 from urllib.request import getproxies_environment, proxy_bypass_environment  # type: ignore[attr-defined]
@@ -237,10 +240,25 @@ def _tls_options(location: S3Location) -> dict[str, Any]:
         return {"cert_reqs": "CERT_NONE", "assert_hostname": False}
     ca_file = location.ca_file or os.environ.get(CA_VARIABLE)
     if ca_file is None:
-        return {"cert_reqs": "CERT_REQUIRED"}
+        paths = ssl.get_default_verify_paths()
+        context = _system_tls_context(paths.cafile, paths.capath)
+        _load_system_cas(context, paths.cafile and Path(paths.cafile).stat().st_mtime_ns)
+        return {"cert_reqs": "CERT_REQUIRED", "ssl_context": context}
     if not os.access(ca_file, os.R_OK):
         raise InvalidSpec(f"the CA file {ca_file} cannot be read; correct caFile or {CA_VARIABLE}")
     return {"cert_reqs": "CERT_REQUIRED", "ca_certs": ca_file}
+
+
+@cache
+def _system_tls_context(*ca_paths: str | None) -> ssl.SSLContext:
+    """Return a context that all connections share. Parsing the system's CAs costs far more than a handshake, and an
+    operator with hundreds of banks opens a connection every second."""
+    return urllib3.util.create_urllib3_context()
+
+
+@cache
+def _load_system_cas(context: ssl.SSLContext, file_version: object) -> None:
+    context.load_default_certs()
 
 
 ERROR_BODY_BYTES = 16 * 1024

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+import os
 import ssl
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -15,7 +16,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from cinderbank.errors import InvalidSpec, Unavailable, Unsupported
+from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable, Unsupported
 from cinderbank.stores.s3.store import Retries, S3Store
 from tests.fakes.s3_server import CREDENTIALS, S3Server, body_limit, serving
 
@@ -78,6 +79,18 @@ def test_trusted_by_its_ca_file(trust: Trust) -> None:
 def test_trusted_by_the_environment(trust: Trust, monkeypatch: pytest.MonkeyPatch, variable: str) -> None:
     monkeypatch.delenv("AWS_CA_BUNDLE", raising=False)
     monkeypatch.setenv(variable, trust.ca_file)
+    assert trust.get() == b"ok"
+
+
+def test_a_ca_that_is_added_to_the_system_needs_no_restart(trust, monkeypatch, tmp_path):
+    (folder := tmp_path / "system").mkdir()
+    bundle = write_certificate(folder)[0]
+    os.utime(bundle, (0, 0))
+    monkeypatch.delenv("AWS_CA_BUNDLE", raising=False)
+    monkeypatch.setenv("SSL_CERT_FILE", str(bundle))
+    with pytest.raises(CinderbankError, match="certificate"):
+        trust.get()
+    bundle.write_bytes(Path(trust.ca_file).read_bytes())
     assert trust.get() == b"ok"
 
 
