@@ -215,7 +215,7 @@ class RunReconciler(ABC):
             memory, project=memory.project or run_context.project, cloud=memory.cloud or run_context.whereabouts or None
         )
         has_bank = not isinstance(run_context.bank, UnavailableBank)
-        kind, cloud = self.kind, self._opened[key.uid][0]
+        kind, (cloud, _) = self.kind, self._opened.get(key.uid, (None, None))
         if isinstance(cloud, NamespaceCloud):
             kind = with_team_checks(kind, cloud)
             if isinstance(spec, VolumeRestoreSpec):

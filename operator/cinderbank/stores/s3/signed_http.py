@@ -239,10 +239,11 @@ def _tls_options(location: S3Location) -> dict[str, Any]:
     if location.insecure_skip_tls_verify:
         return {"cert_reqs": "CERT_NONE", "assert_hostname": False}
     ca_file = location.ca_file or os.environ.get(CA_VARIABLE)
+    if ca_file is None and os.environ.keys() & {"SSL_CERT_FILE", "SSL_CERT_DIR"}:
+        return {"cert_reqs": "CERT_REQUIRED"}  # a private certificate may be replaced at any time
     if ca_file is None:
-        paths = ssl.get_default_verify_paths()
-        context = _system_tls_context(paths.cafile, paths.capath)
-        _load_system_cas(context, paths.cafile and Path(paths.cafile).stat().st_mtime_ns)
+        context, bundle = _system_tls_context(), ssl.get_default_verify_paths().cafile
+        _load_system_cas(context, bundle and Path(bundle).stat().st_mtime_ns)
         return {"cert_reqs": "CERT_REQUIRED", "ssl_context": context}
     if not os.access(ca_file, os.R_OK):
         raise InvalidSpec(f"the CA file {ca_file} cannot be read; correct caFile or {CA_VARIABLE}")
@@ -250,7 +251,7 @@ def _tls_options(location: S3Location) -> dict[str, Any]:
 
 
 @cache
-def _system_tls_context(*ca_paths: str | None) -> ssl.SSLContext:
+def _system_tls_context() -> ssl.SSLContext:
     """Return a context that all connections share. Parsing the system's CAs costs far more than a handshake, and an
     operator with hundreds of banks opens a connection every second."""
     return urllib3.util.create_urllib3_context()

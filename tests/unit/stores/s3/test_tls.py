@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ipaddress
-import os
 import ssl
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -17,6 +16,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable, Unsupported
+from cinderbank.stores.s3.signed_http import create_pool
 from cinderbank.stores.s3.store import Retries, S3Store
 from tests.fakes.s3_server import CREDENTIALS, S3Server, body_limit, serving
 
@@ -82,10 +82,20 @@ def test_trusted_by_the_environment(trust: Trust, monkeypatch: pytest.MonkeyPatc
     assert trust.get() == b"ok"
 
 
-def test_a_ca_that_is_added_to_the_system_needs_no_restart(trust, monkeypatch, tmp_path):
+def test_banks_share_the_parsed_cas_of_the_system_and_trust_no_others(trust, monkeypatch):
+    for name in ("AWS_CA_BUNDLE", "SSL_CERT_FILE", "SSL_CERT_DIR"):
+        monkeypatch.delenv(name, raising=False)
+    first, second = (create_pool(trust.server.location()).connection_pool_kw["ssl_context"] for _ in range(2))
+    assert first is second and first.check_hostname
+    assert first.cert_store_stats() == ssl.create_default_context().cert_store_stats()
+    assert trust.get(ca_file=trust.ca_file) == b"ok"
+    with pytest.raises(CinderbankError, match="certificate"):
+        trust.get()
+
+
+def test_a_replaced_private_ca_needs_no_restart(trust, monkeypatch, tmp_path):
     (folder := tmp_path / "system").mkdir()
     bundle = write_certificate(folder)[0]
-    os.utime(bundle, (0, 0))
     monkeypatch.delenv("AWS_CA_BUNDLE", raising=False)
     monkeypatch.setenv("SSL_CERT_FILE", str(bundle))
     with pytest.raises(CinderbankError, match="certificate"):
