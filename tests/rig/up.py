@@ -26,6 +26,7 @@ GROUPS = {
     "kubernetes": ("packages", "kubernetes"),
     "s3": ("packages", "s3"),
     "devices": ("nova", "csi", "devices"),
+    "libvirt": ("nova", "hypervisor"),
     # What `make bench` needs beside them.
     "peers": ("cinder-backup",),
 }
@@ -38,7 +39,7 @@ class UpFailed(Exception):
 def parts() -> list[Part]:
     """All parts of the rig, optional ones too, in the order in which they are named to a person."""
     from tests.rig import apt, csi, devices, helm, namespace, node
-    from tests.rig.openstack import barbican, ceph, cinder_backup, databases, installation, nova, site, zed
+    from tests.rig.openstack import barbican, ceph, cinder_backup, databases, hypervisor, installation, nova, site, zed
 
     found = [
         apt.part(),
@@ -53,7 +54,7 @@ def parts() -> list[Part]:
         module = f"tests.rig.{name}"
         if importlib.util.find_spec(module):
             found.append(Part.of_module(import_module(module), needs=("packages",)))
-    optional = (cinder_backup, csi, barbican, helm, node, nova, devices, zed)
+    optional = (cinder_backup, csi, barbican, helm, node, nova, hypervisor, devices, zed)
     return [*found, *(module.part() for module in optional), apt.promtool()]
 
 

@@ -69,6 +69,11 @@ def client_files(rig: Rig, site: str) -> dict[str, str]:
     }
 
 
+def admin_secret(rig: Rig) -> tuple[str, str]:
+    """Return the cluster's ID and the key of client.admin, as a hypervisor needs them."""
+    return _kept_uuid(rig, "fsid"), _admin_keyring(rig).read_text().partition("key = ")[2].split()[0]
+
+
 def services(rig: Rig) -> list[Service]:
     if not wanted(rig):
         return []

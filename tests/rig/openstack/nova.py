@@ -2,7 +2,7 @@
 
 Two things are not real. drivers/rig_compute.py replaces libvirt, and Neutron is a folder of empty lists, so servers are
 created with `networks: none`. The end of nova-compute takes all devices away. On NFS, the snapshot of an attached volume
-also gets later writes (drivers/rig_nfs.py).
+also gets later writes (drivers/rig_nfs.py). hypervisor.py adds a host with the real libvirt driver.
 """
 
 from __future__ import annotations
@@ -156,10 +156,10 @@ def _steps(rig: Rig) -> list[list[Service]]:
     for site in rig.sites:
         registered = f"nova_{site.letter}.services where topic ="
         first.append(_api(site, "placement", "placement.wsgi.api"))
-        second.append(_daemon(site, "nova-conductor", f"{registered} 'conductor'"))
-        second.append(_daemon(site, "nova-scheduler", f"{registered} 'scheduler'"))
+        second.append(daemon(site, "nova-conductor", f"{registered} 'conductor'"))
+        second.append(daemon(site, "nova-scheduler", f"{registered} 'scheduler'"))
         third.append(_api(site, "nova", "nova.wsgi.osapi_compute"))
-        compute = _daemon(site, "nova-compute", f"placement_{site.letter}.inventories")
+        compute = daemon(site, "nova-compute", f"placement_{site.letter}.inventories")
         # Its FUSE mounts end with the namespace.
         third.append(replace(compute, argv=_command(site, DRIVERS / "rig_compute.py"), in_namespace=True))
     return [first, second, third]
@@ -188,7 +188,8 @@ def _api(site: Site, kind: str, module: str) -> Service:
     return replace(service, env={**service.env, **_environment(site), "RIG_APPLICATION": f"{module}:application"})
 
 
-def _daemon(site: Site, program: str, rows_when_ready: str) -> Service:
+def daemon(site: Site, program: str, rows_when_ready: str) -> Service:
+    """Return a Nova daemon, which is ready once `select 1 from ROWS_WHEN_READY` finds a row."""
     name = f"{site.name}.{program}"
     return Service(
         name=name,

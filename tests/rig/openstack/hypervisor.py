@@ -1,0 +1,105 @@
+"""Adds a second compute host to each site, which runs Nova's real libvirt driver: `up(only=("libvirt",))`.
+
+Servers of the flavor FLAVOR_ID run there, and all others stay with drivers/rig_compute.py. QEMU emulates the guests, so
+no /dev/kvm is needed. They have no network. Their root disks are qcow2 files, and QEMU opens their Cinder volumes.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from tests.rig import apt
+from tests.rig.openstack import ceph, databases, installation, nova
+from tests.rig.openstack.services import DRIVERS
+from tests.rig.openstack.site import Site
+from tests.rig.part import Part
+from tests.rig.service import Service
+
+if TYPE_CHECKING:
+    from tests.rig.rig import Rig
+
+NAME = "hypervisor"
+FLAVOR_ID = "guest"
+PACKAGES = ("libvirt-daemon", "libvirt-daemon-driver-qemu", "python3-libvirt", "qemu-system-x86", "ovmf")
+TRAIT = "COMPUTE_STORAGE_BUS_VIRTIO"
+"""Only the libvirt driver reports it, so a flavor chooses its host by requiring or forbidding it."""
+SECRET = "<secret><uuid>{uuid}</uuid><usage type='ceph'><name>cinder</name></usage></secret>"
+
+
+def announce(rig: Rig) -> list[str]:
+    lacking = apt.missing(PACKAGES)
+    return [f"Debian packages: {' '.join(lacking)}"] if lacking else []
+
+
+def before_start(rig: Rig) -> None:
+    apt.ensure(rig, PACKAGES)
+    for site in rig.sites:
+        folder, host = site.folder / NAME, f"libvirt-{site.letter}"
+        site.fill("hypervisor.conf", folder / "hypervisor.conf", HOST=host, FOLDER=folder)
+        # A copy, because Nova would take the other host's compute_id from the folder of the original.
+        shutil.copy(site.folder / nova.NAME / "nova.conf", folder)
+        (folder / "instances").mkdir(exist_ok=True)
+        _link_binding(folder / "python")
+        if ceph.wanted(rig):
+            _write_ceph_secret(rig, folder / "etc/secrets")
+        databases.sql(
+            rig, f"insert ignore into nova_api_{site.letter}.host_mappings (cell_id, host) values (2, '{host}')"
+        )
+        _create_flavor(site)
+
+
+def services(rig: Rig) -> list[Service]:
+    return [_compute(site) for site in rig.sites]
+
+
+def part() -> Part:
+    return replace(Part.of_module(sys.modules[__name__], needs=(nova.NAME,)), optional=True)
+
+
+def _link_binding(folder: Path) -> None:
+    """Make Debian's module `libvirt` importable. Its whole folder would shadow the pinned packages."""
+    folder.mkdir(exist_ok=True)
+    for module in installation.DEBIAN_MODULES.glob("libvirt*"):
+        if not (folder / module.name).is_symlink():
+            (folder / module.name).symlink_to(module)
+
+
+def _write_ceph_secret(rig: Rig, folder: Path) -> None:
+    """Cinder tells Nova to use the libvirt secret whose UUID is the ID of the Ceph cluster."""
+    uuid, key = ceph.admin_secret(rig)
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / f"{uuid}.xml").write_text(SECRET.format(uuid=uuid))
+    (folder / f"{uuid}.base64").write_text(key)
+
+
+def _create_flavor(site: Site) -> None:
+    url = f"{site.compute_url}/flavors"
+    if all(each["id"] != FLAVOR_ID for each in site.admin.call("GET", url)["flavors"]):
+        site.admin.call(
+            "POST", url, {"flavor": {"id": FLAVOR_ID, "name": FLAVOR_ID, "ram": 256, "vcpus": 1, "disk": 1}}
+        )
+    for flavor, rule in ((FLAVOR_ID, "required"), (nova.FLAVOR_ID, "forbidden")):
+        site.admin.call("POST", f"{url}/{flavor}/os-extra_specs", {"extra_specs": {f"trait:{TRAIT}": rule}})
+
+
+def _compute(site: Site) -> Service:
+    folder, name, placement = site.folder / NAME, f"{site.name}.{NAME}", f"placement_{site.letter}"
+    reported = f"{placement}.resource_provider_traits join {placement}.traits on id = trait_id where name = '{TRAIT}'"
+    usual = nova.daemon(site, "nova-compute", reported)
+    command = (installation.program(site.rig, "python"), DRIVERS / "rig_libvirt.py")
+    settings = (f"--config-file={folder / each}" for each in ("nova.conf", "hypervisor.conf"))
+    unshare = ("unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
+    return replace(
+        usual,
+        name=name,
+        argv=(*unshare, str(Path(__file__).with_suffix(".sh")), *map(str, command), *settings),
+        cwd=folder,
+        log=site.rig.log(name),
+        env={**usual.env, "PYTHONPATH": f"{usual.env['PYTHONPATH']}{os.pathsep}{folder / 'python'}"},
+        in_namespace=True,  # for mount.nfs
+    )
