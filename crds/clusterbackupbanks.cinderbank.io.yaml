@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: a0253430e28edea5
+    cinderbank.io/schema-hash: 5c28c7c934900b0e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1031,8 +1031,8 @@ spec:
               conditions:
                 description: Ready is True if the object store and the cloud can be used. Accepted is
                   True once the prefix is known not to be a bank. Protected is False if a PVC is unprotected,
-                  and Unknown while one waits for its first backup. A read-only bank has no condition
-                  Protected.
+                  and Unknown while one waits for its first backup. A read-only bank, or one that only
+                  receives copies, has no condition Protected.
                 type: array
                 items:
                   description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools

@@ -204,12 +204,34 @@ def a_recreated_namespace_finds_its_backups(site):
     site.add_pvc("team", "data", dataSourceRef={"apiGroup": "cinderbank.io", "kind": POLICY, "name": "cluster"})
     site.run(300)
     assert site.volume("team", "data").content == "orders"
+    assert "trigger" not in site.get(POLICY, "team")["spec"]
+
+
+def a_team_lets_the_default_policy_populate_a_new_pvc(site):
+    site.edit(POLICY, "team", restore={"emptyIfNone": {"bankID": site.get(BANK, "team")["status"]["bankID"]}})
+    site.run(30)
+    site.add_pvc("team", "new", dataSourceRef={"apiGroup": "cinderbank.io", "kind": POLICY, "name": "cluster"})
+    site.run(120)
+    assert site.volume("team", "new").content == ""
+
+
+def a_backup_of_a_deleted_team_policy_still_counts(site):
+    site.edit(PARENT, "", policy={"rpo": "10m"})
+    site.run(600)
+    site.create(POLICY, "team", "db", _OWN_POLICY | {"trigger": "now"})
+    site.run(120)
+    site.kube.remove(object_path(POLICY, "team", "db"))
+    site.run(90)
+    assert _listed(site) == {"shop/data": "TooOld"}, site.summary
 
 
 def copies_go_to_another_cluster_bank(site):
-    site.install("offsite", bank={"s3": {"bucket": "offsite"}}, policy=None)
     site.edit(PARENT, "", bank={"copyTo": {"name": "offsite"}})
+    site.run(120)
+    assert "gets no copies" in site.summary["problems"][0]["message"]
+    site.install("offsite", bank={"s3": {"bucket": "offsite"}}, policy=None)
     site.run(HOUR / 4)
+    assert "problems" not in site.summary and "pvcs" not in site.get(PARENT, "", "offsite")["status"]
     assert [site.get(BANK, it, "offsite")["status"]["counts"]["backups"] for it in ("team", "shop")] == [1, 1]
     _restore(site, "copy")
     assert site.volume("team", "copy").content == "orders"

@@ -123,6 +123,17 @@ def wrong_options_are_refused(site):
     site.restore("--dry-run", "--cluster-bank=cluster", says=["old/main"])
 
 
+def a_namespace_without_a_backup_of_the_chosen_site_is_an_error(site):
+    site.fail_over()
+    site.restore("--yes", "--wait")
+    site.sync()
+    site.edit("VolumeBackupPolicy", "team", trigger="now")
+    site.run(200)
+    site.fail_over(bank={"site": "site-c"})
+    site.restore("--yes", "--wait", "--site=site-b", code=1, says=["only of site-a", "--exclude-namespace shop"])
+    assert site.restored() == [("team", "data"), ("team", "logs")]
+
+
 def a_wrong_prefix_or_key_is_an_error(site):
     site.fail_over(bank={"s3": {"prefix": "typo"}})
     site.restore("--yes", code=66, says=["typo/ has no backup"])

@@ -185,7 +185,7 @@ class ClusterBackupBankStatus(ApiModel):
     conditions: Conditions | None = None
     """Ready is True if the object store and the cloud can be used. Accepted is True once the prefix is known not to be
     a bank. Protected is False if a PVC is unprotected, and Unknown while one waits for its first backup. A read-only
-    bank has no condition Protected."""
+    bank, or one that only receives copies, has no condition Protected."""
     secrets_namespace: ShortText | None = None
     """The operator's namespace, from which the Secrets are read."""
     namespaces: Count | None = None

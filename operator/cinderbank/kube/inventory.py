@@ -222,6 +222,12 @@ class ResourceInventory:
         with self._lock:
             return tuple(self._children.get((kind, namespace, policy), {}).values())
 
+    def policy_backups(self, namespace: str) -> list[Child]:
+        """Return the backups of all policies of a namespace, also of deleted ones."""
+        with self._lock:
+            groups = (each for owner, each in self._children.items() if owner[:2] == (VOLUME_BACKUP, namespace))
+            return [child for each in groups for child in each.values()]
+
     def select(self, key: Key, project: ProjectKey, volumes: frozenset[VolumeId]) -> None:
         with self._lock:
             self._selected[key] = (project, volumes)

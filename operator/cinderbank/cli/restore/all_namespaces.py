@@ -191,7 +191,7 @@ class ClusterRestore:
             self._update([it for it in names if it not in excluded], partial(self._preview_namespace, file))
         self._plans = all_namespaces.with_age_warnings(self._plans)
         plan = self._merge(PREVIEW_COLUMNS)
-        if not (plan.namespaces or plan.problems):
+        if not plan.namespaces and all(it.reason == "NoBackupFits" for it in plan.problems.values()):
             sites = sorted({it.key.site for points in self._points.values() for it in points})
             raise InvalidSpec(
                 f"{where} has no backup of a PVC to restore; check the bucket and prefix of ClusterBackupBank"
@@ -214,9 +214,13 @@ class ClusterRestore:
             points = self._points[name] = [each for each in found if _is_own(each, name)]
             notes = [f"namespace {name}: backups that name another namespace are ignored"] * (len(points) < len(found))
             wanted = [it for it in points if request.site in (None, it.key.site) and (it.last_claim or it.unreadable)]
+            if not wanted and (sites := sorted({it.key.site for it in points if it.last_claim or it.unreadable})):
+                raise InvalidSpec(
+                    f"its PVCs have backups only of {format_names(sites)}; omit --site, or add --exclude-namespace {name}",
+                    reason="NoBackupFits",
+                )
             if not wanted:
-                of_site = f" of site {request.site}" if request.site else ""
-                return RestorePlan("", [], [*notes, f"namespace {name} is skipped: its bank has no PVC{of_site}"])
+                return RestorePlan("", [], [*notes, f"namespace {name} is skipped: its bank has no PVC"])
             if (first := wanted[0].unreadable) and all(each.unreadable for each in wanted):
                 raise InvalidSpec(first.message, reason=first.reason)
             if not all_namespaces.check_namespace(cluster, self._spec.namespace_selector, self._home.namespace):

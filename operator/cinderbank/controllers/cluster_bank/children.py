@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL
-from cinderbank.api.view import AnyKind, BackupBank, VolumeBackupPolicy
+from cinderbank.api.view import AnyKind, BackupBank, VolumeBackupPolicy, raw_json
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.errors import Conflict, InvalidSpec
 from cinderbank.kube.client import KubeApi, create_object
@@ -35,10 +35,16 @@ def delete_child(api: KubeApi, raw: Raw | None) -> None:
         api.delete(object_path(key.kind, key.namespace, key.name), key.uid)
 
 
-def ensure_policy(api: KubeApi, namespace: str, name: str, spec: VolumeBackupPolicySpec, raw: Raw | None) -> Raw:
+def ensure_policy(
+    api: KubeApi, namespace: str, name: str, spec: VolumeBackupPolicySpec, raw: Raw | None, *, is_stored: bool
+) -> Raw:
+    """Keep the team's trigger and spec.restore. A namespace that returns to a bank which `is_stored` does not get an
+    old trigger, because its PVCs may still be empty."""
     policy, trigger = VolumeBackupPolicy(raw), spec.trigger or ""
-    if policy.metadata.annotations.get(TRIGGER_ANNOTATION) == trigger:
+    if policy.metadata.annotations.get(TRIGGER_ANNOTATION) == trigger or (raw is None and is_stored):
         spec = spec.model_copy(update={"trigger": policy.spec.trigger})
+    with suppress(InvalidSpec):
+        spec = spec.read(spec.dump() | {"restore": raw_json(policy.spec).get("restore")}, "spec")
     return ensure_child(api, Key(VOLUME_BACKUP_POLICY, namespace, name, ""), spec, raw, {TRIGGER_ANNOTATION: trigger})
 
 

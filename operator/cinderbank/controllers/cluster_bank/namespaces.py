@@ -29,6 +29,8 @@ class NamespaceState:
     pvcs: list[BoundPvc] = field(default_factory=list)
     needs_bank: bool = False
     """True if it has a Cinder PVC, or an unbound one, which may wait for a restore."""
+    is_stored: bool = False
+    """True if the prefix has its bank."""
     banks: dict[str, Raw] = field(default_factory=dict)
     policies: dict[str, Raw] = field(default_factory=dict)
 
@@ -80,7 +82,8 @@ def active_policies(
             if spec.suspend or AnyKind(raw).is_deleting:
                 continue
             objective = objective_of(spec, key.uid)
-            bank = BackupBank(state.banks.get(spec.template.spec.bank_ref.name))
+            bank = BackupBank(state.banks.get(bank_name := spec.template.spec.bank_ref.name))
+            in_bank = (each for each in context.inventory.policy_backups(key.namespace) if each.bank == bank_name)
             backups = context.inventory.children(key.namespace, key.name)
             last, selected = last_by_volume(backups), context.inventory.selection_of(key)
             yield ActivePolicy(
@@ -89,6 +92,6 @@ def active_policies(
                 is_bank_ready=bool(bank.raw)
                 and not (bank.is_deleting or is_read_only(bank.spec) or bank.holds("Ready") is False),
                 selected=last if selected is None else selected,
-                newest_good=newest_good_backups(backups),
+                newest_good=newest_good_backups(in_bank),
                 last=last,
             )

@@ -9,6 +9,7 @@ import logging
 from collections.abc import Callable, Collection, Mapping
 
 from cinderbank.api.backup_bank import is_read_only
+from cinderbank.api.bank_status import COPIED
 from cinderbank.api.cluster_backup_bank import (
     MAX_LISTED_ENTRIES,
     ClusterBackupBankSpec,
@@ -17,7 +18,7 @@ from cinderbank.api.cluster_backup_bank import (
     PvcCounts,
     PvcEntry,
 )
-from cinderbank.api.view import AnyKind, ClusterBackupBank, or_empty, raw_json
+from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank, or_empty, raw_json
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.controllers.cluster_bank.children import delete_child, ensure_child, ensure_policy, is_child
 from cinderbank.controllers.cluster_bank.namespaces import (
@@ -140,10 +141,11 @@ class ClusterBankReconciler:
         may_create = accepted.status == "True" and not is_newly_accepted
         problems, banks = [], []
         for name, state in sorted(namespaces.items()):
+            state.is_stored = name in stored
             try:
                 if not state.is_selected:
                     self._release(name, key.name, state)
-                elif may_create and _needs_children(key.name, spec, state, is_stored=name in stored):
+                elif may_create and _needs_children(key.name, spec, state):
                     self._update_children(name, key.name, spec, policy, state)
                     banks.append(bank := AnyKind(state.banks.get(key.name)))
                     _require_working(bank, AnyKind(None if is_read_only(spec.bank) else state.policies.get(key.name)))
@@ -157,11 +159,10 @@ class ClusterBankReconciler:
             unserved_banks=tuple(unserved[:1000]) or None,
         )
         failure = store_error or self._cloud_error(spec) or _banks_error(banks, is_new=is_newly_accepted)
-        message = f"{status.namespaces} namespaces are served" + f"; see status.problems for {len(problems)}" * bool(
-            problems
-        )
+        message = f"namespaces served: {status.namespaces}; with an entry in status.problems: {len(problems)}"
         conditions = [*(error_conditions(failure) if failure else ready_conditions("Validated", message)), accepted]
-        if not is_read_only(spec.bank):
+        copies = {it.name for each in [*self._parents.values()] if (it := each.spec.bank.copy_to)}
+        if not is_read_only(spec.bank) and (spec.policy or key.name not in copies):
             counts, listed, protected = summarize_protection(self._pvc_entries(raw, spec, namespaces))
             status = status.model_copy(
                 update={"pvcs": counts, "not_protected": (*listed[:MAX_LISTED_ENTRIES],) or None}
@@ -184,7 +185,9 @@ class ClusterBankReconciler:
             if policy is None:
                 delete_child(api, state.policies.get(name))
             else:
-                state.policies[name] = ensure_policy(api, namespace, name, policy, state.policies.get(name))
+                state.policies[name] = ensure_policy(
+                    api, namespace, name, policy, state.policies.get(name), is_stored=state.is_stored
+                )
         except Conflict:
             self.wake_all()
 
@@ -259,15 +262,18 @@ def _accepted(raw: Raw, error: CinderbankError | None) -> Condition:
     return Condition("Accepted", "False" if error.reason == PREFIX_IS_BANK else "Unknown", error.reason, error.message)
 
 
-def _needs_children(name: str, spec: ClusterBackupBankSpec, state: NamespaceState, *, is_stored: bool) -> bool:
+def _needs_children(name: str, spec: ClusterBackupBankSpec, state: NamespaceState) -> bool:
     has_child = name in state.banks and is_child(state.banks[name])
-    return has_child or is_stored or (state.needs_bank and not is_read_only(spec.bank))
+    return has_child or state.is_stored or (state.needs_bank and not is_read_only(spec.bank))
 
 
 def _require_working(*children: AnyKind) -> None:
     for child in children:
         if (ready := child.condition("Ready")).status == "False":
             raise Unavailable(f"{child.raw['kind']}: {ready.message}", reason=ready.reason)
+        if (copies := BackupBank(child.raw).status.copies) and copies.reason:
+            message = f"the ClusterBackupBank of spec.bank.copyTo gets no copies: {child.condition(COPIED).message}"
+            raise Unavailable(message, reason=copies.reason)
 
 
 def _banks_error(banks: Collection[AnyKind], *, is_new: bool) -> CinderbankError | None:
