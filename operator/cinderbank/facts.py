@@ -127,6 +127,9 @@ class ImageFacts:
     """Property cinder_encryption_key_id: id of the secret that decrypts the image's data."""
     owns_key: bool = False
     """True if Glance should delete that secret together with the image (policy on_image_deletion)."""
+    min_disk_gib: int = field(default=0, compare=False, kw_only=True)
+    properties: Mapping[str, str] = field(default_factory=dict, compare=False, kw_only=True)
+    """The custom properties and min_ram. Read only for an image of a server."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,6 +141,13 @@ class ServerFacts:
     availability_zone: str = ""
     volume_ids: tuple[VolumeId, ...] = ()
     metadata: Mapping[str, str] = field(default_factory=dict)
+    has_image: bool = field(default=False, compare=False, kw_only=True)
+    """Nova also shows an image for some servers that boot from a volume; see `Nova.has_root_disk`."""
+    task_state: str | None = field(default="", compare=False, kw_only=True)
+    """Empty if the server is idle, and None if the cloud hides it."""
+    disk_gib: int = field(default=0, compare=False, kw_only=True)
+    """The flavor's root disk, or 0 if it is unknown or follows the image."""
+    created_at: datetime | None = field(default=None, compare=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,6 +10,7 @@ import re
 import sys
 from collections.abc import Mapping
 from datetime import UTC, datetime
+from hashlib import sha256
 from typing import NamedTuple
 
 RESTORE_UID = "cinderbank.io/restore-uid"
@@ -143,3 +144,10 @@ def restored_volume_metadata(volume_id: str, volume_metadata: Mapping[str, str],
         ORIGIN: origin_volume_id(volume_id, volume_metadata),
         RESTORED_AT: f"{now.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}",
     }
+
+
+def root_disk_id(server_id: str) -> str:
+    """Return the volume ID under which a server's local root disk is backed up. Banks store it, so it must never
+    change. It is a UUID of version 8, which Cinder does not generate."""
+    digits = sha256(f"cinderbank.io/root-disk/{server_id.lower()}".encode()).hexdigest()
+    return f"{digits[:8]}-{digits[8:12]}-8{digits[13:16]}-8{digits[17:20]}-{digits[20:32]}"

@@ -87,6 +87,11 @@ class FakeCinder:
             if snapshot.metadata.get(key) == value and snapshot.visible_at <= now
         ]
 
+    def snapshots_named(self, name: str) -> Sequence[SnapshotFacts]:
+        self._faults.read("snapshots_named")
+        self.cloud.settle()
+        return [each.facts() for each in self.cloud.snapshots.values() if each.name == name]
+
     def create_snapshot(
         self, volume_id: VolumeId, *, name: str, description: str, metadata: Mapping[str, str]
     ) -> SnapshotFacts:

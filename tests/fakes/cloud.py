@@ -124,6 +124,7 @@ class Image:
     next: list[tuple[datetime, str]] = field(default_factory=list)
     encryption_key_id: str | None = None
     owns_key: bool = False
+    properties = None
 
     def facts(self) -> ImageFacts:
         size = self.full_size_bytes if self.disk_format == "raw" else self.length_bytes
@@ -138,7 +139,17 @@ class Image:
             created_at=self.created_at,
             encryption_key_id=self.encryption_key_id,
             owns_key=self.owns_key,
+            properties=self.properties or {},
         )
+
+
+@dataclass
+class RootDisk:
+    content: str
+    properties: dict[str, str] = field(default_factory=lambda: {"hw_firmware_type": "uefi"})
+    disk_format: str = "qcow2"
+    copied_until: datetime | None = None
+    images_made: int = 0
 
 
 @dataclass
@@ -166,6 +177,8 @@ class FakeCloud:
     volumes: dict[str, Volume] = field(default_factory=dict)
     snapshots: dict[str, Snapshot] = field(default_factory=dict)
     servers: dict[str, ServerFacts] = field(default_factory=dict)
+    root_disks: dict[str, RootDisk] = field(default_factory=dict, kw_only=True)
+    """By the ID of their server."""
     images: dict[str, Image] = field(default_factory=dict)
     messages: list[UserMessage] = field(default_factory=list)
     volume_types: list[str] = field(default_factory=lambda: ["ssd", "hdd"])
@@ -231,6 +244,17 @@ class FakeCloud:
             setattr(volume, name, value)
         self.volumes[volume_id] = volume
         return volume
+
+    def add_image_server(self, name: str, content: str, *volumes: Volume, server_id: str = "") -> str:
+        """Add a server that boots from an image, and return its ID."""
+        server_id, volume_ids = server_id or self.new_id("server"), tuple(each.id for each in volumes)
+        self.servers[server_id] = ServerFacts(
+            server_id, name, "project", volume_ids=volume_ids, has_image=True, disk_gib=1
+        )
+        self.root_disks[server_id] = RootDisk(content)
+        for each in volumes:
+            each.status, each.server_ids = "in-use", (server_id,)
+        return server_id
 
     def add_secret(self, payload: bytes, mark: str = "") -> str:
         secret_id = self.new_id("secret")

@@ -116,6 +116,7 @@ HANDED = [
     "backup/quota",
     "restore/quota",
     "backup/source",
+    "backup/root_disk",
 ]
 """What carries effects, by the ports that it is handed: as pure in all else."""
 STANDBY = sorted(f"standby/{path.stem}" for path in (ROOT / "standby").glob("*.py"))

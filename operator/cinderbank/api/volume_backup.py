@@ -23,6 +23,7 @@ from cinderbank.backup.steps import (
 )
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, SnapshotId, VolumeId
+from cinderbank.lineage import root_disk_id
 from cinderbank.model import (
     AGE_COLUMN,
     DEFAULTED,
@@ -199,7 +200,8 @@ class TimeoutsSpec(ApiModel):
     clone: Duration = "1h"
     """Timeout for Cinder to create the temporary volume of a backup."""
     image: Duration = "6h"
-    """Timeout for Cinder to copy the volume into the temporary Glance image or, in a restore, out of it."""
+    """Timeout for Cinder to copy the volume into the temporary Glance image or, in a restore, out of it. It also
+    applies to each copy of a root disk."""
     no_progress: Duration = "15m"
     """A transfer that makes no progress for this long is started again."""
     attach: Duration = "5m"
@@ -226,7 +228,7 @@ class PvcSource(ApiModel):
 class BackupSource(ApiModel):
     """The volume to back up. Exactly one field must be set."""
 
-    rules = (exactly_one_rule("volumeID", "volumeName", "persistentVolumeClaim", "snapshotID"),)
+    rules = (exactly_one_rule("volumeID", "volumeName", "persistentVolumeClaim", "snapshotID", "rootDiskOf"),)
 
     volume_id: VolumeUUID | None = None
     """ID (UUID) of the volume in Cinder."""
@@ -237,6 +239,11 @@ class BackupSource(ApiModel):
     snapshot_id: SnapshotUUID | None = None
     """ID (UUID) of an existing snapshot in Cinder to back up. No new snapshot is taken, and this one is never deleted.
     It must be available, and must exist until the phase Imaging has ended."""
+    root_disk_of: (
+        Annotated[str, *uuid_checks("must be a server's UUID, as shown by `openstack server list`")] | None
+    ) = None
+    """ID of a server that boots from an image. Nova copies its root disk into a temporary image, and some clouds
+    suspend the guest for that. The disk is restored as a bootable volume. See docs/servers.md."""
 
 
 class BackupSet(ApiModel):
@@ -357,6 +364,10 @@ class VolumeBackupSpec(ApiModel):
             "!has(self.source.snapshotID) || !(has(self.set) || has(self.hooks))",
             "source.snapshotID takes no snapshot; remove set and hooks",
         ),
+        rule(
+            "!has(self.source.rootDiskOf) || !has(self.hooks) || self.hooks.size() == 0",
+            "a root disk is not copied during a freeze; remove hooks",
+        ),
         one_way_rule("cancel", "cancel cannot be set back to false; " + _IMMUTABLE_HINT),
     )
 
@@ -416,15 +427,17 @@ class VolumeBackupSpec(ApiModel):
     def to_request(self, name: str) -> BackupRequest:
         """Convert to the request that the rules work with. `name` is metadata.name. Raises InvalidSpec."""
         source, pvc = self.source, self.source.persistent_volume_claim
-        sources = (source.volume_id, source.volume_name, pvc, source.snapshot_id)
+        sources = (source.volume_id, source.volume_name, pvc, source.snapshot_id, source.root_disk_of)
         if sum(each is not None for each in sources) != 1:
             raise InvalidSpec(
-                "spec.source: set exactly one of volumeID, volumeName, persistentVolumeClaim and snapshotID"
+                "spec.source: set exactly one of volumeID, volumeName, persistentVolumeClaim, snapshotID and rootDiskOf"
             )
         hooks = tuple(each.to_domain() for each in self.hooks or ())
         set_name, size = ("", 1) if self.set is None else (self.set.name, self.set.size)
+        volume_id = root_disk_id(source.root_disk_of) if source.root_disk_of else source.volume_id
         return BackupRequest(
-            volume_id=None if source.volume_id is None else VolumeId(source.volume_id),
+            volume_id=None if volume_id is None else VolumeId(volume_id),
+            root_disk_of=source.root_disk_of,
             volume_name=source.volume_name,
             backup_name=self.backup_name or name,
             description=self.description or "",

@@ -139,6 +139,15 @@ class UnprotectedStatus(ApiModel):
     """A partial list of these volumes, sorted by ID."""
 
 
+class RootDisksLeftOut(ApiModel):
+    """Selected servers whose root disk is not a volume, and is not backed up."""
+
+    count: Count
+    """Number of these servers."""
+    servers: Annotated[tuple[VolumeName, ...], Field(max_length=MAX_LISTED)] = ()
+    """A partial list of their names."""
+
+
 class VolumeBackupPolicyStatus(ApiModel):
     """The state of the policy. Only the operator writes it."""
 
@@ -203,6 +212,8 @@ class VolumeBackupPolicyStatus(ApiModel):
     unprotected: UnprotectedStatus | None = None
     """Volumes of the project that no policy in this namespace backs up. If several policies use the same cloud
     credentials, only the first one by name reports them."""
+    root_disks_left_out: RootDisksLeftOut | None = None
+    """Selected servers whose root disk is not backed up. Unset if spec.selector.servers.rootDisks is true or false."""
     drills: DrillCounts | None = None
     """Deprecated: use condition Drilled. Counts of the drills of spec.drill."""
     verify: VerifyStatus | None = None
@@ -271,6 +282,15 @@ class ServerPattern(ApiModel):
     """A server must have all of these metadata entries in Nova."""
 
 
+class ServerSelector(ServerPattern):
+    """Selects servers of the project. A server matches if any of ids, names and metadata matches it."""
+
+    root_disks: bool | None = None
+    """If true, the root disks of servers that boot from an image are backed up too. Nova copies each into a temporary
+    image, and some clouds suspend the guest for that. If false, they are left out. If unset, they are left out with a
+    warning and status.rootDisksLeftOut."""
+
+
 class VolumePattern(ApiModel):
     """Selects volumes of the project. A volume matches if any of the fields matches it."""
 
@@ -306,6 +326,8 @@ class VolumeSelector(VolumePattern):
         ),
     )
 
+    servers: ServerSelector | None = None
+    """All volumes that are attached to these servers, and optionally their root disks. See docs/servers.md."""
     remaining_pvcs: bool | None = Field(alias="remainingPVCs", default=None)
     """If true, selects the bound PVCs of this namespace that no other working policy selects. The default policy of a
     ClusterBackupBank comes last."""
@@ -570,6 +592,11 @@ class VolumeBackupPolicySpec(ApiModel):
         """Return the scheduling rules, with a jitter derived from the policy's `uid`. Raise InvalidSpec if invalid."""
         if (self.selector is None) == (self.group is None):
             raise InvalidSpec("spec.selector: set exactly one of selector and group")
+        if self.volumes.servers and self.volumes.servers.root_disks and self.template.spec.hooks:
+            raise InvalidSpec(
+                "spec.selector.servers.rootDisks is true, but a root disk is not copied during a freeze; remove"
+                " spec.template.spec.hooks, or use two policies"
+            )
         jitter = _parse_optional_duration(self.jitter, "spec.jitter") or timedelta()
         return RunRules(
             parse_schedule(self.schedule, self.time_zone),

@@ -47,7 +47,9 @@ RELEASE_SNAPSHOT = "give-back"
 
 def backup_quota_state(request: BackupRequest, memory: BackupMemory, now: datetime) -> QuotaState:
     source, set_state = required(memory.source), memory.set
-    snapshot = Allocation.NONE if request.snapshot_id else allocation_of(memory, intents.SNAPSHOT, Allocation.WANTED)
+    snapshot = (
+        allocation_of(memory, intents.SNAPSHOT, Allocation.WANTED) if _takes_snapshot(request) else Allocation.NONE
+    )
     volume = allocation_of(
         memory, intents.VOLUME, Allocation.NONE if traits_of(memory.transport).opens_storage else Allocation.LATER
     )
@@ -87,7 +89,7 @@ def reserve_step_quota(step: Step, seen: BackupObserved, context: ReconcileConte
     state = backup_quota_state(seen.request, seen.memory, seen.now)
     if not isinstance(step, CreateVolume):
         return reserve_nodes_quota(seen, context, state, step)
-    snapshot = Allocation.NONE if seen.request.snapshot_id else Allocation.HELD
+    snapshot = Allocation.HELD if _takes_snapshot(seen.request) else Allocation.NONE
     need = replace(state.need, size_gib=step.snapshot.size_gib, snapshot=snapshot, volume=Allocation.LATER)
     return reserve_quota(seen, context, replace(state, need=need))
 
@@ -101,12 +103,16 @@ def quota_step(o: BackupObserved, delete_snapshots: Callable[[BackupObserved], S
         return None
     if o.shortage.passes:
         return wait_for_quota(o)
-    if o.snapshots and _can_retake_snapshot(o):
+    if o.snapshots and _takes_snapshot(o.request) and _can_retake_snapshot(o):
         return GiveBack(o.shortage.message)
     limit_seconds = (QUOTA_TIMEOUT_WITH_SNAPSHOT if o.snapshots else QUOTA_TIMEOUT).total_seconds()
     if age_seconds(o, TOO_SMALL_SINCE) >= limit_seconds:
         raise quota_too_small_error(o.shortage, "then create a new VolumeBackup")
     return wait_for_quota(o, f"the backup fails after about {limit_seconds / 60:.0f} minutes without it")
+
+
+def _takes_snapshot(request: BackupRequest) -> bool:
+    return not (request.snapshot_id or request.root_disk_of)
 
 
 def _fail_after_refusals(memory: BackupMemory) -> None:

@@ -9,6 +9,7 @@ from dataclasses import replace
 from cinderbank.backup.adoption import recorded_conditions, with_backup_to_adopt
 from cinderbank.backup.freeze_hooks import holds_freeze, max_wait_seconds
 from cinderbank.backup.quota import reserve_initial_quota, reserve_step_quota
+from cinderbank.backup.root_disk import RootImage, with_root_disk, with_root_images
 from cinderbank.backup.rules import next_step, with_updated_memory
 from cinderbank.backup.set_rules import is_snapshotting, observe_set, set_conditions
 from cinderbank.backup.source import describe_pvc, describe_source
@@ -104,8 +105,7 @@ def _with_resources(
         o = try_observe(o, lambda it: with_device(it, context, *tag), "volume")
     needs_snapshot = intents.find(memory, intents.SNAPSHOT) and not ceph.job_has_snapshot(o)
     if (cleaning or needs_snapshot) and not _is_snapshot_idle(o):
-        o = try_observe(o, lambda it: replace(it, snapshots=context.cinder.snapshots_tagged(*tag)), "snapshot")
-        o = _with_source_for_deletion(o, context)
+        o = try_observe(o, lambda it: _with_snapshots(it, context, backup_id), "snapshot")
     if intents.find(memory, intents.IMAGE) or (cleaning and may_have_image(memory)):
         name = intents.image_name(backup_id)
         o = try_observe(o, lambda it: replace(it, images=context.glance.images_named(name)), "image")
@@ -122,6 +122,17 @@ def _with_resources(
         o = _with_user_snapshot(o, context)
     o = with_updated_memory(replace(o, messages=fetch_messages(_suspect_resources(o), memory, context.cinder)))
     return reserve_step_quota(next_step(o), o, context)
+
+
+def _with_snapshots(o: BackupObserved, context: ReconcileContext, backup_id: BackupId) -> BackupObserved:
+    if o.request.root_disk_of:
+        return (
+            with_root_images(o, context)
+            if intents.has_created(o.memory) or intents.find(o.memory, intents.SNAPSHOT)
+            else o
+        )
+    snapshots = context.cinder.snapshots_tagged(intents.BACKUP_TAG, backup_id)
+    return _with_source_for_deletion(replace(o, snapshots=snapshots), context)
 
 
 def _with_source_for_deletion(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
@@ -187,6 +198,8 @@ def _with_source_details(o: BackupObserved, context: ReconcileContext) -> Backup
 
 
 def _with_source_volume(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
+    if o.request.root_disk_of:
+        return with_root_disk(o, context)
     volume_id = o.memory.source.id if o.memory.source is not None else o.request.volume_id
     if volume_id is None and o.request.snapshot_id is not None:
         o = _with_user_snapshot(o, context)
@@ -240,10 +253,15 @@ def list_temporaries(o: BackupObserved) -> tuple[TempResource, ...]:
     is_unread = (
         holds_freeze(o.memory) or ceph.job_has_snapshot(o) or (o.memory.outcome is None and (o.set or o.no_room))
     )
-    snapshots = [TempResource("snapshot", each.id, each.name) for each in o.snapshots]
+    snapshots = [
+        TempResource("image" if isinstance(each, RootImage) else "snapshot", each.id, each.name) for each in o.snapshots
+    ]
     if intent and intent.resource_id and (is_unread or _is_snapshot_idle(o)) and not snapshots:
         # Snapshots were not listed (a waiting set member sends no request at all), so use the recorded ID.
-        snapshots = [TempResource("snapshot", intent.resource_id, intents.snapshot_name(required(o.memory.backup_id)))]
+        kind, name_of = (
+            ("image", intents.root_image_name) if o.request.root_disk_of else ("snapshot", intents.snapshot_name)
+        )
+        snapshots = [TempResource(kind, intent.resource_id, name_of(required(o.memory.backup_id)))]
     return (
         *snapshots,
         *(TempResource("volume", each.id, each.name) for each in o.volumes),

@@ -25,7 +25,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | `commit_if_ready` | the manifest exists and no transfer runs | `Seal` (the commit), or Conclude(Failed) if the manifest is not ours |
 | `leaving_glance` | version 0.3.0 chose Glance although a device was possible | see compat.py |
 | `monitor_transfer` | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, DistrustStamps, GiveUpCeph, GiveUpDevice, Conclude(Failed) |
-| `prepare_transfer` | otherwise | the steps of the chosen transport, up to StartTransfer; see transport/ and snapshot.py |
+| `prepare_transfer` | otherwise | the steps of the chosen transport, up to StartTransfer; see transport/, snapshot.py and root_disk.py |
 
 Clean-up deletes the transfer, the device, and the images, volumes and snapshots with our tag. Then it waits until no unanswered request can
 take effect any more. If nothing was committed, it also deletes the session in the bank.
@@ -39,6 +39,7 @@ from cinderbank.backup.adoption import adopt_existing
 from cinderbank.backup.compat import leaving_glance
 from cinderbank.backup.encryption import check_encrypted_source, delete_key_first, own_image_ids
 from cinderbank.backup.quota import quota_step
+from cinderbank.backup.root_disk import DeleteRootImage, RootImage
 from cinderbank.backup.set_rules import next_member_step
 from cinderbank.backup.size import with_disk_size
 from cinderbank.backup.snapshot import (
@@ -90,7 +91,7 @@ from cinderbank.runs.state import Phase, RunOutcome
 from cinderbank.runs.steps import AddFinalizer, BackOff, ChooseTransport, Conclude, DeleteSnapshot, Finish, Step, Wait
 from cinderbank.runs.transport.device import wait_for_pv_deletion
 from cinderbank.runs.transport.interface import chosen_transport, clean_up_abandoned
-from cinderbank.runs.volume_properties import describe_omissions
+from cinderbank.runs.volume_properties import describe_omissions, trim_properties
 
 DELETABLE_SNAPSHOT = frozenset({"available", "error", "error_deleting"})
 MAX_IDS_IN_MESSAGE = 5
@@ -136,11 +137,15 @@ def _with_snapshot_facts(o: BackupObserved, memory: BackupMemory) -> BackupMemor
     intent = intents.find(memory, intents.SNAPSHOT)
     if snapshot is None or snapshot.status != "available" or (intent is None and o.given is None):
         return memory
+    source = replace(memory.source, size_gib=snapshot.size_gib)
+    if isinstance(snapshot, RootImage):
+        source, omitted = trim_properties(replace(source, image_metadata=snapshot.properties))
+        memory = replace(memory, source_tags={**(memory.source_tags or {}), **omitted} or None)
     return replace(
         memory,
         snapshot_taken_at=snapshot.created_at or (o.now if intent is None else intent.at),
         size_bytes=snapshot.size_gib * GIB,
-        source=replace(memory.source, size_gib=snapshot.size_gib),
+        source=source,
     )
 
 
@@ -293,6 +298,8 @@ def _clean_cloud(o: BackupObserved) -> Step | None:
 
 def _delete_snapshots(o: BackupObserved) -> Step | None:
     for snapshot in o.snapshots:
+        if isinstance(snapshot, RootImage):
+            return throttle_delete(o, DeleteRootImage(snapshot.id))
         if snapshot.status in DELETABLE_SNAPSHOT:
             return wait_before_deletion(o, "CleaningUp") or throttle_delete(o, DeleteSnapshot(snapshot.id))
     for snapshot in o.snapshots:

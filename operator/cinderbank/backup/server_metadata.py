@@ -12,11 +12,16 @@ from typing import Annotated, Self
 from pydantic import AfterValidator, Field, ValidationError
 
 from cinderbank.facts import Attachment
+from cinderbank.lineage import root_disk_id
 from cinderbank.model import ApiModel, CloudID, TruncateTo
 
 MAX_SERVER_VOLUMES = 128
 MAX_SERVER_PORTS = 32
 MAX_LIST_ITEMS = 16
+
+
+def is_first_disk(device: str) -> bool:
+    return re.fullmatch("/dev/(xv|[vsh])da", device) is not None
 
 
 def _make_printable(text: str) -> str:
@@ -79,8 +84,8 @@ class ServerDescription(ApiModel):
     flavor: Flavor | None = None
     """The flavor. Unset if Nova did not describe the server."""
     image: Name | None = None
-    """Name, or else id, of the image that the server boots from. Its root disk is then not a volume, and is not backed
-    up."""
+    """Name, or else id, of the image that the server boots from, if its root disk is not backed up. A root disk that is
+    backed up is listed as the boot volume instead."""
     availability_zone: Name | None = None
     """Availability zone in Nova."""
     key_name: Name | None = None
@@ -97,19 +102,25 @@ class ServerDescription(ApiModel):
     def with_boot_volume(self, not_bootable: Collection[str] = ()) -> Self:
         """Return the description with the first disk as its boot volume and no image, if that disk may be a bootable
         volume. Nova shows the image that a server was created with even then, and so may descriptions in a bank."""
-        first = (each for each in self.volumes if re.fullmatch("/dev/(xv|[vsh])da", each.device))
+        first = (each for each in self.volumes if is_first_disk(each.device))
         root = next((each for each in first if each.volume_id not in not_bootable), None)
         if self.image is None or root is None:
             return self
         volumes = (root.model_copy(update={"boot": True}), *(each for each in self.volumes if each is not root))
         return self.model_copy(update={"image": None, "volumes": volumes})
 
+    def with_root_disk(self) -> Self:
+        """Return the description with the local root disk as its boot volume, which is how it is restored."""
+        root = AttachedVolume(volume_id=root_disk_id(self.id), boot=True)
+        others = [each for each in self.volumes if each.volume_id != root.volume_id]
+        return self.model_copy(update={"image": None, "volumes": (root, *others)})
+
     def attachment_of(self, volume_id: str) -> Attachment | None:
         """Return how the volume is attached, or None. Include the server's description only for its sole volume,
         because one backup out of several would look like a broken set."""
         volume = next((each for each in self.volumes if each.volume_id == volume_id), None)
         if volume is None:
-            return None
+            return self.with_root_disk().attachment_of(volume_id) if volume_id == root_disk_id(self.id) else None
         is_complete = self.flavor is not None and len(self.volumes) == 1
         return Attachment(self.name, volume.device, volume.boot, self.to_text() if is_complete else None)
 

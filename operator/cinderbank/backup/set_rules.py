@@ -15,6 +15,9 @@ leader: its `status.set.stage` tells the others what to do.
 So a snapshot is consistent only by the order of events, never by a clock: it was requested after the freeze, it was
 available before the thaw was requested, and that request found every container frozen. A leader that fails or is
 deleted completes all stages before it cleans up. A member that comes too late begins again with a new leader.
+
+A root disk gets its image only after the stage Done, and does not change the result of the others. The copy takes too
+long for a freeze, and Nova assists no snapshot of an NFS volume meanwhile.
 """
 
 from __future__ import annotations
@@ -85,7 +88,12 @@ def _reserve_set_quota(o: BackupObserved, context: ReconcileContext) -> BackupOb
     """Reserve quota for the snapshots of all members, and for one temporary volume if any of them needs it."""
     members = [each for each in _leaderless_members(o) if each.backup_id]
     needs = [
-        QuotaNeed(each.size_gib, each.volume_type, volume=Allocation.LATER if each.needs_volume else Allocation.NONE)
+        QuotaNeed(
+            each.size_gib,
+            each.volume_type,
+            snapshot=Allocation.NONE if each.is_root_disk else Allocation.WANTED,
+            volume=Allocation.LATER if each.needs_volume else Allocation.NONE,
+        )
         for each in members
     ]
     state = replace(backup_quota_state(o.request, o.memory, o.now), leads=tuple(each.backup_id for each in members))
@@ -96,7 +104,7 @@ def is_snapshotting(o: BackupObserved) -> bool:
     """Return True while this member's leader waits for snapshots. A stuck leader gets False, because another failed
     attempt at its own snapshot would delay the thaw again."""
     leader = _find_leader(o)
-    if leader is None or (leader.is_stuck and leader.backup_id == o.memory.backup_id):
+    if o.request.root_disk_of or leader is None or (leader.is_stuck and leader.backup_id == o.memory.backup_id):
         return False
     return leader.stage is SetStage.SNAPSHOTTING and o.now <= required(leader.set).deadline
 
@@ -196,13 +204,14 @@ def _leader_step(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Ste
         case SetStage.FREEZING:
             return MoveOn(begin_thaw(o, state)) if is_unwanted else Freeze.of(state)
         case SetStage.SNAPSHOTTING:
-            awaited = [each.name for each in members if each.is_active and not each.has_snapshot]
+            awaited = [each.name for each in members if each.is_active and not (each.has_snapshot or each.is_root_disk)]
             if awaited and not is_late:
                 step = snapshot() or _set_wait(f"waiting for the snapshot of VolumeBackup {awaited[0]}")
                 seconds = (state.deadline - o.now).total_seconds()
                 return replace(step, seconds=min(step.seconds, seconds)) if isinstance(step, Wait) else step
             taken = tuple(each.backup_id for each in members if each.has_snapshot)
-            together = len(taken) >= max(required(o.request.set).size, len(state.members))
+            root_disks = sum(each.is_root_disk for each in required(o.set).members)
+            together = len(taken) + root_disks >= max(required(o.request.set).size, len(state.members))
             return EndSnapshots.of(replace(state, taken=taken, together=together))
         case SetStage.THAWING:
             return Thaw.of(state)
@@ -291,6 +300,8 @@ def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condit
             together = Condition(
                 "", "True", "TakenTogether", "all snapshots were taken before any data was transferred"
             )
+    if request.root_disk_of:
+        together = Condition("", "False", "RootDiskCopiedLater", "a root disk is copied after the snapshots of its set")
     if set_request.partial:
         message = "this applies to the members of the set, but other volumes belong with them (spec.set.partial)"
         partial = Condition("", "False", "SetPartial", message)
@@ -301,6 +312,8 @@ def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condit
 
 def snapshot_problem(request: BackupRequest, memory: BackupMemory) -> SnapshotProblem | None:
     """Return why this member's snapshot was not taken as requested, or None. Call it only at stage Done."""
+    if request.root_disk_of:
+        return None
     state = required(memory.set)
     if memory.backup_id in state.taken or (
         state.problem is not None and (state.problem.fatal or not _needs_consistency(request))

@@ -7,7 +7,7 @@ A set is several backups that take their snapshots together. A backup with hooks
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Protocol
@@ -122,6 +122,7 @@ class SetMember:
     volume_type: str = ""
     needs_volume: bool = True
     """False if its transport reads the snapshot without a temporary volume."""
+    is_root_disk: bool = field(default=False, kw_only=True)
 
     @property
     def is_active(self) -> bool:

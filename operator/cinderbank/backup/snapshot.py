@@ -8,6 +8,7 @@ user, so it is never recreated or deleted: if it fails or disappears, the backup
 from __future__ import annotations
 
 from cinderbank.backup.encryption import check_clone_encryption
+from cinderbank.backup.root_disk import CreateVolumeFromImage, ensure_root_image
 from cinderbank.backup.set_rules import busy_reason
 from cinderbank.backup.steps import BackupObserved, CreateSnapshot, CreateVolume
 from cinderbank.errors import ResourceFailed, SourceGone
@@ -38,16 +39,17 @@ def ensure_clone(o: BackupObserved) -> VolumeFacts | Step:
     if volume is None:
         return clone_snapshot(o)
     age, limit = age_seconds(o, intents.VOLUME), o.request.timeouts.clone
+    limit = o.request.timeouts.image if o.request.root_disk_of else limit
     if volume.status in ("error", "error_deleting"):
         error = cinder_failure(
             o, f"the temporary volume {volume.id} went into status {volume.status}", "VolumeFailed", volume.id, SCHEDULE
         )
         return remove_failed(o, intents.VOLUME, DeleteVolume(volume.id, because=error), error)
-    if volume.status not in ("creating", "deleting"):
+    if volume.status not in ("creating", "downloading", "deleting"):
         check_clone_encryption(o, volume)
         return volume
-    if volume.status == "creating" and age > limit.total_seconds():
-        raise timeout_error("VolumeTimeout", f"volume {volume.id} is still creating", limit)
+    if volume.status != "deleting" and age > limit.total_seconds():
+        raise timeout_error("VolumeTimeout", f"volume {volume.id} is still {volume.status}", limit)
     detail = f"volume {volume.id} is {volume.status}"
     return Wait(poll_seconds(age), "Cloning", detail, lacks_timeout=volume.status == "deleting")
 
@@ -59,11 +61,14 @@ def clone_snapshot(o: BackupObserved) -> Step:
     if isinstance(snapshot, Step):
         return snapshot
     error = ResourceFailed("the temporary volume failed or disappeared", reason="VolumeFailed")
-    return wait_before_retry(o, intents.VOLUME, error) or CreateVolume(snapshot)
+    create = CreateVolumeFromImage if o.request.root_disk_of else CreateVolume
+    return wait_before_retry(o, intents.VOLUME, error) or create(snapshot)
 
 
 def ensure_snapshot(o: BackupObserved) -> SnapshotFacts | Step:
     """Return the snapshot once it is `available`, or else the next step towards taking it."""
+    if o.request.root_disk_of:
+        return ensure_root_image(o)
     is_from_spec = o.request.snapshot_id is not None
     snapshot = o.given if is_from_spec else first_usable(o.snapshots, UNUSABLE_SNAPSHOT)
     if snapshot is None:

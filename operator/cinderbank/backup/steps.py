@@ -18,12 +18,13 @@ from cinderbank.facts import (
     BankFacts,
     Device,
     ImageFacts,
+    ServerFacts,
     SnapshotFacts,
     SnapshotId,
     VolumeFacts,
     VolumeId,
 )
-from cinderbank.lineage import CREATOR_TAGS, RUN_TAG, SET_LEADER_TAG, SET_SIZE_TAG
+from cinderbank.lineage import CREATOR_TAGS, RUN_TAG, SET_LEADER_TAG, SET_SIZE_TAG, TOGETHER_TAG
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.cloud import Cinder
@@ -90,6 +91,8 @@ class BackupRequest(Request):
     earlier: AdoptionRequest | None = None
     maker_tags: Mapping[str, str] = field(default_factory=dict)
     """The tags that identify the object that created the backup; see `lineage.OBJECT_TAG`."""
+    root_disk_of: str | None = field(default=None, kw_only=True)
+    """The ID of a server. `volume_id` is then that of its root disk."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,6 +141,8 @@ class BackupObserved(RunObserved):
     """The PVC or server of the source. Observed only just before the volume is pinned."""
     earlier: BackupDescription | None = None
     """The backup that `request.earlier` names. Observed only until it is adopted."""
+    server: ServerFacts | None = field(default=None, kw_only=True)
+    """The server `root_disk_of`. Observed only until its image is active."""
     is_earlier_damaged: bool = field(default=False, kw_only=True)
     is_bank_read_only: bool = field(default=False, kw_only=True)
 
@@ -239,6 +244,8 @@ class StartTransfer(Effect):
             if o.request.set is None
             else member_tags(o.request.set, required(memory.set), required(memory.backup_id))
         )
+        if o.request.root_disk_of and TOGETHER_TAG in set_tags:
+            set_tags[TOGETHER_TAG] = "false"
         is_manual_set = SET_SIZE_TAG in o.request.maker_tags and RUN_TAG not in o.request.maker_tags
         if is_manual_set and memory.set and memory.set.together:
             set_tags[SET_LEADER_TAG] = memory.set.leader

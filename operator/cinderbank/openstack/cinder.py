@@ -129,6 +129,11 @@ class OpenStackCinder:
 
         return oldest_first(_list_tagged(self._lists.snapshots, key, value, list_by_tag))
 
+    def snapshots_named(self, name: str) -> Sequence[SnapshotFacts]:
+        call = Call("list", f"snapshots named {name!r}")
+        found = list_items(self._cinder, "/snapshots/detail", call, key="snapshots", params={"name": name})
+        return [read_snapshot(each, call) for each in found if each.get("name") == name]
+
     def messages(self, resource_id: str, *, since: datetime) -> Sequence[UserMessage]:
         call = Call("list", f"messages of {resource_id}")
         params = {"resource_uuid": resource_id, "sort": "created_at:desc", "limit": "100"}

@@ -41,6 +41,10 @@ CONNECT_SECONDS = 10.0
 READ_SECONDS = 120.0
 NEW_TOKEN_SECONDS = 60.0
 MAX_DOWNLOAD_RESUMES = 16
+_IMAGE_FIELDS = frozenset(
+    {"id", "name", "status", "visibility", "owner", "checksum", "os_hash_algo", "os_hash_value", "disk_format"}
+    | {"container_format", "created_at", "updated_at", "self", "file", "schema", "direct_url", "stores"}
+)
 
 COMMIT_SECONDS = 1800.0
 """After the last byte, Glance may take this long to store the object before it responds."""
@@ -224,4 +228,11 @@ def read_image(content: object, call: Call) -> ImageFacts:
         created_at=body.time("created_at"),
         encryption_key_id=body.text("cinder_encryption_key_id") or None,
         owns_key=body.text("cinder_encryption_key_deletion_policy") == "on_image_deletion",
+        min_disk_gib=body.number("min_disk") or 0,
+        properties=_read_properties(content) if body.text("instance_uuid") else {},
     )
+
+
+def _read_properties(content: Any) -> dict[str, str]:
+    custom = {key: value for key, value in content.items() if isinstance(value, str) and key not in _IMAGE_FIELDS}
+    return custom | ({"min_ram": str(content["min_ram"])} if content.get("min_ram") else {})

@@ -17,17 +17,32 @@ from cinderbank.backup.server_metadata import (
     Flavor,
     Port,
     ServerDescription,
+    is_first_disk,
 )
-from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
-from cinderbank.facts import Attachment, ServerFacts, VolumeId
+from cinderbank.errors import CinderbankError, InvalidSpec, OverQuota, SourceGone
+from cinderbank.facts import Attachment, ImageId, ServerFacts, VolumeId
 from cinderbank.openstack.cinder import OpenStackCinder
-from cinderbank.openstack.http import Call, JsonBody, endpoint, is_uuid, list_items, optional_service, read
+from cinderbank.openstack.http import (
+    Call,
+    JsonBody,
+    endpoint,
+    is_uuid,
+    list_items,
+    optional_service,
+    parse_created,
+    read,
+    require_uuid,
+    translate_errors,
+    write,
+)
+from cinderbank.openstack.token import Token
 from cinderbank.runs.intents import is_temporary
 
 log = logging.getLogger(__name__)
 
 ATTACHED_VOLUMES_KEY = "os-extended-volumes:volumes_attached"
 
+TASK_STATE_KEY = "OS-EXT-STS:task_state"
 MICROVERSION = "2.47"
 """The first version in which a server shows the name and the size of its flavor."""
 
@@ -39,13 +54,43 @@ class OpenStackNova:
         self._proxy = optional_service(connection, "compute")
         self._glance = connection.image
         self._cinder = OpenStackCinder(connection)
+        self._session = connection.session
 
     def find_server(self, server_id: str) -> ServerFacts | None:
+        return self._find(server_id, None)
+
+    def find_own_server(self, server_id: str) -> ServerFacts | None:
+        server = self._find(server_id, MICROVERSION)
+        with translate_errors(Call("read", "the project of these credentials")):
+            return server if server and server.project_id == self._session.get_project_id() else None
+
+    def has_root_disk(self, server: ServerFacts) -> bool:
+        if not (server.has_image and server.volume_ids):
+            return server.has_image
+        call = Call("list", f"the volumes of server {server.id}")
+        response = read(self._proxy, self._url(f"/servers/{server.id}/os-volume_attachments", call), call)
+        attachments = JsonBody(response, call).objects("volumeAttachments")
+        first = (VolumeId(each.id("volumeId")) for each in attachments if is_first_disk(each.text("device")))
+        return all(volume and not volume.bootable for volume in map(self._cinder.find_volume, first))
+
+    def create_image(self, server_id: str, name: str) -> ImageId:
+        call = Call("create", f"an image of server {server_id}", makes=True)
+        url = self._url(f"/servers/{require_uuid(server_id, 'server')}/action", call)
+        Token(self._session).freshen()  # Nova uploads with it, maybe much later
+        try:
+            response = write(self._proxy, "POST", url, call, {"createImage": {"name": name}}, MICROVERSION)
+        except CinderbankError as error:
+            if "OverLimit" not in error.message:  # Nova reports Glance's 413 as an unexpected exception
+                raise
+            raise OverQuota(f"{call}: the Glance quota allows no more images", request_id=error.request_id) from error
+        return ImageId(parse_created(response, call, lambda body: JsonBody(body, call).id("image_id")))
+
+    def _find(self, server_id: str, microversion: str | None) -> ServerFacts | None:
         if not is_uuid(server_id):
             return None
         call = Call("read", f"server {server_id}")
         try:
-            response = read(self._proxy, self._url(f"/servers/{server_id}", call), call)
+            response = read(self._proxy, self._url(f"/servers/{server_id}", call), call, microversion=microversion)
         except SourceGone:
             return None
         return _parse_server(JsonBody(response, call).inner("server"))
@@ -176,4 +221,8 @@ def _parse_server(server: JsonBody) -> ServerFacts:
         availability_zone=server.text("OS-EXT-AZ:availability_zone"),
         volume_ids=tuple(VolumeId(each.id()) for each in server.objects(ATTACHED_VOLUMES_KEY)),
         metadata=server.texts("metadata"),
+        has_image="image" in server.names(),
+        task_state=server.text(TASK_STATE_KEY) if server.text("OS-EXT-STS:vm_state") else None,
+        disk_gib=(server.inner("flavor").number("disk") or 0) if "flavor" in server.names() else 0,
+        created_at=server.time("created"),
     )

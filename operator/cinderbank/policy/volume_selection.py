@@ -59,11 +59,13 @@ class Selection:
     """Ids that the selector or a PVC names and that do not exist in the project; sorted."""
     claims_cut: bool = False
     servers: tuple[ServerFacts, ...] = ()
-    """The servers that selector.servers matches."""
+    """The servers that selector.servers matches. Their `volume_ids` include the root disks that are selected."""
     excluded: frozenset[VolumeId] = frozenset()
     """The volumes that `exclude` matches, and our temporary ones, which may be attached to a server that is a node."""
     unseen: Mapping[VolumeId, str] = field(default_factory=dict)
     """Selected PVCs whose volumes the project does not have, by volume."""
+    root_disks_left_out: tuple[str, ...] = field(default=(), kw_only=True)
+    """The names of the servers whose root disk is left out, although the user has not chosen that."""
 
     def server_of(self, volume_id: VolumeId) -> ServerFacts | None:
         return next((each for each in self.servers if volume_id in each.volume_ids), None)

@@ -60,6 +60,9 @@ class Cinder(Protocol):
     def snapshots_tagged(self, key: str, value: str) -> Sequence[SnapshotFacts]:
         """Return all snapshots with metadata {key: value}, oldest first."""
 
+    def snapshots_named(self, name: str) -> Sequence[SnapshotFacts]:
+        """Return all snapshots with exactly this name."""
+
     def volume_encryption(self, volume_id: VolumeId) -> VolumeEncryption | None:
         """Return how this volume is encrypted, or None if it is not encrypted or does not exist."""
 
@@ -227,6 +230,16 @@ class Nova(Protocol):
 
     def find_server(self, server_id: str) -> ServerFacts | None:
         """Return the server, or None (404). An administrator also finds those of other projects: see `project_id`."""
+
+    def find_own_server(self, server_id: str) -> ServerFacts | None:
+        """Return the server with the size of its flavor's disk, or None if this project does not have it."""
+
+    def has_root_disk(self, server: ServerFacts) -> bool:
+        """Return True if the server boots from a local disk instead of a volume. An error is never a guess."""
+
+    def create_image(self, server_id: str, name: str) -> ImageId:
+        """Begin to copy the root disk into a new private image, which Nova deletes if that fails. Not idempotent. Also
+        raises Conflict (the server's state or task), SourceGone, OverQuota."""
 
     def servers(self) -> Sequence[ServerFacts]:
         """Return all servers of this project, sorted by name."""

@@ -272,6 +272,10 @@ def image_name(backup_id: BackupId) -> str:
     return f"cinderbank-{backup_id}-image"
 
 
+def root_image_name(backup_id: BackupId) -> str:
+    return f"cinderbank-{backup_id}-root"
+
+
 def restore_image_name(uid: str) -> str:
     return f"cinderbank-restore-{uid}"
 

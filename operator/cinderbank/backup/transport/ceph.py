@@ -46,6 +46,8 @@ def observe(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
 def _ceph_obstacle(o: BackupObserved) -> str:
     if required(o.memory.source or o.source).encrypted:
         return ENCRYPTED_OBSTACLE
+    if o.request.root_disk_of:
+        return "a root disk has no snapshot in Cinder"
     if o.request.snapshot_id:
         return _FOREIGN_SNAPSHOT
     return _HAS_VOLUME if intents.find(o.memory, intents.VOLUME) else ""

@@ -72,6 +72,8 @@ class OrphanCleaner:
         uid, backup_id, volume = metadata["uid"], BackupId(str(status.get("backupID"))), ""
         if raw["kind"] == VOLUME_BACKUP:
             tag, images = f"{intents.BACKUP_TAG}={backup_id}", intents.image_name(backup_id)
+            if "rootDiskOf" in raw["spec"]["source"]:
+                images += f" {intents.root_image_name(backup_id)}"
         else:
             name = CREATED_EMPTY if status.get("empty") else intents.RESTORE_TAG
             tag, images = f"{name}={uid}", intents.restore_image_name(uid)

@@ -168,4 +168,5 @@ def _parse_member(raw: Raw) -> SetMember:
         set=memory,
         volume_type=(status.get("source") or {}).get("volumeType", ""),
         needs_volume=not traits_of(status.get("transport")).opens_storage,
+        is_root_disk="rootDiskOf" in (raw["spec"].get("source") or ()),
     )

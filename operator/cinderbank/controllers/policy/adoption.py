@@ -180,12 +180,21 @@ def find_gone_volumes(
     known = {each.volume_id: min(each.since_time, tick.now) for each in tick.before.gone_volumes or ()}
     found = {each: known[each] for each in missing if each in known}
     new = [each for each in missing if each not in known][: min(ADOPTION_BATCH_SIZE, MAX_GONE_VOLUMES - len(found))]
-    return found | {each: tick.now.replace(microsecond=0) for each in new if cloud.cinder.find_volume(each) is None}
+    return found | {each: tick.now.replace(microsecond=0) for each in new if _is_gone(context, tick, each)}
 
 
 def confirm_gone(context: Context, tick: ValidPolicy, volumes: Collection[VolumeId]) -> None:
-    """Raise Unavailable if Cinder has one of the volumes. Call this just before their backups are deleted."""
+    """Raise Unavailable if the cloud has one of the volumes. Call this just before their backups are deleted."""
     for each in volumes:
-        if open_cloud(context, tick.project).cinder.find_volume(each) is not None:
-            message = f"Cinder does not list volume {each}, but the volume exists; its backups do not expire"
+        if not _is_gone(context, tick, each):
+            message = f"the cloud does not list volume {each}, but the volume exists; its backups do not expire"
             raise Unavailable(message, reason="NotConfirmed")
+
+
+def _is_gone(context: Context, state: ValidPolicy, volume_id: VolumeId) -> bool:
+    """Ask Cinder or, for a root disk, Nova. Errors propagate."""
+    cloud = open_cloud(context, state.project)
+    for server_id in {each.server_id for each in state.children if each.volume_id == volume_id}:
+        if lineage.root_disk_id(server_id) == volume_id:
+            return cloud.nova.find_server(server_id) is None
+    return cloud.cinder.find_volume(volume_id) is None

@@ -28,6 +28,7 @@ from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_
 from cinderbank.kube.paths import kind_path, object_path, pvc_path
 from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.kube.summaries import child_of
+from cinderbank.lineage import root_disk_id
 from cinderbank.policy.consistency_groups import Lineages, newest_group_members, recovery_points
 from cinderbank.policy.schedule import Run
 from cinderbank.policy.volume_selection import (
@@ -50,6 +51,7 @@ from cinderbank.policy.volume_selection import (
     trigger_digest,
 )
 from cinderbank.runs.pvc.interface import CSI_DRIVER, PersistentVolumeFacts
+from cinderbank.runs.transport.traits import traits_of
 
 MAX_AGE_SECONDS = 60.0
 """How long a list of volumes or PVCs is reused, so that 500 policies of a project list its volumes once a minute."""
@@ -152,6 +154,7 @@ class PolicyObjects:
         self._servers: TtlCache[str, Sequence[ServerFacts]] = TtlCache(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
         self._specs: TtlCache[tuple[str, ...], ServerDescription] = TtlCache(MAX_AGE_SECONDS, MAX_AGE_SECONDS, clock)
         self._pvcs: TtlCache[tuple[str, str], _CachedPvcs] = TtlCache(MAX_AGE_SECONDS, EVICT_SECONDS, clock)
+        self._root_disks: TtlCache[tuple[str, str], bool] = TtlCache(EVICT_SECONDS, EVICT_SECONDS, clock)
         self._clock = clock
         self._presence = BackupPresence(context, clock)
         self._banks: TtlCache[tuple[str, str], _BankState] = TtlCache(DAMAGE_MAX_AGE_SECONDS, EVICT_SECONDS, clock)
@@ -188,12 +191,20 @@ class PolicyObjects:
         cloud = open_cloud(self._context, project)
         return self._servers.get(cloud.origin, lambda _: cloud.nova.servers())
 
+    def has_root_disk(self, project: ProjectKey, server: ServerFacts) -> bool:
+        cloud = open_cloud(self._context, project)
+        try:
+            return self._root_disks.get((cloud.origin, server.id), lambda _: cloud.nova.has_root_disk(server))
+        except CinderbankError:
+            return True  # its backup asks again, so that one server does not block the policy
+
     def described(self, key: Key, project: ProjectKey, server: ServerFacts, run: Run) -> ServerDescription:
         """Return the description of a server for the backups of this run."""
         cloud = open_cloud(self._context, project)
         # Another policy may back up the same server at the same time.
         set_id = f"{run_label(run.at)}-{trigger_digest(f'{key.namespace}/{key.name}')[:8]}"
-        return self._specs.get((cloud.origin, server.id, set_id), lambda _: cloud.nova.describe(server, set_id))
+        found = self._specs.get((cloud.origin, server.id, set_id), lambda _: cloud.nova.describe(server, set_id))
+        return found.with_root_disk() if root_disk_id(server.id) in server.volume_ids else found
 
     def claimed(self, namespace: str, labels: Mapping[str, str], *, now: bool = False) -> PvcVolumes:
         """Return the volumes of the PVCs with these labels; without `now` they may be a minute old.
@@ -375,6 +386,10 @@ class PolicyObjects:
         body = {"source": {"volumeID": volume_id}, **spec.template.spec.dump()}
         if server is not None:
             body["server"] = server.dump()
+            if volume_id == root_disk_id(server.id):
+                body["source"] = {"rootDiskOf": server.id}
+                if traits_of(body["transport"]).opens_storage:
+                    body["transport"] = "Auto"
         if in_set is not None:
             body["set"] = in_set.dump()
         if spec.group is not None and len(body["tags"]) < MAX_SPEC_TAGS:

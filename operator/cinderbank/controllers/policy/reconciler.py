@@ -40,9 +40,11 @@ from cinderbank.controllers.policy.status import (
     failed_status,
     format_clock_ahead,
     format_missed_runs,
+    format_root_disks_left_out,
     has_nothing_remaining,
     last_known_volumes,
     rejection_condition,
+    root_disks_status,
 )
 from cinderbank.errors import (
     BrokenInvariant,
@@ -209,6 +211,10 @@ class PolicyReconciler:
         ]
         repeats = pending_retries((state.spec.repeat or PolicyRepeat()).limit, repeat_delay, units, earlier)
         decision, repeat_at = with_due_retry(decision, rules, repeats if can_run else (), children, now)
+        if (warning := format_root_disks_left_out(selection)) and (
+            decision.began or root_disks_status(selection) != state.before.root_disks_left_out
+        ):
+            self._context.events.say(state.raw, "RootDisksLeftOut", warning, warning=True)
         state, memory = self._begin_run(state, decision)
         run = memory.run
         wanted = attempts_due_in(run, repeats, rules) if run is not None and run.repeat else dict.fromkeys(chosen)

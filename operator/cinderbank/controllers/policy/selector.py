@@ -9,6 +9,7 @@ from dataclasses import replace
 from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL
 from cinderbank.api.view import VolumeBackupPolicy
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumePattern
+from cinderbank.backup.root_disk import root_disk_of
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.policy.compat_volume_group import with_members
 from cinderbank.controllers.policy.objects import PolicyObjects
@@ -18,7 +19,7 @@ from cinderbank.facts import ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw, key_of
 from cinderbank.kube.paths import kind_path
-from cinderbank.policy.volume_selection import Pattern, PvcVolumes, Selection, select_volumes
+from cinderbank.policy.volume_selection import TRANSIENT_STATUSES, Pattern, PvcVolumes, Selection, select_volumes
 
 
 class PolicySelector:
@@ -45,7 +46,40 @@ class PolicySelector:
             selection.absent
         )
         unseen = {each: pvc for each, pvc in included.names.items() if each in absent and each not in exclude.ids}
-        return volumes, replace(selection, servers=servers, absent=tuple(sorted(absent)), unseen=unseen)
+        selection = replace(selection, servers=servers, absent=tuple(sorted(absent)), unseen=unseen)
+        return self._with_root_disks(state, volumes, selection, exclude)
+
+    def _with_root_disks(
+        self, state: ValidPolicy, volumes: Sequence[VolumeFacts], selection: Selection, exclude: Pattern
+    ) -> tuple[Sequence[VolumeFacts], Selection]:
+        """Add the root disks that are selected or have backups, as if they were volumes; or name those left out."""
+        selector = state.spec.volumes
+        if selector.servers is None:
+            return volumes, selection
+        choice, selected = selector.servers.root_disks, {each.id for each in selection.servers}
+        unwanted = {each.id for each in self._select_servers(state, selector.exclude or VolumePattern())}
+        backed_up, bootable = {it.volume_id for it in state.children}, {it.id for it in volumes if it.bootable}
+        disks, wanted, excluded = [], {}, set(selection.excluded)
+        for server in (each for each in self._objects.servers(state.project) if each.has_image):
+            disk = root_disk_of(server)
+            if choice is False or server.id in unwanted or exclude.matches(disk):
+                excluded.add(disk.id)
+            elif server.id in selected and disk.status not in TRANSIENT_STATUSES:
+                is_certain = bootable.isdisjoint(server.volume_ids)
+                if is_certain or self._objects.has_root_disk(state.project, server):
+                    wanted[server.id] = disk
+            if disk.id in backed_up or (choice and server.id in wanted):
+                disks.append(disk)
+        volumes, selection = [*volumes, *disks], replace(selection, excluded=frozenset(excluded))
+        if not choice:
+            names = tuple(each.name or each.id for each in selection.servers if each.id in wanted)
+            return volumes, replace(selection, root_disks_left_out=names)
+        servers = (
+            replace(it, volume_ids=(wanted[it.id].id, *it.volume_ids)) if it.id in wanted else it
+            for it in selection.servers
+        )
+        chosen = sorted([*selection.volumes, *wanted.values()], key=lambda each: each.id)
+        return volumes, replace(selection, volumes=tuple(chosen), servers=tuple(servers))
 
     def pvcs_changed(self, state: ValidPolicy, selection: Selection) -> bool:
         """Read the PVCs again, and return True if that changes the selection. With a cached list, a run would miss a

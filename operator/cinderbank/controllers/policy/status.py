@@ -16,13 +16,14 @@ from cinderbank.api.volume_backup_policy import (
     PolicyVolume,
     RetentionPreviewEntry,
     RetentionStatus,
+    RootDisksLeftOut,
     UnprotectedStatus,
     VolumeBackupPolicySpec,
     VolumeBackupPolicyStatus,
 )
 from cinderbank.controllers.context.clients import status_conditions
 from cinderbank.controllers.policy.objects import VerifiedBackups
-from cinderbank.errors import CinderbankError
+from cinderbank.errors import CinderbankError, format_names
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
 from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import Key, Raw
@@ -82,7 +83,7 @@ def selection_conditions(spec: VolumeBackupPolicySpec, selection: Selection, lef
     if has_nothing_remaining(spec, selection):
         return ready_conditions(NOTHING_REMAINS, "the namespace has no Cinder PVC that needs this policy")
     if count == 0:
-        return stalled_conditions("NothingSelected", NOTHING_SELECTED)
+        return stalled_conditions("NothingSelected", format_root_disks_left_out(selection) or NOTHING_SELECTED)
     if count > spec.max_volumes:
         return stalled_conditions(
             "TooManyVolumes",
@@ -93,6 +94,8 @@ def selection_conditions(spec: VolumeBackupPolicySpec, selection: Selection, lef
     parts = [f"{count} volumes are selected"]
     if absent:
         parts.append(f"not found in the project: {', '.join(absent[:5])}{', ...' if len(absent) > 5 else ''}")
+    if warning := format_root_disks_left_out(selection):
+        parts.append(warning)
     if diskless := [each.id for each in selection.servers if not each.volume_ids]:
         parts.append(f"{len(diskless)} selected servers have no volume and are not backed up, such as {diskless[0]}")
     if left_out:
@@ -100,6 +103,20 @@ def selection_conditions(spec: VolumeBackupPolicySpec, selection: Selection, lef
     if spec.suspend:
         return ready_conditions("Suspended", "; ".join((*parts, "the schedule is suspended")))
     return ready_conditions("OnSchedule", "; ".join(parts))
+
+
+def format_root_disks_left_out(selection: Selection) -> str:
+    if not (names := selection.root_disks_left_out):
+        return ""
+    return (
+        f"the root disks of {len(names)} servers are not volumes, and are NOT backed up: {format_names(names, most=3)}."
+        " Set spec.selector.servers.rootDisks to true to include them (docs/servers.md), or to false to accept that"
+    )
+
+
+def root_disks_status(selection: Selection) -> RootDisksLeftOut | None:
+    names = [truncate_text(each, 255) for each in selection.root_disks_left_out]
+    return RootDisksLeftOut(count=len(names), servers=tuple(names[:MAX_LISTED])) if names else None
 
 
 def rejection_condition(count: int, first: CinderbankError) -> Condition:
@@ -287,6 +304,7 @@ def build_status(
             "lost_volumes": _list_worst_first(coverage.lost, newest) or None,
             "released_volume_ids": tuple(sorted(coverage.released)[:MAX_RELEASED_VOLUMES]) or None,
             "observed_selector": tick.spec.volumes.digest(),
+            "root_disks_left_out": root_disks_status(selection),
             "drills": outcome.drills,
             "verify": outcome.checks and outcome.checks.status,
             "retention": _retention_status(tick, outcome),

@@ -1,0 +1,246 @@
+"""Backs up the root disk of a server that boots from an image. A Glance image from Nova takes the place of the snapshot.
+
+    server ──createImage──► image ──► temporary volume ──► Device or Glance, as for any volume
+
+The image has the snapshot's intent and its place in the clean-up, after the volume, which may be a clone of it. Nova
+refuses our tags, so the image is found by its name. Cinder decodes whatever format the cloud has chosen.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from cinderbank.backup.steps import BackupMemory, BackupObserved, CreateVolume
+from cinderbank.errors import Conflict, Forbidden, OverQuota, ResourceFailed, SourceGone, Unsupported
+from cinderbank.facts import (
+    ImageFacts,
+    ImageId,
+    ServerFacts,
+    SnapshotFacts,
+    SnapshotId,
+    VolumeFacts,
+    VolumeId,
+    size_gib,
+)
+from cinderbank.lineage import root_disk_id
+from cinderbank.ports.cloud import Cinder
+from cinderbank.runs import intents
+from cinderbank.runs.reconcile import MAX_REFUSALS
+from cinderbank.runs.retry import poll_seconds
+from cinderbank.runs.rules import (
+    UNUSABLE_IMAGE,
+    age_seconds,
+    existing_images,
+    throttle_delete,
+    wait_before_retry,
+    wait_for_create,
+)
+from cinderbank.runs.state import required
+from cinderbank.runs.steps import DeleteSnapshot, Effect, ReconcileContext, Step, Wait
+from cinderbank.runs.volume_properties import is_restored_property
+
+IMAGE_FAILED = "RootImageFailed"
+_UNSUPPORTED = "RootDiskUnsupported"
+_MAX_RETRIES = 1
+"""Some clouds suspend the guest for each image."""
+_MAX_UNANSWERED = 3
+_READY_STATUSES = frozenset({"ACTIVE", "SHUTOFF", "PAUSED", "SUSPENDED"})
+_REMEDIES = {
+    **dict.fromkeys(("SHELVED", "SHELVED_OFFLOADED"), "unshelve"),
+    "RESCUE": "unrescue",
+    "VERIFY_RESIZE": "resize confirm",
+    "SOFT_DELETED": "restore",
+    "ERROR": "reboot --hard",
+}
+_PROPERTIES_OF_THIS_IMAGE = re.compile(
+    "(instance|owner|image|cinder)_|(user_id|base_image_ref|boot_roles|kernel_id|ramdisk_id|clean_attempts)$"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class RootImage(SnapshotFacts):
+    """The image of a root disk as a snapshot: `available` if it is active. The size is that of a volume for it."""
+
+    properties: Mapping[str, str] = field(default_factory=dict)
+    """Those that a restored volume needs, such as hw_firmware_type."""
+    obstacle: str = ""
+
+
+def root_disk_of(server: ServerFacts) -> VolumeFacts:
+    """Present a root disk as a volume. Its status is `in-use` if Nova would create an image now."""
+    is_ready = server.status in _READY_STATUSES and not server.task_state
+    return VolumeFacts(
+        VolumeId(root_disk_id(server.id)),
+        f"{server.name[:250]}-root",
+        "in-use" if is_ready else "creating" if server.status == "BUILD" else "busy",
+        max(1, server.disk_gib),
+        bootable=True,
+        created_at=server.created_at,
+        server_ids=(server.id,),
+    )
+
+
+def with_root_disk(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
+    """Add the server and its root disk. Raise if it is gone or boots from a volume, and on every error of Nova."""
+    nova, server_id = required(context.nova)(), required(o.request.root_disk_of)
+    server = nova.find_own_server(server_id)
+    if server is None:
+        raise _server_gone_error(o)
+    if o.memory.source is None and not nova.has_root_disk(server):
+        message = f"server {server_id} of spec.source.rootDiskOf boots from a volume; back up that volume instead"
+        raise Unsupported(message, reason=_UNSUPPORTED)
+    return replace(o, server=server, source=root_disk_of(server))
+
+
+def with_root_images(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
+    """Add the images as `snapshots`, and the server while one is unfinished. A clean-up does not need Nova."""
+    name = intents.root_image_name(required(o.memory.backup_id))
+    images = existing_images(context.glance.images_named(name))
+    if images and not o.is_ending and all(each.status != "active" for each in images):
+        # Nova ends its task after the image has become active, so the image must be read last.
+        o = replace(o, server=required(context.nova)().find_own_server(required(o.request.root_disk_of)))
+        images = existing_images(context.glance.images_named(name))
+    images.sort(key=lambda each: each.status != "active")
+    # If the server boots from a volume after all, Nova has taken a snapshot of each of its volumes.
+    snapshots = context.cinder.snapshots_named(f"snapshot for {name}") if o.is_ending else ()
+    return replace(o, snapshots=[*(_as_snapshot(each, required(o.memory.source)) for each in images), *snapshots])
+
+
+def _as_snapshot(image: ImageFacts, disk: VolumeFacts) -> RootImage:
+    obstacle, disk_bytes = "", max(image.virtual_size_bytes or 0, image.size_bytes or 0)
+    if image.properties.get("kernel_id", "") not in ("", "nokernel", "None"):
+        obstacle = "boots a separate kernel image (kernel_id), so its disk cannot boot alone; back it up from inside"
+    elif image.status == "active" and not image.size_bytes:
+        obstacle = "boots from a volume; set that volume's bootable flag, and back it up as a volume"
+    properties = {
+        key: value
+        for key, value in image.properties.items()
+        if is_restored_property(key) and not _PROPERTIES_OF_THIS_IMAGE.match(key)
+    }
+    status, gib = (
+        image.status.replace("active", "available"),
+        max(disk.size_gib, image.min_disk_gib, size_gib(disk_bytes)),
+    )
+    return RootImage(SnapshotId(image.id), image.name, status, disk.id, gib, image.created_at, properties, obstacle)
+
+
+def ensure_root_image(o: BackupObserved) -> SnapshotFacts | Step:
+    """Return the image once it is active, or else the next step towards it. Raise if there will be none."""
+    image = next((each for each in o.snapshots if isinstance(each, RootImage)), None)
+    if image is not None and image.obstacle:
+        raise Unsupported(f"server {o.request.root_disk_of} {image.obstacle}", reason=_UNSUPPORTED)
+    if image is not None and image.status == "available":
+        return image
+    if o.memory.snapshot_taken_at is not None:
+        message = "the image of the root disk was deleted or deactivated while it was needed; create a new VolumeBackup"
+        raise SourceGone(message, reason="SnapshotLost")
+    if o.server is None:
+        raise _server_gone_error(o)
+    return _request_image(o, o.server) if image is None else _await_image(o, o.server, image)
+
+
+def _await_image(o: BackupObserved, server: ServerFacts, image: RootImage) -> Step:
+    age, limit = age_seconds(o, intents.SNAPSHOT), o.request.timeouts.image
+    # Nova creates the image before it sets the task. A cloud may hide the task (None).
+    is_idle = server.task_state is not None and not server.task_state.startswith("image_")
+    if image.status in UNUSABLE_IMAGE or (is_idle and age > intents.SETTLE_SECONDS):
+        error = ResourceFailed(
+            f"Nova has abandoned image {image.id} of server {server.id}, which is still {image.status}; its compute"
+            " service may have been restarted. Try again, and tell the cloud's administrator if it recurs",
+            reason=IMAGE_FAILED,
+        )
+        _require_retry(o, error)
+        return throttle_delete(o, DeleteRootImage(image.id, because=error))
+    if age > limit.total_seconds():
+        raise ResourceFailed(
+            f"Nova has not finished image {image.id} of server {server.id} within spec.timeouts.image ({limit}). Raise"
+            " it for a large disk; otherwise ask the cloud's administrator whether the server's host is down",
+            reason="ImageTimeout",
+        )
+    return Wait(poll_seconds(age), "Snapshotting", f"Nova is copying the root disk into image {image.id}")
+
+
+def _request_image(o: BackupObserved, server: ServerFacts) -> Step:
+    memory, last = o.memory, o.memory.last_error
+    if wait := wait_for_create(o, intents.SNAPSHOT):
+        return wait
+    error = ResourceFailed(
+        f"Nova has deleted the image of server {server.id} again, and does not tell users why. Usually the Glance quota"
+        f" is too small for {required(memory.source).size_gib} GiB: delete images, or ask for more. Otherwise, the guest"
+        " agent that os_require_quiesce needs is not running, or Glance has refused the disk or an expired token",
+        reason=IMAGE_FAILED,
+    )
+    if intents.made_something(memory, intents.SNAPSHOT):
+        _require_retry(o, error)
+    is_refused = last is not None and last.reason == Conflict.default_reason and memory.failures >= MAX_REFUSALS
+    if is_refused or intents.count_tries(memory, intents.LOST + intents.SNAPSHOT) >= _MAX_UNANSWERED:
+        message = f"Nova creates no image of server {server.id}; tell the cloud's administrator"
+        raise ResourceFailed(message + (f": {last.message}" if last else ""), reason=IMAGE_FAILED)
+    return _wait_for_server(o, server) or wait_before_retry(o, intents.SNAPSHOT, error) or CreateRootImage(server.id)
+
+
+def _wait_for_server(o: BackupObserved, server: ServerFacts) -> Wait | None:
+    if server.status in _READY_STATUSES and not server.task_state:
+        return None
+    subject = f'server {server.id} ("{server.name}")'
+    if not server.task_state and server.status in _REMEDIES:
+        raise ResourceFailed(
+            f"{subject} is {server.status}, so Nova creates no image of its root disk; run `openstack server"
+            f" {_REMEDIES[server.status]} {server.id}` and try again, or exclude the server",
+            reason="ServerNotReady",
+        )
+    age, limit = age_seconds(o, intents.BUSY), o.request.timeouts.snapshot
+    message = f"{subject} is busy ({server.task_state or server.status})"
+    if age > limit.total_seconds():
+        raise ResourceFailed(
+            f"{message} for longer than spec.timeouts.snapshot ({limit}); try again when that has ended, or ask the"
+            " cloud's administrator to reset its state",
+            reason="ServerNotReady",
+        )
+    return Wait(poll_seconds(age), "VolumeBusy", message)
+
+
+def _require_retry(o: BackupObserved, error: ResourceFailed) -> None:
+    if intents.count_tries(o.memory, intents.SNAPSHOT) > min(_MAX_RETRIES, o.request.retry_limit):
+        raise error
+
+
+def _server_gone_error(o: BackupObserved) -> SourceGone:
+    cause = "check the ID and the credentials"
+    if o.memory.source is not None:
+        cause = "it was deleted before its root disk was copied. Its earlier backups can still be restored"
+    return SourceGone(f"the project has no server {o.request.root_disk_of}; {cause}", reason="ServerNotFound")
+
+
+@dataclass(frozen=True, slots=True)
+class CreateRootImage(Effect):
+    intent = intents.SNAPSHOT
+    durable = True
+    server_id: str
+
+    def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
+        name = intents.root_image_name(required(memory.backup_id))
+        try:
+            image_id = required(context.nova)().create_image(self.server_id, name)
+        except (Forbidden, OverQuota) as error:
+            remedy = "delete images, or ask for more" if isinstance(error, OverQuota) else "this needs the role member"
+            raise ResourceFailed(f"{error.message}; {remedy}", reason=IMAGE_FAILED) from error
+        return intents.record_id(memory, self.intent, image_id)
+
+
+@dataclass(frozen=True, slots=True)
+class CreateVolumeFromImage(CreateVolume):
+    def send(self, cinder: Cinder, **labels: Any) -> VolumeFacts:
+        image_id, gib = ImageId(self.snapshot.id), self.snapshot.size_gib
+        return cinder.create_volume(image_id, size_gib=gib, volume_type=None, availability_zone=None, **labels)
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteRootImage(DeleteSnapshot):
+    kind = "image"
+
+    def delete(self, context: ReconcileContext) -> None:
+        context.glance.delete_image(ImageId(self.resource_id))

@@ -1,0 +1,133 @@
+"""Scenes of a policy for servers that boot from an image."""
+
+from dataclasses import replace
+
+from cinderbank.api.view import AnyKind
+from cinderbank.errors import Unavailable
+from tests.life.clock import HOUR
+from tests.life.shared_cluster import SECRETS, SPEC, SharedCluster
+
+POLICY = "VolumeBackupPolicy"
+
+
+def prepare(clock, folder):
+    site = SharedCluster(clock, folder)
+    site.add_namespace("team")
+    for name, data in SECRETS.items():
+        site.add_secret("team", name, data)
+    site.create("BackupBank", "team", "main", SPEC["bank"])
+    cloud = site.cloud
+    cloud.upload_seconds = cloud.download_seconds = 4
+    site.web = cloud.add_image_server("web", "web system", cloud.add_volume(cloud.new_id("volume"), name="web-data"))
+    site.dns = cloud.add_image_server("dns", "dns system")
+    site.run(10)
+    template = {"spec": {"bankRef": {"name": "main"}, "cloudCredentialsRef": SPEC["cloudCredentialsRef"]}}
+    spec = {"schedule": "@yearly", "selector": {"servers": {"names": ["*"]}}, "repeat": {"limit": 0}}
+    site.create(POLICY, "team", "all", spec | {"template": template})
+    site.run(10)
+    return site
+
+
+def _run(site, seconds=300, **spec):
+    site.triggers += 1
+    site.edit(POLICY, "team", "all", selector={"servers": {"rootDisks": True}}, trigger=str(site.triggers), **spec)
+    site.run(seconds)
+    assert not site.cloud.images and not site.cloud.snapshots and len(site.cloud.volumes) == 1
+    backups = sorted(site.all("VolumeBackup"), key=lambda it: it["metadata"]["creationTimestamp"])
+    return {it["metadata"]["annotations"]["cinderbank.io/volume-name"]: AnyKind(it) for it in backups}
+
+
+def _reasons(backups, condition="Banked"):
+    return {name: each.condition(condition).reason for name, each in backups.items()}
+
+
+def _status(site):
+    return site.get(POLICY, "team", "all")["status"]
+
+
+def a_policy_names_the_root_disks_that_it_leaves_out(site):
+    assert _status(site)["rootDisksLeftOut"] == {"count": 2, "servers": ["dns", "web"]}
+    assert "NOT backed up: dns, web" in _status(site)["conditions"][0]["message"]
+    assert "RootDisksLeftOut" in [each["reason"] for each in site.operator._context.events._queue.queue]
+    site.edit(POLICY, "team", "all", selector={"exclude": {"servers": {"names": ["dns"]}}})
+    site.run(10)
+    assert _status(site)["rootDisksLeftOut"]["servers"] == ["web"]
+    site.edit(POLICY, "team", "all", selector={"servers": {"rootDisks": False}}, trigger="now")
+    site.run(120)
+    assert "root" not in str(_status(site)) and len(site.all("VolumeBackup")) == 1
+
+
+def root_disks_are_backed_up_drilled_pruned_and_restored(site):
+    first = _run(site, drill={}, retention={"keepLast": 1})
+    site.cloud.root_disks[site.web].content = "web system, updated"
+    second = _run(site)
+    assert _reasons(second, "Together")["web-data"] == "TakenTogether"
+    assert _reasons(second, "Together")["web-root"] == "RootDiskCopiedLater"
+    assert second["web-root"].raw["status"]["baseBackupID"] == first["web-root"].raw["status"]["backupID"]
+    assert len(site.all("VolumeBackup")) == 3 and AnyKind(site.get(POLICY, "team", "all")).holds("Drilled")
+    done = site.command("restore", "--server", "web", "--yes")
+    assert done.code == 0, done.text
+    root = next(each for each in site.cloud.volumes.values() if each.name == "web-root")
+    assert (root.content, root.bootable, root.image_metadata) == (
+        "web system, updated",
+        True,
+        {"hw_firmware_type": "uefi"},
+    )
+    assert f"--volume={root.id}" in done.text and "--image" not in done.text
+
+
+def a_server_that_is_not_ready_costs_only_its_root_disk(site):
+    server = site.cloud.servers[site.web]
+    for changes, remedy in (
+        ({"status": "SHELVED_OFFLOADED"}, "unshelve"),
+        ({"status": "RESCUE"}, "unrescue"),
+        ({"task_state": "migrating"}, "try again"),
+    ):
+        site.cloud.servers[site.web] = replace(server, **changes)
+        backups = _run(site, HOUR / 2)
+        assert _reasons(backups) == {"web-root": "ServerNotReady", "web-data": "Committed", "dns-root": "Committed"}
+        assert remedy in backups["web-root"].condition("Ready").message and backups["web-data"].holds("Together")
+
+
+def a_failed_or_abandoned_image_is_retried_once(site):
+    del site.cloud.servers[site.web]
+    site.run(70)
+    disk = site.cloud.root_disks[site.dns]
+    for status, times, text in (
+        ("gone", 1, "committed"),
+        ("queued", 1, "committed"),
+        ("gone", 2, "quota"),
+        ("queued", 2, "abandoned"),
+    ):
+        disk.images_made = 0
+        site.cloud.turn_out("root image", status, times=times)
+        assert text in _run(site, 600)["dns-root"].condition("Banked").message
+        assert disk.images_made == 2
+
+
+def only_nova_can_say_that_a_root_disk_is_gone(site):
+    def is_kept_after_hours():
+        site.run(1.5 * HOUR)
+        return any(it["spec"]["source"] == {"rootDiskOf": site.dns} for it in site.all("VolumeBackup"))
+
+    _run(site, retention={"expireGoneAfter": "1h", "keepLast": 1})
+    server = site.cloud.servers.pop(site.dns)  # the list omits the servers of a cell that is down
+    site.run(70)
+    _run(site)
+    for verb in ("find_server", "servers"):
+        site.faults.lasting = {verb: lambda: Unavailable("no Nova")}
+        assert is_kept_after_hours()
+    site.faults.lasting, site.cloud.servers[site.dns] = {}, server
+    site.run(HOUR / 4)
+    site.edit(POLICY, "team", "all", selector={"servers": None, "volumeNames": ["*"]})
+    assert is_kept_after_hours() and "goneVolumes" not in _status(site)
+    del site.cloud.servers[site.dns]
+    assert not is_kept_after_hours()
+
+
+def a_server_that_leaves_the_selector_is_reported(site):
+    site.edit(POLICY, "team", "all", selector={"servers": {"names": ["web", "dns"]}})
+    _run(site)
+    site.cloud.servers[site.dns] = replace(site.cloud.servers[site.dns], name="renamed")
+    site.run(HOUR / 4)
+    assert site.reason(POLICY, "team", "all") == "VolumesLost"
