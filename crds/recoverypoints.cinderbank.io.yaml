@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5f6b6857a0e75746
+    cinderbank.io/schema-hash: 98cf357544a7a730
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -347,8 +347,9 @@ spec:
                         maximum: 1099511627776
                         minimum: 0
                   image:
-                    description: Name, or else id, of the image that the server boots from. Its root disk
-                      is then not a volume, and is not backed up.
+                    description: Name, or else id, of the image that the server boots from, if its root
+                      disk is not backed up. A root disk that is backed up is listed as the boot volume
+                      instead.
                     type: string
                     maxLength: 255
                   availabilityZone:

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 8480072be3603565
+    cinderbank.io/schema-hash: 2397b99371477f63
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -211,7 +211,8 @@ spec:
                             mistake
                           rule: self.size() > 0
                   servers:
-                    description: All volumes that are attached to these servers. See docs/servers.md.
+                    description: All volumes that are attached to these servers, and optionally their
+                      root disks. See docs/servers.md.
                     type: object
                     properties:
                       ids:
@@ -240,6 +241,12 @@ spec:
                           type: string
                           maxLength: 255
                         maxProperties: 32
+                      rootDisks:
+                        description: If true, the root disks of servers that boot from an image are backed
+                          up too. Nova copies each into a temporary image, and some clouds suspend the
+                          guest for that. If false, they are left out. If unset, they are left out with
+                          a warning and status.rootDisksLeftOut.
+                        type: boolean
                     x-kubernetes-validations:
                     - message: set at least one of ids, names and metadata
                       rule: has(self.ids) || has(self.names) || has(self.metadata)
@@ -493,7 +500,8 @@ spec:
                                 + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           image:
                             description: Timeout for Cinder to copy the volume into the temporary Glance
-                              image or, in a restore, out of it.
+                              image or, in a restore, out of it. It also applies to each copy of a root
+                              disk.
                             type: string
                             default: 6h
                             maxLength: 24
@@ -1494,6 +1502,25 @@ spec:
                           description: When the volume was created; only set if it has no good backup.
                           type: string
                           format: date-time
+                    maxItems: 20
+              rootDisksLeftOut:
+                description: Selected servers whose root disk is not backed up. Unset if spec.selector.servers.rootDisks
+                  is true or false.
+                type: object
+                required:
+                - count
+                properties:
+                  count:
+                    description: Number of these servers.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  servers:
+                    description: A partial list of their names.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 255
                     maxItems: 20
               drills:
                 description: 'Deprecated: use condition Drilled. Counts of the drills of spec.drill.'

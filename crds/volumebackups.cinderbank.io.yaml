@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: fe1874d8a1321304
+    cinderbank.io/schema-hash: e883faf54b737aaa
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -153,10 +153,20 @@ spec:
                     x-kubernetes-validations:
                     - message: must be a snapshot's UUID, as shown by `openstack volume snapshot list`
                       rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
+                  rootDiskOf:
+                    description: ID of a server that boots from an image. Nova copies its root disk into
+                      a temporary image, and some clouds suspend the guest for that. The disk is restored
+                      as a bootable volume. See docs/servers.md.
+                    type: string
+                    maxLength: 36
+                    x-kubernetes-validations:
+                    - message: must be a server's UUID, as shown by `openstack server list`
+                      rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
                 x-kubernetes-validations:
-                - message: set exactly one of volumeID, volumeName, persistentVolumeClaim and snapshotID
-                  rule: '[has(self.volumeID), has(self.volumeName), has(self.persistentVolumeClaim), has(self.snapshotID)].filter(one,
-                    one).size() == 1'
+                - message: set exactly one of volumeID, volumeName, persistentVolumeClaim, snapshotID
+                    and rootDiskOf
+                  rule: '[has(self.volumeID), has(self.volumeName), has(self.persistentVolumeClaim), has(self.snapshotID),
+                    has(self.rootDiskOf)].filter(one, one).size() == 1'
               cloudCredentialsRef:
                 description: Credentials for the OpenStack project of the volume. Required, unless a ClusterBackupBank
                   provides the only bank of the namespace.
@@ -290,8 +300,9 @@ spec:
                         maximum: 1099511627776
                         minimum: 0
                   image:
-                    description: Name, or else id, of the image that the server boots from. Its root disk
-                      is then not a volume, and is not backed up.
+                    description: Name, or else id, of the image that the server boots from, if its root
+                      disk is not backed up. A root disk that is backed up is listed as the boot volume
+                      instead.
                     type: string
                     maxLength: 255
                   availabilityZone:
@@ -411,7 +422,7 @@ spec:
                         ''))].all(s, s >= 1 && s <= 2592000)
                   image:
                     description: Timeout for Cinder to copy the volume into the temporary Glance image
-                      or, in a restore, out of it.
+                      or, in a restore, out of it. It also applies to each copy of a root disk.
                     type: string
                     default: 6h
                     maxLength: 24
@@ -740,6 +751,8 @@ spec:
                 == one.bankRef.name))'
             - message: source.snapshotID takes no snapshot; remove set and hooks
               rule: '!has(self.source.snapshotID) || !(has(self.set) || has(self.hooks))'
+            - message: a root disk is not copied during a freeze; remove hooks
+              rule: '!has(self.source.rootDiskOf) || !has(self.hooks) || self.hooks.size() == 0'
             - fieldPath: .cancel
               message: cancel cannot be set back to false; create a new VolumeBackup instead
               rule: '!(has(oldSelf.cancel) && oldSelf.cancel) || (has(self.cancel) && self.cancel)'

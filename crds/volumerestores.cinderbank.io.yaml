@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: c7bcdaabc51df69b
+    cinderbank.io/schema-hash: e19e265169633c58
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -665,7 +665,7 @@ spec:
                         ''))].all(s, s >= 1 && s <= 2592000)
                   image:
                     description: Timeout for Cinder to copy the volume into the temporary Glance image
-                      or, in a restore, out of it.
+                      or, in a restore, out of it. It also applies to each copy of a root disk.
                     type: string
                     default: 6h
                     maxLength: 24

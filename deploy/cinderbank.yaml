@@ -3061,7 +3061,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5f6b6857a0e75746
+    cinderbank.io/schema-hash: 98cf357544a7a730
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -3400,8 +3400,9 @@ spec:
                         maximum: 1099511627776
                         minimum: 0
                   image:
-                    description: Name, or else id, of the image that the server boots from. Its root disk
-                      is then not a volume, and is not backed up.
+                    description: Name, or else id, of the image that the server boots from, if its root
+                      disk is not backed up. A root disk that is backed up is listed as the boot volume
+                      instead.
                     type: string
                     maxLength: 255
                   availabilityZone:
@@ -3526,7 +3527,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 8480072be3603565
+    cinderbank.io/schema-hash: 2397b99371477f63
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -3729,7 +3730,8 @@ spec:
                             mistake
                           rule: self.size() > 0
                   servers:
-                    description: All volumes that are attached to these servers. See docs/servers.md.
+                    description: All volumes that are attached to these servers, and optionally their
+                      root disks. See docs/servers.md.
                     type: object
                     properties:
                       ids:
@@ -3758,6 +3760,12 @@ spec:
                           type: string
                           maxLength: 255
                         maxProperties: 32
+                      rootDisks:
+                        description: If true, the root disks of servers that boot from an image are backed
+                          up too. Nova copies each into a temporary image, and some clouds suspend the
+                          guest for that. If false, they are left out. If unset, they are left out with
+                          a warning and status.rootDisksLeftOut.
+                        type: boolean
                     x-kubernetes-validations:
                     - message: set at least one of ids, names and metadata
                       rule: has(self.ids) || has(self.names) || has(self.metadata)
@@ -4011,7 +4019,8 @@ spec:
                                 + self.find('[0-9]+w').replace('w', ''))].all(s, s >= 1 && s <= 2592000)
                           image:
                             description: Timeout for Cinder to copy the volume into the temporary Glance
-                              image or, in a restore, out of it.
+                              image or, in a restore, out of it. It also applies to each copy of a root
+                              disk.
                             type: string
                             default: 6h
                             maxLength: 24
@@ -5013,6 +5022,25 @@ spec:
                           type: string
                           format: date-time
                     maxItems: 20
+              rootDisksLeftOut:
+                description: Selected servers whose root disk is not backed up. Unset if spec.selector.servers.rootDisks
+                  is true or false.
+                type: object
+                required:
+                - count
+                properties:
+                  count:
+                    description: Number of these servers.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  servers:
+                    description: A partial list of their names.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 255
+                    maxItems: 20
               drills:
                 description: 'Deprecated: use condition Drilled. Counts of the drills of spec.drill.'
                 type: object
@@ -5086,7 +5114,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: fe1874d8a1321304
+    cinderbank.io/schema-hash: e883faf54b737aaa
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -5231,10 +5259,20 @@ spec:
                     x-kubernetes-validations:
                     - message: must be a snapshot's UUID, as shown by `openstack volume snapshot list`
                       rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
+                  rootDiskOf:
+                    description: ID of a server that boots from an image. Nova copies its root disk into
+                      a temporary image, and some clouds suspend the guest for that. The disk is restored
+                      as a bootable volume. See docs/servers.md.
+                    type: string
+                    maxLength: 36
+                    x-kubernetes-validations:
+                    - message: must be a server's UUID, as shown by `openstack server list`
+                      rule: self.matches(r'^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$')
                 x-kubernetes-validations:
-                - message: set exactly one of volumeID, volumeName, persistentVolumeClaim and snapshotID
-                  rule: '[has(self.volumeID), has(self.volumeName), has(self.persistentVolumeClaim), has(self.snapshotID)].filter(one,
-                    one).size() == 1'
+                - message: set exactly one of volumeID, volumeName, persistentVolumeClaim, snapshotID
+                    and rootDiskOf
+                  rule: '[has(self.volumeID), has(self.volumeName), has(self.persistentVolumeClaim), has(self.snapshotID),
+                    has(self.rootDiskOf)].filter(one, one).size() == 1'
               cloudCredentialsRef:
                 description: Credentials for the OpenStack project of the volume. Required, unless a ClusterBackupBank
                   provides the only bank of the namespace.
@@ -5368,8 +5406,9 @@ spec:
                         maximum: 1099511627776
                         minimum: 0
                   image:
-                    description: Name, or else id, of the image that the server boots from. Its root disk
-                      is then not a volume, and is not backed up.
+                    description: Name, or else id, of the image that the server boots from, if its root
+                      disk is not backed up. A root disk that is backed up is listed as the boot volume
+                      instead.
                     type: string
                     maxLength: 255
                   availabilityZone:
@@ -5489,7 +5528,7 @@ spec:
                         ''))].all(s, s >= 1 && s <= 2592000)
                   image:
                     description: Timeout for Cinder to copy the volume into the temporary Glance image
-                      or, in a restore, out of it.
+                      or, in a restore, out of it. It also applies to each copy of a root disk.
                     type: string
                     default: 6h
                     maxLength: 24
@@ -5818,6 +5857,8 @@ spec:
                 == one.bankRef.name))'
             - message: source.snapshotID takes no snapshot; remove set and hooks
               rule: '!has(self.source.snapshotID) || !(has(self.set) || has(self.hooks))'
+            - message: a root disk is not copied during a freeze; remove hooks
+              rule: '!has(self.source.rootDiskOf) || !has(self.hooks) || self.hooks.size() == 0'
             - fieldPath: .cancel
               message: cancel cannot be set back to false; create a new VolumeBackup instead
               rule: '!(has(oldSelf.cancel) && oldSelf.cancel) || (has(self.cancel) && self.cancel)'
@@ -6835,7 +6876,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: c7bcdaabc51df69b
+    cinderbank.io/schema-hash: e19e265169633c58
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -7492,7 +7533,7 @@ spec:
                         ''))].all(s, s >= 1 && s <= 2592000)
                   image:
                     description: Timeout for Cinder to copy the volume into the temporary Glance image
-                      or, in a restore, out of it.
+                      or, in a restore, out of it. It also applies to each copy of a root disk.
                     type: string
                     default: 6h
                     maxLength: 24
