@@ -30,7 +30,6 @@ from cinderbank.controllers.context.clouds import CloudCache
 from cinderbank.controllers.context.iam_roles import AllowedRoles
 from cinderbank.controllers.context.orphans import OrphanCleaner
 from cinderbank.controllers.context.restore_index import RestoreIndex
-from cinderbank.controllers.context.set_index import SetIndex
 from cinderbank.controllers.error_status import ErrorReporter
 from cinderbank.controllers.policy.reconciler import PolicyReconciler
 from cinderbank.controllers.pvc.populator import PVC_LIST, Populator
@@ -65,6 +64,7 @@ from cinderbank.kube.objects import (
 from cinderbank.kube.optional_watch import OptionalWatch
 from cinderbank.kube.paths import kind_path
 from cinderbank.kube.pvc.watch import PvcWatches
+from cinderbank.kube.set_index import SetIndex
 from cinderbank.kube.standby_watch import StandbyWatch
 from cinderbank.kube.status_writer import KubeEvents, StatusWriter, WriteLimit
 from cinderbank.kube.watch import Informer, Resync

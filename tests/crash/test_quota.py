@@ -13,11 +13,11 @@ import pytest
 from cinderbank.app import DEFAULT_TRANSFER_SLOTS
 from cinderbank.backup.quota import backup_quota_states
 from cinderbank.backup.reconcile import BACKUP as BACKUPS
-from cinderbank.controllers.context.set_index import SetIndex
 from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, is_in_set
 from cinderbank.errors import Unavailable
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path
+from cinderbank.kube.set_index import SetIndex
 from cinderbank.kube.work_queue import RunQueue, WorkQueue
 from cinderbank.runs.quota_reservations import Reservations
 from cinderbank.runs.reconcile import reconcile_run

@@ -36,7 +36,16 @@ MAX_BACKUP_TAGS = 32
     Option("volumes", nargs="*", metavar="VOLUME", help="name or ID of a Cinder volume"),
     list_option("--pvc", "back up the volume of this PersistentVolumeClaim (PVC)", was="--claim"),
     Option("-l", "--selector", metavar="LABELS", help="back up the PVCs with these labels, such as app=db"),
-    list_option("--server", "back up all volumes of the Nova server with this name or ID together"),
+    list_option(
+        "--server",
+        "back up all volumes of the Nova server with this name or ID together, or of each that matches a"
+        " pattern such as 'web-*'",
+    ),
+    Option(
+        "--root-disk",
+        action="store_true",
+        help="with --server: also back up a root disk that is not a volume; some clouds suspend the guest for that",
+    ),
     Option("--all-volumes", was="--all", action="store_true", help="back up every volume of the project"),
     list_option(
         "--exclude", "with --all-volumes: skip the volumes with this ID, name or pattern, such as 'scratch-*'", "VOLUME"
@@ -51,18 +60,22 @@ def backup(arguments: argparse.Namespace) -> int:
     """Back up volumes, PVCs or servers, even while they are in use.
 
     The command creates one VolumeBackup for each volume. Backups are incremental by
-    default. If a name is not found, no backup starts.
+    default. If a name is not found, no backup starts. Without Kubernetes, a missing
+    server fails the command, but the other servers are backed up.
 
     Examples:
       cinderbank backup db logs --wait
       cinderbank backup --pvc data-postgres-0 --tag before=upgrade
       cinderbank backup --all-volumes --bank bank.yaml --os-cloud paris
+      cinderbank backup --server '*' --root-disk --bank bank.yaml
     """
     has_names = arguments.volumes or arguments.claim or arguments.selector or arguments.server
     if arguments.all and has_names:
         raise InvalidSpec("specify --all-volumes or names, not both")
     if arguments.exclude and not arguments.all:
         raise InvalidSpec("--exclude needs --all-volumes")
+    if vars(arguments).get("root_disk") and not arguments.server:
+        raise InvalidSpec("--root-disk needs --server")
     with open_backend(arguments) as backend:
         if arguments.selector is not None:
             arguments.claim = [*arguments.claim, *_selected_pvcs(backend, arguments.selector)]
@@ -71,15 +84,15 @@ def backup(arguments: argparse.Namespace) -> int:
         if not (has_names or arguments.all):
             raise InvalidSpec("name what to back up, or use --all-volumes; `cinderbank backup --help` has examples")
         backend.require_writable(backup_spec(request, {}, bank, credentials))
-        if arguments.server:
-            for label, fields in backend.server_backups(arguments.server).items():
-                specs[label] = fields | backup_spec(request, fields["source"], bank, credentials)
+        of_servers, skipped = _plan_servers(backend, arguments) if arguments.server else ({}, {})
+        for label, fields in of_servers.items():
+            specs[label] = fields | backup_spec(request, fields["source"], bank, credentials)
         lookup = _look_up_sources(backend, arguments)
         if arguments.all:
             specs = {key: backup_spec(request, {"volumeID": key}, bank, credentials) for key in lookup.volumes}
         problems = {label: it for label, it in lookup.problems.items() if not _is_resumable(backend, specs[label])}
         if arguments.dry_run or problems:
-            return _print_plan(specs, lookup, problems, arguments)
+            return _print_plan(specs, lookup, problems | skipped, arguments)
         kube_context.announce()
         if lookup.project:
             say(f"Cloud: {lookup.project.whereabouts}")
@@ -96,7 +109,22 @@ def backup(arguments: argparse.Namespace) -> int:
             body = new_object(VOLUME_BACKUP, (arguments.all and name) or label, spec, name)
             is_batch = len(members) > 1 and label in members and not backend.is_local
             orders.append(RunOrder(spec, deep_merge(batch, body) if is_batch else body))
-        return backend.start(orders)
+        return backend.start_backups(orders, skipped) or (FAILED if skipped else OK)
+
+
+def _plan_servers(backend: Backend, arguments: argparse.Namespace) -> tuple[dict[str, Raw], dict[str, ObjectProblem]]:
+    """Return the fields of the servers' backups, and why others are skipped. Raise if there is nothing to do."""
+    from cinderbank.cli.server_backups import plan_servers  # its SDK takes a second to load
+
+    root_disk = bool(vars(arguments).get("root_disk"))
+    plan = plan_servers(arguments.server, backend.cloud(), root_disk=root_disk, needs_named=not backend.is_local)
+    if not (plan.backups or arguments.volumes or arguments.claim or backend.has_interrupted_runs()):
+        raise next(iter(plan.errors.values()))
+    for name, error in plan.errors.items():
+        say(f"Warning: server {name} is not backed up: {error.message}.")
+    action = "Correct the server or --server, and run the command again."
+    problems = {f"server/{name}": ObjectProblem(it.reason, it.message, "", action) for name, it in plan.errors.items()}
+    return plan.backups, problems
 
 
 def _look_up_sources(backend: Backend, arguments: argparse.Namespace) -> VolumeLookup:

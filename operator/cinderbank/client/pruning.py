@@ -14,6 +14,7 @@ from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.facts import VolumeId
 from cinderbank.policy.retention import (
     MIN_DELETES_PER_RUN,
+    RetentionReason,
     RetentionRules,
     RetentionVerdict,
     backups_in_kept_groups,
@@ -33,7 +34,13 @@ def retention_verdicts(
     children = [_to_child(each, begun[_run_of(each)], now) for each in backups]
     lineages = {each.volume_id: each.volume_id for each in children}
     rules = replace(retention, now=now)
-    return evaluate_retention(rules, children, zone, needed=backups_in_kept_groups(rules, children, zone, lineages))
+    needed = backups_in_kept_groups(rules, children, zone, lineages)
+    # The disks of one set may fall into different days. A rule that keeps one of them keeps the server's others too.
+    unlimited = evaluate_retention(replace(rules, max_deletes_per_run=len(children)), children, zone)
+    kept = (each.child for each in unlimited if each.kept and each.child.state is ChildState.GOOD)
+    disks = {(each.run_at, volume_id) for each in kept for volume_id in each.server_volumes}
+    whole = {each.name: RetentionReason.WHOLE_SERVER for each in children if (each.run_at, each.volume_id) in disks}
+    return evaluate_retention(rules, children, zone, needed=whole | needed)
 
 
 def default_delete_limit(backups: Sequence[BackupRow], last_deleted_at: datetime | None) -> int:

@@ -31,13 +31,17 @@ from typing import Any, cast
 
 from cinderbank.backup.quota import backup_quota_states
 from cinderbank.backup.reconcile import BACKUP
-from cinderbank.backup.steps import BackupRequest
+from cinderbank.backup.set_rules import SetContext
+from cinderbank.backup.sets import Hooks, SetStage
+from cinderbank.backup.steps import BackupMemory, BackupRequest
 from cinderbank.bank.bank import StoredBank
 from cinderbank.errors import BrokenInvariant, CinderbankError, StoreFull, needs_human
 from cinderbank.jobs.job import TRANSFER, JobAccess
 from cinderbank.jobs.processes import JobProcesses
-from cinderbank.lineage import PROJECT_TAG
-from cinderbank.local.records import NOT_WRITTEN, FileRecords
+from cinderbank.kube.objects import Key
+from cinderbank.kube.set_index import SetIndex, SetView
+from cinderbank.lineage import PROJECT_TAG, SET_SIZE_TAG
+from cinderbank.local.records import NAMESPACE, NOT_WRITTEN, FileRecords
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.key_manager import OpenStackKeyManager
@@ -86,7 +90,10 @@ class Site:
 
 
 class _RunScheduler:
-    """Decides which runs are worked on. A backup does not begin before an earlier one of the same source has ended."""
+    """Decides which runs are worked on. A backup does not begin before an earlier one of the same source has ended.
+
+    When one member of a set gets a slot, the others take their snapshots without one. They also get the next slots,
+    because another run could wait there forever for the quota that they hold."""
 
     def __init__(self, runs: Sequence[FileRecords], slots: int) -> None:
         self._slots = slots
@@ -95,6 +102,10 @@ class _RunScheduler:
         )
         self._with_slot: list[FileRecords] = []
         self.without_slot: list[FileRecords] = []
+        self._members: list[FileRecords] = []
+        self._servers_by_set: dict[str, set[str]] = {}
+        for run in runs:
+            self._servers_by_set.setdefault(run.set_name, set()).add(run.server_id)
 
     def advance(self, now: datetime) -> list[FileRecords]:
         """Assign the free slots, and return the runs to reconcile. The list is empty when all are done."""
@@ -102,19 +113,30 @@ class _RunScheduler:
             if _cleanup_seconds(run.memory, now) > CLEAN_UP_SLOT_SECONDS:
                 self._with_slot.remove(run)
                 self.without_slot.append(run)
-        while len(self._with_slot) < self._slots and (first := next(filter(self._may_begin, self._waiting), None)):
-            self._waiting.remove(first)
+        while len(self._with_slot) < self._slots and (first := self._take_next()):
             self._with_slot.append(first)
-        return [*self._with_slot, *self.without_slot]
+        return [*self._with_slot, *self.without_slot, *filter(_is_needed_by_set, self._members)]
+
+    def _take_next(self) -> FileRecords | None:
+        if not self._members and (first := next(filter(self._may_begin, self._waiting), None)):
+            self._members = [it for it in self._waiting if it.set_name == first.set_name] if first.set_name else [first]
+            for run in self._members:
+                self._waiting.remove(run)
+        return self._members.pop(0) if self._members else None
 
     def leave(self, run: FileRecords) -> None:
-        (self._with_slot if run in self._with_slot else self.without_slot).remove(run)
+        next(each for each in (self._with_slot, self.without_slot, self._members) if run in each).remove(run)
         if run.memory.outcome is None:
             # The run keeps its temporary resources. Each later backup would add more, and stop for the same reason.
-            self._waiting = [each for each in self._waiting if each.is_canceled or not _repeats_backup(each, run)]
+            self._waiting = [each for each in self._waiting if each.is_canceled or not self._repeats(each, run)]
 
     def _may_begin(self, run: FileRecords) -> bool:
-        return not any(_repeats_backup(run, each) for each in self._with_slot)
+        return not any(self._repeats(run, each) for each in self._with_slot)
+
+    def _repeats(self, run: FileRecords, other: FileRecords) -> bool:
+        if run.set_name:
+            return other.server_id in self._servers_by_set[run.set_name]
+        return run.is_backup and bool(run.raw["spec"] == other.raw["spec"])
 
 
 def _cleanup_seconds(memory: Memory, now: datetime) -> float:
@@ -122,8 +144,19 @@ def _cleanup_seconds(memory: Memory, now: datetime) -> float:
     return 0.0 if memory.outcome is None else abs((now - memory.outcome.at).total_seconds())
 
 
-def _repeats_backup(run: FileRecords, other: FileRecords) -> bool:
-    return run.is_backup and bool(run.raw["spec"] == other.raw["spec"])
+def _is_needed_by_set(run: FileRecords) -> bool:
+    state = cast(BackupMemory, run.memory).set
+    return state is None or state.stage is not SetStage.DONE
+
+
+def _key_of(run: FileRecords) -> Key:
+    return Key(run.raw["kind"], NAMESPACE, run.name, run.raw["metadata"]["uid"])
+
+
+def _index_members(sets: SetIndex, *runs: FileRecords) -> None:
+    for run in runs:
+        if run.set_name:  # a record is never stale, so it needs no real version
+            sets.see(_key_of(run), run.raw | {"metadata": run.raw["metadata"] | {"resourceVersion": "0"}})
 
 
 def reconcile_runs(site: Site, runs: Sequence[FileRecords], at_once: int) -> Generator[None]:
@@ -135,10 +168,13 @@ def reconcile_runs(site: Site, runs: Sequence[FileRecords], at_once: int) -> Gen
     woken: set[FileRecords] = set()
     jobs = JobProcesses[FileRecords](TRANSFER, site.temporary_folder, at_once, lambda run: None, woken.add)
     quota = Reservations[FileRecords](woken.add)
+    by_key = {_key_of(run): run for run in runs}
+    sets = SetIndex(lambda key: woken.add(by_key[key]))
+    _index_members(sets, *runs)
     with closing(jobs):
         location = describe_connection(site.connection)
         contexts = {
-            run: replace(_build_context(site, jobs, run), ask_quota=partial(quota.ask, run), whereabouts=location)
+            run: replace(_build_context(site, jobs, run, sets), ask_quota=partial(quota.ask, run), whereabouts=location)
             for run in runs
         }
         for run in scheduler.advance(clock.now()):
@@ -159,6 +195,7 @@ def reconcile_runs(site: Site, runs: Sequence[FileRecords], at_once: int) -> Gen
                 woken.discard(run)
                 seconds = _reconcile_run(run, contexts[run], forgets_failures=is_first)
                 _reserve_quota(quota, run, contexts[run])
+                _index_members(sets, run)
                 if seconds is None:
                     quota.forget(run, contexts[run].clock.now())
                     jobs.forget(run)
@@ -179,9 +216,9 @@ def _reserve_quota(quota: Reservations[FileRecords], run: FileRecords, context: 
     quota.see(run, standings(record.request, record.memory, now, context.project), now)
 
 
-def _build_context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords) -> ReconcileContext:
+def _build_context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords, sets: SetIndex) -> ReconcileContext:
     clock, ceph = SystemClock(), run.ceph
-    return ReconcileContext(
+    return SetContext(
         records=run,
         clock=clock,
         cinder=OpenStackCinder(site.connection),
@@ -196,7 +233,9 @@ def _build_context(site: Site, jobs: JobProcesses[FileRecords], run: FileRecords
         # The user holds the key, so it needs no protection from the user's own clouds.yaml.
         ceph=(lambda writes: (ceph.access,)) if ceph else None,
         nova=lambda: OpenStackNova(site.connection),
-        claims=cast(Pvcs, None),  # `parse_request` refuses PVCs
+        claims=cast(Pvcs, None),  # `parse_request` refuses PVCs and hooks
+        hooks=cast(Hooks, None),
+        sets=SetView(sets, _key_of(run)),
     )
 
 
@@ -205,7 +244,8 @@ def _reconcile_run(run: FileRecords, context: ReconcileContext, *, forgets_failu
     kind: RunKind[Any] = BACKUP if run.is_backup else RESTORE
     record = run.record()
     if isinstance(record.request, BackupRequest) and context.project:
-        record = replace(record, request=replace(record.request, maker_tags={PROJECT_TAG: context.project}))
+        size = {SET_SIZE_TAG: str(record.request.set.size)} if record.request.set else {}
+        record = replace(record, request=replace(record.request, maker_tags={PROJECT_TAG: context.project, **size}))
     if forgets_failures:
         fresh = replace(record.memory, failures=0, next_try_at=None, delay=None, cloud=context.whereabouts or None)
         record = replace(record, memory=fresh)

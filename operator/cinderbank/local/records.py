@@ -46,13 +46,14 @@ def parse_request(raw: Mapping[str, Any]) -> Request:
     """Convert an object's spec to a request. Raises InvalidSpec, also if the spec needs a cluster."""
     if raw["kind"] == VOLUME_BACKUP.kind:
         backup = VolumeBackupSpec.read(raw["spec"], "spec")
-        if backup.source.persistent_volume_claim is None and not raw["spec"].keys() & {"set", "hooks", "copies"}:
+        refused = {"hooks", "copies"} if backup.server else {"set", "hooks", "copies"}
+        if backup.source.persistent_volume_claim is None and not raw["spec"].keys() & refused:
             return backup.to_request(raw["metadata"]["name"])
     else:
         restore = VolumeRestoreSpec.read(raw["spec"], "spec")
         if (bank := restore.source.bank) is not None and restore.target.persistent_volume_claim is None:
             return replace(restore.to_request(BackupId(bank.backup_id or ""), bank.bank_ref.name), site=bank.site)
-    raise InvalidSpec("PVCs, hooks, sets, copies and object names need a cluster; name only volumes or backup ids")
+    raise InvalidSpec("PVCs, hooks, sets, copies and object names need a cluster; name volumes, servers or backup ids")
 
 
 class FileRecords:
@@ -68,6 +69,8 @@ class FileRecords:
         self._model: type[RunStatus] = VolumeBackupStatus if self.is_backup else VolumeRestoreStatus
         self.ceph = CephFiles(**raw["ceph"]) if "ceph" in raw else None
         self.record()
+        self.set_name: str = (raw["spec"].get("set") or {}).get("name", "")
+        self.server_id: str = raw["spec"]["server"]["id"] if self.set_name else ""
 
     @property
     def memory(self) -> Memory:
@@ -216,6 +219,23 @@ class RunFolder:
                 outdated += (each for each in found if each is not run)
             self._lock_and_save([*outdated, *own])
             return CommandRuns(own, outdated, busy)
+
+    def begin_sets(self, requested: Raw, bodies: Sequence[Raw]) -> CommandRuns:
+        """Lock new runs for the sets of servers, except for a set that another process with this request works on.
+
+        Interrupted runs of the request are never reused, because a set must not mix the data of two commands. Those
+        with a snapshot or image are continued, even if their server is gone. The others are canceled."""
+        with self._lock_and_list() as runs:
+            new = [self._new_run(requested, body) for body in bodies]
+            earlier = [run for run in runs if run.serves(requested)]
+            busy = {run.server_id: run for run in earlier if run.is_busy}
+            skipped = {run.set_name: busy[run.server_id] for run in new if run.server_id in busy}
+            own, outdated = [it for it in new if it.set_name not in skipped], [it for it in earlier if not it.is_busy]
+            self._lock_and_save([*outdated, *own])
+            for run in outdated:
+                if not (intents.has_created(run.memory) or intents.find(run.memory, intents.SNAPSHOT)):
+                    run.cancel()
+            return CommandRuns(own, outdated, [*skipped.values()])
 
     def retire(self, runs: Sequence[FileRecords]) -> None:
         """Delete the records of these locked runs, whose results must no longer be needed. Keep one that may still have

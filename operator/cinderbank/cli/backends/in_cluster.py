@@ -7,6 +7,7 @@ import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import asdict
 from datetime import timedelta
 from functools import cached_property
 
@@ -23,7 +24,7 @@ from cinderbank.cli.object_lookup import describe_catalog, find_objects, next_st
 from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.cli.progress import ProgressDisplay, report_results
-from cinderbank.client.advice import has_failed, has_succeeded, is_reserved, is_stalled
+from cinderbank.client.advice import ObjectProblem, has_failed, has_succeeded, is_reserved, is_stalled
 from cinderbank.client.cancellation import CancelRefusal, cancel, cancel_refusal
 from cinderbank.client.catalog import from_cluster
 from cinderbank.client.catalog.from_bank import BackupRow
@@ -128,7 +129,7 @@ class OperatorBackend:
         return policies_by_volume(self.cluster.all(VOLUME_BACKUP_POLICY), self.cluster.all(VOLUME_BACKUP), volumes)
 
     def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
-        from cinderbank.cli.servers import server_backups  # its SDK takes a second to load
+        from cinderbank.cli.server_backups import server_backups  # its SDK takes a second to load
 
         return server_backups(names, self.cloud())
 
@@ -200,6 +201,14 @@ class OperatorBackend:
     def start(self, orders: Sequence[RunOrder], finish: Finish | None = None) -> int:
         return start(self.cluster, [each.body for each in orders], self._arguments, finish)
 
+    def start_backups(self, orders: Sequence[RunOrder], skipped: Mapping[str, ObjectProblem]) -> int:
+        return _create_all(
+            self.cluster, (self.cluster.create(it.body) for it in orders), self._arguments, None, skipped
+        )
+
+    def has_interrupted_runs(self) -> bool:
+        return False
+
     def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
         return _create_all(self.cluster, start_plan(self.cluster, plan), self._arguments, finish)
 
@@ -252,7 +261,13 @@ def start(cluster: Cluster, bodies: Iterable[Raw], arguments: argparse.Namespace
     return _create_all(cluster, map(cluster.create, bodies), arguments, finish)
 
 
-def _create_all(cluster: Cluster, creating: Iterator[Raw], arguments: argparse.Namespace, finish: Finish | None) -> int:
+def _create_all(
+    cluster: Cluster,
+    creating: Iterator[Raw],
+    arguments: argparse.Namespace,
+    finish: Finish | None,
+    skipped: Mapping[str, ObjectProblem] | None = None,
+) -> int:
     created: list[Raw] = []
     try:
         created.extend(creating)
@@ -261,9 +276,10 @@ def _create_all(cluster: Cluster, creating: Iterator[Raw], arguments: argparse.N
             say(f"Only these were created, and they continue: {' '.join(map(title, created))}")
         raise
     if arguments.wait or arguments.timeout or finish:
-        return follow(cluster, created, arguments, is_stalled, finish)
+        return follow(cluster, created, arguments, is_stalled, finish, skipped=skipped)
     if arguments.output == "json":
-        print_json({"items": created})
+        problems = [{"name": name, **asdict(problem)} for name, problem in (skipped or {}).items()]
+        print_json({"items": created, **({"problems": problems} if problems else {})})
     else:
         print(*map(title, created), sep="\n", flush=True)
     _print_wait_hint(created, arguments)
@@ -324,6 +340,7 @@ def follow(
     gives_up: Callable[[Raw], bool],
     finish: Finish | None = None,
     all_give_up: Callable[[Sequence[Raw]], bool] = lambda _: False,
+    skipped: Mapping[str, ObjectProblem] | None = None,
 ) -> int:
     """Show the progress until each run succeeds or matches `gives_up`. Print the results; return the exit code."""
     running, began = objects, time.monotonic()
@@ -339,7 +356,7 @@ def follow(
         if finish:
             finish(objects)
         return INTERRUPTED
-    code = report_results(objects, arguments.output)
+    code = report_results(objects, arguments.output, skipped)
     print_labeled(
         (("Next:", next_step_for(raw, arguments)) for raw in objects if gives_up(raw) or is_reserved(raw)), sys.stderr
     )

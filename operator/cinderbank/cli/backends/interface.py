@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
 from cinderbank.bank.catalog.selector import Point
+from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.restore.backend import PlanningBackend
 from cinderbank.client.restore.plan import RestorePlan
@@ -73,6 +74,12 @@ class Backend(PlanningBackend, Protocol):
 
     def start(self, orders: Sequence[RunOrder], finish: Finish | None = None) -> int:
         """Start the runs, print them, and return the exit code. With `finish`, always wait for them."""
+
+    def start_backups(self, orders: Sequence[RunOrder], skipped: Mapping[str, ObjectProblem]) -> int:
+        """Like `start`, and report `skipped` with the results. The exit code is only that of the orders."""
+
+    def has_interrupted_runs(self) -> bool:
+        """Return True if an earlier command has left work that only another command can finish."""
 
     def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
         """Start the restores of a plan in the same way as `start`."""

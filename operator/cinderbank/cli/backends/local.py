@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import hashlib
+import json
 import math
 import os
 import shlex
@@ -35,6 +36,7 @@ from cinderbank.cli.cluster import suggest
 from cinderbank.cli.exit_codes import BUG, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.progress import ProgressDisplay, report_results
+from cinderbank.cli.server_backups import server_backups
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.catalog import from_bank
 from cinderbank.client.clouds import open_connection, read_cloud
@@ -170,7 +172,7 @@ class LocalBackend:
         return {}
 
     def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
-        raise InvalidSpec("backup --server needs a cluster to coordinate the snapshots; without one, name the volumes")
+        return server_backups(names, self._cloud)
 
     def volumes(self, site: str | None) -> list[tuple[str, str]]:
         return from_bank.volumes_in_bank(self._bank, site)
@@ -230,18 +232,34 @@ class LocalBackend:
         """Execute the runs. Call `finish` only if all complete, because repeating the command resumes the rest."""
         site, folder = self._open()
         if all(each.body["kind"] == VOLUME_BACKUP for each in orders):
-            stuck = {
-                _source_of(run.raw): run
-                for run in find_blocking_backups(folder.idle(), OpenStackCinder(site.connection))
-            }
-            skipped = [stuck[volume] for each in orders if (volume := _source_of(each.body)) in stuck]
-            wanted = [each for each in orders if _source_of(each.body) not in stuck]
-            begun = folder.begin_backups(wanted, datetime.now(UTC))._replace(stuck=skipped)
+            begun = self._begin_backups(orders)
         else:  # all or none: a command that is repeated for a skipped volume would restore the others again
             begun = CommandRuns(folder.begin(orders))
         self._use_ceph([*begun.outdated, *begun.own])
         code = _run_and_report(site, folder, begun, self._arguments)
         return code or (finish([run.raw for run in begun.own]) if finish else OK)
+
+    def start_backups(self, orders: Sequence[RunOrder], skipped: Mapping[str, ObjectProblem]) -> int:
+        begun = self._begin_backups(orders)
+        self._use_ceph([*begun.outdated, *begun.own])
+        return _run_and_report(*self._open(), begun, self._arguments, skipped)
+
+    def _begin_backups(self, orders: Sequence[RunOrder]) -> CommandRuns:
+        site, folder = self._open()
+        blocking = find_blocking_backups(folder.idle(), OpenStackCinder(site.connection))
+        stuck = {_source_of(run.raw): run for run in blocking}
+        skipped = [stuck[volume] for each in orders if (volume := _source_of(each.body)) in stuck]
+        wanted = [each for each in orders if _source_of(each.body) not in stuck]
+        # The specs of a set differ each time, so the options identify a repeated command.
+        options = [vars(self._arguments).get(each) for each in ("server", "tag", "description", "full", "set")]
+        sets = folder.begin_sets({"options": json.dumps(options)}, [it.body for it in wanted if "set" in it.asked])
+        own, outdated, busy, _ = folder.begin_backups([it for it in wanted if "set" not in it.asked], datetime.now(UTC))
+        return CommandRuns([*own, *sets.own], [*outdated, *sets.outdated], [*busy, *sets.busy], skipped)
+
+    def has_interrupted_runs(self) -> bool:
+        with suppress(InvalidSpec):  # there is no bank yet
+            return bool(self._open()[1].idle())
+        return False
 
     def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
         bodies = {**plan.existing, **plan.objects}
@@ -249,6 +267,8 @@ class LocalBackend:
 
     def wait(self, names: Sequence[str]) -> int:
         runs = _take_named_runs(self._open()[1], names)
+        sets = {run.set_name for run in runs} - {""}
+        runs += self._open()[1].take(lambda run: run.set_name in sets)
         site, folder = self._lock_bank(backs_up=any(run.is_backup for run in runs))
         return _run_and_report(site, folder, CommandRuns(runs), self._arguments)
 
@@ -283,21 +303,28 @@ def _take_named_runs(folder: RunFolder, names: Sequence[str]) -> list[FileRecord
     return runs
 
 
-def _run_and_report(site: Site, folder: RunFolder, begun: CommandRuns, arguments: argparse.Namespace) -> int:
+def _run_and_report(
+    site: Site,
+    folder: RunFolder,
+    begun: CommandRuns,
+    arguments: argparse.Namespace,
+    problems: Mapping[str, ObjectProblem] | None = None,
+) -> int:
     runs = list(dict.fromkeys([*begun.outdated, *begun.own]))
     skipped = {title(run.raw): _already_running_problem(run) for run in begun.busy}
     skipped |= {title(run.raw): _quota_problem(run) for run in begun.stuck}
     for problem in skipped.values():
         say(f"Warning: {problem.message}.")
     for run in runs:
-        if started := run.memory.started_at:
-            suffix = " A new backup of the current data follows." * (run in begun.outdated)
+        if (started := run.memory.started_at) and not (run.is_canceled and run in begun.outdated):
+            is_repeated = run in begun.outdated and any(each.server_id == run.server_id for each in begun.own)
+            suffix = " A new backup of the current data follows." * is_repeated
             say(f"Continuing {title(run.raw)}, which began at {started:%Y-%m-%d %H:%M:%S}Z.{suffix}")
     try:
         is_interrupted = _run_with_progress(site, runs, arguments.timeout or math.inf)
         # An outdated backup is not a result of this command. It is reported only if it blocks its successor.
         results = [run for run in runs if run not in begun.outdated or run.memory.outcome is None]
-        code = report_results([run.raw for run in results], arguments.output, skipped)
+        code = report_results([run.raw for run in results], arguments.output, {**skipped, **(problems or {})})
         # Until all runs have an outcome, a repeated command must find the volumes that are already restored.
         is_decided = all(run.memory.outcome for run in runs)
         folder.retire([run for run in runs if is_decided or run.is_over])
@@ -316,11 +343,15 @@ def _run_and_report(site: Site, folder: RunFolder, begun: CommandRuns, arguments
 
 def _source_of(backup: Raw) -> str:
     source = backup["spec"]["source"]
+    if server_id := source.get("rootDiskOf"):
+        return f"{server_id}-root"
     return str(source.get("volumeName") or source.get("volumeID") or f"of snapshot {source.get('snapshotID')}")
 
 
 def _already_running_problem(run: FileRecords) -> ObjectProblem:
-    message = f"volume {_source_of(run.raw)} is skipped, because another command on this machine works on {run.name}"
+    server = run.set_name and f"the set of server {run.raw['spec']['server']['name']}"
+    subject = server or f"volume {_source_of(run.raw)}"
+    message = f"{subject} is skipped, because another command on this machine works on {run.name}"
     return explain_reason("AlreadyRunning", message)
 
 

@@ -20,7 +20,6 @@ from cinderbank.controllers.context.cluster_access import ClusterAccess, Namespa
 from cinderbank.controllers.context.orphans import OrphanCleaner
 from cinderbank.controllers.context.owner_cache import OwnerCache
 from cinderbank.controllers.context.restore_index import RestoreIndex
-from cinderbank.controllers.context.set_index import SetIndex
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.jobs.credential_renewal import RENEWAL_WAIT_SECONDS
 from cinderbank.jobs.job import JobAccess
@@ -29,6 +28,7 @@ from cinderbank.kube.inventory import ProjectKey, ResourceInventory
 from cinderbank.kube.jobs import Runner
 from cinderbank.kube.objects import BACKUP_BANK, Raw
 from cinderbank.kube.paths import namespace_path, object_path
+from cinderbank.kube.set_index import SetIndex
 from cinderbank.kube.status_writer import KubeEvents, StatusWriter
 from cinderbank.kube.work_queue import RunQueue
 from cinderbank.lineage import BackupOrigin

@@ -33,7 +33,6 @@ from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import CloudClients, csi_trust_problem
 from cinderbank.controllers.context.cluster_access import NamespaceCloud, require_same_owner
 from cinderbank.controllers.context.orphans import CLEANUP_TIMEOUT
-from cinderbank.controllers.context.set_index import SetView
 from cinderbank.controllers.ownership import Ownership, requests_adoption
 from cinderbank.controllers.runs.devices import KubeDevices
 from cinderbank.controllers.runs.standbys import KubeStandbys, StandbyBank
@@ -58,6 +57,7 @@ from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Key, Raw
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.pvc.client import KubePvcs, VolumeHandles
+from cinderbank.kube.set_index import SetView
 from cinderbank.kube.status_writer import KubeRecords
 from cinderbank.kube.work_queue import MAX_RETRY_SECONDS
 from cinderbank.lineage import NOT_OWNER

@@ -65,7 +65,7 @@ def test_unfinished_work_is_continued_or_canceled_by_the_commands_that_it_names(
     "words",
     [
         "backup",
-        "backup --server db",
+        "backup v0 --root-disk",
         "backup --claim data",
         "backup v0 -l app=db",
         "backup v0 -n shop",
