@@ -13,6 +13,7 @@ RELEASED = {
     "restore": {"--cla": "--claim", "--clai": "--claim", "--all-": "--all-namespaces", **_STATEFULSET, **_DRY_RUN},
     "rollback": _STATEFULSET | _DRY_RUN,
     "standby": _DRY_RUN,
+    "schedule": {"--r": "--rpo", "--no": "--now"},
     "get": {"--c": "--context"},
     "bank ls": {"--a": "--all"},
     "bank stats": {"--o": "--output"},

@@ -31,6 +31,7 @@ from cinderbank.client.diagnostics.operator_status import has_worked_lately, ope
 from cinderbank.client.object_lock import format_lock
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
 from cinderbank.client.policy.updates import manager_of
+from cinderbank.client.root_disks import left_out_warning
 from cinderbank.errors import Forbidden
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import events_path
@@ -107,6 +108,7 @@ def _describe_policy(policy: VolumeBackupPolicy) -> Iterator[tuple[str, object]]
     spec = policy.spec
     yield "Runs:", f"{schedule_in_words(spec.schedule)} ({spec.time_zone})"
     yield "Selects:", selection_in_words(spec)
+    yield "Warning:", left_out_warning(policy)
     yield "Keeps:", retention_in_words(spec.retention)
     yield "Managed by:", manager_of(dict(policy.raw))
     for each in policy_remarks(policy):
@@ -121,6 +123,7 @@ def _describe_run(run: RunView) -> Iterator[tuple[str, object]]:
         read = "" if counts.bytes_read is None else f"{format_binary_size(counts.bytes_read)} read, "
         yield "Data:", f"{read}{written} stored, {reused} unchanged, {zero} of zeros"
     if isinstance(run, VolumeBackup):
+        yield "Root disk of:", run.spec.source.root_disk_of and f"server {run.spec.source.root_disk_of}"
         yield "Missed change:", run.status.missed_change
     yield "No Ceph:", status.no_ceph and f"{status.no_ceph.reason}: {status.no_ceph.message}"
     yield "No device:", status.no_device and status.no_device.message

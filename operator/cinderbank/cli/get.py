@@ -11,7 +11,7 @@ from cinderbank.cli.cluster import CREDENTIALS, cluster_of, suggest
 from cinderbank.cli.cluster_banks import CLUSTER_BANK_WORDS, print_cluster_banks, show_cluster_banks
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
-from cinderbank.cli.get_volumes import get_volumes
+from cinderbank.cli.get_volumes import get_volumes, warn_of_root_disks
 from cinderbank.cli.object_lookup import MAX_RECENT, cells_of, describe_catalog, names_of, needs_attention, sort_time
 from cinderbank.cli.output.formats import print_json, print_table, say
 from cinderbank.client.catalog.from_cluster import point_of, source_pvc_of
@@ -101,6 +101,7 @@ def _print_tables(found: list[Raw], parents: list[Raw], arguments: argparse.Name
             print(f"and {len(objects) - len(shown)} older ones: {suggest(arguments, 'get', KIND_WORDS[kind])}")
     print(end="\n" if found and parents else "")
     print_cluster_banks(parents)
+    warn_of_root_disks(found)
     if not (found or parents):
         say(f"Nothing was found in {'any namespace' if arguments.all_namespaces else f'namespace {namespace}'}.")
     elif count := sum(map(needs_attention, found)):

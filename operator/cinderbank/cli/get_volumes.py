@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
+from cinderbank.api.view import VolumeBackupPolicy
 from cinderbank.bank.catalog.selector import Point, group_by_volume
 from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.interface import Backend
@@ -13,8 +14,10 @@ from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.output.formats import Row, print_json, print_table, say
 from cinderbank.cli.volume_lookup import project_if_reachable
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin
+from cinderbank.client.root_disks import is_root_disk, left_out_warning
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.facts import GIB, VolumeFacts
+from cinderbank.facts import GIB, VolumeFacts, VolumeId
+from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw
 from cinderbank.lineage import source_pvc
 from cinderbank.runs.intents import is_temporary
 
@@ -31,6 +34,7 @@ def get_volumes(names: set[str], arguments: argparse.Namespace) -> int:
         rows = _build_rows(backend, present, is_complete=project is not None)
         if isinstance(backend, OperatorBackend):
             say(backend.catalog_state())
+            warn_of_root_disks(backend.cluster.all(VOLUME_BACKUP_POLICY))
         for each in backend.gaps():
             say(f"Warning: {each.message}")
     rows = [row for row in rows if not names or names & _names_in_row(row)]
@@ -49,13 +53,21 @@ def get_volumes(names: set[str], arguments: argparse.Namespace) -> int:
     return OK
 
 
+def warn_of_root_disks(objects: Iterable[Raw]) -> None:
+    for raw in objects:
+        if raw["kind"] == VOLUME_BACKUP_POLICY and (warning := left_out_warning(VolumeBackupPolicy(raw))):
+            say(f"Warning: {warning}")
+
+
 def _names_in_row(row: Row) -> set[str]:
     return {row["name"], row["volumeID"], row["claim"], row["claim"].partition("/")[2]}
 
 
 def _build_rows(backend: Backend, present: Sequence[VolumeFacts], *, is_complete: bool) -> list[Row]:
-    policies, history = backend.policies_of(present), group_by_volume(_load_history(backend))
+    history = group_by_volume(_load_history(backend))
     by_id = {volume_id: own for (_, volume_id), own in sorted(history.items(), key=lambda it: it[1][0].rank)}
+    disks = {key: own[0].name for key, own in by_id.items() if is_root_disk(key, own[0].name)}
+    policies = backend.policies_of([*present, *(VolumeFacts(VolumeId(key), disks[key], "", 0) for key in disks)])
     rows = [
         _build_row(by_id.pop(each.id, []), each.name, source_pvc({}, each.metadata))
         | {
@@ -69,7 +81,9 @@ def _build_rows(backend: Backend, present: Sequence[VolumeFacts], *, is_complete
     ]
     status = "only in the bank" if is_complete else ""
     others = [
-        _build_row(own, own[0].name, None) | {"volumeID": key, "sizeBytes": None, "status": status, "policies": []}
+        _build_row(own, own[0].name, None)
+        | {"volumeID": key, "sizeBytes": None, "status": status, "policies": []}
+        | ({"status": "root disk", "policies": policies.get(key, [])} if key in disks else {})
         for key, own in by_id.items()
     ]
     return [*rows, *sorted(others, key=lambda row: (row["name"], row["volumeID"]))]

@@ -50,6 +50,7 @@ from cinderbank.client.policy.specs import (
 )
 from cinderbank.client.policy.stateful_set_labels import labels_of_stateful_set
 from cinderbank.client.policy.updates import change_policy, change_warnings, require_lasting_change, with_schedule
+from cinderbank.client.root_disks import ROOT_DISK_COST
 from cinderbank.client.spec_overrides import deep_merge, with_fields
 from cinderbank.client.times import parse_time_of_day
 from cinderbank.durations import format_spec_duration
@@ -58,6 +59,7 @@ from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_PO
 from cinderbank.policy.volume_selection import POLICY_LABEL, select_volumes
 
 WIDTH = 15
+_ROOT_DISKS = "selector.servers.rootDisks"
 OBJECT_NAME = text_arg(
     lambda given: bool(re.fullmatch("[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", given)), "name: use a-z, 0-9 and -"
 )
@@ -77,6 +79,14 @@ OBJECT_NAME = text_arg(
         Option("--statefulset", metavar="NAME", help="back up the PVCs of this StatefulSet, including future ones"),
     ],
     list_option("--server", "back up all volumes of the Nova server with this name, ID or pattern"),
+    [
+        Option(
+            "--root-disk",
+            action="store_true",
+            help="include the root disks of servers that boot from an image (default for a new policy)",
+        ),
+        Option("--no-root-disk", action="store_true", help="leave those root disks out, without a warning"),
+    ],
     pair_option("--property", "NAME=VALUE", "back up the volumes that have all of these properties in Cinder"),
     Option(
         "--all-volumes",
@@ -212,7 +222,21 @@ def _with_options(spec: Raw, arguments: argparse.Namespace) -> Raw:
         "trigger": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}" if arguments.now else None,
     }
     changed = deep_merge(spec, {field: value for field, value in overrides.items() if value is not None})
-    return with_fields(VOLUME_BACKUP_POLICY, changed, arguments.set)
+    changed = with_fields(VOLUME_BACKUP_POLICY, changed, arguments.set)
+    if not (arguments.root_disk or arguments.no_root_disk):
+        return changed
+    if not value_at(changed, "selector.servers"):
+        raise InvalidSpec("--root-disk and --no-root-disk are for a policy that selects servers; add --server")
+    return _with_root_disks(changed, choice=arguments.root_disk)
+
+
+def _with_root_disks(spec: Raw, *, choice: bool | None) -> Raw:
+    has_servers = value_at(spec, "selector.servers")
+    return deep_merge(spec, {"selector": {"servers": {"rootDisks": choice}}}) if has_servers else spec
+
+
+def _cost_line(spec: Raw) -> tuple[str, object]:
+    return "Root disks:", value_at(spec, _ROOT_DISKS) and f"{ROOT_DISK_COST} --no-root-disk leaves them out."
 
 
 def _new_spec(selector: Raw, backend: OperatorBackend | None, arguments: argparse.Namespace) -> Raw:
@@ -223,17 +247,22 @@ def _new_spec(selector: Raw, backend: OperatorBackend | None, arguments: argpars
     bank = backend.bank_name if backend else arguments.bank or "main"
     credentials = backend.credentials if backend else arguments.credentials or parse_credentials("openstack")
     spec = policy_spec(selector, _cron_of(arguments) or DAILY_SCHEDULE, time_zone_of(arguments), {}, bank, credentials)
-    return _with_options(deep_merge(spec, {"rpo": default_rpo(spec)}), arguments)
+    spec = _with_options(deep_merge(spec, {"rpo": default_rpo(spec)}), arguments)
+    # A policy with hooks cannot have root disks.
+    if arguments.server and value_at(spec, _ROOT_DISKS) is None and not value_at(spec, "template.spec.hooks"):
+        return _with_root_disks(spec, choice=True)
+    return spec
 
 
 def _changed_spec(old: Raw, selector: Raw, backend: OperatorBackend, arguments: argparse.Namespace) -> Raw:
-    before = old["spec"]
+    before = _with_root_disks(old["spec"], choice=None)
     selected = {field: it for field, it in before.get("selector", {}).items() if it and field != "exclude"}
     if selector and selector != selected and not arguments.name:
         raise InvalidSpec(f"{title(old)} exists, and selects other volumes; name the new policy with --name")
     spec = dict(before)
     if selector:
         spec["selector"] = deep_merge(selector, {"exclude": before.get("selector", {}).get("exclude")})
+    spec = _with_root_disks(spec, choice=value_at(old["spec"], _ROOT_DISKS))
     template = {"bankRef": arguments.bank and {"name": backend.bank_name}, "cloudCredentialsRef": arguments.credentials}
     if template["bankRef"] or arguments.credentials:
         # The cluster's credentials work only with its bank, so the two change together.
@@ -270,6 +299,7 @@ def _print_yaml(name: str, selector: Raw, arguments: argparse.Namespace) -> int:
         backend = None
     body = policy_body(name, _new_spec(selector, backend, arguments))
     next_runs(body["spec"], datetime.now(UTC))
+    print_labeled([_cost_line(body["spec"])], sys.stderr)
     if backend:
         try:
             backend.cluster.require_writable([body["spec"]["template"]["spec"]])
@@ -294,6 +324,7 @@ def _print_policy(body: Raw, runs: list[datetime], lookup: VolumeLookup) -> None
         ("Bank:", spec.template.spec.bank_ref.name),
         ("Selects:", selection_in_words(spec)),
         ("Volumes:", volumes),
+        _cost_line(body["spec"]),
         ("Schedule:", schedule_in_words(spec.schedule)),
         ("Next runs:", "none, as it is suspended" if spec.suspend else ", ".join(f"{it:%a %Y-%m-%d %H:%M %Z}" for it in runs)),
         ("Time zone:", spec.time_zone),

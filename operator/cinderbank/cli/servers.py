@@ -40,6 +40,8 @@ class ServerRestore(ServerPlanner):
         """Choose and print the sets, and check that --create-server can work. Raises SourceGone, InvalidSpec."""
         super().__init__(arguments, members, among, _print_server)
         self._cloud = cloud
+        if arguments.image and any(each.has_boot_volume for each in self._sets):
+            say("Warning: with --image, the restored boot volume is attached as a data volume.")
         if arguments.create_server:
             with open_connection(cloud()) as connection:
                 for server_set in self._sets:
@@ -113,7 +115,8 @@ def _print_server(found: ServerSet) -> None:
         ("Key pair:", server.key_name),
         ("Groups:", ", ".join(server.security_groups)),
         *(("Port:", " ".join((each.network, each.mac_address, *each.addresses))) for each in server.ports),
-        *(("Boot volume:" if each.boot else "Volume:", f"{each.volume_id} {each.device}") for each in server.volumes),
+        *(("Boot volume:" if each.boot else "Volume:", found.label_of(each)) for each in server.volumes),
+        ("Root disk:", found.describe_root_disk()),
         *(("Warning:", text) for text in found.warnings()),
     ]
     print_labeled(lines, sys.stderr)

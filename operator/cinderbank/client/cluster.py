@@ -127,7 +127,7 @@ def new_object(kind: str, label: str, spec: Mapping[str, Any], volume_name: str 
     """Return an object to create. Its name is `label`, which may be any text, with a suffix from the API server."""
     name = re.sub("[^a-z0-9]+", "-", label.lower())[:50].strip("-") or KIND_WORDS[kind]
     metadata: Raw = {"generateName": f"{name}-"}
-    if volume_name and value_at(spec, "source.volumeID"):
+    if volume_name and (value_at(spec, "source.volumeID") or value_at(spec, "source.rootDiskOf")):
         metadata["annotations"] = {VOLUME_NAME_ANNOTATION: volume_name}
     return {"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": dict(spec)}
 
@@ -345,7 +345,7 @@ def format_credentials(reference: Mapping[str, str]) -> str:
     """Convert a cloudCredentialsRef to SECRET[/CLOUD[/NODES]] or cluster:NAME. A slash within a name becomes %2F."""
     if name := reference.get("clusterBank"):
         return CLUSTER_CREDENTIALS + name
-    names = (reference.get(each, "").replace("%", "%25").replace("/", "%2F") for each in _CREDENTIAL_FIELDS)
+    names = (str(reference.get(each) or "").replace("%", "%25").replace("/", "%2F") for each in _CREDENTIAL_FIELDS)
     return "/".join(names).rstrip("/")
 
 

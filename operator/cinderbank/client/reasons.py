@@ -21,7 +21,7 @@ ORDINARY_REASONS = frozenset({
     *(each.value for each in Phase if each is not Phase.FAILED),
     "Attaching", "BackingOff", "BindingClaim", "Freezing", "JobSuspended", "Settling", "Starting", "Thawing", "WaitingForSet",
     "StoppingPods", "WaitingForClaim",
-    "InUse", "NotCommitted", "NotCompared", "NotObserved",
+    "InUse", "NotCommitted", "NotCompared", "NotObserved", "RootDiskCopiedLater",
     "Checking", "Copying", "Filling", "HandingOver", "Updating", "WaitingForStandby",
     "DeletesLimited", "DryRun", "NewestFailed", "NoBackupYet", "NoCheckYet",
     "AdoptedKept", "EarlierBackups", "NoDrillYet", "SearchingBank", "Suspended", "VolumesNotSelected",

@@ -17,6 +17,7 @@ _EXCLUSIVE_FIELDS = {
         "volumeName",
         "persistentVolumeClaim",
         "snapshotID",
+        "rootDiskOf",
         "backupRef",
         "bank",
         "recoveryPointRef",

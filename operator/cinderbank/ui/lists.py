@@ -32,6 +32,7 @@ from cinderbank.client.cluster import KIND_WORDS
 from cinderbank.client.object_lock import format_lock_setting
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
 from cinderbank.client.policy.updates import is_default_policy, manager_of
+from cinderbank.client.root_disks import left_out_warning
 from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import (
     BACKUP_BANK,
@@ -254,6 +255,7 @@ class VolumeSummary:
     """Empty unless it is known exactly. `name` may be that of a PVC."""
     origin: str = ""
     """Says what the volume was restored from; empty unless a restore created it."""
+    root_disk_of: str = field(default="", kw_only=True)
 
     @property
     def is_own(self) -> bool:
@@ -295,6 +297,9 @@ def _collect_volumes(
         for key in _selected_volumes(policy, volumes):
             volumes[key].policies.append(coverage)
             volumes[key].known_by = policy.kind, volumes[key].policies[0].name
+    for item in (*by_kind[VOLUME_BACKUP], *by_kind[RECOVERY_POINT]):
+        if item.root_disk_of and (disk := volumes.get((item.namespace, item.volume_id))):
+            disk.root_disk_of = item.root_disk_of
     for item in by_kind[VOLUME_RESTORE]:  # until a restored volume has a backup, only its restore shows the origin
         restore = VolumeRestore(item.raw)
         if item.backup_id and (restored := volumes.get((item.namespace, restore.status.created_volume_id or ""))):
@@ -392,6 +397,7 @@ def _policy_coverage(policy: CachedObject, now: float) -> _PolicyCoverage:
 def _completeness_notes(by_kind: Mapping[str, list[CachedObject]]) -> Iterator[str]:
     for policy in by_kind[VOLUME_BACKUP_POLICY]:
         name, status = f"{policy.namespace}/{policy.name}", VolumeBackupPolicy(policy.raw).status
+        yield from filter(None, [left_out_warning(VolumeBackupPolicy(policy.raw))])
         unprotected = _unprotected_status(policy)
         for count, listed, lack in (
             (unprotected.count, unprotected.volumes, "a policy"),
@@ -512,6 +518,8 @@ def _policy_row(item: CachedObject, now: float) -> Row:
         state, severity = "Pending" if item.ready else item.reason, "neutral"
     elif next_run < now - LATE_SECONDS:
         state, severity = "Late", "bad"
+    elif status.root_disks_left_out:
+        state, severity = "Root disks left out", "warning"
     else:
         state, severity = "Ready", "good"
     return {
@@ -528,6 +536,7 @@ def _policy_row(item: CachedObject, now: float) -> Row:
         "suspended": spec.suspend,
         "runs": schedule_in_words(spec.schedule),
         "selects": selection_in_words(spec),
+        "warning": left_out_warning(policy),
         "keeps": retention_in_words(spec.retention),
         "isDefault": is_default_policy(item.raw or {}),
         "manager": manager_of(item.raw or {}),

@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NamedTuple
 
@@ -33,6 +33,7 @@ from cinderbank.bank.catalog.selector import Point, trim_point
 from cinderbank.client.advice import find_problems
 from cinderbank.client.catalog.from_cluster import point_of, source_pvc_of
 from cinderbank.client.cluster import NOT_INSTALLED, Cluster, unserved_errors
+from cinderbank.client.root_disks import server_of_root_disk
 from cinderbank.errors import AuthRefused, CinderbankError, Forbidden, SourceGone
 from cinderbank.kube.list_watch import ListWatch
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, Raw
@@ -83,6 +84,7 @@ class CachedObject:
     read_bytes: int | None = None
     no_ceph: str = ""
     missed_change: str = ""
+    root_disk_of: str = field(default="", kw_only=True)
 
 
 def unix_time(value: object) -> float:
@@ -110,6 +112,7 @@ def to_cached_object(raw: Raw) -> CachedObject:
         **_subject_of(resource)._asdict(),
         raw=None if is_good else raw,
         claim=source_pvc_of(raw),
+        root_disk_of=server_of_root_disk(resource) if isinstance(resource, VolumeBackup | RecoveryPoint) else "",
         point=point and trim_point(point),
         run=(point and lineage.run_id_from_tags(point.tags, point.backup_name)) or "",
     )

@@ -25,10 +25,12 @@ from cinderbank.client.policy.specs import (
     policy_spec,
     selector_of,
 )
+from cinderbank.client.root_disks import ROOT_DISK_COST, is_root_disk
 from cinderbank.errors import Forbidden, InvalidSpec, format_names
 from cinderbank.kube.client import LIST_PAGE_SIZE
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import pvc_path
+from cinderbank.runs.transport.traits import traits_of
 from cinderbank.ui.lists import Lists, VolumeSummary
 from cinderbank.ui.plans import KindPermission, Mutation, MutationPlan, created_response, done_response
 from cinderbank.ui.policies import format_next_runs
@@ -74,6 +76,8 @@ class _VolumeMutation(Mutation):
         """Return the plan's common lines. Raises InvalidSpec unless the form names a volume and a writable bank."""
         if not (self.volume or self.uses_cluster_bank):
             raise InvalidSpec("request.volume is empty; give the name or ID of a Cinder volume")
+        if is_root_disk(self.volume_id, self.label(lists)) and not self.known(lists).root_disk_of:
+            raise InvalidSpec("this root disk has no backup yet that names its server; choose Run now on its policy")
         if cluster.get(BACKUP_BANK, self.bank) is None:
             raise InvalidSpec(
                 f"namespace {self.namespace} has no BackupBank {self.bank!r}; the overview lists its banks"
@@ -91,6 +95,8 @@ class _VolumeMutation(Mutation):
         }
 
     def doubts(self, lists: Lists) -> Iterator[str]:
+        if self.known(lists).root_disk_of:
+            yield ROOT_DISK_COST
         if not (self.known(lists).known_by or self.uses_cluster_bank):
             yield "The web UI does not query the cloud, so only the operator can tell whether this volume exists."
 
@@ -125,6 +131,9 @@ class BackUp(_VolumeMutation):
         }
         if pvc := spec["source"].get("persistentVolumeClaim"):
             lines = {"PVC": pvc["name"], "Bank": self.bank}
+        if server_id := self.known(lists).root_disk_of:
+            spec["source"] = {"rootDiskOf": server_id}
+            spec |= {"transport": "Auto"} if traits_of(spec.get("transport")).opens_storage else {}
         hooks = VolumeBackupSpec.read(spec, "spec").hooks or ()
         lines |= {"Settings of policy": policy.metadata.name, "Hooks that run": [each.name for each in hooks]}
         body = with_name(new_object(VOLUME_BACKUP, self.label(lists), spec, self.known(lists).name))
@@ -198,8 +207,9 @@ class Protect(_VolumeMutation):
 
         kept = ", ".join(f"{count} {period.lower()}" for period, count in counts.items() if count)
         volume_name = self.known(lists).cinder_name or self.volume
+        by_id = "this root disk and all volumes of its server" if "servers" in selector else "the volume with this ID"
         lines = {"Policy": name, **lines} | {
-            "Selects": f"each volume named {volume_name}" if "volumeNames" in selector else "the volume with this ID",
+            "Selects": f"each volume named {volume_name}" if "volumeNames" in selector else by_id,
             "Schedule": schedule_in_words(self.schedule),
             "Next runs": ["now"] * self.at_once + runs,
             "Keeps": kept or "all backups",
@@ -219,6 +229,8 @@ class Protect(_VolumeMutation):
         if self.uses_cluster_bank:
             pvcs = self.labels and {"matchLabels": parse_labels(self.labels)}
             return {"persistentVolumeClaims": pvcs} if pvcs else {"remainingPVCs": True}
+        if server_id := self.known(lists).root_disk_of:
+            return {"servers": {"ids": [server_id], "rootDisks": True}}
         name = self.known(lists).cinder_name
         count = sum(key[0] == self.namespace and name in (it.name, it.cinder_name) for key, it in lists.volumes.items())
         is_unique = name and count == 1 and not is_uuid(name.lower())

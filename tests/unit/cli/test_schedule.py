@@ -61,7 +61,13 @@ def test_the_defaults(schedule):
         (
             f"--server web --server {ID} --property backup=yes",
             "selector",
-            {"servers": {"ids": [ID], "names": ["web"]}, "metadata": {"backup": "yes"}},
+            {"servers": {"ids": [ID], "names": ["web"], "rootDisks": True}, "metadata": {"backup": "yes"}},
+        ),
+        ("--server web --no-root-disk", "selector", {"servers": {"names": ["web"], "rootDisks": False}}),
+        (
+            "--server web --set selector.servers.rootDisks=false",
+            "selector",
+            {"servers": {"names": ["web"], "rootDisks": False}},
         ),
         ("'a: {b}\n- #c' no", "selector", {"volumeNames": ["a: {b}\n- #c", "no"]}),
         ("db --at 11:30pm", "schedule", "30 23 * * *"),

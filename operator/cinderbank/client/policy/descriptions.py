@@ -96,9 +96,10 @@ def selection_in_words(spec: VolumeBackupPolicySpec) -> str:
         return f"the volumes of Cinder group {spec.group.group_id}" if spec.group else "nothing"
     excluded = " and ".join(_describe_pattern(spec.selector.exclude)) if spec.selector.exclude else ""
     remaining = ["the PVCs that no other policy selects"] if spec.selector.remaining_pvcs else []
-    return (" and ".join([*remaining, *_describe_pattern(spec.selector)]) or "nothing") + (
-        excluded and f", except {excluded}"
-    )
+    selected = " and ".join([*remaining, *_describe_pattern(spec.selector)]) or "nothing"
+    if (servers := spec.selector.servers) and servers.root_disks is not None:
+        selected += ", with root disks" if servers.root_disks else ", without root disks that are not volumes"
+    return selected + (excluded and f", except {excluded}")
 
 
 def _describe_pattern(pattern: VolumePattern) -> Iterator[str]:

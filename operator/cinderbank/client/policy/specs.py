@@ -12,6 +12,7 @@ from itertools import islice, pairwise
 from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumePattern
 from cinderbank.bank.layout import is_uuid
+from cinderbank.client.root_disks import is_root_disk
 from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import VolumeFacts
@@ -95,6 +96,10 @@ def policies_by_volume(
             selected |= runs[name][max(runs[name])] - {each.volume_id for each in policy.status.lost_volumes or ()}
         include, exclude = pattern_of(selector), pattern_of(selector and selector.exclude)
         for each in volumes:
-            if (each.id in selected or include.matches(each)) and not exclude.matches(each):
+            if is_root_disk(each.id, each.name):
+                is_selected = each.id in selected and selector and selector.servers and selector.servers.root_disks
+            else:
+                is_selected = each.id in selected or include.matches(each)
+            if is_selected and not exclude.matches(each):
                 found[each.id].append(name)
     return found

@@ -64,7 +64,7 @@ def change_warnings(policy: Raw, spec: Raw) -> Iterator[str]:
         _build_patch(policy["spec"], spec).keys(),
         RetentionSpec.read(spec.get("retention") or {}, "spec.retention"),
     )
-    if "selector" in changed:
+    if _build_patch(policy["spec"], spec).get("selector", {}) not in ({}, {"servers": {"rootDisks": True}}):
         yield "Volumes that only the old selector matches get no more backups."
     if changed & {"retention", "timeZone"} and retention.has_rules and not retention.dry_run:
         yield "Existing backups that the new rules do not keep are deleted. With retention.dryRun they are only listed."

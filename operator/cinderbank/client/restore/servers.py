@@ -14,6 +14,7 @@ from cinderbank.bank.catalog import divergence, name_resolution, selector
 from cinderbank.bank.catalog.run_choice import RunChoiceMode, choose_backups
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.catalog import from_bank
+from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import BackupSelector, RunBackup, RunWarning
 from cinderbank.lineage import (
@@ -24,6 +25,7 @@ from cinderbank.lineage import (
     SERVER_NAME_TAG,
     origin_volume_id,
     owner_tag,
+    root_disk_id,
 )
 
 MAX_SERVER_MANIFESTS = 10_000
@@ -63,8 +65,21 @@ class ServerSet:
 
     @property
     def gap(self) -> str:
-        volumes = ", ".join(f"{each.volume_id} {each.device}".strip() for each in self.missing)
+        volumes = ", ".join(map(self.label_of, self.missing))
         return f"the set of {self.snapshot_at:%Y-%m-%d %H:%M:%S}Z has no good backup of {volumes}"
+
+    def label_of(self, volume: AttachedVolume) -> str:
+        is_root_disk = volume.volume_id == root_disk_id(self.server.id)
+        return f"{volume.volume_id} {'(root disk)' if is_root_disk else volume.device}".strip()
+
+    def describe_root_disk(self) -> str:
+        """Say how far apart the root disk and the data volumes were taken. Empty unless the set has both."""
+        times = {each.volume_id: each.snapshot_at for each in self.members}
+        if not (began_at := times.pop(root_disk_id(self.server.id), None)) or not times:
+            return ""
+        first = min(times.values())
+        delay = format_spec_duration(max(began_at, first) - first) or "0s"  # the clocks of Cinder and Glance may differ
+        return f"its copy began {delay} after the snapshots of the data volumes ({first:%F %T}Z)"
 
     @property
     def has_boot_volume(self) -> bool:
@@ -77,7 +92,8 @@ class ServerSet:
             yield f"its backup excluded {', '.join(excluded)}"
         if self.server.image:
             yield f"its root disk was not a volume, and has no backup; it came from the image {self.server.image}"
-        if len(self.members) > 1 and any(each.tags.get(TOGETHER_TAG) != "true" for each in self.members):
+        volumes = [each for each in self.members if each.volume_id != root_disk_id(self.server.id)]
+        if len(volumes) > 1 and any(each.tags.get(TOGETHER_TAG) != "true" for each in volumes):
             yield "its snapshots were not taken together; compare their times"
         if any(each.tags.get(CONSISTENT_TAG) == "false" for each in self.members):
             yield "a hook failed, so the data may only be crash-consistent"
@@ -98,7 +114,16 @@ def choose_server_set(
     matching = (
         each for each in members if wanted.site in (None, each.site) and wanted.tags.items() <= each.tags.items()
     )
-    sets = [each for each in _group_into_sets(matching) if wanted.as_of is None or each.snapshot_at <= wanted.as_of]
+    all_sets = list(_group_into_sets(matching))
+    sets = [each for each in all_sets if wanted.as_of is None or each.snapshot_at <= wanted.as_of]
+    # A root disk may be copied hours after the snapshots of its set.
+    late = {
+        it.backup_id: f"its set is complete only with --as-of {each.snapshot_at.isoformat()}"
+        for each in all_sets
+        if not each.missing and (name == each.server.name or name.lower() == each.server.id)
+        for it in each.members
+        if wanted.as_of and it.snapshot_at <= wanted.as_of < each.snapshot_at
+    }
     servers = {
         (each.site, each.server.id) for each in sets if name == each.server.name or name.lower() == each.server.id
     }
@@ -109,7 +134,8 @@ def choose_server_set(
             )
         others = ", ".join(sorted({each.server.name for each in sets})[:20]) or "none"
         raise SourceGone(
-            _describe_single_backups(name, among, wanted)
+            next((f"no backup of a server {name!r} matches; {each}" for each in late.values()), "")
+            or _describe_single_backups(name, among, wanted)
             or f"no backup of a server {name!r} matches; servers with a matching backup: {others}"
         )
     sets.sort(key=lambda each: each.snapshot_at, reverse=True)
@@ -133,7 +159,7 @@ def choose_server_set(
                     *selector.warn_if_followed(namesake, remaining, "server"),
                     *_successor_warnings(namesake, [own for key, own in sets_of.items() if key not in servers]),
                     *(_skipped_set_warning(each, found) for each in newer),
-                    *_skip_warnings(found, newer, among, wanted),
+                    *_skip_warnings(found, newer, among, wanted, late),
                 )
             )
             return replace(found, of_choice=warnings), [*(each.message for each in warnings), *found.warnings()]
@@ -223,10 +249,14 @@ def _skipped_set_warning(newer: ServerSet, found: ServerSet) -> RunWarning:
 
 
 def _skip_warnings(
-    found: ServerSet, newer: Sequence[ServerSet], among: Sequence[Point], wanted: BackupSelector
+    found: ServerSet,
+    newer: Sequence[ServerSet],
+    among: Sequence[Point],
+    wanted: BackupSelector,
+    reasons: Mapping[str, str],
 ) -> list[RunWarning]:
     """Warn of newer backups that are in none of these sets: those of the server's volumes, and unreadable ones of
-    unknown volumes. Raises InvalidSpec if a key would open one."""
+    unknown volumes. `reasons` are by backup ID. Raises InvalidSpec if a key would open one."""
     sets = (found, *newer)
     ours = {(each.site, it.volume_id) for each in sets for it in each.server.volumes if not it.excluded}
     ours |= {
@@ -247,7 +277,10 @@ def _skip_warnings(
     ]
     if locked := max((each for each in skipped if each.is_locked), key=lambda each: each.rank, default=None):
         raise selector.key_needed_error(locked, f"give --as-of {found.snapshot_at.isoformat()}")
-    return selector.skip_warnings((each, each.problem or "it is not part of a set of this server") for each in skipped)
+    return selector.skip_warnings(
+        (each, each.problem or reasons.get(each.key.backup_id, "it is not part of a set of this server"))
+        for each in skipped
+    )
 
 
 def _group_into_sets(members: Iterable[ServerMember]) -> Iterator[ServerSet]:

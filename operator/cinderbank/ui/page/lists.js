@@ -180,6 +180,7 @@ export const LISTS = {
       Policy: (row) => [
         lines(el("b", row.name), joinParts(row.namespace, `bank ${row.bank}`, row.isDefault ? "default policy of the cluster" : row.manager && `managed by ${row.manager}`)),
         el("small", `Selects ${row.selects}`),
+        row.warning && el("div", el("small", prose(row.warning))),
       ],
       State: (row) => lines(badge(row.severity, row.state), `${number(row.covered)} of ${number(row.selected)} volumes backed up`),
       "Next run": (row) => (row.nextRun ? lines(formatDue(row.nextRun), date(row.nextRun)) : "–"),

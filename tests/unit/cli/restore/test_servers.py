@@ -150,7 +150,7 @@ def test_newer_backups_outside_of_sets_are_named_and_a_locked_one_stops():
 
 
 def test_a_backup_that_the_catalogue_lacks_is_named_in_the_plan():
-    unset = dict.fromkeys(("site", "as_of", "allow_incomplete", "create_server"))
+    unset = dict.fromkeys(("site", "as_of", "allow_incomplete", "create_server", "image"))
     servers = ServerRestore(Namespace(server=["db"], tag=[], **unset), run(1), None)
     resolved = {"backupID": "root-2", "snapshotTime": (START + timedelta(2)).isoformat()}
     status = {"resolved": resolved, "conditions": [{"type": "Ready", "status": "True"}]}
