@@ -166,3 +166,4 @@ nav:
     - adr/0051-delta-restore.md
     - adr/0052-compression-level.md
     - adr/0053-cluster-backup-bank.md
+    - adr/0054-root-disks.md
