@@ -151,3 +151,7 @@ def root_disk_id(server_id: str) -> str:
     change. It is a UUID of version 8, which Cinder does not generate."""
     digits = sha256(f"cinderbank.io/root-disk/{server_id.lower()}".encode()).hexdigest()
     return f"{digits[:8]}-{digits[8:12]}-8{digits[13:16]}-8{digits[17:20]}-{digits[20:32]}"
+
+
+def is_root_disk_id(volume_id: str) -> bool:
+    return volume_id[13:15] == "-8"

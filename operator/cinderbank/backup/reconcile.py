@@ -28,6 +28,7 @@ from cinderbank.facts import (
     VolumeFacts,
     VolumeId,
 )
+from cinderbank.lineage import is_root_disk_id
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import ORDERED_CLEANUP_SECONDS, cleaning_seconds, try_observe
 from cinderbank.runs.conditions import (
@@ -290,7 +291,7 @@ def backup_progress(o: BackupObserved, memory: BackupMemory) -> TransferProgress
 def backup_conditions(s: ConditionInputs, request: BackupRequest) -> tuple[Condition, ...]:
     for_set = () if request.set is None else set_conditions(request, s.memory)
     if s.memory.adopted:
-        for_set = recorded_conditions(s.memory)
+        for_set = () if s.memory.source and is_root_disk_id(s.memory.source.id) else recorded_conditions(s.memory)
     *health, banked = readiness_conditions(s)
     return (*health, accepted_condition(s), banked, cleaned_up_condition(s), *for_set)
 

@@ -26,6 +26,7 @@ from cinderbank.openstack.http import (
     Call,
     JsonBody,
     endpoint,
+    error_for_response,
     is_uuid,
     list_items,
     optional_service,
@@ -62,7 +63,8 @@ class OpenStackNova:
     def find_own_server(self, server_id: str) -> ServerFacts | None:
         server = self._find(server_id, MICROVERSION)
         with translate_errors(Call("read", "the project of these credentials")):
-            return server if server and server.project_id == self._session.get_project_id() else None
+            project_id = self._session.get_project_id()
+        return server if server and server.project_id == project_id and server.status != "DELETED" else None
 
     def has_root_disk(self, server: ServerFacts) -> bool:
         if not (server.has_image and server.volume_ids):
@@ -77,12 +79,13 @@ class OpenStackNova:
         call = Call("create", f"an image of server {server_id}", makes=True)
         url = self._url(f"/servers/{require_uuid(server_id, 'server')}/action", call)
         Token(self._session).freshen()  # Nova uploads with it, maybe much later
-        try:
-            response = write(self._proxy, "POST", url, call, {"createImage": {"name": name}}, MICROVERSION)
-        except CinderbankError as error:
-            if "OverLimit" not in error.message:  # Nova reports Glance's 413 as an unexpected exception
-                raise
-            raise OverQuota(f"{call}: the Glance quota allows no more images", request_id=error.request_id) from error
+        body = {"createImage": {"name": name}}
+        response = write(self._proxy, "POST", url, call, body, MICROVERSION, expected=(202, 500))
+        if response.status_code == 500:
+            error = error_for_response(response, call)
+            if b"OverLimit" in response.content:  # Nova reports Glance's 413 as an unexpected exception
+                raise OverQuota(f"{call}: the Glance quota allows no more images", request_id=error.request_id)
+            raise error
         return ImageId(parse_created(response, call, lambda body: JsonBody(body, call).id("image_id")))
 
     def _find(self, server_id: str, microversion: str | None) -> ServerFacts | None:

@@ -197,4 +197,4 @@ def _is_gone(context: Context, state: ValidPolicy, volume_id: VolumeId) -> bool:
     for server_id in {each.server_id for each in state.children if each.volume_id == volume_id}:
         if lineage.root_disk_id(server_id) == volume_id:
             return cloud.nova.find_server(server_id) is None
-    return cloud.cinder.find_volume(volume_id) is None
+    return not lineage.is_root_disk_id(volume_id) and cloud.cinder.find_volume(volume_id) is None
