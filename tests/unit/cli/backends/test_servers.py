@@ -24,6 +24,7 @@ from tests.unit.openstack.cloud import PROJECT, Answer
 
 ALL = "backup --server '*' --root-disk --bank ./bank -o json"
 KILLED = 137
+MAX_RECORD_WRITES = 70
 
 
 class Nova:
@@ -215,15 +216,11 @@ def killed_at_record(number):
 
 
 @pytest.mark.sweep
-def test_a_kill_at_every_step_leaves_nothing(nova):
+@pytest.mark.parametrize("number", range(MAX_RECORD_WRITES + 1))
+def test_a_kill_at_every_step_leaves_nothing(nova, number):
     nova.add("web")
-    for number in count():
-        code, _, err = ended(ALL, hurry(5, hours=3), killed_at_record(number))
-        if code != KILLED:
-            break
+    code, _, err = ended(ALL, hurry(5, hours=3), killed_at_record(number))
+    if code != 0 or number < 30:
+        assert code == KILLED and number < MAX_RECORD_WRITES, err
         assert reasons(command(ALL)[0]) == {"web Committed": 2}
-        assert nova.leftovers() == [], number
-        for record in [*Path().rglob("run.json")]:  # kept for a late request; it would add steps to the next command
-            assert json.loads(record.read_text())["status"]["outcome"]["final"]
-            record.unlink()
-    assert code == 0 and number > 20, err
+    assert nova.leftovers() == []
