@@ -67,6 +67,11 @@ AT_ONCE = 3
 ALONE = {
     "hooks": pytest("-s", "tests/e2e/test_hooks.py", "tests/integration/test_sample_hooks.py"),
     "servers": pytest("-s", "tests/e2e/test_servers.py"),
+    "root-disks": pytest(
+        "-s",
+        "tests/contract/openstack/test_nova.py",
+        *(f"tests/e2e/test_root_disk_{each}.py" for each in ("guest", "cli", "failures")),
+    ),
     "waits": pytest("-m", "nightly", "tests/integration/test_kubernetes_jobs.py", "tests/e2e/test_images_on_ceph.py"),
     "upgrade": pytest("tests/e2e/test_upgrade.py", "tests/integration/test_earlier_installations.py"),
     "in-cluster": pytest("-s", "tests/e2e/test_in_cluster.py"),

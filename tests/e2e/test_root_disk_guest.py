@@ -1,0 +1,60 @@
+"""A running UEFI guest is backed up at site A and boots at site B, with Nova's libvirt driver and the role member."""
+
+from contextlib import ExitStack
+
+import pytest
+
+from tests.e2e.test_rebuild import serving
+from tests.e2e.test_root_disk import assert_completed, policy_run, unique_name
+from tests.e2e.test_servers import typed
+from tests.rig.openstack import hypervisor
+from tests.rig.up import up
+from tests.stage import guest_image
+from tests.stage.cloud import until
+from tests.stage.guest import LIMIT_SECONDS, Guest, booted, inventory, nothing_left
+
+pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
+
+
+def stored_root_bytes(home, trigger):
+    backups = policy_run(home, trigger, 2)
+    assert_completed(backups)
+    [root] = (each for each in backups if "rootDiskOf" in each["spec"]["source"])
+    return root["status"]["progress"]["bytesStored"]
+
+
+def test_a_guest_finds_its_files_at_the_other_site(stage, tmp_path):
+    up(only=("libvirt",))
+    a, b, name = stage.site("a"), stage.site("b"), unique_name()
+    here, there, new = a.namespace(name), b.namespace(name), Guest(b, name)
+    with ExitStack() as at_end:
+        image_id = a.cloud.make_image(name, guest_image.ensure(stage.rig), "qcow2")
+        at_end.callback(a.cloud.connection.image.delete_image, image_id)
+        a.cloud.connection.image.update_image(image_id, **guest_image.PROPERTIES)
+        with booted(a, name, image_id, hypervisor.FLAVOR_ID) as old:
+            old.console("wrote root")  # the firmware would miss a disk that is plugged in
+            old.attach(a.cloud.make_blank_volume(f"{name}-data", 1))
+            written = old.files("wrote")
+            assert written.keys() == {"root", "data"}
+
+            at_end.enter_context(serving(a, name))
+            with nothing_left(a):
+                first_bytes, second_bytes = (stored_root_bytes(here, each) for each in ("first", "second"))
+            print(f"the backups of the root disk stored {first_bytes} and {second_bytes} bytes")
+            assert second_bytes < 0.05 * first_bytes
+            assert (old.read()["status"], old.images_requested()) == ("ACTIVE", 2)
+            assert old.files("found") == {}, "it has not rebooted"
+
+        before = inventory(b)
+        at_end.callback(new.delete)
+        at_end.enter_context(serving(b, name))
+        until(lambda: len(there.items("recoverypoints")) == 4, LIMIT_SECONDS, "the catalog")
+        typed(f"cinderbank restore --server {name} --create-server --yes", tmp_path, there)
+
+        assert new.files("found") == written
+        root, data = new.volumes()
+        assert {each.split()[-1] for each in inventory(b) - before} == {root, data}
+        properties = b.cloud.volume(root).volume_image_metadata
+        print(f"the image properties of the restored root disk: {properties}")
+        assert properties.items() >= guest_image.PROPERTIES.items()
+        assert properties.keys().isdisjoint({"instance_uuid", "user_id", "owner_id", "base_image_ref", "image_type"})
