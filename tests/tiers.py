@@ -14,10 +14,11 @@ GROUPS = TIERS | {"services": SERVICES}
 """What SUITES= accepts besides single suites."""
 
 MEASUREMENTS = Path(__file__).parent / "measure/files.csv"
-"""Written by `make measure-tests`. A file that it does not list belongs to `core`."""
-EXTENDED_FILES = tuple(
-    row["file"] for row in csv.DictReader(MEASUREMENTS.read_text().splitlines()) if row["suite"] == "extended"
-)
+"""Written by `make measure-tests`. A file that it does not list belongs to `core`, except for the slow scenes of life/."""
+_SUITE_OF_FILE = {
+    f"tests/life/{it.name}": "extended" for it in sorted(Path(__file__).parent.glob("life/test_*.py"))
+} | {row["file"]: row["suite"] for row in csv.DictReader(MEASUREMENTS.read_text().splitlines())}
+EXTENDED_FILES = tuple(name for name, suite in _SUITE_OF_FILE.items() if suite == "extended")
 REQUIRED_CORE_FILES = (
     "tests/life/test_smoke.py",
     "tests/unit/test_suites.py",

@@ -23,7 +23,10 @@ def project(tmp_path):
     made = Project()
     clients = made.clients
     clients.auth_url = clients.cinder.url = URL
-    clients.connection, clients.secret = SimpleNamespace(session=SimpleNamespace(verify=True)), SimpleNamespace(data={})
+    clients.connection, clients.secret = (
+        SimpleNamespace(session=SimpleNamespace(verify=True)),
+        SimpleNamespace(data={}, namespace="team"),
+    )
     made.context.ceph_clusters = (configured_cluster(tmp_path, URL),)
     return made
 

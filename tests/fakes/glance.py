@@ -21,6 +21,11 @@ class FakeGlance:
         images = self.cloud.images.values()
         return [i.facts() for i in images if i.name == name and i.visible_at <= now]
 
+    def images_since(self, created_at):
+        self._faults.read("images_since")
+        self.cloud.settle()
+        return [i.facts() for i in self.cloud.images.values() if created_at <= i.visible_at <= self.cloud.clock.now()]
+
     def create_image(self, *, name: str, disk_format: str, encryption_key_id: str | None = None) -> ImageFacts:
         cloud = self.cloud
         with self._faults.effect("create_image"):

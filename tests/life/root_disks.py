@@ -131,3 +131,19 @@ def a_server_that_leaves_the_selector_is_reported(site):
     site.cloud.servers[site.dns] = replace(site.cloud.servers[site.dns], name="renamed")
     site.run(HOUR / 4)
     assert site.reason(POLICY, "team", "all") == "VolumesLost"
+
+
+def a_backup_waits_for_a_long_upload_of_another_image(site):
+    server = site.cloud.servers[site.web]
+    site.cloud.servers[site.web] = replace(server, task_state="image_uploading")
+    assert _reasons(_run(site, HOUR / 4), "Ready")["web-root"] == "VolumeBusy"
+    site.cloud.servers[site.web] = server
+    site.run(300)
+    assert {it["status"]["phase"] for it in site.all("VolumeBackup")} == {"Completed"}
+
+
+def an_unsupported_root_disk_is_copied_only_once(site):
+    disk = site.cloud.root_disks[site.dns]
+    disk.properties = {"kernel_id": "a-kernel"}
+    assert _reasons(_run(site, HOUR / 2, repeat=None))["dns-root"] == "RootDiskUnsupported"
+    assert disk.images_made == 1

@@ -24,6 +24,8 @@ CASES = {
     "Direct access to Ceph": ["contract/ceph/test_transport.py::test_a_change_that_only", "e2e/test_standby.py"],
     "Directory banks": ["contract/bank/test_directory.py::test_rclone", "e2e/test_import.py"],
     "Import": ["e2e/test_import.py", "contract/images/test_import.py"],
+    "Self-service for teams": ["e2e/test_cluster_bank.py", "integration/test_team_isolation.py"],
+    "Root disks": ["e2e/test_root_disk.py"],
     "Web UI": ["e2e/test_ui.py"],
     "Without Kubernetes": ["e2e/test_without_kubernetes.py"],
     "Upgrade": ["e2e/test_upgrade.py::test_the_operator_is_replaced_during_a_backup"],

@@ -4,17 +4,21 @@
 
 The image has the snapshot's intent and its place in the clean-up, after the volume, which may be a clone of it. Nova
 refuses our tags, so the image is found by its name. Cinder decodes whatever format the cloud has chosen.
+
+Glance's quota cannot be reserved. After a failure, a backup therefore waits until other runs have deleted their images,
+and it deletes its first image to make room for that of the Glance transport.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from cinderbank.backup.steps import BackupMemory, BackupObserved, CreateVolume
-from cinderbank.errors import Conflict, Forbidden, OverQuota, ResourceFailed, SourceGone, Unsupported
+from cinderbank.errors import CinderbankError, Conflict, Forbidden, OverQuota, ResourceFailed, SourceGone, Unsupported
 from cinderbank.facts import (
     ImageFacts,
     ImageId,
@@ -28,6 +32,7 @@ from cinderbank.facts import (
 from cinderbank.lineage import root_disk_id
 from cinderbank.ports.cloud import Cinder
 from cinderbank.runs import intents
+from cinderbank.runs.quota_steps import HEAD_POLL_SECONDS, WAITING_FOR_QUOTA
 from cinderbank.runs.reconcile import MAX_REFUSALS
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.runs.rules import (
@@ -38,8 +43,9 @@ from cinderbank.runs.rules import (
     wait_before_retry,
     wait_for_create,
 )
-from cinderbank.runs.state import required
+from cinderbank.runs.state import M, RunObserved, required
 from cinderbank.runs.steps import DeleteSnapshot, Effect, ReconcileContext, Step, Wait
+from cinderbank.runs.transport.glance import UploadToImage
 from cinderbank.runs.volume_properties import is_restored_property
 
 IMAGE_FAILED = "RootImageFailed"
@@ -47,6 +53,7 @@ _UNSUPPORTED = "RootDiskUnsupported"
 _MAX_RETRIES = 1
 """Some clouds suspend the guest for each image."""
 _MAX_UNANSWERED = 3
+_TEMPORARY_IMAGE = re.compile("cinderbank-[0-9A-Z]{26}-(root|image)")
 _READY_STATUSES = frozenset({"ACTIVE", "SHUTOFF", "PAUSED", "SUSPENDED"})
 _REMEDIES = {
     **dict.fromkeys(("SHELVED", "SHELVED_OFFLOADED"), "unshelve"),
@@ -103,10 +110,19 @@ def with_root_images(o: BackupObserved, context: ReconcileContext) -> BackupObse
         # Nova ends its task after the image has become active, so the image must be read last.
         o = replace(o, server=required(context.nova)().find_own_server(required(o.request.root_disk_of)))
         images = existing_images(context.glance.images_named(name))
+    last = o.memory.last_error
+    has_failed = intents.has_created(o.memory) or (last is not None and last.reason == OverQuota.default_reason)
+    if has_failed and not images and not o.is_ending:
+        o = replace(o, shares_image_quota=_has_temporary_images(o, context))
     images.sort(key=lambda each: each.status != "active")
     # If the server boots from a volume after all, Nova has taken a snapshot of each of its volumes.
     snapshots = context.cinder.snapshots_named(f"snapshot for {name}") if o.is_ending else ()
     return replace(o, snapshots=[*(_as_snapshot(each, required(o.memory.source)) for each in images), *snapshots])
+
+
+def _has_temporary_images(o: BackupObserved, context: ReconcileContext) -> bool:
+    recent = existing_images(context.glance.images_since(o.now - o.request.timeouts.image))
+    return any(_TEMPORARY_IMAGE.fullmatch(each.name) for each in recent)
 
 
 def _as_snapshot(image: ImageFacts, disk: VolumeFacts) -> RootImage:
@@ -179,6 +195,9 @@ def _request_image(o: BackupObserved, server: ServerFacts) -> Step:
     if is_refused or intents.count_tries(memory, intents.LOST + intents.SNAPSHOT) >= _MAX_UNANSWERED:
         message = f"Nova creates no image of server {server.id}; tell the cloud's administrator"
         raise ResourceFailed(message + (f": {last.message}" if last else ""), reason=IMAGE_FAILED)
+    if o.shares_image_quota and age_seconds(o, intents.SNAPSHOT) < o.request.timeouts.image.total_seconds():
+        message = "the image of the root disk has failed; it is tried again when other backups have freed Glance quota"
+        return Wait(HEAD_POLL_SECONDS, WAITING_FOR_QUOTA, message)
     return _wait_for_server(o, server) or wait_before_retry(o, intents.SNAPSHOT, error) or CreateRootImage(server.id)
 
 
@@ -192,11 +211,12 @@ def _wait_for_server(o: BackupObserved, server: ServerFacts) -> Wait | None:
             f" {_REMEDIES[server.status]} {server.id}` and try again, or exclude the server",
             reason="ServerNotReady",
         )
-    age, limit = age_seconds(o, intents.BUSY), o.request.timeouts.snapshot
+    timeout = "image" if (server.task_state or "").startswith("image_") else "snapshot"
+    age, limit = age_seconds(o, intents.BUSY), getattr(o.request.timeouts, timeout)
     message = f"{subject} is busy ({server.task_state or server.status})"
     if age > limit.total_seconds():
         raise ResourceFailed(
-            f"{message} for longer than spec.timeouts.snapshot ({limit}); try again when that has ended, or ask the"
+            f"{message} for longer than spec.timeouts.{timeout} ({limit}); try again when that has ended, or ask the"
             " cloud's administrator to reset its state",
             reason="ServerNotReady",
         )
@@ -226,6 +246,8 @@ class CreateRootImage(Effect):
         try:
             image_id = required(context.nova)().create_image(self.server_id, name)
         except (Forbidden, OverQuota) as error:
+            if isinstance(error, OverQuota) and _has_temporary_images(o, context):
+                raise
             remedy = "delete images, or ask for more" if isinstance(error, OverQuota) else "this needs the role member"
             raise ResourceFailed(f"{error.message}; {remedy}", reason=IMAGE_FAILED) from error
         return intents.record_id(memory, self.intent, image_id)
@@ -236,6 +258,17 @@ class CreateVolumeFromImage(CreateVolume):
     def send(self, cinder: Cinder, **labels: Any) -> VolumeFacts:
         image_id, gib = ImageId(self.snapshot.id), self.snapshot.size_gib
         return cinder.create_volume(image_id, size_gib=gib, volume_type=None, availability_zone=None, **labels)
+
+
+@dataclass(frozen=True, slots=True)
+class ReplaceRootImage(UploadToImage):
+    """Repeat a failed upload without Nova's image. Otherwise backups could wait for each other's Glance quota."""
+
+    def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
+        if image_id := required(intents.find(memory, intents.SNAPSHOT)).resource_id:
+            with suppress(CinderbankError):  # the volume may be its RBD clone; the clean-up tries again
+                context.glance.delete_image(ImageId(image_id))
+        return UploadToImage.perform(self, o, context, memory)
 
 
 @dataclass(frozen=True, slots=True)

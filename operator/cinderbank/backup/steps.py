@@ -143,6 +143,8 @@ class BackupObserved(RunObserved):
     """The backup that `request.earlier` names. Observed only until it is adopted."""
     server: ServerFacts | None = field(default=None, kw_only=True)
     """The server `root_disk_of`. Observed only until its image is active."""
+    shares_image_quota: bool = field(default=False, kw_only=True)
+    """True if the image of a root disk has failed, and other runs of the project have images."""
     is_earlier_damaged: bool = field(default=False, kw_only=True)
     is_bank_read_only: bool = field(default=False, kw_only=True)
 

@@ -26,7 +26,7 @@ from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import GIB, VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
-from cinderbank.lineage import BATCH_TAG, RUN_SIZE_TAG
+from cinderbank.lineage import BATCH_TAG, RUN_SIZE_TAG, root_disk_id
 from cinderbank.policy.volume_selection import Pattern, select_volumes
 
 MAX_BACKUP_TAGS = 32
@@ -48,7 +48,9 @@ MAX_BACKUP_TAGS = 32
     ),
     Option("--all-volumes", was="--all", action="store_true", help="back up every volume of the project"),
     list_option(
-        "--exclude", "with --all-volumes: skip the volumes with this ID, name or pattern, such as 'scratch-*'", "VOLUME"
+        "--exclude",
+        "with --all-volumes or --server: skip the volumes or servers with this ID, name or pattern, such as 'scratch-*'",
+        "VOLUME",
     ),
     pair_option("--tag", "NAME=VALUE", "store this tag with the backups"),
     Option("--description", metavar="TEXT", help="store this text with the backups"),
@@ -72,8 +74,8 @@ def backup(arguments: argparse.Namespace) -> int:
     has_names = arguments.volumes or arguments.claim or arguments.selector or arguments.server
     if arguments.all and has_names:
         raise InvalidSpec("specify --all-volumes or names, not both")
-    if arguments.exclude and not arguments.all:
-        raise InvalidSpec("--exclude needs --all-volumes")
+    if arguments.exclude and not (arguments.all or arguments.server):
+        raise InvalidSpec("--exclude needs --all-volumes or --server")
     if vars(arguments).get("root_disk") and not arguments.server:
         raise InvalidSpec("--root-disk needs --server")
     with open_backend(arguments) as backend:
@@ -117,7 +119,13 @@ def _plan_servers(backend: Backend, arguments: argparse.Namespace) -> tuple[dict
     from cinderbank.cli.server_backups import plan_servers  # its SDK takes a second to load
 
     root_disk = bool(vars(arguments).get("root_disk"))
-    plan = plan_servers(arguments.server, backend.cloud(), root_disk=root_disk, needs_named=not backend.is_local)
+    plan = plan_servers(
+        arguments.server,
+        backend.cloud(),
+        root_disk=root_disk,
+        needs_named=not backend.is_local,
+        excluded=arguments.exclude,
+    )
     if not (plan.backups or arguments.volumes or arguments.claim or backend.has_interrupted_runs()):
         raise next(iter(plan.errors.values()))
     for name, error in plan.errors.items():
@@ -162,7 +170,7 @@ def _is_resumable(backend: Backend, spec: Raw) -> bool:
 def _print_plan(
     specs: Mapping[str, Raw], lookup: VolumeLookup, problems: Mapping[str, ObjectProblem], arguments: argparse.Namespace
 ) -> int:
-    rows = [_plan_row(label, lookup.volumes.get(label)) for label in specs if label not in problems]
+    rows = [_plan_row(label, lookup.volumes.get(label), spec) for label, spec in specs.items() if label not in problems]
     clouds = [lookup.project.whereabouts] if lookup.project else []
     print_plan(PlanTable("volume volumeID sizeBytes", rows * arguments.dry_run, [], problems, clouds), arguments)
     if not arguments.dry_run:
@@ -172,9 +180,11 @@ def _print_plan(
     return FAILED if problems else OK
 
 
-def _plan_row(label: str, volume: VolumeFacts | None) -> Row:
+def _plan_row(label: str, volume: VolumeFacts | None, spec: Raw) -> Row:
     if volume is None:
-        return {"volume": label, "volumeID": None, "sizeBytes": None}
+        source = spec["source"] if "server" in spec else {}
+        volume_id = root_disk_id(source["rootDiskOf"]) if "rootDiskOf" in source else source.get("volumeID")
+        return {"volume": label, "volumeID": volume_id, "sizeBytes": None}
     return {"volume": volume.name, "volumeID": volume.id, "sizeBytes": volume.size_gib * GIB}
 
 

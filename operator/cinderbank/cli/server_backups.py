@@ -7,7 +7,7 @@ a small snapshot quota. Servers with a common multi-attach volume always share a
 from __future__ import annotations
 
 import secrets
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -68,7 +68,9 @@ def server_backups(names: Sequence[str], cloud: JobCloud) -> dict[str, Raw]:
     return plan.backups
 
 
-def plan_servers(names: Sequence[str], cloud: JobCloud, *, root_disk: bool, needs_named: bool) -> ServerPlan:
+def plan_servers(
+    names: Sequence[str], cloud: JobCloud, *, root_disk: bool, needs_named: bool, excluded: Sequence[str] = ()
+) -> ServerPlan:
     """Plan the backups, and skip the servers that can have none. With `needs_named`, raise SourceGone or InvalidSpec
     instead, unless a pattern has matched the server. Also raises if Nova does not list the servers."""
     plan, found, named = ServerPlan(), dict[str, ServerFacts](), set[str]()
@@ -81,7 +83,7 @@ def plan_servers(names: Sequence[str], cloud: JobCloud, *, root_disk: bool, need
                 matches = _find_servers(all_servers, name)
                 found |= {each.id: each for each in matches}
                 named |= {each.id for each in matches if _is_named(each, name)}
-        for facts in found.values():
+        for facts in _without(found.values(), excluded):
             with plan.skipping(facts.id, unless=needs_named and facts.id in named):
                 server = _describe(nova, facts, root_disk=root_disk)
                 linked = [group for group in groups if any(_share_set(server, each, named) for each in group)]
@@ -92,6 +94,19 @@ def plan_servers(names: Sequence[str], cloud: JobCloud, *, root_disk: bool, need
         with plan.skipping(*server_ids, unless=needs_named and not named.isdisjoint(server_ids)):
             plan.add_set(group)
     return plan
+
+
+def _without(servers: Collection[ServerFacts], excluded: Sequence[str]) -> list[ServerFacts]:
+    """Return the servers that --exclude leaves. Raises InvalidSpec if it excludes all."""
+    kept = list(servers)
+    for name in excluded:
+        matches = [each for each in servers if _is_named(each, name) or fnmatchcase(each.name, name)]
+        if not matches:
+            say(f"Warning: --exclude {name!r} matches no server. With --server, it does not apply to volumes.")
+        kept = [each for each in kept if each not in matches]
+    if servers and not kept:
+        raise InvalidSpec(f"--exclude {', '.join(excluded)} leaves no server to back up")
+    return kept
 
 
 def _describe(nova: OpenStackNova, facts: ServerFacts, *, root_disk: bool) -> ServerDescription:

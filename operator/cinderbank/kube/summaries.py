@@ -252,6 +252,7 @@ def _to_child(run: RunView) -> Child | None:
         is_consistent=_set_condition_status(consistent) == "True",
         is_apart=_set_condition_status(run.condition("Together")) == "False",
         is_canceled=phase == "Canceled" or (spec.cancel and state is ChildState.FAILED),
+        is_unsupported=run.condition("Ready").reason == "RootDiskUnsupported",
         attempt=RetryAttempt.read(labels.get(REPEAT_LABEL, "")),
         identity=_volume_identity(metadata.namespace, labels[VOLUME_LABEL], source, status.claim),
         is_adopted=isinstance(run, VolumeBackup) and bool(run.status.adopted or spec.backup_id),

@@ -6,6 +6,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
+from datetime import datetime
 from typing import Any
 
 from openstack.connection import Connection
@@ -83,6 +84,12 @@ class OpenStackGlance:
             return [(image.name, image) for image in (read_image(item, call) for item in matching)]
 
         return oldest_first(self._lists.images.get(name, read_named))
+
+    def images_since(self, created_at: datetime) -> Sequence[ImageFacts]:
+        call = Call("list", "recent images")
+        with translate_errors(call):
+            params = {"owner": self._session.get_project_id() or "", "created_at": f"gte:{created_at:%FT%T}Z"}
+        return [read_image(it, call) for it in list_items(self._image, "/images", call, key="images", params=params)]
 
     def create_image(self, *, name: str, disk_format: str, encryption_key_id: str | None = None) -> ImageFacts:
         """Create a private image without data. The SDK's create_image is not used, because it adds

@@ -37,7 +37,7 @@ def pending_retries(
     good, retries = newest_good_backups(children), []
     for volumes in units:
         members = [last[each] for each in volumes if each in last]
-        if not any(each.state is ChildState.FAILED for each in members):
+        if not any(each.state is ChildState.FAILED and not each.is_unsupported for each in members):
             continue
         if any(each.is_canceled or each.state in (ChildState.WORKING, ChildState.LEAVING) for each in members):
             continue

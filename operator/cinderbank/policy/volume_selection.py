@@ -225,6 +225,8 @@ class Child:
     run_size: int = field(default=0, kw_only=True)
     run_number: int = field(default=0, kw_only=True)
     """See `lineage.RUN_TAGS`. Both are 0 for a backup of version 0.4.0 or earlier."""
+    is_unsupported: bool = field(default=False, kw_only=True)
+    """True for a root disk that cannot be backed up. A retry would only copy it, and may suspend the guest."""
     has_volume_group: bool = field(default=False, kw_only=True)
     """True if its policy has spec.group."""
 

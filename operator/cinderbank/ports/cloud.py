@@ -183,6 +183,9 @@ class Glance(Protocol):
         """Return the images that this project owns and that have exactly this name, oldest first. The name serves as
         the tag, because os-volume_upload_image accepts neither properties nor tags."""
 
+    def images_since(self, created_at: datetime) -> Sequence[ImageFacts]:
+        """Return the images that this project has created since that time."""
+
     def create_image(self, *, name: str, disk_format: str, encryption_key_id: str | None = None) -> ImageFacts:
         """Create a private `queued` image without data. It has none of the SDK's own properties (owner_specified.*).
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 from tests.contract.openstack.site import Site
 
 
@@ -11,6 +13,13 @@ def test_a_new_image_is_queued_and_has_no_sizes(site: Site) -> None:
     (found,) = site.glance.images_named(f"{site.run}-new")
     assert (found.id, found.size_bytes, found.hash_value) == (made.id, None, None)
     assert found.created_at is not None
+
+
+def test_images_are_listed_by_their_creation_time(site: Site) -> None:
+    made = site.glance.create_image(name=f"{site.run}-recent", disk_format="raw")
+    for minutes, is_listed in ((-1, True), (1, False)):
+        found = site.glance.images_since(made.created_at + timedelta(minutes=minutes))
+        assert (made.id in {it.id for it in found}) == is_listed
 
 
 def test_names_are_exact_and_not_unique(site: Site) -> None:

@@ -185,7 +185,11 @@ def _command(site: Site, program: str | Path) -> tuple[str, ...]:
 
 def _api(site: Site, kind: str, module: str) -> Service:
     service = web_service(site, kind, f"http://127.0.0.1:{site.port(kind)}/", (200,), 8)
-    return replace(service, env={**service.env, **_environment(site), "RIG_APPLICATION": f"{module}:application"})
+    env = {**service.env, **_environment(site), "RIG_APPLICATION": f"{module}:application"}
+    if kind == "placement":
+        # Nova does not retry a request on an idle connection that Placement is just closing, and the server fails.
+        env["GUNICORN_CMD_ARGS"] += " --keep-alive 0"
+    return replace(service, env=env)
 
 
 def daemon(site: Site, program: str, rows_when_ready: str) -> Service:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from cinderbank.backup.root_disk import ReplaceRootImage
 from cinderbank.backup.snapshot import ensure_clone
 from cinderbank.backup.steps import BackupObserved, StartTransfer
 from cinderbank.errors import SourceGone
@@ -48,7 +49,8 @@ def prepare(o: BackupObserved) -> Step:
     volume = read_image(o) or ensure_clone(o)
     if isinstance(volume, Step):
         return volume
-    return upload_step(o, UploadToImage(volume, intents.image_name(required(o.memory.backup_id)), _upload_spec(o)))
+    upload = ReplaceRootImage if o.request.root_disk_of and intents.find(o.memory, intents.IMAGE) else UploadToImage
+    return upload_step(o, upload(volume, intents.image_name(required(o.memory.backup_id)), _upload_spec(o)))
 
 
 def check_job(o: BackupObserved) -> Step | None:

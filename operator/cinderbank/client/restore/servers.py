@@ -91,7 +91,7 @@ class ServerSet:
         if excluded := [each.device or each.volume_id for each in self.server.volumes if each.excluded]:
             yield f"its backup excluded {', '.join(excluded)}"
         if self.server.image:
-            yield f"its root disk was not a volume, and has no backup; it came from the image {self.server.image}"
+            yield f"its root disk was not a volume, and has no backup in this set; it came from the image {self.server.image}"
         volumes = [each for each in self.members if each.volume_id != root_disk_id(self.server.id)]
         if len(volumes) > 1 and any(each.tags.get(TOGETHER_TAG) != "true" for each in volumes):
             yield "its snapshots were not taken together; compare their times"
@@ -158,6 +158,7 @@ def choose_server_set(
                 (
                     *selector.warn_if_followed(namesake, remaining, "server"),
                     *_successor_warnings(namesake, [own for key, own in sets_of.items() if key not in servers]),
+                    *_root_disk_warnings(found, own),
                     *(_skipped_set_warning(each, found) for each in newer),
                     *_skip_warnings(found, newer, among, wanted, late),
                 )
@@ -238,6 +239,14 @@ def _successor_warnings(
                 f"server {own[0].server.name!r} ({own[0].server.id} at {own[0].site}) has volumes that were restored"
                 f" from this one, and a set of {own[0].snapshot_at:%Y-%m-%d %H:%M:%S}Z",
             )
+
+
+def _root_disk_warnings(found: ServerSet, sets: Sequence[ServerSet]) -> Iterator[RunWarning]:
+    disk_id = root_disk_id(found.server.id)
+    whole = [each for each in sets if not each.missing and any(it.volume_id == disk_id for it in each.members)]
+    if found.server.image and whole:
+        message = f"this set lacks the root disk; --as-of {whole[0].snapshot_at.isoformat()} selects a set that has it"
+        yield RunWarning("RootDisksLeftOut", message)
 
 
 def _skipped_set_warning(newer: ServerSet, found: ServerSet) -> RunWarning:

@@ -22,7 +22,7 @@ from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.kube.paths import namespace_path
 from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.kube.status_writer import KubeEvents
-from cinderbank.lineage import CREATED_EMPTY
+from cinderbank.lineage import CREATED_EMPTY, is_root_disk_id
 from cinderbank.model import GROUP
 from cinderbank.ports.clock import Clock
 from cinderbank.ports.cloud import Cinder, Glance
@@ -72,7 +72,7 @@ class OrphanCleaner:
         uid, backup_id, volume = metadata["uid"], BackupId(str(status.get("backupID"))), ""
         if raw["kind"] == VOLUME_BACKUP:
             tag, images = f"{intents.BACKUP_TAG}={backup_id}", intents.image_name(backup_id)
-            if "rootDiskOf" in raw["spec"]["source"]:
+            if is_root_disk_id((status.get("source") or {}).get("volumeID", "")):
                 images += f" {intents.root_image_name(backup_id)}"
         else:
             name = CREATED_EMPTY if status.get("empty") else intents.RESTORE_TAG

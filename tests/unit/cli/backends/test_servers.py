@@ -224,3 +224,46 @@ def test_a_kill_at_every_step_leaves_nothing(nova, number):
         assert code == KILLED and number < MAX_RECORD_WRITES, err
         assert reasons(command(ALL)[0]) == {"web Committed": 2}
     assert nova.leftovers() == []
+
+
+@pytest.mark.sweep
+def test_a_restore_names_an_older_set_with_the_root_disk(nova):
+    nova.add("web")
+    with time_machine.travel(time.time() - 3600):
+        command(ALL)
+    command("backup --server web --bank ./bank")
+
+    out, _ = command("restore --server web --dry-run --bank ./bank")
+    as_of = out.split("lacks the root disk; --as-of ")[1].split()[0]
+
+    assert "(root disk)" in command(f"restore --server web --dry-run --bank ./bank --as-of {as_of}")[1]
+
+
+def test_servers_can_be_excluded(nova):
+    kept, shelved = (nova.add(name)[ATTACHED_VOLUMES_KEY][0]["id"] for name in ("web", "old-1"))
+
+    out, err = command(f"{ALL} --dry-run --exclude 'old-*' --exclude web-0")
+
+    assert kept in out and shelved not in out and "'web-0' matches no server" in err
+    assert "leaves no server" in command(f"{ALL} --exclude '*'", 64)[1]
+
+
+@pytest.mark.sweep
+@pytest.mark.parametrize("max_images", [1, 2])
+def test_root_disks_share_a_small_glance_quota(nova, cloud, max_images):
+    for name in "abcd":
+        nova.add(name, 0)
+    answer_within_quota = cloud.answer_to
+
+    def answer(request):
+        if request.path.endswith("/action") and len(cloud.things["images"]) >= max_images:
+            if "createImage" in request.json:
+                return Answer(500, {"computeFault": {"message": "Error.\n<class 'glanceclient.exc.HTTPOverLimit'>"}})
+            if "os-volume_upload_image" in request.json:
+                return Answer(400, {"badRequest": {"message": "HTTP 413: Project is over a limit"}})
+        return answer_within_quota(request)
+
+    cloud.answer_to = answer
+
+    assert reasons(command(ALL)[0]) == {f"{name} Committed": 1 for name in "abcd"}
+    assert not nova.leftovers()
