@@ -70,7 +70,9 @@ def volume_id(home, pvc):
 def create_pvc_with_data(site, home):
     """Create the namespace and the PVC `data` without a Pod, and return the ID of its volume."""
     home.apply(STORAGE_CLASS, home.body, claim("data", "cinder"))
-    site.stage.rig.site(site.letter).write_volume(found := volume_id(home, "data"), [(MIB, os.urandom(5 * MIB))])
+    found = volume_id(home, "data")
+    until(lambda: site.cloud.volume(found).status == "available", LIMIT_SECONDS, "the volume of the bound PVC")
+    site.stage.rig.site(site.letter).write_volume(found, [(MIB, os.urandom(5 * MIB))])
     return found
 
 

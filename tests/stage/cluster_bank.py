@@ -94,12 +94,13 @@ def administrator(site: Site, folder: Path, namespaces: list[str], values: Objec
 
 @contextmanager
 def site_down(site: Site) -> Iterator[None]:
-    """Kill the site's cloud, its cluster and its node with all Pods. Starts them again at the end."""
+    """Kill the site's cloud, its cluster and its node with all Pods, but not the shared registry. Restarts them at the end."""
     supervisor = site.stage.rig.supervisor
     for name in supervisor.recorded():
-        if name.startswith((f"site-{site.letter}.", f"{site.cluster.name}.")):
+        if name.startswith((f"site-{site.letter}.", f"{site.cluster.name}.")) and not name.endswith(".registry"):
             supervisor.kill(name)
     try:
         yield
     finally:
+        up()
         up(only=("devices",))
