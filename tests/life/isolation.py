@@ -7,7 +7,7 @@ from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Conflict
 from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
-from tests.life import isolation_cases as cases
+from tests.life import isolation_cases
 from tests.life.control_plane import PODS
 from tests.life.forks import in_fork
 from tests.life.isolation_cases import (
@@ -92,7 +92,7 @@ def _replace_child_spec(site, spec):
 def _foreign_values(site):
     return site.foreign | {
         "cluster secret": "bank",
-        "endpoint": cases.OWN_ENDPOINT,
+        "endpoint": isolation_cases.OWN_ENDPOINT,
         "prefix": "production/shop",
         "relative prefix": "../../shop/sites/site-a",
         "object path": "../../shop/volumebackups/ledger",
@@ -103,22 +103,24 @@ def _foreign_values(site):
 def every_text_field_gets_foreign_values(site):
     """Each value has a simulation of its own, in which all other values must stay secret."""
     values, child = _foreign_values(site), site.get(BANK, "team")["spec"]
-    assert {it for each in cases.TARGETS_BY_FIELD.values() for it in each} <= values.keys()
+    assert {it for each in isolation_cases.TARGETS_BY_FIELD.values() for it in each} <= values.keys()
     site.add_own_bank()
     _add_pod(site)
     _prevent_repairs(site)
 
     def check(target):
-        for number, (kind, path) in enumerate(sorted(cases.text_fields(target), key=lambda it: it[0] != BANK)):
+        for number, (kind, path) in enumerate(
+            sorted(isolation_cases.text_fields(target), key=lambda it: it[0] != BANK)
+        ):
             if kind == BANK:
-                _replace_child_spec(site, cases.checked_spec(kind, child, path, values[target]))
+                _replace_child_spec(site, isolation_cases.checked_spec(kind, child, path, values[target]))
                 assert site.reason(BANK, "team") != "Validated" or site.get(BANK, "team")["spec"] == child, path
                 _replace_child_spec(site, child)
-            base = cases.working_spec(kind, name := f"case-{number}")
+            base = isolation_cases.working_spec(kind, name := f"case-{number}")
             if kind == POLICY and path[0] == "restore":
                 base["trigger"] = None
                 site.add_pvc("team", name, dataSourceRef=FROM_POLICY | {"name": name})
-            site.create(kind, "team", name, cases.checked_spec(kind, base, path, values[target]))
+            site.create(kind, "team", name, isolation_cases.checked_spec(kind, base, path, values[target]))
         site.run(60)
         site.assert_isolated(values[target])
 
@@ -136,23 +138,25 @@ def every_other_field_is_set_beside_a_foreign_source(site):
         CHECK: CLUSTER_BANK | {"backupID": backup},
     }
     site.add_own_bank()
-    for kind, schema in cases.SCHEMAS.items():
-        settings = [(path, it) for path, field in cases.fields_of(schema) for it in cases.settings_of(field)]
+    for kind, schema in isolation_cases.SCHEMAS.items():
+        settings = [
+            (path, it) for path, field in isolation_cases.fields_of(schema) for it in isolation_cases.settings_of(field)
+        ]
         for number, (path, value) in enumerate(settings):
-            site.create(kind, "team", f"case-{number}", cases.checked_spec(kind, bases[kind], path, value))
+            site.create(kind, "team", f"case-{number}", isolation_cases.checked_spec(kind, bases[kind], path, value))
     site.run(30)
     site.assert_isolated(volume, backup, "shop")
 
 
 def every_label_and_annotation_gets_foreign_values(site):
-    keys = cases.metadata_keys()
+    keys = isolation_cases.metadata_keys()
     assert {"cinderbank.io/cluster-bank", "cinderbank.io/standby-owner", "pv.kubernetes.io/bind-completed"} <= {*keys}
 
     def check(target):
         entries = dict.fromkeys(keys, value := site.foreign[target])
         metadata = {"labels": entries, "annotations": entries}
-        for kind in cases.SCHEMAS:
-            site.create(kind, "team", "marked", cases.working_spec(kind, "copy"), **metadata)
+        for kind in isolation_cases.SCHEMAS:
+            site.create(kind, "team", "marked", isolation_cases.working_spec(kind, "copy"), **metadata)
         site.add_pvc("team", "filled", dataSourceRef=FROM_POLICY)
         existing = [object_path(kind, "team", "cluster") for kind in (BANK, POLICY)]
         for path in (*existing, object_path(BACKUP, "team", "good"), *site.kube.objects.paths(pvc_path("team"))):
@@ -167,7 +171,7 @@ def every_label_and_annotation_gets_foreign_values(site):
 
 def copies_of_the_other_teams_objects_reach_nothing(site):
     """Here the labels, annotations, owner references and finalizers have their real values and combinations."""
-    originals = [it for it in site.all(*cases.SCHEMAS) if it["metadata"]["namespace"] == "shop"]
+    originals = [it for it in site.all(*isolation_cases.SCHEMAS) if it["metadata"]["namespace"] == "shop"]
     known = []
     for raw in originals:
         kind, about = raw["kind"], raw["metadata"]
@@ -229,7 +233,7 @@ def forged_children_get_no_credentials(site):
         _assert_refused(site, None, [(RESTORE, _from_bank(**source)), (BACKUP, of_pvc() | source)], namespace)
         site.assert_isolated(s3, source)
 
-    variants = [("team", "cluster", {"endpoint": cases.OWN_ENDPOINT}), ("team", "second", {})]
+    variants = [("team", "cluster", {"endpoint": isolation_cases.OWN_ENDPOINT}), ("team", "second", {})]
     variants += [(each, "cluster", {"prefix": "production/shop"}) for each in ("team", "outsider")]
     variants += [(each, "cluster", {"prefix": f"production/{each}"}) for each in ("outsider", site.operator_namespace)]
     _in_forks(check, variants)
@@ -257,7 +261,7 @@ def own_and_cluster_credentials_do_not_mix(site):
     site.edit(BANK, "team", "own", copyTo={"name": "cluster"})
     site.run(120)
     assert "cannot be used with a ClusterBackupBank" in str(site.get(BACKUP, "team", "copied")["status"])
-    assert not [key for key in site.stores[cases.OWN_ENDPOINT].objects if "chunks/" in key]
+    assert not [key for key in site.stores[isolation_cases.OWN_ENDPOINT].objects if "chunks/" in key]
     site.assert_isolated(volume)
 
 
@@ -416,7 +420,7 @@ def _add_pod(site):
 
 def a_team_can_run_hooks_in_its_own_pods(site):
     _add_pod(site)
-    site.complete(POLICY, "db", policy_of({"hooks": [cases.HOOK]}), phase=None)
+    site.complete(POLICY, "db", policy_of({"hooks": [isolation_cases.HOOK]}), phase=None)
     (backup,) = (it for it in site.all(BACKUP) if it["spec"].get("hooks"))
     assert backup["status"]["phase"] == "Completed", backup["status"]
     assert [(pod, it.problem) for (pod, _), it in site.containers.freezes.items()] == [("db-0", "")]
