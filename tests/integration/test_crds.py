@@ -185,7 +185,7 @@ def by_selector(selector: Object | None, **bank: Any) -> Object:
     return restore(source={"backupRef": None, "bank": named})
 
 
-ONE_SOURCE = "volumeID, volumeName, persistentVolumeClaim and snapshotID"
+ONE_SOURCE = "volumeID, volumeName, persistentVolumeClaim, snapshotID and rootDiskOf"
 ONE_ACCESS = "set exactly one of credentialsSecretRef and webIdentity"
 DURATION = "1s to 720h"
 
@@ -210,7 +210,7 @@ BAD: list[tuple[str, Object, str]] = [
     ("two ways", backup(source={"snapshotID": VOLUME}), ONE_SOURCE),
     ("empty volume name", backup(source={"volumeID": None, "volumeName": ""}), "at least 1 chars"),
     ("bank name", backup(bankRef={"name": "a/b"}), "Kubernetes object"),
-    ("secret", backup(cloudCredentialsRef={"secretName": None}), "secretName: Required value"),
+    ("secret", backup(cloudCredentialsRef={"secretName": None}), "set either secretName and cloudName"),
     ("cloud name", backup(cloudCredentialsRef={"cloudName": "a b"}), "an entry below `clouds:`"),
     ("duration", backup(timeouts={"clone": "5"}), DURATION),
     ("ISO duration", backup(timeouts={"image": "PT5M"}), DURATION),
