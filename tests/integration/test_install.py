@@ -46,7 +46,7 @@ def folder(tmp_path: Path) -> Path:
 def run(command: str, folder: Path, namespace: Namespace | None = None) -> str:
     """In a shell, with kubectl and Helm on its PATH."""
     if namespace is None:
-        return shell(command, folder, helm(), IMAGE=REPOSITORY)
+        return shell(command, folder, helm(), IMAGE=REPOSITORY, KEYSTONE_URL="https://keystone.example.org/v3")
     return shell(command, folder, helm(), namespace.kubectl, IMAGE=REPOSITORY, KUBECONFIG=str(namespace.kubeconfig))
 
 

@@ -6,7 +6,7 @@ The image has the snapshot's intent and its place in the clean-up, after the vol
 refuses our tags, so the image is found by its name. Cinder decodes whatever format the cloud has chosen.
 
 Glance's quota cannot be reserved. After a failure, a backup therefore waits until other runs have deleted their images,
-and it deletes its first image to make room for that of the Glance transport.
+and it deletes its first image to free quota for that of the Glance transport.
 """
 
 from __future__ import annotations
