@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cinderbank.api.view import RecoveryPoint, VolumeBackup, VolumeBackupPolicy
-from cinderbank.lineage import SERVER_ID_TAG, root_disk_id
+from cinderbank.lineage import SERVER_ID_TAG, is_root_disk_id, root_disk_id
 
 ROOT_DISK_COST = (
     "For each backup of a root disk, Nova copies the whole disk into a temporary image, which needs Glance quota."
@@ -13,7 +13,7 @@ ROOT_DISK_COST = (
 
 def is_root_disk(volume_id: str, name: str) -> bool:
     """Recognize a root disk whose server is unknown, by its name and the UUID version of `root_disk_id`."""
-    return volume_id[13:15] == "-8" and name.endswith("-root")
+    return is_root_disk_id(volume_id) and name.endswith("-root")
 
 
 def server_of_root_disk(backup: VolumeBackup | RecoveryPoint) -> str:
