@@ -257,3 +257,20 @@ def namespaces_share_the_transfer_slots(site):
     assert len(site.cloud.volumes) == 22 and not site.cloud.snapshots
     site.back_up_all()
     assert _counts(site) == {"protected": 22}, site.summary
+
+
+def runs_that_are_due_together_are_staggered(site):
+    for number in range(40):
+        site.add_pvc(f"team-{number % 4}", f"data-{number}")
+    site.edit(PARENT, "", policy={"trigger": None})
+    site.run(60)
+    site.edit(PARENT, "", policy={"trigger": "all"})
+    site.run(5)
+    waiting = [it["metadata"]["namespace"] for it in site.all(POLICY) if it["status"].get("lastTrigger") != "all"]
+    assert 0 < len(waiting) < 4 and len(site.all(BACKUP)) <= 2 + 32, waiting
+    site.create(BACKUP, "team", "now", {"source": {"persistentVolumeClaim": {"name": "data"}}})
+    site.run(2)
+    assert site.get(BACKUP, "team", "now")["status"]["phase"] != "Pending"
+    site.restart()
+    site.run(400)
+    assert _counts(site) == {"protected": 42} and _backups(site).total() == 2 + 42 + 1, _backups(site)

@@ -4,7 +4,17 @@ import pytest
 
 from tests.life.discovery import scenes_of
 
-SLOW = ["outages*", "new_*", "the_pvcs*", "a_weaker*", "namespaces_share*", "copies*", "a_changed*", "an_idle*"]
+SLOW = [
+    "outages*",
+    "new_*",
+    "the_pvcs*",
+    "a_weaker*",
+    "namespaces_share*",
+    "copies*",
+    "a_changed*",
+    "an_idle*",
+    "runs_that*",
+]
 
 
 @pytest.mark.parametrize("scene", scenes_of("cluster_bank", sweep=SLOW))

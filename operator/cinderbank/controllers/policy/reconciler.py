@@ -85,6 +85,7 @@ from cinderbank.policy.schedule import (
     plan_run,
     with_run_ended,
 )
+from cinderbank.policy.stagger import RunStagger
 from cinderbank.policy.stuck_cleanup import leftovers_by_volume, volumes_lacking_quota
 from cinderbank.policy.volume_selection import (
     Child,
@@ -120,6 +121,7 @@ class PolicyReconciler:
         self._context = context
         self.objects = PolicyObjects(context, clock)
         self._selector = PolicySelector(context, self.objects)
+        self._clock, self._stagger = clock, RunStagger()
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
         """Reconcile once, and return the seconds until the next call. Any error that it raises, except Conflict, is
@@ -218,10 +220,18 @@ class PolicyReconciler:
         state, memory = self._begin_run(state, decision)
         run = memory.run
         wanted = attempts_due_in(run, repeats, rules) if run is not None and run.repeat else dict.fromkeys(chosen)
+        is_starting, wait_seconds = decision.began, 0.0
+        is_default = state.key.name == state.project.cluster_bank
+        if run is not None and is_default and all(child.run_at != run.at for child in children):
+            is_starting = True
+            wait_seconds = self._stagger.wait_seconds(state.project, run.at, len(wanted), self._clock())
         try:
-            if decision.began and self._selector.pvcs_changed(state, selection):
+            if wait_seconds:
+                outcome = PolicyResult(memory, decision.next_at)
+            elif is_starting and self._selector.pvcs_changed(state, selection):
                 return MIN_DELAY_SECONDS  # the next reconciliation continues the run
-            outcome = self._continue_run(state, memory, selection, wanted, decision.next_at)
+            else:
+                outcome = self._continue_run(state, memory, selection, wanted, decision.next_at)
         except Conflict:
             raise
         except CinderbankError as error:
@@ -238,7 +248,7 @@ class PolicyReconciler:
         status, rpo_at = build_status(state, outcome, selection, verified)
         self._context.writer.write_if_worth_it(state.raw, status.dump())
         if outcome.memory.run is not None or outcome.more or not (verified.is_proven or verified.error):
-            return MIN_DELAY_SECONDS
+            return max(wait_seconds, MIN_DELAY_SECONDS)
         search = outcome.recalled
         if search is not None and (search.is_reading or search.adopted):
             return SCAN_SLICE_DELAY.total_seconds()
