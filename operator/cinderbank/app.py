@@ -403,7 +403,7 @@ class Operator:
         runner = settings.job_runner
         as_pods = runner == "kubernetes" or (runner == "auto" and is_in_pod())
         transfer_slots = settings.max_concurrent_transfers or DEFAULT_TRANSFER_SLOTS[as_pods]
-        secrets = self._secrets = KubeSecrets(api, self._on_secret)
+        secrets = self._secrets = KubeSecrets(api, self._on_secret, shared_namespace=own_namespace())
         limiter = RateLimiter(
             settings.cloud_requests_per_second, lambda outcome: metrics.cloud_requests.labels(outcome).inc()
         )

@@ -1,4 +1,4 @@
-"""A bounded cache of connections and clients, which are costly to open."""
+"""Caches: an LRU cache for connections and clients, and a TTL cache for the results of requests."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import logging
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
+from dataclasses import dataclass, field
 from typing import Generic, TypeVar
 
 log = logging.getLogger(__name__)
@@ -85,3 +86,36 @@ class Cache(Generic[K, V]):
                 self._close(value)
             except Exception:
                 log.exception("a client that was dropped from a cache could not be closed")
+
+
+@dataclass
+class _TtlEntry(Generic[V]):
+    lock: threading.Lock = field(default_factory=threading.Lock)
+    value: V | None = None
+    read_at: float = float("-inf")
+    used_at: float = 0.0
+
+
+class TtlCache(Generic[K, V]):
+    """A cache whose values are read again when they are older than `max_age_seconds`; thread-safe."""
+
+    def __init__(self, max_age_seconds: float, forgotten_seconds: float, clock: Callable[[], float]) -> None:
+        self._max_age_seconds = max_age_seconds
+        self._evict_seconds = forgotten_seconds
+        self._clock = clock
+        self._entries: dict[K, _TtlEntry[V]] = {}
+        self._lock = threading.Lock()
+
+    def get(self, key: K, read: Callable[[V | None], V], is_outdated: Callable[[V], bool] = lambda _: False) -> V:
+        """Return the value of `key`; call `read` with the previous one if it is old or outdated. Caches no errors."""
+        with self._lock:
+            now = self._clock()
+            entry = self._entries.setdefault(key, _TtlEntry())
+            entry.used_at = now
+            for old in [each for each, it in self._entries.items() if it.used_at < now - self._evict_seconds]:
+                del self._entries[old]
+        with entry.lock:
+            if entry.value is None or self._clock() - entry.read_at > self._max_age_seconds or is_outdated(entry.value):
+                entry.value = read(entry.value)
+                entry.read_at = self._clock()
+            return entry.value

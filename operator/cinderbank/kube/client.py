@@ -26,6 +26,7 @@ from kubernetes import config as kube_config
 from kubernetes.client import ApiClient, ApiException, Configuration
 
 from cinderbank.api.kinds import PLURALS
+from cinderbank.cache import TtlCache
 from cinderbank.errors import (
     AuthRefused,
     BrokenInvariant,
@@ -48,6 +49,8 @@ JSON_PATCH = "application/json-patch+json"
 MERGE_PATCH = "application/merge-patch+json"
 
 LIST_PAGE_SIZE = 500
+SHARED_READ_SECONDS = 1.0
+"""How long a read is reused if all namespaces need the object. Such reads would be half of all requests."""
 EXEC_LIMIT_BYTES = 4096
 _STDOUT, _STATUS = 1, 3
 """The first byte of each message of an exec names its channel."""
@@ -381,7 +384,18 @@ class KubeSecrets:
     """Reads Secrets by name in every reconciliation, without list or watch, so a rotation takes effect by itself.
     Thread-safe. `on_change` gets namespace and name of one that was created, changed or deleted since its last read."""
 
-    def __init__(self, api: KubeApi, on_change: Callable[[str, str], None] = lambda namespace, name: None) -> None:
+    def __init__(
+        self,
+        api: KubeApi,
+        on_change: Callable[[str, str], None] = lambda namespace, name: None,
+        *,
+        shared_namespace: str = "",
+    ) -> None:
+        """A Secret in `shared_namespace` may be `SHARED_READ_SECONDS` old."""
+        self._shared_namespace = shared_namespace
+        self._shared: TtlCache[str, KubeSecret | None] = TtlCache(
+            SHARED_READ_SECONDS, SHARED_READ_SECONDS, time.monotonic
+        )
         self._api = api
         self._on_change = on_change
         self._versions: dict[tuple[str, str], tuple[str, float]] = {}
@@ -404,6 +418,11 @@ class KubeSecrets:
 
     def find(self, namespace: str, name: str) -> KubeSecret | None:
         """Return the Secret, or None. Raises InvalidSpec, Unavailable, AuthRefused, Forbidden (SecretNotReadable)."""
+        if namespace == self._shared_namespace:
+            return self._shared.get(name, lambda _: self._read(namespace, name))
+        return self._read(namespace, name)
+
+    def _read(self, namespace: str, name: str) -> KubeSecret | None:
         try:
             found = self._api.get(secret_path(namespace, name))
         except Forbidden as error:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Iterable
 from dataclasses import dataclass, fields
 from typing import NoReturn, cast
@@ -11,14 +12,14 @@ from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
 from cinderbank.api.view import AnyKind
 from cinderbank.api.volume_restore import Mappings
-from cinderbank.cache import Cache
+from cinderbank.cache import Cache, TtlCache
 from cinderbank.controllers.context.banks import OpenBank
 from cinderbank.controllers.context.clouds import CloudCache, CloudClients
 from cinderbank.controllers.context.namespace_quota import read_class_types
 from cinderbank.controllers.context.namespace_volumes import NamespaceVolumes
 from cinderbank.errors import CinderbankError, Forbidden, Unavailable, Unsupported, format_names
 from cinderbank.jobs.job import JobCloud
-from cinderbank.kube.client import KubeApi
+from cinderbank.kube.client import SHARED_READ_SECONDS, KubeApi
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, Raw
 from cinderbank.kube.paths import namespace_path, object_path
 from cinderbank.kube.pvc.client import KubePvcs, VolumeHandles
@@ -100,6 +101,7 @@ class ClusterAccess:
         self._api = api
         self._handles = VolumeHandles()
         self._quota_locks: Cache[str, threading.Lock] = Cache(10_000)
+        self._parents: TtlCache[str, Raw | None] = TtlCache(SHARED_READ_SECONDS, SHARED_READ_SECONDS, time.monotonic)
 
     def selects(self, spec: ClusterBackupBankSpec, namespace: Raw | None) -> bool:
         metadata = AnyKind(namespace).metadata
@@ -110,7 +112,9 @@ class ClusterAccess:
         `was_validated` outlasts the selection of its namespace, so that its runs can clean up before it is deleted."""
         if name != bank.cluster_bank:
             raise not_allowed_error(f"BackupBank {name}", f"delete it, and use BackupBank {bank.cluster_bank}")
-        if bank != self._read(name, namespace, was_admitted=was_validated).bank_for(name, namespace):
+        # The BackupBank may be newer than the cached ClusterBackupBank.
+        specs = (self._read(name, namespace, was_admitted=was_validated, is_fresh=each) for each in (False, True))
+        if all(bank != spec.bank_for(name, namespace) for spec in specs):
             message = f"BackupBank {name} differs from its ClusterBackupBank; waiting until the operator has updated it"
             raise Unavailable(message, reason="BankNotReady")
 
@@ -134,8 +138,14 @@ class ClusterAccess:
         values |= {"cinder": volumes, "key_manager": _NoKeyManager(), "origin": f"{namespace} {cloud.origin}"}
         return NamespaceCloud(**values, unrestricted=cloud, cluster_bank=spec)
 
-    def _read(self, name: str, namespace: str, *, was_admitted: bool) -> ClusterBackupBankSpec:
-        raw = self._api.get(object_path(CLUSTER_BACKUP_BANK, "", name))
+    def _read(self, name: str, namespace: str, *, was_admitted: bool, is_fresh: bool = False) -> ClusterBackupBankSpec:
+        """Return the spec, or raise Forbidden. Only work that `was_admitted` gets a cached one."""
+        path = object_path(CLUSTER_BACKUP_BANK, "", name)
+        raw = (
+            self._parents.get(name, lambda _: self._api.get(path))
+            if was_admitted and not is_fresh
+            else self._api.get(path)
+        )
         if raw is not None:
             spec, parent = ClusterBackupBankSpec.read(raw.get("spec"), "spec"), AnyKind(raw)
             is_open = parent.holds("Accepted") and not parent.is_deleting

@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-import threading
 import time
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import cache
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from cinderbank.api.compat import GROUP_TAG, owes_copies
 from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, BackupSet
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.bank.bank import StoredBank
+from cinderbank.cache import TtlCache
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import CloudClients
 from cinderbank.controllers.context.cluster_access import NamespaceCloud, unrestricted
@@ -66,45 +66,10 @@ LATE_CREATION_DELAY = timedelta(minutes=5)
 MAX_SPEC_TAGS = 32
 COPIES_MISSING = "CopiesMissing"
 
-K = TypeVar("K", bound=Hashable)
-V = TypeVar("V")
 DamagedBackups = frozenset[tuple[str, BackupId]]
 """Site and id of backups."""
 PvcVersion = tuple[str, str]
 """uid and resourceVersion of a PVC."""
-
-
-@dataclass
-class _TtlEntry(Generic[V]):
-    lock: threading.Lock = field(default_factory=threading.Lock)
-    value: V | None = None
-    read_at: float = float("-inf")
-    used_at: float = 0.0
-
-
-class TtlCache(Generic[K, V]):
-    """A cache whose values are read again when they are older than `max_age_seconds`; thread-safe."""
-
-    def __init__(self, max_age_seconds: float, forgotten_seconds: float, clock: Callable[[], float]) -> None:
-        self._max_age_seconds = max_age_seconds
-        self._evict_seconds = forgotten_seconds
-        self._clock = clock
-        self._entries: dict[K, _TtlEntry[V]] = {}
-        self._lock = threading.Lock()
-
-    def get(self, key: K, read: Callable[[V | None], V], is_outdated: Callable[[V], bool] = lambda _: False) -> V:
-        """Return the value of `key`; call `read` with the previous one if it is old or outdated. Caches no errors."""
-        with self._lock:
-            now = self._clock()
-            entry = self._entries.setdefault(key, _TtlEntry())
-            entry.used_at = now
-            for old in [each for each, it in self._entries.items() if it.used_at < now - self._evict_seconds]:
-                del self._entries[old]
-        with entry.lock:
-            if entry.value is None or self._clock() - entry.read_at > self._max_age_seconds or is_outdated(entry.value):
-                entry.value = read(entry.value)
-                entry.read_at = self._clock()
-            return entry.value
 
 
 @dataclass(frozen=True, slots=True)
