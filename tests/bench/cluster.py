@@ -23,6 +23,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from cinderbank.api.backup_bank import ACCESS_KEY_ID, SECRET_ACCESS_KEY
+from cinderbank.cli.init_cluster import DEFAULT_BANK
 from cinderbank.controllers.context.clouds import CLOUDS_YAML
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY
 from cinderbank.kube.paths import kind_path, namespace_path, object_path, persistent_volume_path, pvc_path
@@ -44,7 +45,7 @@ from tests.unit.policy.children import volume_id
 QUICK_SIZES = (2, 6)
 PVCS_PER_NAMESPACE = 5
 IDLE_SECONDS, QUICK_IDLE_SECONDS = 620.0, 10.0
-"""The longest intervals below an hour are ten minutes: catalog syncs, idle policies, and the list of all objects."""
+"""Catalog syncs, idle policies and the list of all objects have intervals of ten minutes."""
 STALL_SECONDS = 900.0
 """A step fails after this time without progress. It is longer than the retry interval of a queued backup."""
 PROGRESS_SECONDS = 30.0
@@ -161,6 +162,7 @@ class Installation:
         later = datetime.now(UTC) + timedelta(hours=12)
         spec = {
             "bank": {
+                **DEFAULT_BANK,
                 "site": SITE,
                 "s3": {**s3, "credentialsSecretRef": {"name": "s3"}},
                 "encryption": {"keySecretRef": {"name": "key"}},

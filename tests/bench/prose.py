@@ -313,12 +313,14 @@ operator are real. The tables show the operator's CPU time, its memory, and its 
 - The **run** is triggered in all namespaces at once, and lasts until all PVCs are reported as protected. Afterwards, an
   independent reader decrypts the first chunk of each PVC's backup. The larger run had at most {volumes} temporary volumes at
   once. Its Jobs sent another {keystone} requests to Keystone and {s3} to S3.
-- The **idle** time includes two validations and one catalog sync of each bank, and one list of all objects. It excludes
-  the daily garbage collection and the weekly check. Each PVC has one backup.
+- The **idle** time includes one catalog sync of each bank, one list of all objects, and any validations that are due.
+  It excludes the daily garbage collection and the weekly check. Each PVC has one backup.
 - The **restore plan** is `cinderbank restore --all-pvcs --all-namespaces --dry-run`, after all PVCs have been deleted.
   Its requests to S3 include those of the CLI.
 
-Growth is the cost of the setup and the run with 200 namespaces, divided by that with 20. Linear growth is 10.
+Growth is the cost of the setup and the run with 200 namespaces, divided by that with 20. Linear growth is 10. The
+periodic requests of each bank add to it, because the larger run lasts longer. The banks have the validation interval
+that `cinderbank init --cluster` sets, 30 minutes.
 
 {figures}
 

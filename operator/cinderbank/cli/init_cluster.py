@@ -25,6 +25,8 @@ from cinderbank.client.spec_overrides import deep_merge, with_fields
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, Raw
 
+DEFAULT_BANK = {"validation": {"interval": "30m"}}
+"""A validation takes 14 S3 requests in each namespace. The ClusterBackupBank itself tests the bucket every minute."""
 DEFAULT_POLICY = {
     "schedule": DAILY_SCHEDULE,
     "jitter": "2h",
@@ -80,7 +82,7 @@ def parent_spec(arguments: argparse.Namespace, name: str, bank: Raw, old: Raw | 
     }
     before, labels = old["spec"] if old else defaults, arguments.namespace_selector
     given = {
-        "bank": bank,
+        "bank": bank if old else deep_merge(DEFAULT_BANK, bank),
         "cloudCredentialsRef": arguments.credentials,
         "namespaceSelector": labels and {"matchLabels": labels},
     }
