@@ -30,6 +30,10 @@ MAX_PAUSE_SECONDS = 60.0
 
 MAX_THROTTLES = 10_000
 
+MAX_SHARED_ROWS = 200
+"""A longer list costs both sides more than the requests that it saves. After one, as many callers as it had rows send
+their own requests, so that the cost per caller stays constant while thousands of snapshots wait."""
+
 LIST_WAIT_SECONDS = 10.0
 """How long a thread waits for another thread's list. If the cloud hangs, all of them must time out together."""
 
@@ -136,10 +140,14 @@ class SharedList(Generic[T]):
         self._lock = threading.Lock()
         self._request_lock = threading.Lock()
         self._next: _ListBatch[T] | None = None
+        self._unshared_calls = 0
 
     def get(self, wanted: str, read: Callable[[Sequence[str]], Sequence[tuple[str, T]]]) -> list[T]:
         """Return the resources with the tag `wanted`. `read` takes the tags of all waiting callers, and returns pairs
         of tag and resource, possibly with other tags. Its errors are raised only from a request for this tag alone."""
+        if self._unshared_calls > 0:
+            self._unshared_calls -= 1  # without the lock, because the count need not be exact
+            return [each for tag, each in read([wanted]) if tag == wanted]
         with self._lock:
             is_first = self._next is None
             batch = self._next = self._next or _ListBatch()
@@ -150,6 +158,8 @@ class SharedList(Generic[T]):
                 self._next = None  # later callers need a newer response
             try:
                 batch.results = read(batch.tags)
+                if len(batch.results) > MAX_SHARED_ROWS:
+                    self._unshared_calls = len(batch.results)
             except CinderbankError:
                 if len(batch.tags) == 1:
                     raise
