@@ -147,3 +147,42 @@ def an_unsupported_root_disk_is_copied_only_once(site):
     disk.properties = {"kernel_id": "a-kernel"}
     assert _reasons(_run(site, HOUR / 2, repeat=None))["dns-root"] == "RootDiskUnsupported"
     assert disk.images_made == 1
+
+
+def _limit_glance(site, max_units):
+    """An upload that exceeds the quota fails at its end. A sparse image takes one unit, and a raw one takes ten."""
+    cloud, settle = site.cloud, site.cloud.settle
+
+    def units(image):
+        return 10 if image.disk_format == "raw" else 1
+
+    def settle_within_quota():
+        used = sum(units(each) for each in cloud.images.values() if each.status == "active")
+        for image in (each for each in cloud.images.values() if each.next):
+            at, status = image.next[-1]
+            if status == "active" and at <= site.clock.now():
+                if used + units(image) > max_units:
+                    image.next[-1] = at, "gone"
+                else:
+                    used += units(image)
+        settle()
+
+    cloud.settle = settle_within_quota
+    site.edit(POLICY, "team", "all", selector={"exclude": {"volumeNames": ["web-data"]}})
+
+
+def a_full_glance_quota_causes_no_fallback_to_a_larger_image(site):
+    _limit_glance(site, 2)
+    assert _reasons(_run(site)) == {"dns-root": "Committed", "web-root": "Committed"}
+
+
+def a_full_glance_quota_is_avoided_with_one_transfer_at_a_time(site):
+    for name in "abc":
+        site.cloud.add_image_server(name, "system")
+    _limit_glance(site, 2)
+    site.edit("BackupBank", "team", "main", limits={"concurrentTransfers": 1})
+    site.run(70)
+    assert [*_reasons(_run(site, 600)).values()] == ["Committed"] * 5
+    assert {each.images_made for each in site.cloud.root_disks.values()} == {1}
+    events = [each["message"] for each in site.operator._context.events._queue.queue]
+    assert "copying the root disk into an image" in events and "taking a snapshot of the volume" not in events

@@ -15,6 +15,7 @@ from typing import Any
 
 from cinderbank.errors import CinderbankError, Retryable, needs_human
 from cinderbank.facts import Condition
+from cinderbank.lineage import is_root_disk_id
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import ORDERED_CLEANUP_SECONDS
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
@@ -34,6 +35,10 @@ PHASE_MESSAGES = {
     Phase.COMPARING: "comparing the scratch volume with the backup",
     Phase.CLEANING_UP: "deleting the temporary resources",
     Phase.DELETING: "being deleted",
+}
+_ROOT_DISK_MESSAGES = PHASE_MESSAGES | {
+    Phase.SNAPSHOTTING: "copying the root disk into an image",
+    Phase.CLONING: "creating a temporary volume from the image of the root disk",
 }
 
 
@@ -68,7 +73,8 @@ def phase_of(memory: Memory, deleting: bool, phases: Sequence[tuple[str, Phase]]
 def phase_message(memory: Memory, phase: Phase) -> str:
     if phase is Phase.TRANSFERRING and memory.has_standby_volume:
         return "using the standby volume, and transferring only what it lacks"
-    return PHASE_MESSAGES.get(phase, "")
+    is_root_disk = memory.source is not None and is_root_disk_id(memory.source.id)
+    return (_ROOT_DISK_MESSAGES if is_root_disk else PHASE_MESSAGES).get(phase, "")
 
 
 def kstatus_conditions(s: ConditionInputs) -> tuple[Condition, ...]:

@@ -75,4 +75,6 @@ def read_image(o: BackupObserved) -> Step | None:
 
 
 def _upload_spec(o: BackupObserved) -> ImageUpload:
-    return ImageUpload(intents.IMAGE, intents.TRANSFER, o.request.transport, required(o.memory.transport))
+    # Nova's image may have filled the Glance quota. The retry deletes it, whereas a raw image would need even more.
+    retries = 1 if o.request.root_disk_of else 0
+    return ImageUpload(intents.IMAGE, intents.TRANSFER, o.request.transport, required(o.memory.transport), retries)

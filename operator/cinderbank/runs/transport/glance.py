@@ -64,6 +64,7 @@ class ImageUpload:
     asked: Transport
     """The requested transport. `AUTO` and `GLANCE` allow a fallback from VDI to raw."""
     transport: Transport
+    retries_before_fallback: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,6 +207,8 @@ def _reject_image(upload: ImageUpload, error: CinderbankError) -> FallBack:
 def _conversion_fallback(o: RunObserved, upload: ImageUpload) -> FallBack | None:
     """Return a fallback to raw after a failed conversion. Return None if not allowed, or a job has read an image."""
     if intents.find(o.memory, upload.reader) is not None:
+        return None
+    if 0 < intents.count_tries(o.memory, upload.step) <= min(upload.retries_before_fallback, o.request.retry_limit):
         return None
     detail = f"Cinder created no {upload.transport.disk_format} image of the volume"
     choice = raw_fallback(upload.asked, upload.transport, "ConversionFailed", detail)
