@@ -22,6 +22,7 @@ from cinderbank.client.restore.servers import ServerMember, ServerSet
 from cinderbank.errors import CinderbankError, OutcomeUnknown, Unavailable
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import Raw
+from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.server_creation import NewServer, ServerCreator
 
 BUILD_TIMEOUT_SECONDS = 1800.0
@@ -46,6 +47,10 @@ class ServerRestore(ServerPlanner):
             with open_connection(cloud()) as connection:
                 for server_set in self._sets:
                     ServerCreator(connection).resolve(self._server_spec(server_set))
+                with suppress(CinderbankError):  # a warning must not prevent a restore
+                    for other in OpenStackNova(connection).servers():
+                        if any(other.name == each.server.name for each in self._sets):
+                            say(f"Warning: server {other.name} exists ({other.id}); the new one gets the same name.")
 
     def finish(self, restores: Sequence[Raw]) -> int:
         """Create each server whose volumes are restored, or print the command that does. Return the exit code."""
@@ -63,7 +68,8 @@ class ServerRestore(ServerPlanner):
                 continue
             else:
                 say(
-                    "The volumes are restored. When they are available and the problem is solved, this creates the server:"
+                    "The volumes are restored. Another restore would create them again. When they are available and the"
+                    " problem is solved, this creates the server:"
                 )
                 code = FAILED
             say(f"  {server.command(volume_ids)}")

@@ -133,7 +133,9 @@ class ServerCreator:
         try:
             read(self._nova, f"{self._endpoint('compute', call)}/os-keypairs/{quote(name, safe='')}", call)
         except SourceGone:
-            raise InvalidSpec(f"this user has no key pair {name!r}; choose one with --key-name") from None
+            raise InvalidSpec(
+                f"this user has no key pair {name!r}; choose one with --key-name, or none with --key-name ''"
+            ) from None
         return name
 
     def _endpoint(self, service: str, call: Call) -> str:

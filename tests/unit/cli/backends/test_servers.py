@@ -150,7 +150,7 @@ def test_a_server_is_backed_up_and_created_again(nova):
     out, err = command(ALL)
     assert reasons(out, "Together") == {"web TakenTogether": 1, "web RootDiskCopiedLater": 1}
     assert nova.leftovers() == [*Path().rglob("run.json")] == [] and "Name:" not in err
-    command("restore --server web --create-server --yes --bank ./bank")
+    assert "server web exists" in command("restore --server web --create-server --yes --bank ./bank")[1]
     [server], volumes = nova.created, nova.cloud.things["volumes"]
     assert [volumes[it["uuid"]]["name"] for it in server["block_device_mapping_v2"]] == ["web-root", "web-0"]
 
