@@ -101,6 +101,7 @@ class S3Server(LoopbackServer):
         if tls is not None:
             self.socket = tls.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
         self.store = store or MemoryStore()
+        self.bucket = BUCKET
         self.rules: list[Rule] = []
         self.requests: list[Request] = []
         self.secrets = list(SECRETS)
@@ -118,10 +119,10 @@ class S3Server(LoopbackServer):
     @property
     def bank_file(self) -> str:
         """The text of a bank file that names this server."""
-        return f"endpoint: {self.url}\nbucket: {BUCKET}\n"
+        return f"endpoint: {self.url}\nbucket: {self.bucket}\n"
 
     def location(self, prefix: str = "") -> S3Location:
-        return S3Location(self.url, BUCKET, prefix)
+        return S3Location(self.url, self.bucket, prefix)
 
     def client(self, prefix: str = "") -> S3Store:
         """Return a client that does not wait between retries."""
@@ -235,7 +236,7 @@ class _Handler(BaseHTTPRequestHandler):
             del self.headers[name]
         url = urlsplit(self.path)
         length = int(self.headers.get("Content-Length") or 0)
-        key = unquote(url.path).removeprefix(f"/{BUCKET}").removeprefix("/")
+        key = unquote(url.path).removeprefix(f"/{self.server.bucket}").removeprefix("/")
         query = dict(parse_qsl(url.query, keep_blank_values=True))
         asked = Request(self.command, url.path, key, query, self.headers, length=length)
         early = self.server.ruled(asked) if length > 0 else None

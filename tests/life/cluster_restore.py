@@ -2,15 +2,16 @@
 
 import base64
 import json
+import threading
 from concurrent.futures import Executor, Future
 
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Forbidden
 from cinderbank.kube.paths import namespace_path
-from cinderbank.stores import opening
+from tests.fakes import s3_server
 from tests.life.clock import DAY, HOUR
-from tests.life.shared_cluster import SPEC, SharedCluster
+from tests.life.shared_cluster import SECRETS, SPEC, SharedCluster
 
 PARENT, BACKUP, RESTORE = "ClusterBackupBank", "VolumeBackup", "VolumeRestore"
 DATA = {("shop", "data"): "prices", ("team", "data"): "orders", ("team", "logs"): "lines"}
@@ -27,6 +28,17 @@ class _SerialExecutor(Executor):
 
 
 class RecoveryCluster(SharedCluster):
+    def create(self, kind, namespace, name, spec, **metadata):
+        """Serve the bucket of a recovery site on loopback, because the CLI reads it. The server ends with the scene."""
+        if kind == PARENT and spec["bank"]["site"] != "site-a":
+            bucket = spec["bank"]["s3"]["bucket"]
+            server = s3_server.S3Server(self.stores[bucket])
+            server.bucket, server.secrets = bucket, [SECRETS["bank"]["secret-access-key"].decode()]
+            threading.Thread(target=server.serve_forever, daemon=True).start()
+            self.s3_requests = server.requests
+            spec = deep_merge(spec, {"bank": {"s3": {"endpoint": server.url}}})
+        return super().create(kind, namespace, name, spec, **metadata)
+
     def fail_over(self, name="cluster", **changes):
         """Lose the cluster, and apply the manifest in a new one. The operator has not seen it yet."""
         self.new_cluster()
@@ -57,7 +69,6 @@ class RecoveryCluster(SharedCluster):
 
 def prepare(clock, folder):
     site = RecoveryCluster(clock, folder)
-    opening.S3Store = lambda location, *_, **__: site.store_at(location)
     EXECUTOR_FACTORY.set(lambda _: _SerialExecutor())
     for key, content in DATA.items():
         site.add_pvc(*key, content)
@@ -103,9 +114,8 @@ def a_plan_creates_nothing(site):
 def a_plan_reads_no_object_twice(site):
     site.fail_over()
     site.run(30)
-    store, keys = site.stores["backups"], []
-    store.get = lambda key, max_bytes, get=store.get: keys.append(key) or get(key, max_bytes)
     site.plan()
+    keys = [each.key for each in site.s3_requests if each.key]
     assert 0 < len(keys) == len(set(keys)), keys
 
 
