@@ -1,17 +1,22 @@
 """A running UEFI guest is backed up at site A and boots at site B, with Nova's libvirt driver and the role member."""
 
+import sys
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 
 from tests.e2e.test_rebuild import serving
 from tests.e2e.test_root_disk import assert_completed, policy_run, unique_name
 from tests.e2e.test_servers import typed
+from tests.rig import debian_tree
 from tests.rig.openstack import hypervisor
 from tests.rig.up import up
 from tests.stage import guest_image
 from tests.stage.cloud import until
+from tests.stage.docs import shell
 from tests.stage.guest import LIMIT_SECONDS, Guest, booted, inventory, nothing_left
+from tests.stage.person import Person
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.nightly]
 
@@ -21,6 +26,20 @@ def stored_root_bytes(home, trigger):
     assert_completed(backups)
     [root] = (each for each in backups if "rootDiskOf" in each["spec"]["source"])
     return root["status"]["progress"]["bytesStored"]
+
+
+def read_root_file_from_bank(person, volume, folder):
+    """Return the guest's file as `files get` reads it, and as guestfish reads it from `bank serve`."""
+    commands = f"""
+        trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
+        cinderbank files get {volume} /file --file-system sda2 --to -
+        cinderbank bank serve {volume} --socket disk.sock >&2 &
+        until [ -S disk.sock ]; do kill -0 $!; sleep 1; done
+        nbdcopy "nbd+unix:///?socket=$PWD/disk.sock" "$PWD/disk"
+        LIBGUESTFS_BACKEND_SETTINGS=force_tcg guestfish --ro --format=raw -a "$PWD/disk" -m /dev/sda2 cat /file
+    """
+    programs = Path(sys.executable), debian_tree.ensure().bin / "guestfish"
+    return shell(commands, folder, *programs, KUBECONFIG=str(person.kubeconfig)).split()
 
 
 def test_a_guest_finds_its_files_at_the_other_site(stage, tmp_path):
@@ -58,3 +77,4 @@ def test_a_guest_finds_its_files_at_the_other_site(stage, tmp_path):
         print(f"the image properties of the restored root disk: {properties}")
         assert properties.items() >= guest_image.PROPERTIES.items()
         assert properties.keys().isdisjoint({"instance_uuid", "user_id", "owner_id", "base_image_ref", "image_type"})
+        assert read_root_file_from_bank(Person(b, there, tmp_path), f"{name}-root", tmp_path) == [written["root"]] * 2
