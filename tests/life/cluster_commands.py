@@ -198,6 +198,7 @@ def init_creates_the_bank_and_is_safe_to_repeat(site):
         assert not (site.all(PARENT) or site.kube.get(key_path))
         site.admin(line)
         before = site.kube.get(key_path), site.get(PARENT, "")["spec"]
+        assert site.get("BackupBank", "team")["spec"]["validation"] == {"interval": "30m"}
         for again in (line, "init --cluster"):
             site.admin(again)
             assert (site.kube.get(key_path), site.get(PARENT, "")["spec"]) == before

@@ -18,7 +18,7 @@ import pytest
 import requests
 
 from cinderbank.errors import Unavailable
-from cinderbank.openstack.rate_limit import RateLimiter
+from cinderbank.openstack.rate_limit import MAX_SHARED_ROWS, RateLimiter, SharedList
 from cinderbank.runs.intents import BACKUP_TAG, TEMPORARY
 from cinderbank.runs.steps import ReconcileContext
 from tests.crash.simulation import BackupSimulation
@@ -226,3 +226,15 @@ def test_another_keystone_with_the_same_project_shares_nothing(house: House) -> 
     with Cloud() as forged:
         house.cloud = forged
         assert house.open("thief").origin != ours
+
+
+def test_callers_do_not_share_a_list_after_a_long_one():
+    shared, together = SharedList(), threading.Barrier(4)
+    assert shared.get("0", lambda _: [(str(number), number) for number in range(MAX_SHARED_ROWS + 1)]) == [0]
+
+    def read(tags):
+        together.wait(5)  # broken unless each caller sends its own request
+        return [(tags[0], tags)]
+
+    with ThreadPoolExecutor(4) as threads:
+        assert [*threads.map(lambda tag: shared.get(tag, read), "abcd")] == [[[tag]] for tag in "abcd"]

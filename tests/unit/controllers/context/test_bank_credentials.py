@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from base64 import b64encode
 from contextlib import closing
 
@@ -88,3 +89,19 @@ def test_a_bank_has_a_secret_or_a_role(operator, s3):
 def test_a_role_is_allowed_only_by_its_name_and_for_one_namespace(value):
     with pytest.raises(SettingsError, match="NAMESPACE=ARN"):
         load_settings({"CINDERBANK_WEB_IDENTITY_ROLES": value})
+
+
+def test_only_a_secret_of_the_shared_namespace_is_reused_and_only_for_a_second(monkeypatch):
+    kube, now = FakeKube(), [0.0]
+    monkeypatch.setattr(time, "monotonic", lambda: now[0])
+    secrets = KubeSecrets(kube, shared_namespace="system")
+
+    def write_and_read(namespace, value):
+        kube.put(secret_path(namespace, "s3"), {"metadata": {"name": "s3"}, "data": {"key": b64encode(value).decode()}})
+        return secrets.find(namespace, "s3").data["key"]
+
+    assert secrets.find("system", "s3") is None
+    assert [write_and_read("system", each) for each in (b"old", b"new")] == [b"old", b"old"]
+    assert [write_and_read("team", each) for each in (b"first", b"second")] == [b"first", b"second"]
+    now[0] = 1.1
+    assert secrets.find("system", "s3").data["key"] == b"new"
