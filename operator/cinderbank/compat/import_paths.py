@@ -371,7 +371,7 @@ SPLIT: dict[str, tuple[str, ...]] = {
         "controllers.context.bandwidth",
     ),
     "controllers.policy": ("controllers.policy.reconciler",),
-    "controllers.policy.objects": ("controllers.policy.backup_presence",),
+    "controllers.policy.objects": ("controllers.policy.backup_presence", "cache"),
     "controllers.runs": ("controllers.runs.reconciler",),
     "file_restore.extract": ("compat.file_output",),
     "kube.inventory": ("kube.objects", "kube.summaries"),
