@@ -209,8 +209,12 @@ class Cluster(FakeKube):
 def serve(cluster):
     """Answers every HTTP request of the process, without a socket. Returns a kubeconfig."""
 
+    send = urllib3.PoolManager.urlopen
+
     def urlopen(pool, verb, address, body=None, **options):
         url = urlsplit(address)
+        if url.hostname == "127.0.0.1":  # the S3 server of a scene
+            return send(pool, verb, address, body=body, **options)
         try:
             status, text = 200, cluster.answer(verb, url.path, dict(parse_qsl(url.query)), json.loads(body or "{}"))
         except CinderbankError as error:

@@ -22,7 +22,6 @@ OPERATOR = {
 
 class Terminal(SharedCluster):
     def __init__(self, clock, folder):
-        send = urllib3.PoolManager.urlopen
         super().__init__(clock, folder)
         self.is_team, self.refused = False, []
         self.answers = {
@@ -33,7 +32,7 @@ class Terminal(SharedCluster):
 
         def authorize(pool, verb, address, **options):
             if urlsplit(address).hostname == "127.0.0.1":  # the S3 server of a scene
-                return send(pool, verb, address, **options)
+                return serve(pool, verb, address, **options)
             path = urlsplit(address).path
             answer = self.answers.get(path)
             if self.is_team and "/namespaces/team/" not in f"{path}/" and path not in (GROUP_VERSION_PATH, "/version"):

@@ -146,7 +146,7 @@ def a_namespace_without_a_backup_of_the_chosen_site_is_an_error(site):
 
 def a_wrong_prefix_or_key_is_an_error(site):
     site.fail_over(bank={"s3": {"prefix": "typo"}})
-    site.restore("--yes", code=66, says=["typo/ has no backup"])
+    site.restore("--yes", code=66, says=["/typo has no backup"])
     site.fail_over(bank={"s3": {"prefix": "production/team"}})
     site.restore("--yes", code=64, says=["is itself a bank"])
     site.fail_over()

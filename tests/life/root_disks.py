@@ -184,5 +184,5 @@ def a_full_glance_quota_is_avoided_with_one_transfer_at_a_time(site):
     site.run(70)
     assert [*_reasons(_run(site, 600)).values()] == ["Committed"] * 5
     assert {each.images_made for each in site.cloud.root_disks.values()} == {1}
-    events = [each["message"] for each in site.operator._context.events._queue.queue]
+    events = [each["note"] for each in site.operator._context.events._queue.queue]
     assert "copying the root disk into an image" in events and "taking a snapshot of the volume" not in events
