@@ -274,3 +274,20 @@ def runs_that_are_due_together_are_staggered(site):
     site.restart()
     site.run(400)
     assert _counts(site) == {"protected": 42} and _backups(site).total() == 2 + 42 + 1, _backups(site)
+
+
+def the_default_policy_follows_a_teams_policy_at_once(site):
+    def selected_by_default():
+        site.run(5)
+        return site.get(POLICY, "team")["status"]["volumesSelected"]
+
+    uid = site.create(POLICY, "team", "db", _OWN_POLICY)["metadata"]["uid"]
+    assert selected_by_default() == 0
+    site.edit(POLICY, "team", "db", suspend=True)
+    assert selected_by_default() == 1
+    site.edit(POLICY, "team", "db", suspend=False)
+    assert selected_by_default() == 0
+    site.kube.delete(object_path(POLICY, "team", "db"), uid)
+    assert selected_by_default() == 1
+    site.run(70)
+    assert _counts(site) == {"protected": 2}, site.summary

@@ -28,7 +28,7 @@ from cinderbank.kube.objects import (
     Name,
     key_of,
 )
-from cinderbank.kube.summaries import ResourceSummary, exceeds_rpo, next_try_at, summarize
+from cinderbank.kube.summaries import ANY_NAME, ResourceSummary, exceeds_rpo, next_try_at, summarize
 from cinderbank.metrics import Gauges
 from cinderbank.model import CloudCredentialsRef
 from cinderbank.policy.volume_selection import Child, ChildState
@@ -135,8 +135,8 @@ class ResourceInventory:
     def waiting_for(self, on: Key) -> tuple[Key, ...]:
         """Return the unfinished objects that refer to `on`. A recovered bank must not wake finished ones."""
         with self._lock:
-            needed_by = self._needed_by.get((on.namespace, on.kind, on.name), ())
-            return tuple(key for key in needed_by if not self._objects[key].finished)
+            needed_by = (self._needed_by.get((on.namespace, on.kind, name), ()) for name in (on.name, ANY_NAME))
+            return tuple(key for keys in needed_by for key in keys if key != on and not self._objects[key].finished)
 
     def committed_to(self, bank: Key) -> dict[Key, tuple[str, BackupId, str]]:
         """Return `ResourceSummary.committed` of the VolumeBackups of a BackupBank."""

@@ -35,7 +35,14 @@ from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, VolumeId
-from cinderbank.kube.objects import BACKUP_BANK, RECOVERY_POINT, SECRET, VOLUME_BACKUP, VOLUME_RESTORE
+from cinderbank.kube.objects import (
+    BACKUP_BANK,
+    RECOVERY_POINT,
+    SECRET,
+    VOLUME_BACKUP,
+    VOLUME_BACKUP_POLICY,
+    VOLUME_RESTORE,
+)
 from cinderbank.model import ApiCondition, kubernetes_time, parse_duration
 from cinderbank.policy.volume_selection import (
     NOTHING_REMAINS,
@@ -61,6 +68,9 @@ OLDEST_POINT_METRIC = "policy_oldest_recovery_point_timestamp_seconds"
 
 _parse_run_time = lru_cache(maxsize=256)(read_run_label)
 """Cached, because parsing is slow and all backups of a run have the same label."""
+
+ANY_NAME = "*"
+"""In a reference: all other objects of that kind in the namespace."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,6 +171,8 @@ def _references(resource: ResourceView) -> Iterator[tuple[str, str]]:
     yield SECRET, backup.cloud_credentials_ref.secret_name or ""
     if isinstance(resource, BackupBank):
         yield from _bank_references(resource.spec)
+    if isinstance(resource, VolumeBackupPolicy) and resource.spec.selector and resource.spec.selector.remaining_pvcs:
+        yield VOLUME_BACKUP_POLICY, ANY_NAME
 
 
 def _bank_references(spec: BackupBankSpec) -> Iterator[tuple[str, str]]:
