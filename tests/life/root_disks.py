@@ -186,3 +186,11 @@ def a_full_glance_quota_is_avoided_with_one_transfer_at_a_time(site):
     assert {each.images_made for each in site.cloud.root_disks.values()} == {1}
     events = [each["note"] for each in site.operator._context.events._queue.queue]
     assert "copying the root disk into an image" in events and "taking a snapshot of the volume" not in events
+
+
+def a_failed_conversion_falls_back_to_raw_after_one_retry(site):
+    site.edit(POLICY, "team", "all", selector={"exclude": {"servers": {"names": ["web"]}}})
+    site.cloud.turn_out("image", "gone", times=2)
+    [status] = (each.raw["status"] for each in _run(site).values())
+    assert (status["phase"], status["transport"]) == ("Completed", "Raw"), status
+    assert site.cloud.root_disks[site.dns].images_made == 1
