@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 15cd3f12bfec28e7
+    cinderbank.io/schema-hash: 0bd809b97e2e290e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1058,6 +1058,99 @@ spec:
                     description: Human-readable explanation of the failure, and how to resolve it.
                     type: string
                     maxLength: 1024
+              protection:
+                description: Which PVCs of this namespace are protected, and which volumes rollbacks have
+                  retained. Set only in the BackupBank that a ClusterBackupBank maintains, unless that
+                  is read-only or only receives copies.
+                type: object
+                properties:
+                  pvcCount:
+                    description: Number of PVCs in the namespace.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  pvcs:
+                    description: Up to 1000 of these PVCs, beginning with the least protected.
+                    type: array
+                    items:
+                      description: The operator's verdict on one PVC.
+                      type: object
+                      required:
+                      - name
+                      properties:
+                        name:
+                          description: Name of the PVC.
+                          type: string
+                          maxLength: 1024
+                        volumeID:
+                          description: ID of its volume in Cinder; unset if it is not bound to a Cinder
+                            volume.
+                          type: string
+                          maxLength: 64
+                          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                        reason:
+                          description: Why it is not protected, as in status.notProtected of the ClusterBackupBank.
+                            Unset if it is protected.
+                          type: string
+                          maxLength: 1024
+                        protectedUntil:
+                          description: When its newest backup becomes too old. Set only if it is protected.
+                          type: string
+                          format: date-time
+                        ownBankOnly:
+                          description: True if it is protected only by backups in a bank of the team,
+                            which the cluster's lock and copies do not cover.
+                          type: boolean
+                        hasEarlierBackups:
+                          description: True if its volume has no backup and was not restored, but an earlier
+                            PVC of this name has backups. It may have been recreated empty.
+                          type: boolean
+                    maxItems: 1000
+                  retainedVolumeCount:
+                    description: Number of volumes that rollbacks have retained.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  retainedVolumes:
+                    description: Up to 100 of these volumes.
+                    type: array
+                    items:
+                      description: A volume that a rollback has replaced. It uses quota until an administrator
+                        deletes it.
+                      type: object
+                      required:
+                      - namespace
+                      - pvc
+                      - persistentVolume
+                      - volumeID
+                      - sizeBytes
+                      properties:
+                        namespace:
+                          description: Namespace of the PVC that had the volume.
+                          type: string
+                          maxLength: 1024
+                        pvc:
+                          description: Name of the PVC that had the volume.
+                          type: string
+                          maxLength: 1024
+                        persistentVolume:
+                          description: Name of its PersistentVolume.
+                          type: string
+                          maxLength: 1024
+                        volumeID:
+                          description: ID of the volume in Cinder.
+                          type: string
+                          maxLength: 1024
+                        sizeBytes:
+                          description: Capacity of the PersistentVolume.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        isStatic:
+                          description: True if no provisioner deletes this PersistentVolume, so that its
+                            Cinder volume must be deleted separately.
+                          type: boolean
+                    maxItems: 100
             default:
               conditions:
               - type: Ready

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5c28c7c934900b0e
+    cinderbank.io/schema-hash: bfd11fafac93dbd8
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1115,9 +1115,27 @@ spec:
                     type: integer
                     format: int64
                     minimum: 0
+                  unbound:
+                    description: PVCs of selected namespaces that have no volume yet, and are not excluded.
+                      They do not affect Protected.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  lost:
+                    description: PVCs of selected namespaces that have the phase Lost, and are not excluded.
+                      They make Protected False.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  ownBankOnly:
+                    description: Protected PVCs whose recent backups are only in a team's own bank, which
+                      the cluster's lock and copies do not cover.
+                    type: integer
+                    format: int64
+                    minimum: 0
               notProtected:
-                description: A partial list of the PVCs that are unprotected, pending or skipped, in this
-                  order.
+                description: A partial list of the PVCs that are Lost, unprotected, pending, skipped or
+                  unbound, in this order.
                 type: array
                 items:
                   description: A PVC that is not protected.
@@ -1137,10 +1155,98 @@ spec:
                       maxLength: 1024
                     reason:
                       description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed or TooOld. Pending:
-                        NoBackupYet. Skipped: Excluded, NamespaceNotSelected or NotCinder.'
+                        NoBackupYet. Skipped: Excluded, NamespaceNotSelected or NotCinder. Not bound:
+                        PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
                       type: string
                       maxLength: 1024
+                    hasEarlierBackups:
+                      description: True if its volume has no backup and was not restored, but an earlier
+                        PVC of this name has backups. It may have been recreated empty.
+                      type: boolean
                 maxItems: 50
+              ownBankOnly:
+                description: A partial list of the protected PVCs whose recent backups are only in a team's
+                  own bank.
+                type: array
+                items:
+                  description: A PVC that is not protected.
+                  type: object
+                  required:
+                  - namespace
+                  - name
+                  - reason
+                  properties:
+                    namespace:
+                      description: Namespace of the PVC.
+                      type: string
+                      maxLength: 1024
+                    name:
+                      description: Name of the PVC.
+                      type: string
+                      maxLength: 1024
+                    reason:
+                      description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed or TooOld. Pending:
+                        NoBackupYet. Skipped: Excluded, NamespaceNotSelected or NotCinder. Not bound:
+                        PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
+                      type: string
+                      maxLength: 1024
+                    hasEarlierBackups:
+                      description: True if its volume has no backup and was not restored, but an earlier
+                        PVC of this name has backups. It may have been recreated empty.
+                      type: boolean
+                maxItems: 50
+              retainedVolumeCount:
+                description: Number of volumes that rollbacks have retained in all namespaces.
+                type: integer
+                format: int64
+                minimum: 0
+              retainedVolumes:
+                description: A partial list of these volumes. status.protection of each namespace's BackupBank
+                  lists those of the namespace.
+                type: array
+                items:
+                  description: A volume that a rollback has replaced. It uses quota until an administrator
+                    deletes it.
+                  type: object
+                  required:
+                  - namespace
+                  - pvc
+                  - persistentVolume
+                  - volumeID
+                  - sizeBytes
+                  properties:
+                    namespace:
+                      description: Namespace of the PVC that had the volume.
+                      type: string
+                      maxLength: 1024
+                    pvc:
+                      description: Name of the PVC that had the volume.
+                      type: string
+                      maxLength: 1024
+                    persistentVolume:
+                      description: Name of its PersistentVolume.
+                      type: string
+                      maxLength: 1024
+                    volumeID:
+                      description: ID of the volume in Cinder.
+                      type: string
+                      maxLength: 1024
+                    sizeBytes:
+                      description: Capacity of the PersistentVolume.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                    isStatic:
+                      description: True if no provisioner deletes this PersistentVolume, so that its Cinder
+                        volume must be deleted separately.
+                      type: boolean
+                maxItems: 50
+              lastCheckTime:
+                description: When the operator last confirmed this status, which it does every five minutes.
+                  If it is more than 15 minutes ago, the operator is not working, and the other fields
+                  are out of date.
+                type: string
+                format: date-time
               problems:
                 description: A partial list of the namespaces whose BackupBank or default policy does
                   not work.

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 2397b99371477f63
+    cinderbank.io/schema-hash: 79a658b7e9831c7a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1296,6 +1296,23 @@ spec:
                       type: string
                       format: date-time
                 maxItems: 20
+              selectedVolumeIDs:
+                description: IDs of all volumes that the policy backs up. Set only if status.volumes does
+                  not list them all.
+                type: array
+                items:
+                  type: string
+                  maxLength: 64
+                  pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                maxItems: 10000
+              lateVolumeIDs:
+                description: IDs of the volumes that miss spec.rpo. Unset if there are none.
+                type: array
+                items:
+                  type: string
+                  maxLength: 64
+                  pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                maxItems: 10000
               oldestRecoveryPoint:
                 description: The oldest recovery point among the selected volumes, which is compared with
                   spec.rpo. For a volume without a backup, the creation time of the volume or of the policy

@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 15cd3f12bfec28e7
+    cinderbank.io/schema-hash: 0bd809b97e2e290e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1445,6 +1445,99 @@ spec:
                     description: Human-readable explanation of the failure, and how to resolve it.
                     type: string
                     maxLength: 1024
+              protection:
+                description: Which PVCs of this namespace are protected, and which volumes rollbacks have
+                  retained. Set only in the BackupBank that a ClusterBackupBank maintains, unless that
+                  is read-only or only receives copies.
+                type: object
+                properties:
+                  pvcCount:
+                    description: Number of PVCs in the namespace.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  pvcs:
+                    description: Up to 1000 of these PVCs, beginning with the least protected.
+                    type: array
+                    items:
+                      description: The operator's verdict on one PVC.
+                      type: object
+                      required:
+                      - name
+                      properties:
+                        name:
+                          description: Name of the PVC.
+                          type: string
+                          maxLength: 1024
+                        volumeID:
+                          description: ID of its volume in Cinder; unset if it is not bound to a Cinder
+                            volume.
+                          type: string
+                          maxLength: 64
+                          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                        reason:
+                          description: Why it is not protected, as in status.notProtected of the ClusterBackupBank.
+                            Unset if it is protected.
+                          type: string
+                          maxLength: 1024
+                        protectedUntil:
+                          description: When its newest backup becomes too old. Set only if it is protected.
+                          type: string
+                          format: date-time
+                        ownBankOnly:
+                          description: True if it is protected only by backups in a bank of the team,
+                            which the cluster's lock and copies do not cover.
+                          type: boolean
+                        hasEarlierBackups:
+                          description: True if its volume has no backup and was not restored, but an earlier
+                            PVC of this name has backups. It may have been recreated empty.
+                          type: boolean
+                    maxItems: 1000
+                  retainedVolumeCount:
+                    description: Number of volumes that rollbacks have retained.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  retainedVolumes:
+                    description: Up to 100 of these volumes.
+                    type: array
+                    items:
+                      description: A volume that a rollback has replaced. It uses quota until an administrator
+                        deletes it.
+                      type: object
+                      required:
+                      - namespace
+                      - pvc
+                      - persistentVolume
+                      - volumeID
+                      - sizeBytes
+                      properties:
+                        namespace:
+                          description: Namespace of the PVC that had the volume.
+                          type: string
+                          maxLength: 1024
+                        pvc:
+                          description: Name of the PVC that had the volume.
+                          type: string
+                          maxLength: 1024
+                        persistentVolume:
+                          description: Name of its PersistentVolume.
+                          type: string
+                          maxLength: 1024
+                        volumeID:
+                          description: ID of the volume in Cinder.
+                          type: string
+                          maxLength: 1024
+                        sizeBytes:
+                          description: Capacity of the PersistentVolume.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                        isStatic:
+                          description: True if no provisioner deletes this PersistentVolume, so that its
+                            Cinder volume must be deleted separately.
+                          type: boolean
+                    maxItems: 100
             default:
               conditions:
               - type: Ready
@@ -1875,7 +1968,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5c28c7c934900b0e
+    cinderbank.io/schema-hash: bfd11fafac93dbd8
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2982,9 +3075,27 @@ spec:
                     type: integer
                     format: int64
                     minimum: 0
+                  unbound:
+                    description: PVCs of selected namespaces that have no volume yet, and are not excluded.
+                      They do not affect Protected.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  lost:
+                    description: PVCs of selected namespaces that have the phase Lost, and are not excluded.
+                      They make Protected False.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  ownBankOnly:
+                    description: Protected PVCs whose recent backups are only in a team's own bank, which
+                      the cluster's lock and copies do not cover.
+                    type: integer
+                    format: int64
+                    minimum: 0
               notProtected:
-                description: A partial list of the PVCs that are unprotected, pending or skipped, in this
-                  order.
+                description: A partial list of the PVCs that are Lost, unprotected, pending, skipped or
+                  unbound, in this order.
                 type: array
                 items:
                   description: A PVC that is not protected.
@@ -3004,10 +3115,98 @@ spec:
                       maxLength: 1024
                     reason:
                       description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed or TooOld. Pending:
-                        NoBackupYet. Skipped: Excluded, NamespaceNotSelected or NotCinder.'
+                        NoBackupYet. Skipped: Excluded, NamespaceNotSelected or NotCinder. Not bound:
+                        PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
                       type: string
                       maxLength: 1024
+                    hasEarlierBackups:
+                      description: True if its volume has no backup and was not restored, but an earlier
+                        PVC of this name has backups. It may have been recreated empty.
+                      type: boolean
                 maxItems: 50
+              ownBankOnly:
+                description: A partial list of the protected PVCs whose recent backups are only in a team's
+                  own bank.
+                type: array
+                items:
+                  description: A PVC that is not protected.
+                  type: object
+                  required:
+                  - namespace
+                  - name
+                  - reason
+                  properties:
+                    namespace:
+                      description: Namespace of the PVC.
+                      type: string
+                      maxLength: 1024
+                    name:
+                      description: Name of the PVC.
+                      type: string
+                      maxLength: 1024
+                    reason:
+                      description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed or TooOld. Pending:
+                        NoBackupYet. Skipped: Excluded, NamespaceNotSelected or NotCinder. Not bound:
+                        PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
+                      type: string
+                      maxLength: 1024
+                    hasEarlierBackups:
+                      description: True if its volume has no backup and was not restored, but an earlier
+                        PVC of this name has backups. It may have been recreated empty.
+                      type: boolean
+                maxItems: 50
+              retainedVolumeCount:
+                description: Number of volumes that rollbacks have retained in all namespaces.
+                type: integer
+                format: int64
+                minimum: 0
+              retainedVolumes:
+                description: A partial list of these volumes. status.protection of each namespace's BackupBank
+                  lists those of the namespace.
+                type: array
+                items:
+                  description: A volume that a rollback has replaced. It uses quota until an administrator
+                    deletes it.
+                  type: object
+                  required:
+                  - namespace
+                  - pvc
+                  - persistentVolume
+                  - volumeID
+                  - sizeBytes
+                  properties:
+                    namespace:
+                      description: Namespace of the PVC that had the volume.
+                      type: string
+                      maxLength: 1024
+                    pvc:
+                      description: Name of the PVC that had the volume.
+                      type: string
+                      maxLength: 1024
+                    persistentVolume:
+                      description: Name of its PersistentVolume.
+                      type: string
+                      maxLength: 1024
+                    volumeID:
+                      description: ID of the volume in Cinder.
+                      type: string
+                      maxLength: 1024
+                    sizeBytes:
+                      description: Capacity of the PersistentVolume.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                    isStatic:
+                      description: True if no provisioner deletes this PersistentVolume, so that its Cinder
+                        volume must be deleted separately.
+                      type: boolean
+                maxItems: 50
+              lastCheckTime:
+                description: When the operator last confirmed this status, which it does every five minutes.
+                  If it is more than 15 minutes ago, the operator is not working, and the other fields
+                  are out of date.
+                type: string
+                format: date-time
               problems:
                 description: A partial list of the namespaces whose BackupBank or default policy does
                   not work.
@@ -3527,7 +3726,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 2397b99371477f63
+    cinderbank.io/schema-hash: 79a658b7e9831c7a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4815,6 +5014,23 @@ spec:
                       type: string
                       format: date-time
                 maxItems: 20
+              selectedVolumeIDs:
+                description: IDs of all volumes that the policy backs up. Set only if status.volumes does
+                  not list them all.
+                type: array
+                items:
+                  type: string
+                  maxLength: 64
+                  pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                maxItems: 10000
+              lateVolumeIDs:
+                description: IDs of the volumes that miss spec.rpo. Unset if there are none.
+                type: array
+                items:
+                  type: string
+                  maxLength: 64
+                  pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                maxItems: 10000
               oldestRecoveryPoint:
                 description: The oldest recovery point among the selected volumes, which is compared with
                   spec.rpo. For a volume without a backup, the creation time of the volume or of the policy

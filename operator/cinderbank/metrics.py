@@ -53,6 +53,12 @@ GAUGES = {
         "1 if the ClusterBackupBank is Ready and its last reconciliation succeeded, else 0.",
     ),
     "cluster_bank_pvcs": (("name", "state"), "Bound PVCs of the cluster: protected, pending, unprotected or skipped."),
+    "cluster_bank_lost_pvcs": (("name",), "PVCs of selected namespaces that have the phase Lost."),
+    "cluster_bank_unbound_pvcs": (("name",), "PVCs of selected namespaces that have no volume yet."),
+    "cluster_bank_own_bank_only_pvcs": (
+        ("name",),
+        "Protected PVCs whose recent backups are only in a team's own bank.",
+    ),
     "standby_ready": (BY_OBJECT, "1 if the VolumeStandby is Ready, else 0."),
     "standby_lag_seconds": (
         BY_OBJECT,

@@ -6,6 +6,7 @@ from typing import Annotated
 
 from pydantic import Field
 
+from cinderbank.api.protection_status import NamespaceProtection
 from cinderbank.model import ApiModel, BackupULID, Conditions, Count, ObjectName, Time
 
 SYNC_ANNOTATION = "cinderbank.io/sync-request"
@@ -188,3 +189,6 @@ class BackupBankStatus(ApiModel):
     """Result of the last sync of the bank's RecoveryPoints."""
     copies: CopiesStatus | None = None
     """State of the copies in the bank of spec.copyTo; unset without it."""
+    protection: NamespaceProtection | None = None
+    """Which PVCs of this namespace are protected, and which volumes rollbacks have retained. Set only in the BackupBank
+    that a ClusterBackupBank maintains, unless that is read-only or only receives copies."""

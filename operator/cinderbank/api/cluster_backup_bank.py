@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 from pydantic import Field, create_model
 
 from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.api.protection_status import RetainedVolume
 from cinderbank.api.volume_backup_policy import Labels, PvcPattern, VolumeBackupPolicySpec
 from cinderbank.api.volume_restore import Mappings
 from cinderbank.model import (
@@ -24,6 +25,7 @@ from cinderbank.model import (
     ObjectName,
     Resource,
     ShortText,
+    Time,
     condition_path,
     rule,
 )
@@ -142,7 +144,8 @@ class ClusterBackupBankSpec(ApiModel):
 
 
 class PvcCounts(ApiModel):
-    """The bound PVCs of the whole cluster, except those in the operator's namespace."""
+    """The PVCs of the whole cluster, except those in the operator's namespace. Each bound PVC is in exactly one of the
+    counts protected, pending, unprotected and skipped."""
 
     protected: Count = 0
     """PVCs that an active policy selects, and that have a recent good backup."""
@@ -152,6 +155,13 @@ class PvcCounts(ApiModel):
     """PVCs of selected namespaces that lack a policy, a usable bank or a recent good backup."""
     skipped: Count = 0
     """PVCs without backups that are excluded, are in a namespace that is not selected, or are not Cinder volumes."""
+    unbound: Count = 0
+    """PVCs of selected namespaces that have no volume yet, and are not excluded. They do not affect Protected."""
+    lost: Count = 0
+    """PVCs of selected namespaces that have the phase Lost, and are not excluded. They make Protected False."""
+    own_bank_only: Count = 0
+    """Protected PVCs whose recent backups are only in a team's own bank, which the cluster's lock and copies do not
+    cover."""
 
 
 class PvcEntry(ApiModel):
@@ -163,7 +173,10 @@ class PvcEntry(ApiModel):
     """Name of the PVC."""
     reason: ShortText
     """Unprotected: NoPolicy, BankNotReady, BackupsFailed or TooOld. Pending: NoBackupYet. Skipped: Excluded,
-    NamespaceNotSelected or NotCinder."""
+    NamespaceNotSelected or NotCinder. Not bound: PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly."""
+    has_earlier_backups: bool | None = None
+    """True if its volume has no backup and was not restored, but an earlier PVC of this name has backups. It may have
+    been recreated empty."""
 
 
 class NamespaceProblem(ApiModel):
@@ -193,7 +206,16 @@ class ClusterBackupBankStatus(ApiModel):
     pvcs: PvcCounts | None = None
     """Number of PVCs by their protection."""
     not_protected: Annotated[tuple[PvcEntry, ...], Field(max_length=MAX_LISTED_ENTRIES)] | None = None
-    """A partial list of the PVCs that are unprotected, pending or skipped, in this order."""
+    """A partial list of the PVCs that are Lost, unprotected, pending, skipped or unbound, in this order."""
+    own_bank_only: Annotated[tuple[PvcEntry, ...], Field(max_length=MAX_LISTED_ENTRIES)] | None = None
+    """A partial list of the protected PVCs whose recent backups are only in a team's own bank."""
+    retained_volume_count: Count | None = None
+    """Number of volumes that rollbacks have retained in all namespaces."""
+    retained_volumes: Annotated[tuple[RetainedVolume, ...], Field(max_length=MAX_LISTED_ENTRIES)] | None = None
+    """A partial list of these volumes. status.protection of each namespace's BackupBank lists those of the namespace."""
+    last_check_time: Time | None = None
+    """When the operator last confirmed this status, which it does every five minutes. If it is more than 15 minutes
+    ago, the operator is not working, and the other fields are out of date."""
     problems: Annotated[tuple[NamespaceProblem, ...], Field(max_length=MAX_LISTED_ENTRIES)] | None = None
     """A partial list of the namespaces whose BackupBank or default policy does not work."""
     unserved_banks: Annotated[tuple[ShortText, ...], Field(max_length=1000)] | None = None

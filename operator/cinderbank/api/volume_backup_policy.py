@@ -50,6 +50,7 @@ from cinderbank.policy.volume_selection import is_reserved_label, trigger_digest
 MAX_LISTED = 20
 MAX_RELEASED_VOLUMES = 10_000
 MAX_GONE_VOLUMES = 2000
+MAX_SELECTED_IDS = 10_000
 VolumeName = Annotated[str, Field(max_length=255)]
 
 
@@ -192,6 +193,10 @@ class VolumeBackupPolicyStatus(ApiModel):
     """Number of selected volumes with a good backup."""
     volumes: Annotated[tuple[PolicyVolume, ...], Field(max_length=MAX_LISTED)] = ()
     """A partial list of the selected volumes, beginning with the oldest recovery point."""
+    selected_volume_ids: Annotated[tuple[CloudID, ...], Field(max_length=MAX_SELECTED_IDS)] | None = None
+    """IDs of all volumes that the policy backs up. Set only if status.volumes does not list them all."""
+    late_volume_ids: Annotated[tuple[CloudID, ...], Field(max_length=MAX_SELECTED_IDS)] | None = None
+    """IDs of the volumes that miss spec.rpo. Unset if there are none."""
     oldest_recovery_point: Time | None = None
     """The oldest recovery point among the selected volumes, which is compared with spec.rpo. For a volume without a
     backup, the creation time of the volume or of the policy is used."""

@@ -63,6 +63,7 @@ class BankReconciler:
 
     def forget(self, key: Key) -> None:
         self._synced.discard(key.uid)
+        self._context.protection_reports.pop(key.uid, None)
         self._catalog.forget(key)
         self._losses.forget(key)
 
@@ -75,6 +76,10 @@ class BankReconciler:
         if not is_read_only(spec):
             interval = min(interval, MAX_MARKER_INTERVAL)
         before = BackupBankStatus.read(raw.get("status"), "status")
+        report = self._context.protection_reports.get(key.uid, before.protection)
+        if report != before.protection:
+            before = before.model_copy(update={"protection": report})
+            raw = self._context.writer.write_if_worth_it(raw, before.dump()) or raw
         is_settled = before.observed_generation == raw["metadata"].get("generation") and is_served(before)
         last_at = before.last_validation_time if is_settled else None
         due_seconds = 0.0 if last_at is None else seconds_until(last_at + interval, self._context.clock.now(), interval)

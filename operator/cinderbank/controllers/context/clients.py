@@ -12,6 +12,7 @@ from cinderbank.address_filter import list_denied_networks
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_conditions import bank_not_ready_error
 from cinderbank.api.bank_status import BackupBankStatus
+from cinderbank.api.protection_status import NamespaceProtection
 from cinderbank.cache import Cache
 from cinderbank.config import CephCluster
 from cinderbank.controllers.context.banks import BankClients, OpenBank
@@ -93,6 +94,9 @@ class Context:
     """Which namespace created each backup, according to its manifest; see `controllers.ownership`."""
     started_at: datetime | None = None
     """When this operator began to work."""
+    protection_reports: dict[str, NamespaceProtection | None] = field(default_factory=dict, kw_only=True)
+    """status.protection for each BackupBank of a ClusterBackupBank, by uid. The parent's reconciler decides it, and the
+    bank's writes it, so that each status has one writer."""
 
     @cached_property
     def cluster_access(self) -> ClusterAccess:
