@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 0bd809b97e2e290e
+    cinderbank.io/schema-hash: 3d334e88bff7dfe8
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1203,6 +1203,29 @@ spec:
                     maxLength: 26
                   newestSnapshotTime:
                     description: Snapshot time of the newest backup.
+                    type: string
+                    format: date-time
+              size:
+                description: Size of the bank's current objects at the last successful garbage collection;
+                  unset before it. Old object versions are not counted.
+                type: object
+                required:
+                - currentBytes
+                - current
+                - measuredTime
+                properties:
+                  currentBytes:
+                    description: Bytes of the current objects that the garbage collection left in the
+                      bank.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  current:
+                    description: currentBytes in human-readable form, for example 1.2 TiB.
+                    type: string
+                    maxLength: 32
+                  measuredTime:
+                    description: When that garbage collection finished. Later backups are not counted.
                     type: string
                     format: date-time
               capabilities:

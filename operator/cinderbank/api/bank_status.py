@@ -69,6 +69,18 @@ class CountsStatus(ApiModel):
     """Snapshot time of the newest backup."""
 
 
+class SizeStatus(ApiModel):
+    """Size of the bank's current objects, as measured by garbage collection. Old object versions in a versioned bucket
+    are not counted, so the object store may charge for more."""
+
+    current_bytes: Count
+    """Bytes of the current objects that the garbage collection left in the bank."""
+    current: Annotated[str, Field(max_length=32)]
+    """currentBytes in human-readable form, for example 1.2 TiB."""
+    measured_time: Time
+    """When that garbage collection finished. Later backups are not counted."""
+
+
 class Capabilities(ApiModel):
     """Features of the S3 store, as tested. The test runs at the first validation, after a change of the spec and after
     an error, unless accessMode is ReadOnly."""
@@ -174,6 +186,9 @@ class BackupBankStatus(ApiModel):
     """Statistics of the backups of all sites, as of the last validation."""
     site_counts: CountsStatus | None = None
     """Statistics of the backups of spec.site, as of the last validation."""
+    size: SizeStatus | None = None
+    """Size of the bank's current objects at the last successful garbage collection; unset before it. Old object
+    versions are not counted."""
     capabilities: Capabilities | None = None
     """Tested features of the object store. The test runs at the first validation, after a change of the spec and after
     an error, unless accessMode is ReadOnly."""
