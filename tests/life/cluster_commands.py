@@ -80,6 +80,13 @@ def _uninstall(site):
     site.run(30)
 
 
+def _start_afresh(site):
+    """Leave only the PVCs and the Secrets."""
+    _uninstall(site)
+    for path in [each for each in site.kube.objects if "/volumebackups/" in each]:
+        site.kube.drop(path)
+
+
 def _init(s3, prefix):
     location = f"--endpoint {s3.url} --bucket s3://bucket/{prefix}"
     return f"init --cluster --site site-b {location} --set s3.credentialsSecretRef.name=bank"
@@ -206,6 +213,44 @@ def init_creates_the_bank_and_is_safe_to_repeat(site):
         site.admin("init --cluster --prefix other", 64)
         site.admin("init --cluster --namespace-selector kubernetes.io/metadata.name=team --set policy.schedule=@hourly")
         assert (site.summary["namespaces"], site.get(PARENT, "")["spec"]["policy"]["rpo"]) == (1, "3h")
+
+
+def init_with_now_ends_with_backups(site):
+    with _store(site) as s3:
+        _start_afresh(site)
+        line = f"{_init(s3, 'new')} --set policy.retention.keepLast=9 --now"
+        assert yaml.safe_load(site.admin(f"{line} --dry-run").out)["spec"]["policy"]["trigger"]
+        for wrong in (f"{line} --read-only", f"{line} --set policy=", "init --now"):
+            assert "--now" in site.admin(wrong, 64).text
+        assert not site.all(PARENT)
+        for number, each in enumerate((line, "init --cluster --now"), 1):
+            assert "started in these namespaces: shop, team" in site.admin(each).text
+            site.run(180)
+            assert site.summary["pvcs"]["protected"] == 2 and len(site.all("VolumeBackup")) == 2 * number
+        site.admin("init --cluster")
+        site.run(180)
+        assert len(site.all("VolumeBackup")) == 4
+
+
+def init_does_not_warn_of_new_banks(site):
+    with _store(site) as s3:
+        _start_afresh(site)
+        site.admin(_init(s3, "new"))
+        # On a real API server, a policy is often reconciled before its bank has been validated.
+        too_early = {"namespace": "shop", "reason": "BankNotReady", "message": "has not been validated yet"}
+        site.kube.objects[object_path(PARENT, "", "cluster")]["status"]["problems"] = [too_early]
+        text = site.admin("init --cluster").text
+        assert "WARNING" not in text and "The prefix has" not in text, text
+
+
+def init_with_now_holds_back_namespaces_with_earlier_backups(site):
+    with _store(site) as s3:
+        _start_afresh(site)
+        site.add_pvc("blog", "data", "posts")
+        text = site.admin(f"{_init(s3, 'production')} --set encryption.keySecretRef.name=bank-key --now", 1).text
+        assert "has started in these namespaces: blog." in text and "may still be empty: shop, team." in text, text
+        site.run(180)
+        assert [each["metadata"]["namespace"] for each in site.all("VolumeBackup")] == ["blog"]
 
 
 def init_at_a_recovery_site_needs_the_key(site):

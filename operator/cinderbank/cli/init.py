@@ -33,7 +33,7 @@ from cinderbank.bank.metadata.keyring import read_key_file
 from cinderbank.bank.object_lock.locks import MAX_LOCK_DAYS, LockSetting, require_enabled
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.bank.store.versions import LockMode
-from cinderbank.cli import init_cluster, init_failover, kube_context
+from cinderbank.cli import init_cluster, init_failover, init_run, kube_context
 from cinderbank.cli.backends.in_cluster import start
 from cinderbank.cli.bank_config.location import is_path_or_url
 from cinderbank.cli.bank_config.warnings import first_key_warning, lock_warning, new_bank_warning
@@ -131,6 +131,7 @@ def _file_option(name: str, text: str) -> Option:
         metavar="LABELS",
         help="with --cluster: serve only the namespaces with these labels, such as backup=true",
     ),
+    Option("--now", action="store_true", help="with --cluster: also start a run of the default policy now"),
     Option("--read-only", action="store_true", help="use this bank only for restores"),
     Option(
         "--failover-from",
@@ -188,7 +189,7 @@ def init(arguments: argparse.Namespace) -> int:
     Examples:
       cinderbank init --site paris-1 --endpoint https://s3.example.org --bucket backups
       cinderbank init --clouds-file clouds.yaml
-      cinderbank init --cluster --site paris-1 --bucket s3://backups/production --key-file bank.key
+      cinderbank init --cluster --site paris-1 --bucket s3://backups/production --key-file bank.key --now
       cinderbank init --cluster --set policy.retention.keepDaily=14
       cinderbank init --failover-from lost --site lyon-1 --all-namespaces
     """
@@ -206,6 +207,8 @@ def init(arguments: argparse.Namespace) -> int:
         return _init_cluster(arguments)
     if vars(arguments).get("namespace_selector"):
         raise InvalidSpec("--namespace-selector needs --cluster")
+    if vars(arguments).get("now"):
+        raise InvalidSpec("--now needs --cluster; `cinderbank schedule --now` runs the policy of a single namespace")
     if vars(arguments).get("failover_from"):
         return _fail_over(arguments)
     if vars(arguments).get("all_namespaces"):
@@ -235,6 +238,9 @@ def _init_cluster(arguments: argparse.Namespace) -> int:
     fields = [(field, value) for path, value in arguments.set if (field := init_cluster.bank_field(path))]
     bank_spec = _build_spec(argparse.Namespace(**vars(arguments) | {"set": fields}), name, before)
     spec = init_cluster.parent_spec(arguments, name, bank_spec, old)
+    starts_run = vars(arguments).get("now")
+    if starts_run:
+        spec = init_run.with_new_trigger(cluster, name, spec)
     bank = BackupBankSpec.read(spec["bank"], "spec.bank")
     secrets = deep_merge(
         _bank_secrets(cluster, arguments, bank, before),
@@ -244,13 +250,20 @@ def _init_cluster(arguments: argparse.Namespace) -> int:
     body = {"apiVersion": API_VERSION, "kind": CLUSTER_BACKUP_BANK, "metadata": {"name": name}, "spec": spec}
     if arguments.dry_run:
         say(f"This would also write the Secrets {', '.join(secrets)}.")
+        if starts_run:
+            say("Applying this manifest starts a run. Remove spec.policy.trigger before you store it in Git.")
         return start(cluster, [body], arguments)
     if needs_consent and not confirm("Enable S3 Object Lock with these settings?", arguments):
         say("Nothing was changed.")
         return FAILED
     _store_secrets(cluster, secrets)
     written = change_spec(cluster, old, spec, ClusterBackupBankSpec) if old else cluster.create(body)
-    return init_cluster.await_parent(cluster, written, VALIDATION_SECONDS, arguments.output)
+    ready = init_cluster.await_parent(cluster, written, VALIDATION_SECONDS, arguments.output)
+    if ready is None:
+        return FAILED
+    code = init_run.report_run(cluster, ready) if starts_run else OK
+    say("Next: `cinderbank get -A` shows which PVCs are protected.")
+    return code
 
 
 def _fail_over(arguments: argparse.Namespace) -> int:
@@ -477,10 +490,12 @@ def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupB
             if not vars(arguments).get("cluster"):
                 _print_consequences(view, spec)
             elif names := list_namespace_banks(view):
-                say(f"The prefix has the banks of these namespaces: {format_names(names)}.")
+                is_repeated = bool(BackupBank(old).status.bank_id)
+                if not is_repeated:  # otherwise they are this cluster's own
+                    say(f"The prefix has the banks of these namespaces: {format_names(names)}.")
                 prefix = f"{(spec.s3.prefix or '').strip('/')}/{names[0]}".lstrip("/")
                 with closing(S3Store(replace(location, prefix=prefix), access)) as first:
-                    if not (spec.at or BackupBank(old).status.bank_id):
+                    if not (spec.at or is_repeated):
                         _require_key(cluster, first, spec, found)
                     _print_consequences(PointInTimeStore(first, spec.at, now) if spec.at else first, spec)
             elif not BackupBank(old).status.bank_id:

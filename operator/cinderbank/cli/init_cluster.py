@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import argparse
 import time
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 from cinderbank.api.backup_bank import BackupBankSpec
-from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
-from cinderbank.api.view import ClusterBackupBank
+from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL, ClusterBackupBankSpec
+from cinderbank.api.view import EPOCH, BackupBank, ClusterBackupBank
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.doctor import print_findings
-from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say
 from cinderbank.client.advice import is_ready
 from cinderbank.client.cluster import Cluster, parse_credentials, title, value_at
@@ -23,7 +22,7 @@ from cinderbank.client.policy.specs import DAILY_SCHEDULE, next_runs
 from cinderbank.client.policy.updates import with_schedule
 from cinderbank.client.spec_overrides import deep_merge, with_fields
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
-from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, Raw
+from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, Raw
 
 DEFAULT_BANK = {"validation": {"interval": "30m"}}
 """A validation takes 14 S3 requests in each namespace. The ClusterBackupBank itself tests the bucket every minute."""
@@ -33,6 +32,8 @@ DEFAULT_POLICY = {
     "rpo": "26h",
     "retention": {"keepDaily": 7, "keepWeekly": 4},
 }
+NEW_BANK_AGE = timedelta(seconds=90)
+"""A namespace's first validation, and the report of it, take less than this."""
 
 
 def find_parent(arguments: argparse.Namespace, name: str) -> tuple[Cluster, Raw | None]:
@@ -101,8 +102,8 @@ def parent_spec(arguments: argparse.Namespace, name: str, bank: Raw, old: Raw | 
     return spec
 
 
-def await_parent(cluster: Cluster, written: Raw, seconds: float, output: str) -> int:
-    """Wait until the bank is ready or a new validation has failed. Print the result, and return the exit code."""
+def await_parent(cluster: Cluster, written: Raw, seconds: float, output: str) -> Raw | None:
+    """Wait until the bank is ready or a new validation has failed. Print the result, and return the bank if it is ready."""
     say(f"Waiting for the operator to validate {title(written)}.")
     deadline = time.monotonic() + seconds
 
@@ -110,14 +111,26 @@ def await_parent(cluster: Cluster, written: Raw, seconds: float, output: str) ->
         parent = ClusterBackupBank(raw)
         if parent.status.observed_generation != parent.metadata.generation:
             return any(it.reason == "NotSeen" and not it.passes for it in cluster_bank_problems(raw))
-        return is_ready(raw) or (
-            raw["status"] != written.get("status") and parent.condition("Ready").reason != "BankNotReady"
-        )
+        if is_ready(raw):
+            return not _awaits_new_banks(cluster, parent)
+        return raw["status"] != written.get("status") and parent.condition("Ready").reason != "BankNotReady"
 
     raw = next(raw for [raw] in cluster.follow([written]) if is_settled(raw) or time.monotonic() > deadline)
     print_findings(examine_cluster_banks([raw]), output)
-    if not (is_settled(raw) and is_ready(raw)):
+    parent = ClusterBackupBank(raw)
+    if not is_ready(raw) or parent.status.observed_generation != parent.metadata.generation:
         say(f"The settings are stored, but not validated. `cinderbank describe {title(raw)}` shows the state.")
-        return FAILED
-    say("Next: `cinderbank get -A` shows which PVCs are protected.")
-    return OK
+        return None
+    return raw
+
+
+def _awaits_new_banks(cluster: Cluster, parent: ClusterBackupBank) -> bool:
+    """Return True if the status calls a BackupBank not ready that was created moments ago."""
+    waiting = {each.namespace for each in parent.status.problems or () if each.reason == "BankNotReady"}
+    waiting |= {each.namespace for each in parent.status.not_protected or () if each.reason == "BankNotReady"}
+    if not waiting:
+        return False
+    banks = cluster.all(BACKUP_BANK, f"{CLUSTER_BANK_LABEL}={parent.metadata.name}", everywhere=True)
+    created = [BackupBank(raw).metadata for raw in banks]
+    since = datetime.now(UTC) - NEW_BANK_AGE
+    return any(each.namespace in waiting and (each.creation_timestamp or EPOCH) > since for each in created)
