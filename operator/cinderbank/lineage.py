@@ -61,7 +61,14 @@ PROJECT_TAG = "cinderbank.io/project"
 """Only on a backup that was made without Kubernetes: the id of its OpenStack project."""
 IMPORTER_TAG = "cinderbank.io/imported-by"
 """Only on a backup that `bank import` has made: its owner, which is a host."""
-CREATOR_TAGS = (OBJECT_TAG, NAMESPACE_UID_TAG, RUN_TAG, SET_SIZE_TAG, PROJECT_TAG, IMPORTER_TAG, *RUN_TAGS)
+HOME_BANK_TAG = "cinderbank.io/home-bank"
+"""Only on a backup that was made through a ClusterBackupBank: NAME/BANK_ID of its bank. A copy keeps all tags, so this
+distinguishes it from its original."""
+_MAX_HOME_NAME_CHARACTERS = 190
+"""Leaves space for the ID within the 255 characters of a tag."""
+CREATOR_TAGS = (
+    OBJECT_TAG, NAMESPACE_UID_TAG, RUN_TAG, SET_SIZE_TAG, PROJECT_TAG, IMPORTER_TAG, HOME_BANK_TAG, *RUN_TAGS,
+)  # fmt: skip
 
 NOT_OWNER = "NotOwner"
 """The reason of a refusal to delete or adopt a backup of another owner."""
@@ -92,6 +99,17 @@ class BackupOrigin(NamedTuple):
 def creator_from_tags(tags: Mapping[str, str]) -> BackupOrigin:
     found = tags.get(OBJECT_TAG, "").partition("/")[0], tags.get(NAMESPACE_UID_TAG, ""), tags.get(PROJECT_TAG, "")
     return BackupOrigin(*(sys.intern(each[:64]) for each in found))
+
+
+def home_bank_tags(name: str, bank_id: str) -> dict[str, str]:
+    return {HOME_BANK_TAG: f"{name[:_MAX_HOME_NAME_CHARACTERS]}/{bank_id}"}
+
+
+def is_home_bank(tag: str, name: str, bank_id: str) -> bool:
+    """Return True if the `HOME_BANK_TAG` of a backup names this bank. One part is enough: an administrator may rename
+    a ClusterBackupBank, or point it at the copies after its bucket was lost."""
+    home_name, _, home_id = tag.partition("/")
+    return home_name == name[:_MAX_HOME_NAME_CHARACTERS] or home_id == bank_id
 
 
 def owner_tag(tags: Mapping[str, str]) -> str:

@@ -88,10 +88,16 @@ def _plan_for_backup(cluster: Cluster, backup: VolumeBackup, *, keeps_data: bool
     if keeps_data:
         return DeletionPlan(raw, f"Backup {status.backup_id} stays in the bank.")
     bank = _read_bank_spec(cluster, backup.spec.bank_ref.name)
+    if backup.spec.cloud_credentials_ref.cluster_bank:
+        _require_served(cluster, backup.spec.bank_ref.name)
+    if status.adopted:
+        _refuse_cluster_copy(cluster, backup.spec.bank_ref.name, bank)
     _refuse_past_view(backup.spec.bank_ref.name, bank, ", or delete only the object with --keep-data")
     source, backup_id, now = or_empty(status.source, SourceVolume), status.backup_id or "", datetime.now(UTC)
     effect = _describe_erasure(backup_id, source.name or source.id, status.locked_until, now)
     names = [each.bank_ref.name for each in backup.spec.copies or ()]
+    if bank.cluster_bank:
+        names = []  # no team can delete these copies
     effect += "".join(f" Its copy in bank/{name} is also deleted." for name in names)
     effect += locked_data_note("The backup", status.locked_until, now)
     for copy in (each for each in status.copies or () if each.bank in names):
@@ -118,6 +124,7 @@ def _plan_for_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool)
             f" there, or with `cinderbank bank delete {spec.backup_id} --bank FILE` and `site: {spec.site}` in that file",
             reason="BankReadOnly",
         )
+    _refuse_cluster_copy(cluster, bank.metadata.name, bank.spec)
     creator = namespace_of(point)
     foreign = f" It was made in namespace {creator}, and stays while that namespace exists." * (
         creator not in ("", cluster.namespace)
@@ -148,6 +155,31 @@ def _refuse_past_view(name: str, bank: BackupBankSpec, hint: str = "") -> None:
             f" backup through a BackupBank without spec.at{hint}",
             reason="BankReadOnly",
         )
+
+
+def _require_served(cluster: Cluster, name: str) -> None:
+    """Raise InvalidSpec if the ClusterBackupBank has withdrawn its BackupBank. The operator would drop the deletion."""
+    with suppress(Forbidden):
+        raw = cluster.get(BACKUP_BANK, name)
+        if raw is None or BackupBank(raw).is_deleting:
+            raise InvalidSpec(
+                f"ClusterBackupBank {name} does not serve namespace {cluster.namespace}, so nothing is deleted from its"
+                " bank. Ask an administrator, or delete only the object with --keep-data",
+                reason=NOT_OWNER,
+            )
+
+
+def _refuse_cluster_copy(cluster: Cluster, name: str, bank: BackupBankSpec) -> None:
+    """Raise InvalidSpec if the bank receives the copies of a ClusterBackupBank. The operator would refuse too."""
+    if not bank.cluster_bank:
+        return
+    for source in map(BackupBank, cluster.all(BACKUP_BANK)):
+        if source.spec.cluster_bank and source.spec.copy_to and source.spec.copy_to.name == name:
+            raise InvalidSpec(
+                f"bank/{name} holds the copies of bank/{source.metadata.name}, which no team can delete. A copy expires"
+                f" 7 days after its original was deleted (--bank {source.metadata.name})",
+                reason=NOT_OWNER,
+            )
 
 
 def namespace_of(point: RecoveryPoint) -> str:

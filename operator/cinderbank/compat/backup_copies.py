@@ -203,11 +203,14 @@ class BackupCopies:
             if self._copied_by_bank(backup) == copy.bank:  # it would make the copy again
                 return backup.moved(copy, "Left", "Pending", "spec.copyTo of its BackupBank deletes it after 7 days")
             if copy.attempts or copy.completion_time:
+                opened = self._context.open_bank(backup.key.namespace, copy.bank)
+                if opened.spec.cluster_bank:
+                    why = f"no team can delete the copies in ClusterBackupBank {copy.bank}"
+                    return backup.moved(copy, "Left", NOT_OWNER, f"copy {copy.backup_id} stays: {why}")
                 ownership = Ownership(self._context, backup.key.namespace, copy.bank)
                 if why := ownership.refusal_for(VolumeBackup(backup.raw), BackupId(copy.backup_id)):
                     return backup.moved(copy, "Left", NOT_OWNER, f"copy {copy.backup_id} stays: {why}")
-                bank = self._context.open_bank(backup.key.namespace, copy.bank).bank
-                if not bank.delete(backup.seal.site, BackupId(copy.backup_id)):
+                if not opened.bank.delete(backup.seal.site, BackupId(copy.backup_id)):
                     return backup.moved(copy, "Deleting", "Deleting", "the copy is being deleted", failures=0)
         except CinderbankError as error:
             if error.reason not in ("BankNotFound", "BankReadOnly") and copy.failures + 1 < DELETE_TRIES:

@@ -3,11 +3,12 @@
 The owner is the namespace whose uid is in the manifest. A status proves nothing, as a copy of the cluster has it too. A
 cluster that has run at the same time as this one is not its predecessor and may only be down, so it counts as active
 while its marker is kept, except for a backup without an owner that is newer than its VolumeBackup. An adoption is not
-stored, so an owner that comes back is protected again.
+stored, so an owner that comes back is protected again. No namespace owns a copy in the bank of a ClusterBackupBank.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 from functools import cached_property
@@ -19,6 +20,7 @@ from cinderbank.bank.catalog.listing import begun_at
 from cinderbank.bank.metadata import state
 from cinderbank.bank.verify import store_check
 from cinderbank.controllers.backup_origins import read_namespace
+from cinderbank.controllers.context.banks import OpenBank
 from cinderbank.controllers.context.clients import Context, read_cluster_uid
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import BackupId
@@ -40,6 +42,7 @@ class Ownership:
 
     def __init__(self, context: Context, namespace: str, bank_name: str) -> None:
         self._context, self._namespace, self._bank_name = context, namespace, bank_name
+        self._tags: dict[tuple[str, BackupId], Mapping[str, str]] = {}
 
     def refusal(self, site: str, backup_id: BackupId, *, is_adopted: bool, object_at: datetime | None) -> str:
         """Return why the backup must not be deleted, as a clause; empty if it may be. `object_at` is when its
@@ -47,6 +50,11 @@ class Ownership:
         origin = self._read_origin(site, backup_id)
         if site != self._bank.site:
             return f"it belongs to site {site}, and BackupBank {self._bank_name} belongs to site {self._bank.site}"
+        if self._is_cluster_copy(site, backup_id, was_made_by_object=object_at is not None):
+            return (
+                f"it is, or may be, a copy from another bank, and no team can delete the copies in ClusterBackupBank"
+                f" {self._bank_name}"
+            )
         knows_owner = bool(origin.namespace_uid) and self._own_namespace is not None
         if self._own_namespace is not None and origin.namespace_uid == self._own_namespace.uid:
             return ""
@@ -124,8 +132,30 @@ class Ownership:
             return f"namespace {other} also has a VolumeBackup for it"
         return ""
 
+    def _is_cluster_copy(self, site: str, backup_id: BackupId, *, was_made_by_object: bool) -> bool:
+        """Return True if the bank belongs to a ClusterBackupBank, and the backup is not known to have been made in it."""
+        if self._opened.spec.cluster_bank is None:
+            return False
+        home = self._context.cluster_access.home_banks.get(
+            (*self._cache_prefix, site, backup_id),
+            lambda: sys.intern(self._read_tags(site, backup_id).get(lineage.HOME_BANK_TAG, "")),
+        )
+        if home:
+            return not lineage.is_home_bank(home, self._bank_name, self._bank.open().bank_id)
+        # Version 0.5.0 made the backup, or its manifest cannot be read. Only an adoption can have reached a copy.
+        return not was_made_by_object and self._may_hold_copies
+
+    @cached_property
+    def _may_hold_copies(self) -> bool:
+        return self._context.cluster_access.may_hold_copies(self._bank_name)
+
     def _read_origin(self, site: str, backup_id: BackupId) -> BackupOrigin:
-        def read() -> BackupOrigin:
+        key = (*self._cache_prefix, site, backup_id)
+        return self._context.origins.get(key, lambda: lineage.creator_from_tags(self._read_tags(site, backup_id)))
+
+    def _read_tags(self, site: str, backup_id: BackupId) -> Mapping[str, str]:
+        """Return the tags of a backup; none if it is gone or its manifest cannot be read."""
+        if (site, backup_id) not in self._tags:
             self._bank.open()  # outside the try: its errors must not count as an unreadable manifest
             try:
                 description = self._bank.find(backup_id, site)
@@ -133,9 +163,8 @@ class Ownership:
                 if state.is_store_failure(error):
                     raise
                 description = None
-            return lineage.creator_from_tags(description.tags if description else {})
-
-        return self._context.origins.get((*self._cache_prefix, site, backup_id), read)
+            self._tags[site, backup_id] = description.tags if description else {}
+        return self._tags[site, backup_id]
 
     @cached_property
     def _cache_prefix(self) -> tuple[str, str, str]:
@@ -144,8 +173,12 @@ class Ownership:
         return self._namespace, self._bank_name, version
 
     @cached_property
+    def _opened(self) -> OpenBank:
+        return self._context.open_bank(self._namespace, self._bank_name)
+
+    @property
     def _bank(self) -> StoredBank:
-        return self._context.open_bank(self._namespace, self._bank_name).bank
+        return self._opened.bank
 
     @cached_property
     def _own_namespace(self) -> NamespaceIdentity | None:

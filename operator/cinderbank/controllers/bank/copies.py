@@ -6,6 +6,7 @@ import logging
 from collections.abc import Callable, Container, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any
 
 from cinderbank.api.backup_bank import BackupBankSpec, CopyTo, PlainCopy
@@ -25,8 +26,9 @@ from cinderbank.controllers.bank.reconciler import (
     format_start_obstacle,
     is_served,
 )
+from cinderbank.controllers.context.banks import OpenBank
 from cinderbank.controllers.context.clients import Context, status_conditions
-from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Retryable, SourceGone
+from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, Retryable, SourceGone
 from cinderbank.facts import BackupId, Condition, JobAbsent, JobFailed, JobRunning, TransferSucceeded
 from cinderbank.kube.client import find_object
 from cinderbank.kube.objects import BACKUP_BANK, Key, Raw
@@ -175,6 +177,8 @@ class _BankPair:
     source: StoredBank
     target: StoredBank
     transfers: Transfers
+    may_delete: Callable[[], bool]
+    """Returns False if a ClusterBackupBank that provides one of the banks no longer selects the namespace."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -276,7 +280,7 @@ class CopyReconciler:
             return None  # the Ready condition of the bank reports why
         progress = progress or self._progress.setdefault(key.uid, _CopyProgress(copy_to))
         try:
-            pair = self._open_banks(key, copy_to.name)
+            pair = self._open_banks(key, copy_to)
         except CinderbankError as error:
             progress.record_failure(OPENING, error, self._context.clock.now())
             seconds = POLL_SECONDS
@@ -286,10 +290,10 @@ class CopyReconciler:
         self._write_progress(raw, status, progress)
         return seconds
 
-    def _open_banks(self, key: Key, target: str) -> _BankPair:
+    def _open_banks(self, key: Key, copy_to: CopyTo) -> _BankPair:
         """Open both banks. Raises CinderbankError if one is unusable, or if spec.copyTo forms a cycle: a deleted backup
         would then be created again from its copy."""
-        name, visited = target, {key.name}
+        name, visited = copy_to.name, {key.name}
         while name and name not in visited:
             visited.add(name)
             raw = self._context.api.get(object_path(BACKUP_BANK, key.namespace, name)) or {}
@@ -299,9 +303,17 @@ class CopyReconciler:
                 f"spec.copyTo of {' and '.join(sorted(visited))} leads back to {name}: remove one of them",
                 reason="CopyInCircle",
             )
-        first, other = (self._context.open_bank(key.namespace, each) for each in (key.name, target))
+        first, other = (self._context.open_bank(key.namespace, each) for each in (key.name, copy_to.name))
+        if first.spec.copy_to != copy_to:
+            # Only the spec that was opened is checked against its ClusterBackupBank. A team may have written the other.
+            raise Conflict("spec.copyTo has changed")
         transfers = self._context.transfers.of(key, self._context.job_access(first, target=other))
-        return _BankPair(first.bank, other.bank, transfers)
+        may_delete = partial(self._is_selected, key.namespace, first, other)
+        return _BankPair(first.bank, other.bank, transfers, may_delete)
+
+    def _is_selected(self, namespace: str, *banks: OpenBank) -> bool:
+        parents = [each.spec.cluster_bank for each in banks if each.spec.cluster_bank]
+        return all(self._context.cluster_access.find_selection(each, namespace) for each in parents)
 
     def _advance(self, progress: _CopyProgress, pair: _BankPair) -> float:
         """Handle the end of a copy, start the next one, and return the seconds until the next call."""
@@ -365,6 +377,8 @@ class CopyReconciler:
                 return NEXT_STEP_SECONDS
             progress.current = key
             return POLL_SECONDS
+        if progress.expired and not pair.may_delete():
+            progress.expired = []  # the emergency stop: these copies may be all that an attack has left
         for copy in progress.expired:
             if not progress.pause_seconds(copy.backup_id, now):
                 self._delete(progress, pair, copy, now)

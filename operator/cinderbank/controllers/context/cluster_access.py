@@ -10,7 +10,8 @@ from typing import NoReturn, cast
 
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
-from cinderbank.api.view import AnyKind
+from cinderbank.api.selection_status import SelectionStatus
+from cinderbank.api.view import AnyKind, ClusterBackupBank
 from cinderbank.api.volume_restore import Mappings
 from cinderbank.cache import Cache, TtlCache
 from cinderbank.controllers.context.banks import OpenBank
@@ -21,13 +22,14 @@ from cinderbank.errors import CinderbankError, Forbidden, Unavailable, Unsupport
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.client import SHARED_READ_SECONDS, KubeApi
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, Raw
-from cinderbank.kube.paths import namespace_path, object_path
+from cinderbank.kube.paths import kind_path, namespace_path, object_path
 from cinderbank.kube.pvc.client import KubePvcs, VolumeHandles
 from cinderbank.kube.pvc.volume_owners import VolumeOwners
 from cinderbank.ports.clock import Clock
 
 NOT_ALLOWED = "NotAllowedForTeams"
 NOT_SERVED = "NamespaceNotServed"
+_MAX_CACHED_HOMES = 100_000
 
 
 def not_allowed_error(what: str, remedy: str) -> Unsupported:
@@ -98,7 +100,10 @@ class ClusterAccess:
     def __init__(self, api: KubeApi, clock: Clock, secrets_namespace: str) -> None:
         self.secrets_namespace = secrets_namespace
         self.owners = VolumeOwners(api, clock)
+        self.home_banks: Cache[tuple[str, ...], str] = Cache(_MAX_CACHED_HOMES)
+        """The `lineage.HOME_BANK_TAG` of each backup; see `controllers.ownership`."""
         self._api = api
+        self._clock = clock
         self._handles = VolumeHandles()
         self._quota_locks: Cache[str, threading.Lock] = Cache(10_000)
         self._parents: TtlCache[str, Raw | None] = TtlCache(SHARED_READ_SECONDS, SHARED_READ_SECONDS, time.monotonic)
@@ -106,6 +111,29 @@ class ClusterAccess:
     def selects(self, spec: ClusterBackupBankSpec, namespace: Raw | None) -> bool:
         metadata = AnyKind(namespace).metadata
         return metadata.name not in ("", self.secrets_namespace) and spec.namespace_selector.matches(metadata.labels)
+
+    def find_selection(self, name: str, namespace: str) -> SelectionStatus | None:
+        """Return the proof that the ClusterBackupBank `name` selects the namespace now, or None. Uses no cache."""
+        parent = self._api.get(object_path(CLUSTER_BACKUP_BANK, "", name))
+        selected = self._find_selected(parent, namespace)
+        if parent is None or selected is None:
+            return None
+        return SelectionStatus(
+            since_time=self._clock.now().replace(microsecond=0),
+            cluster_bank_uid=parent["metadata"]["uid"],
+            cluster_bank_generation=parent["metadata"]["generation"],
+            namespace_version=selected["metadata"]["resourceVersion"],
+        )
+
+    def may_hold_copies(self, name: str) -> bool:
+        """Return True if the ClusterBackupBank `name` receives copies, or may have: it makes no backups of its own."""
+        for parent in map(ClusterBackupBank, self._api.list_all(kind_path(CLUSTER_BACKUP_BANK, None))):
+            target = parent.spec.bank.copy_to
+            if target is not None and target.name == name:
+                return True
+            if parent.metadata.name == name and parent.spec.policy is None:
+                return True
+        return False
 
     def require_genuine(self, namespace: str, name: str, bank: BackupBankSpec, *, was_validated: bool) -> None:
         """Raise unless this BackupBank is the one that its ClusterBackupBank defines for the namespace. One that
@@ -146,13 +174,20 @@ class ClusterAccess:
             if was_admitted and not is_fresh
             else self._api.get(path)
         )
-        if raw is not None:
-            spec, parent = ClusterBackupBankSpec.read(raw.get("spec"), "spec"), AnyKind(raw)
-            is_open = parent.holds("Accepted") and not parent.is_deleting
-            if was_admitted or (is_open and self.selects(spec, self._api.get(namespace_path(namespace)))):
-                return spec
+        if raw is not None and (was_admitted or self._find_selected(raw, namespace)):
+            return ClusterBackupBankSpec.read(raw.get("spec"), "spec")
         raise Forbidden(
             f"ClusterBackupBank {name} does not exist, is not accepted, or does not select namespace {namespace}; ask"
             " an administrator",
             reason=NOT_SERVED,
         )
+
+    def _find_selected(self, parent: Raw | None, namespace: str) -> Raw | None:
+        """Return the namespace if this ClusterBackupBank is in service and selects it."""
+        if parent is None:
+            return None
+        spec = ClusterBackupBankSpec.read(parent.get("spec"), "spec")
+        if not AnyKind(parent).holds("Accepted") or AnyKind(parent).is_deleting:
+            return None
+        found = self._api.get(namespace_path(namespace))
+        return found if self.selects(spec, found) else None

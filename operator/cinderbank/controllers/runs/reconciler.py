@@ -33,6 +33,7 @@ from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import CloudClients, csi_trust_problem
 from cinderbank.controllers.context.cluster_access import NamespaceCloud, require_same_owner
 from cinderbank.controllers.context.orphans import CLEANUP_TIMEOUT
+from cinderbank.controllers.context.selection import why_deletion_is_dropped
 from cinderbank.controllers.ownership import Ownership, requests_adoption
 from cinderbank.controllers.runs.devices import KubeDevices
 from cinderbank.controllers.runs.standbys import KubeStandbys, StandbyBank
@@ -60,7 +61,7 @@ from cinderbank.kube.pvc.client import KubePvcs, VolumeHandles
 from cinderbank.kube.set_index import SetView
 from cinderbank.kube.status_writer import KubeRecords
 from cinderbank.kube.work_queue import MAX_RETRY_SECONDS
-from cinderbank.lineage import NOT_OWNER
+from cinderbank.lineage import NOT_OWNER, home_bank_tags
 from cinderbank.model import FINALIZER
 from cinderbank.policy.adoption import NamespaceIdentity
 from cinderbank.ports.bank import Bank
@@ -167,6 +168,11 @@ class RunReconciler(ABC):
         """Return the request that the spec describes. `torn_down` returns whether the namespace or the CRD is being
         deleted, which is no request to delete backups or volumes. It is called only if they would be deleted."""
 
+    def overridden(self, key: Key, raw: Raw, spec: Any, memory: Any) -> dict[str, Any]:
+        """Return the fields of the request that replace those of the spec, even if the cloud or the bank cannot be
+        opened. Raises CinderbankError."""
+        return {}
+
     def recalled(self, key: Key, raw: Raw, spec: Any, memory: Any) -> dict[str, Any]:
         """Return the fields of the request that are not in the spec. The bank is open. Raises CinderbankError."""
         return {}
@@ -198,14 +204,16 @@ class RunReconciler(ABC):
         if not identity.deleting and self._is_idle(raw, Record(identity, request(), memory)):
             self.forget(key)
             return None
+        extra: dict[str, Any] = {}
         try:
+            extra = self.overridden(key, raw, spec, memory)
             source = self.named(key.namespace, spec, memory)
             run_context = self._open_context(key, raw, spec, source.bank_name, records, memory)
-            extra = self.recalled(key, raw, spec, memory)
+            extra = extra or self.recalled(key, raw, spec, memory)
         except CinderbankError as error:
             self._had_bank.pop(key.uid, None)
             offline = OfflineContext(records, self._context.clock)
-            record = Record(identity, request(), memory)
+            record = Record(identity, replace(request(), **extra), memory)
             result = reconcile_blocked(self.kind, record, offline, error)
             self._reserve_quota(key, raw, record.request, result.memory)
             self._update_queue(key, raw, result.memory, error)
@@ -414,8 +422,11 @@ class BackupReconciler(RunReconciler):
         self._namespaces: dict[str, NamespaceIdentity | None] = {}
         self._counted_bytes: dict[str, tuple[int, int, int]] = {}
         """The attempt of each backup, and how many of its read and stored bytes the metrics include."""
+        self._drop_reasons: dict[str, str] = {}
+        """Why the deletion of each object was dropped, by uid. The namespace may be selected again a moment later."""
 
     def forget(self, key: Key) -> None:
+        self._drop_reasons.pop(key.uid, None)
         self._namespaces.pop(key.uid, None)
         self._counted_bytes.pop(key.uid, None)
         super().forget(key)
@@ -436,6 +447,30 @@ class BackupReconciler(RunReconciler):
         metrics.stored_bytes.inc(stored - old_stored)
         self._counted_bytes[key.uid] = before.transfer_attempt, read, stored
 
+    def overridden(self, key: Key, raw: Raw, spec: VolumeBackupSpec, memory: BackupMemory) -> dict[str, Any]:
+        """Keep the backup of an object that was deleted while its namespace was not selected."""
+        requested_at = VolumeBackup(raw).metadata.deletion_timestamp
+        erases = spec.deletion_policy is DeletionPolicy.DELETE and is_committed(memory)
+        if requested_at is None or not erases or not self._uses_cluster_bank(key, spec):
+            return {}
+        reason = self._drop_reasons.get(key.uid)
+        reason = reason or why_deletion_is_dropped(self._context, key.namespace, spec.bank_ref.name, requested_at)
+        if not reason:
+            return {}
+        self._drop_reasons[key.uid] = reason
+        if spec.hold:
+            return {}  # the hold keeps the object too, and the refusal outlasts it
+        if self._would_delete_backup(key, raw, spec, memory):
+            self._report_refusal(raw, memory, reason)
+        return {"deletion_policy": DeletionPolicy.RETAIN}
+
+    def _uses_cluster_bank(self, key: Key, spec: VolumeBackupSpec) -> bool:
+        """Return True if the spec names a ClusterBackupBank, or `_open_context` may fall back on the clients of one."""
+        cloud, bank = self._opened.get(key.uid, (None, None))
+        if isinstance(cloud, NamespaceCloud) or (bank is not None and bank.spec.cluster_bank):
+            return True
+        return spec.cloud_credentials_ref.cluster_bank is not None
+
     def recalled(self, key: Key, raw: Raw, spec: VolumeBackupSpec, memory: BackupMemory) -> dict[str, Any]:
         bank = self._opened[key.uid][1]
         if bank is not None and self._must_retain(key, raw, spec, memory):
@@ -447,27 +482,37 @@ class BackupReconciler(RunReconciler):
             self._namespaces[key.uid] = read_namespace(self._context, key.namespace)
         namespace = self._namespaces[key.uid]
         if memory.backup_id is not None:
-            return {"maker_tags": origin_tags(raw, namespace)}
+            tags = origin_tags(raw, namespace)
+            if bank.spec.cluster_bank and bank.bank_id:
+                tags |= home_bank_tags(bank.spec.cluster_bank, bank.bank_id)
+            return {"maker_tags": tags}
         return {"earlier": find_earlier_backup(self._context, bank.bank, raw, spec.to_request(key.name), namespace)}
 
     def _must_retain(self, key: Key, raw: Raw, spec: VolumeBackupSpec, memory: BackupMemory) -> bool:
-        """Return True, with an Event, if the deleted object may not delete its backup because it is not the owner.
-        After `cinderbank delete`, first raise InvalidSpec for `REFUSAL_DURATION`, so that the command can report it."""
+        """Return True, after `_report_refusal`, if the deleted object is not the owner of its backup."""
+        if memory.backup_id is None or not self._would_delete_backup(key, raw, spec, memory):
+            return False
+        ownership = Ownership(self._context, key.namespace, spec.bank_ref.name)
+        reason = ownership.refusal_for(VolumeBackup(raw), memory.backup_id)
+        if reason:
+            self._report_refusal(raw, memory, reason)
+        return bool(reason)
+
+    def _would_delete_backup(self, key: Key, raw: Raw, spec: VolumeBackupSpec, memory: BackupMemory) -> bool:
+        is_requested = VolumeBackup(raw).is_deleting and spec.deletion_policy is DeletionPolicy.DELETE
+        if not is_requested or not is_committed(memory):
+            return False
+        if spec.hold or memory.ignores_delete or intents.is_done(memory, intents.DELETE_BACKUP):
+            return False
+        return not self._is_torn_down(key, raw)  # then `request` keeps the backup
+
+    def _report_refusal(self, raw: Raw, memory: BackupMemory, reason: str) -> None:
+        """Say in an Event why a backup is not deleted. After `cinderbank delete`, first raise InvalidSpec for
+        `REFUSAL_DURATION`, so that the command can report it."""
         backup, context = VolumeBackup(raw), self._context
-        if not (backup.is_deleting and spec.deletion_policy is DeletionPolicy.DELETE and is_committed(memory)):
-            return False
-        if (
-            spec.hold
-            or memory.ignores_delete
-            or memory.backup_id is None
-            or intents.is_done(memory, intents.DELETE_BACKUP)
-        ):
-            return False
-        if self._is_torn_down(key, raw):
-            return False  # `request` keeps the backup
-        if not (reason := Ownership(context, key.namespace, spec.bank_ref.name).refusal_for(backup, memory.backup_id)):
-            return False
         message = f"backup {memory.backup_id} stays in the bank: {reason}"
+        if intents.find(memory, intents.DELETE_BACKUP):
+            message = f"backup {memory.backup_id} stays in the bank, unless its deletion had already begun: {reason}"
         stalled = backup.condition("Stalled")
         was_shown = (
             stalled.reason == NOT_OWNER and abs(context.clock.now() - stalled.last_transition_time) >= REFUSAL_DURATION
@@ -476,7 +521,6 @@ class BackupReconciler(RunReconciler):
             raise InvalidSpec(message, reason=NOT_OWNER)
         log.warning("%s", message)
         context.events.say(raw, NOT_OWNER, message, warning=True)
-        return True
 
     def named(self, namespace: str, spec: VolumeBackupSpec, memory: BackupMemory) -> NamedBackup:
         return NamedBackup(BackupId(""), spec.bank_ref.name)
