@@ -26,7 +26,7 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, 
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Annotated, Any, Generic, TypeVar
+from typing import Annotated, Any, Generic, NamedTuple, TypeVar
 
 from pydantic import BaseModel, Field, TypeAdapter, ValidationError
 from pydantic_core import from_json
@@ -104,8 +104,14 @@ def refuse_start(request: Request) -> None:
     raise Unavailable("no job is started while the BackupBank cannot be opened", reason="BankUnavailable")
 
 
-RunningJobs = Sequence[tuple[Hashable, Collection[str]]]
-"""The namespace and `JobAccess.places` of each running job."""
+class RunningJob(NamedTuple):
+    namespace: Hashable
+    places: Collection[str]
+    """Its `JobAccess.places`."""
+    is_limited_to_half: bool = False
+
+
+RunningJobs = Sequence[RunningJob | tuple[Hashable, Collection[str]]]
 
 
 class Slots(Generic[K]):
@@ -114,13 +120,25 @@ class Slots(Generic[K]):
     At most `slots` jobs of one namespace run at once, and `spare` more in all, so that no namespace can hold every slot.
     A free slot goes to the namespace with the fewest jobs, then to the one that was served least recently, and there to
     the object that has waited longest.
+
+    The objects of one namespace for which `is_limited_to_half` returns True together get at most half of all slots.
+    The other half stays free even if nobody waits, because a running job is never stopped for another.
     """
 
-    def __init__(self, kind: JobKind, slots: int, namespace_of: Callable[[K], Hashable], spare: int = 1) -> None:
+    def __init__(
+        self,
+        kind: JobKind,
+        slots: int,
+        namespace_of: Callable[[K], Hashable],
+        spare: int = 1,
+        is_limited_to_half: Callable[[K], bool] = lambda key: False,
+    ) -> None:
         self._kind = kind
         self._slots = slots
         self._total_slots = slots + spare
+        self._half = max(1, self._total_slots // 2)
         self._namespace_of = namespace_of
+        self._is_limited_to_half = is_limited_to_half
         self.waiting: dict[K, JobAccess] = {}
         self._offered_at: dict[K, float] = {}
         self._last_served_at: dict[Hashable, float] = {}
@@ -128,8 +146,9 @@ class Slots(Generic[K]):
     def take(self, key: K, access: JobAccess, running: RunningJobs) -> None:
         """Take a slot, or raise Unavailable (No...Slot) if the object must wait. It then stays in the queue."""
         self.waiting[key] = access
-        limit = self._reached_limit(key, running)
-        if not limit and key in self._eligible_keys(running):
+        jobs = [RunningJob(*each) for each in running]
+        limit = self._reached_limit(key, jobs)
+        if not limit and key in self._eligible_keys(jobs):
             self.leave(key)
             return
         self._offered_at.pop(key, None)
@@ -147,12 +166,16 @@ class Slots(Generic[K]):
         now = time.monotonic()
         for key in [key for key, at in self._offered_at.items() if now - at >= SLOT_OFFER_SECONDS]:
             self.leave(key)
-        notified = [key for key in self._eligible_keys(running) if key not in self._offered_at]
+        jobs = [RunningJob(*each) for each in running]
+        notified = [key for key in self._eligible_keys(jobs) if key not in self._offered_at]
         self._offered_at |= dict.fromkeys(notified, now)
         return notified
 
-    def _eligible_keys(self, running: RunningJobs) -> list[K]:
-        counts, ranks = Counter(namespace for namespace, _ in running), {}
+    def job_of(self, key: K, access: JobAccess) -> RunningJob:
+        return RunningJob(self._namespace_of(key), access.places, self._is_limited_to_half(key))
+
+    def _eligible_keys(self, running: Sequence[RunningJob]) -> list[K]:
+        counts, ranks = Counter(each.namespace for each in running), {}
         for key in self.waiting:
             namespace = self._namespace_of(key)
             counts[namespace] += 1
@@ -160,20 +183,23 @@ class Slots(Generic[K]):
         taken, eligible = [*running], []
         for key in sorted(ranks, key=lambda each: ranks[each]):
             if not self._reached_limit(key, taken):
-                taken.append((self._namespace_of(key), self.waiting[key].places))
+                taken.append(self.job_of(key, self.waiting[key]))
                 eligible.append(key)
         return eligible
 
-    def _reached_limit(self, key: K, running: RunningJobs) -> str:
+    def _reached_limit(self, key: K, running: Sequence[RunningJob]) -> str:
         """Describe the limit that prevents one more job of this object; empty if none does."""
         namespace, access = self._namespace_of(key), self.waiting[key]
-        if sum(each == namespace for each, _ in running) >= self._slots:
+        own = [each for each in running if each.namespace == namespace]
+        if len(own) >= self._slots:
             return f"all {self._slots} {self._kind.name} slots"
+        if self._is_limited_to_half(key) and sum(each.is_limited_to_half for each in own) >= self._half:
+            return f"all {self._half} {self._kind.name} slots for the backups of one namespace"
         if len(running) >= self._total_slots:
             return f"all {self._total_slots} {self._kind.name} slots of the operator"
         for bank, place in zip(access.banks, access.places, strict=True):
             limit = bank.concurrent_transfers
-            if limit is not None and sum(place in places for _, places in running) >= limit:
+            if limit is not None and sum(place in each.places for each in running) >= limit:
                 return f"all {limit} transfers that the bank's spec.limits.concurrentTransfers allows"
         return ""
 

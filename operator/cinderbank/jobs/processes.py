@@ -15,7 +15,7 @@ import sys
 import tempfile
 import threading
 from collections import deque
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import IO, Any, Generic, TypeVar
@@ -32,6 +32,7 @@ from cinderbank.jobs.job import (
     JobKind,
     ObjectJobs,
     Request,
+    RunningJobs,
     Slots,
     refuse_start,
 )
@@ -91,14 +92,14 @@ class JobProcesses(Generic[K]):
         on_end: Callable[[K], None],
         command: Callable[[Path], list[str]] = job_command,
         namespace_of: Callable[[K], Hashable] = lambda key: None,
+        is_limited_to_half: Callable[[K], bool] = lambda key: False,
     ) -> None:
         self._kind = kind
         self._folder = folder
-        self._slots = Slots(kind, slots, namespace_of)
+        self._slots = Slots(kind, slots, namespace_of, is_limited_to_half=is_limited_to_half)
         self._on_progress = on_progress
         self._on_end = on_end
         self._command = command
-        self._namespace_of = namespace_of
         self._lock = threading.Lock()
         self._closed = False
         self._children: dict[K, _JobProcess] = {}
@@ -144,8 +145,8 @@ class JobProcesses(Generic[K]):
             self._children[key] = self._spawn(key, access, request)
         self._offer_slots()
 
-    def _running_jobs(self) -> list[tuple[Hashable, Collection[str]]]:
-        return [(self._namespace_of(key), job.access.places) for key, job in self._children.items() if job.is_running]
+    def _running_jobs(self) -> RunningJobs:
+        return [self._slots.job_of(key, job.access) for key, job in self._children.items() if job.is_running]
 
     def _spawn(self, key: K, access: JobAccess, request: Request) -> _JobProcess:
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)

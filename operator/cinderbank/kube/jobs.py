@@ -44,6 +44,7 @@ from cinderbank.jobs.job import (
     JobKind,
     ObjectJobs,
     Request,
+    RunningJob,
     RunningJobs,
     Slots,
     refuse_start,
@@ -157,12 +158,14 @@ class KubeJobs:
         on_end: Callable[[Key], None],
         spare: int = 1,
         clock: Callable[[], float] | None = None,
+        is_limited_to_half: Callable[[Key], bool] = lambda key: False,
     ) -> None:
         self._clock = clock or time.monotonic
         self._kind = kind
         self._api = api
         self._namespace = namespace
-        self._slots = Slots[Key](kind, slots, attrgetter("namespace"), spare)
+        self._slots = Slots[Key](kind, slots, attrgetter("namespace"), spare, is_limited_to_half)
+        self._is_limited_to_half = is_limited_to_half
         self._on_end = on_end
         self._lock = threading.Lock()
         self._tracked: dict[Key, _TrackedJob] = {}
@@ -329,7 +332,7 @@ class KubeJobs:
         with self._lock, _as_unavailable():
             if self._closed.is_set():
                 raise Unavailable("the operator is shutting down; no new jobs are started")
-            self._slots.take(key, access, _running_jobs(self._unfinished_jobs()))
+            self._slots.take(key, access, self._running_jobs(self._unfinished_jobs()))
             template = self._api.get(self._path("podtemplates", TEMPLATE))
             if template is None:
                 where = f"{self._namespace}/{TEMPLATE}"
@@ -449,6 +452,16 @@ class KubeJobs:
         jobs = self._api.list_all(self._path("jobs"), f"{KIND_LABEL}={self._kind.name}")
         return [job for job in jobs if not _find_condition(job, "Complete") and not _find_condition(job, "Failed")]
 
+    def _running_jobs(self, jobs: list[Raw]) -> RunningJobs:
+        running = []
+        for job in jobs:
+            metadata = job["metadata"]
+            places = metadata.get("annotations", {}).get(BANKS_ANNOTATION, "").split()
+            owner = _owner_key(job)
+            is_limited = owner is not None and self._is_limited_to_half(owner)
+            running.append(RunningJob(metadata["labels"].get(NAMESPACE_LABEL), places, is_limited))
+        return running
+
     def _watch(self) -> None:
         """Poll the Jobs and call `on_end` until `close`. This only wakes objects; each observes its Job itself."""
         is_first = True
@@ -460,7 +473,7 @@ class KubeJobs:
                 self._report_container_changes()
                 with self._lock:
                     jobs = self._unfinished_jobs()
-                    notified = self._slots.offer(_running_jobs(jobs))
+                    notified = self._slots.offer(self._running_jobs(jobs))
             except CinderbankError as error:
                 log.debug("cannot list Jobs: %s", error.message)
                 continue
@@ -511,14 +524,6 @@ def _add_device(job: Raw, device: Device, *, writes: bool) -> None:
     pod["containers"][0]["volumeDevices"] = [{"name": DEVICE_VOLUME, "devicePath": device.path}]
     pod.setdefault("securityContext", {}).setdefault("supplementalGroups", [DISK_GROUP])
     job["metadata"]["annotations"][VOLUME_ANNOTATION] = device.volume_id
-
-
-def _running_jobs(jobs: list[Raw]) -> RunningJobs:
-    found = [job["metadata"] for job in jobs]
-    return [
-        (each["labels"].get(NAMESPACE_LABEL), each.get("annotations", {}).get(BANKS_ANNOTATION, "").split())
-        for each in found
-    ]
 
 
 @contextmanager
