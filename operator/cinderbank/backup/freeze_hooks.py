@@ -16,6 +16,8 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from cinderbank.backup.sets import (
+    REQUEUED,
+    YIELDING,
     FreezeHook,
     HookContainer,
     Hooks,
@@ -27,6 +29,7 @@ from cinderbank.backup.sets import (
 )
 from cinderbank.backup.steps import BackupMemory, BackupObserved
 from cinderbank.errors import CinderbankError, Permanent
+from cinderbank.runs import intents
 from cinderbank.runs.state import Memory, required
 from cinderbank.runs.steps import Effect, Step, Wait
 
@@ -85,17 +88,17 @@ class Freeze(Wait):
 
     @classmethod
     def of(cls, state: SetMemory) -> Freeze:
-        if _is_checking(state):
+        if state.is_checking:
             return cls(POD_POLL_SECONDS, "WaitingForHookPods", f"nothing is frozen yet{format_awaited_hook(state)}")
         return cls(HOOK_POLL_SECONDS, "Freezing", f"running `before` of the hooks{format_awaited_hook(state)}")
 
     def perform(self, o: Any, context: Any, memory: Any) -> Any:
         state = memory.set
-        if _is_checking(state):
+        if state.is_checking:
             return replace(memory, set=_check_pods(o, context.hooks, state))
         hook = o.request.set.hooks[state.hooks_done]
         targets = _targets_of(state, hook)
-        replies = _zip_replies(hook, targets, context.hooks.freeze(state.leader, hook, targets))
+        replies = _zip_replies(hook, targets, context.hooks.freeze(_freeze_token(memory, state), hook, targets))
         if not state.hooks_done and not state.waiting_for and {each.response for each in replies} == {POD_BUSY}:
             return replace(memory, set=_with_pending(_begin_check(o, state), replies))  # another set was faster
         state = _with_silence(state, any(each.is_silent for each in replies), o.now)
@@ -152,7 +155,7 @@ class Thaw(Wait):
         pending: list[_PodReply] = []
         for hook in reversed(o.request.set.hooks):
             targets = _targets_of(state, hook)
-            replies = _zip_replies(hook, targets, context.hooks.thaw(state.leader, hook, targets))
+            replies = _zip_replies(hook, targets, _request_thaw(context.hooks, memory, hook, targets))
             pending += _pending_replies(o, state, replies)
             finished = {each.target: each for each in replies if each not in pending}
             state = _with_problems(state, [*finished.values()])
@@ -194,8 +197,21 @@ def _begin_check(o: BackupObserved, state: SetMemory) -> SetMemory:
     return _with_stage(replace(state, targets=(), problem=None), SetStage.FREEZING, o.now + limit + RESPONSE_MARGIN)
 
 
-def _is_checking(state: SetMemory) -> bool:
-    return not state.targets and not state.hooks_done
+def _freeze_token(memory: BackupMemory, state: SetMemory) -> str:
+    """Return what identifies this freeze. A container runs a hook once for each token, so a set that has queued again
+    needs a new one."""
+    requeues = intents.count_tries(memory, REQUEUED)
+    return f"{state.leader}-{requeues}" if requeues else state.leader
+
+
+def _request_thaw(
+    pods: Hooks, memory: BackupMemory, hook: FreezeHook, targets: Sequence[HookContainer]
+) -> Sequence[HookState]:
+    """Thaw the containers. For a set that yields, it only matters that they thaw, and not whether the freeze held."""
+    responses = pods.thaw(_freeze_token(memory, required(memory.set)), hook, targets)
+    if intents.find(memory, YIELDING) is None:
+        return responses
+    return [HookState(True) if each.has_thawed else each for each in responses]
 
 
 def _check_pods(o: BackupObserved, pods: Hooks, state: SetMemory) -> SetMemory:
@@ -210,7 +226,7 @@ def _check_pods(o: BackupObserved, pods: Hooks, state: SetMemory) -> SetMemory:
                     _PodReply(hook, None, HookState(False, SnapshotProblem("HookUnreachable", f"Pod {pod} is Pending")))
                 )
             targets = pods.targets(hook)
-            replies += _zip_replies(hook, targets, pods.check(state.leader, hook, targets))
+            replies += _zip_replies(hook, targets, pods.check(_freeze_token(o.memory, state), hook, targets))
         except CinderbankError as error:
             replies.append(_lookup_failure(hook, error))
     state = _with_silence(

@@ -16,7 +16,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from cinderbank.backup.sets import SetStage
+from cinderbank.backup.sets import REQUEUED, YIELDING, SetStage
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
 from cinderbank.errors import OverQuota
 from cinderbank.runs import intents
@@ -46,7 +46,7 @@ RELEASE_SNAPSHOT = "give-back"
 
 
 def backup_quota_state(request: BackupRequest, memory: BackupMemory, now: datetime) -> QuotaState:
-    source, set_state = required(memory.source), memory.set
+    source = required(memory.source)
     snapshot = (
         allocation_of(memory, intents.SNAPSHOT, Allocation.WANTED) if _takes_snapshot(request) else Allocation.NONE
     )
@@ -56,10 +56,25 @@ def backup_quota_state(request: BackupRequest, memory: BackupMemory, now: dateti
     need = QuotaNeed(source.size_gib, source.volume_type, snapshot, volume)
     if _is_releasing_snapshot(memory):
         need = replace(need, snapshot=Allocation.LEAVING, volume=Allocation.NONE)
-    state = replace(quota_state_of(need, memory, now), backup_id=memory.backup_id or "")
-    if set_state is None or not set_state.leader or set_state.stage is SetStage.DONE:
-        return state
-    return replace(state, leads=set_state.members)
+    state = quota_state_of(need, memory, now)
+    gave_up_reservation = any(intents.find(memory, each) for each in (YIELDING, REQUEUED))
+    return replace(
+        state,
+        backup_id=memory.backup_id or "",
+        leads=required(memory.set).members if has_set_reservation(memory) else (),
+        has_yielded=gave_up_reservation and not state.has_begun,
+    )
+
+
+def has_set_reservation(memory: BackupMemory) -> bool:
+    """Return True for a leader whose set has quota for the snapshots of all members. After the stage Snapshotting, a
+    member either has its snapshot, or requests quota by itself."""
+    state = memory.set
+    if state is None:
+        return False
+    if state.is_checking:
+        return not memory.failures  # a leader that is blocked, for example without its bank, cannot even yield
+    return state.stage in (SetStage.FREEZING, SetStage.SNAPSHOTTING)
 
 
 def backup_quota_states(

@@ -15,6 +15,7 @@ leader: its `status.set.stage` tells the others what to do.
 So a snapshot is consistent only by the order of events, never by a clock: it was requested after the freeze, it was
 available before the thaw was requested, and that request found every container frozen. A leader that fails or is
 deleted completes all stages before it cleans up. A member that comes too late begins again with a new leader.
+So do all members of a set whose hooks keep another team waiting (`set_yield.py`).
 
 A root disk gets its image only after the stage Done, and does not change the result of the others. The copy takes too
 long for a freeze, and Nova assists no snapshot of an NFS volume meanwhile.
@@ -22,13 +23,32 @@ long for a freeze, and Nova assists no snapshot of an NFS volume meanwhile.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from cinderbank.backup.freeze_hooks import EndSnapshots, FindPods, Freeze, Thaw, begin_thaw, format_awaited_hook
-from cinderbank.backup.quota import backup_quota_state
-from cinderbank.backup.sets import Hooks, OnError, SetFacts, SetMember, SetMemory, Sets, SetStage, SnapshotProblem
+from cinderbank.backup.quota import backup_quota_state, has_set_reservation
+from cinderbank.backup.set_yield import (
+    MAX_FREEZE_DELAY,
+    MAX_THAW_DELAY,
+    QueueAgain,
+    StopWaitingForThaw,
+    Yield,
+    has_delayed_others,
+    with_wanted_since,
+)
+from cinderbank.backup.sets import (
+    YIELDING,
+    Hooks,
+    OnError,
+    SetFacts,
+    SetMember,
+    SetMemory,
+    Sets,
+    SetStage,
+    SnapshotProblem,
+)
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
 from cinderbank.errors import CinderbankError, ResourceFailed, Retryable, StoreFull, needs_human
 from cinderbank.facts import Condition
@@ -53,6 +73,8 @@ SET_POLL_SECONDS = 30.0
 class SetContext(ReconcileContext):
     sets: Sets
     hooks: Hooks
+    is_quota_wanted: Callable[[Sequence[str], datetime], bool] = lambda members, now: False
+    """Returns True if another team waits for quota that these members hold."""
 
 
 def observe_set(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
@@ -65,6 +87,9 @@ def observe_set(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
             return o
     facts = SetFacts(context.sets.members())
     o = replace(o, set=facts)
+    if state is not None and state.members:  # only the leader lists the members
+        facts = replace(facts, is_quota_wanted=context.is_quota_wanted(state.members, o.now))
+        o = with_wanted_since(replace(o, set=facts))
     if state is not None and state.stage is SetStage.WAITING_FOR_RUN:
         facts = replace(facts, run_is_snapshotting=context.sets.run_is_snapshotting())
     if (state is None or not state.leader) and not o.is_ending and _gather_members(o) is None:
@@ -161,11 +186,20 @@ def _gather_members(o: BackupObserved) -> Step | None:
 def _leaderless_members(o: BackupObserved) -> list[SetMember]:
     members = required(o.set).members
     led_ids = {backup_id for each in members if each.set is not None for backup_id in each.set.members}
-    return [
-        each
-        for each in members
-        if each.name == o.identity.name or not (each.is_ending or each.leader or each.backup_id in led_ids)
-    ]
+
+    def is_leaderless(member: SetMember) -> bool:
+        if member.is_ending or member.backup_id in led_ids:
+            return False
+        if member.stage is SetStage.FOLLOWING:
+            return _has_stopped_leading(o, member.leader)
+        return not member.leader
+
+    return [each for each in members if each.name == o.identity.name or is_leaderless(each)]
+
+
+def _has_stopped_leading(o: BackupObserved, leader: str) -> bool:
+    """Return True if this former leader has queued again. Its followers may not have noticed that yet."""
+    return any(each.backup_id == leader and each.set is not None and not each.leads for each in required(o.set).members)
 
 
 def _begin_set(o: BackupObserved) -> Step:
@@ -202,7 +236,7 @@ def _leader_step(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Ste
     is_late, is_unwanted = o.now > state.deadline, o.is_bank_read_only or all(each.is_ending for each in members)
     match state.stage:
         case SetStage.FREEZING:
-            return MoveOn(begin_thaw(o, state)) if is_unwanted else Freeze.of(state)
+            return MoveOn(begin_thaw(o, state)) if is_unwanted else _freezing_step(o, state)
         case SetStage.SNAPSHOTTING:
             awaited = [each.name for each in members if each.is_active and not (each.has_snapshot or each.is_root_disk)]
             if awaited and not is_late:
@@ -214,9 +248,14 @@ def _leader_step(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Ste
             together = len(taken) + root_disks >= max(required(o.request.set).size, len(state.members))
             return EndSnapshots.of(replace(state, taken=taken, together=together))
         case SetStage.THAWING:
+            if has_delayed_others(o, MAX_THAW_DELAY) and o.now < state.deadline:
+                return StopWaitingForThaw()
             return Thaw.of(state)
         case SetStage.WAITING_FOR_RUN:
-            if required(o.set).run_is_snapshotting and not is_late and not o.is_ending:
+            if intents.find(o.memory, YIELDING):
+                return _step_after_yield(o, state)
+            may_wait = not (is_late or o.is_ending or required(o.set).is_quota_wanted)
+            if required(o.set).run_is_snapshotting and may_wait:
                 seconds = poll_seconds((o.now - required(o.memory.started_at)).total_seconds())
                 return _set_wait("waiting for the other snapshots of the policy's run", max(1.0, seconds))
             return MoveOn(replace(state, stage=SetStage.DONE, deadline=o.now))
@@ -226,7 +265,25 @@ def _leader_step(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Ste
     return None
 
 
+def _freezing_step(o: BackupObserved, state: SetMemory) -> Step:
+    if not has_set_reservation(o.memory):
+        return QueueAgain()  # the leader was blocked before it froze anything, and others may have taken the quota
+    if has_delayed_others(o, MAX_FREEZE_DELAY):
+        return Yield()
+    return Freeze.of(state)
+
+
+def _step_after_yield(o: BackupObserved, state: SetMemory) -> Step:
+    if state.problem is None:
+        return QueueAgain()
+    # The application may still be frozen. A set that waited in the queue would not show that.
+    problem = replace(state.problem, fatal=_needs_consistency(o.request))
+    return MoveOn(replace(state, stage=SetStage.DONE, deadline=o.now, problem=problem))
+
+
 def _follower_step(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Step | None]) -> Step:
+    if _has_stopped_leading(o, state.leader):
+        return MoveOn(SetMemory(SetStage.WAITING_FOR_QUOTA, o.now + o.request.timeouts.snapshot))
     leader = _find_leader(o)
     shared = None if leader is None else leader.set
     if shared is not None and shared.stage is SetStage.DONE:

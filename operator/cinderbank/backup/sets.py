@@ -24,6 +24,11 @@ SET_TAG = lineage.SET_TAG
 TOGETHER_TAG = lineage.TOGETHER_TAG
 CONSISTENT_TAG = lineage.CONSISTENT_TAG
 
+YIELDING = "quota-yield"
+"""An intent of a leader that thaws in order to queue again; see set_yield.py."""
+REQUEUED = "quota-requeue"
+"""An intent whose `tries` counts how often this member has stopped leading, in order to queue again."""
+
 
 class OnError(StrEnum):
     FAIL = "Fail"
@@ -94,6 +99,11 @@ class SetMemory:
     waiting_for: str = ""
     silent_since: datetime | None = None
 
+    @property
+    def is_checking(self) -> bool:
+        """True while the leader checks the Pods, and nothing is frozen yet."""
+        return self.stage is SetStage.FREEZING and not self.targets and not self.hooks_done
+
 
 def member_tags(request: SetRequest, state: SetMemory, backup_id: str) -> dict[str, str]:
     """Return the tags that record a member's set, and whether its snapshot was taken together and is consistent."""
@@ -153,6 +163,8 @@ class SetFacts:
     at_once: int = 1
     """`ahead`, `quota` and `at_once` remain only for compatibility. The rules use `RunObserved.shortage`."""
     run_is_snapshotting: bool = False
+    is_quota_wanted: bool = False
+    """True if another team waits for quota that the set holds."""
 
 
 class Sets(Protocol):
@@ -177,6 +189,8 @@ class HookState:
     is_over: bool
     """False if the request must be repeated. `problem` is then the obstacle, if any, such as a missing response."""
     problem: SnapshotProblem | None = None
+    has_thawed: bool = field(default=False, compare=False)
+    """True if nothing can be frozen there any more, despite the `problem`."""
 
 
 class Hooks(Protocol):

@@ -55,6 +55,8 @@ PROBLEMS = {
     "no-folder": SnapshotProblem("HookFailed", f"{FOLDER} is full or not writable in the container"),
 }
 """The problem for each keyword that hook.sh prints."""
+_THAW_FAILURES = frozenset({"after-exit", "after-timeout", "no-folder"})
+"""The keywords with which `after` has failed, or its result is unknown."""
 _PROBLEM_PATTERN = re.compile(f"({'|'.join(PROBLEMS)}) ?([0-9]{{0,3}})")
 
 
@@ -122,9 +124,8 @@ class PodHooks:
         limits = (f"{each.total_seconds():.0f}" for each in (hook.timeout, hook.max_freeze))
         arguments = request, FOLDER, token, hook.name, *limits, hook.before, hook.after, hook.ready_line
         has_begun = request != "check"  # before the freeze, a Pod still has time to recover or be replaced
-        gone = HookState(
-            has_begun, PROBLEMS["lost"] if has_begun else SnapshotProblem("HookUnreachable", "the Pod is gone")
-        )
+        gone_problem = PROBLEMS["lost"] if has_begun else SnapshotProblem("HookUnreachable", "the Pod is gone")
+        gone = HookState(has_begun, gone_problem, has_thawed=True)
         try:
             pod = self.api.get(path)
             if pod is None:
@@ -147,7 +148,8 @@ class PodHooks:
             log = f"{FOLDER}/cinderbank-hook.{token}.{hook.name}/log"
             values = {"log": log, "timeout": hook.timeout, "max_freeze": hook.max_freeze}
             message = ". Then ".join(PROBLEMS[keyword].message.format(code=code, **values) for keyword, code in found)
-            return HookState(True, SnapshotProblem(PROBLEMS[found[0][0]].reason, message))
+            has_thawed = state.startswith("ended") and not any(keyword in _THAW_FAILURES for keyword, _ in found)
+            return HookState(True, SnapshotProblem(PROBLEMS[found[0][0]].reason, message), has_thawed)
         if state == "busy":
             return POD_BUSY
         return HookState(not has_begun or state == ("frozen" if request == "freeze" else "ended"))

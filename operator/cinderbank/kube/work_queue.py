@@ -269,8 +269,9 @@ class RunQueue:
     would have a temporary volume at the same time.
     """
 
-    def __init__(self, slots: int, wake: Callable[[Key], None]) -> None:
-        self.quota = Reservations(wake)
+    def __init__(self, slots: int, wake: Callable[[Key], None], has_teams: Callable[[], bool] = lambda: False) -> None:
+        """`has_teams` returns True while the cluster has a ClusterBackupBank. Namespaces then take turns for quota."""
+        self.quota = Reservations(wake, team_of=lambda key: key.namespace if has_teams() else "")
         self._slots = slots
         self._wake = wake
         self._queues: dict[Hashable, list[_QueuedRun]] = {}

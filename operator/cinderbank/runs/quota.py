@@ -83,7 +83,9 @@ class QuotaState:
     is_queued: bool = False
     backup_id: str = ""
     leads: tuple[str, ...] = ()
-    """The backup IDs of the set that this run leads."""
+    """The backup IDs of the set that this run leads, while its snapshots are reserved."""
+    has_yielded: bool = False
+    """True if its set has given up a reservation, and has not begun since."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +126,11 @@ def needed_amounts(needs: Sequence[QuotaNeed], quota: FreeQuota = UNKNOWN_QUOTA)
     for need in {each for each in needs if each.volume is Allocation.LATER}:
         largest |= _sum_amounts([need], quota, Allocation.LATER)
     return _sum_amounts(needs, quota, Allocation.WANTED) + largest
+
+
+def held_amounts(needs: Sequence[QuotaNeed], quota: FreeQuota) -> Amounts:
+    """Return how much of each quota these runs use or have reserved."""
+    return needed_amounts(needs, quota) + _sum_amounts(needs, quota, Allocation.HELD, Allocation.LEAVING)
 
 
 def find_shortage(

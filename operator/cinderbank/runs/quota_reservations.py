@@ -1,15 +1,16 @@
 """Keeps the reservations of quota of all runs of this process, by project, and the order of those that wait for one.
 
-Runs that hold something come first, then restores, then the oldest. No run gets quota that an earlier run waits for, so
-small runs cannot starve a large one. Only the first in that order reads the quota; the others are woken. Nothing is
-stored: after a restart the statuses show what has begun. `runs/quota.py` has the calculations.
+No run gets quota that an earlier run waits for, so small runs cannot starve a large one. Only the first in that order
+reads the quota; the others are woken. Nothing is stored: after a restart the statuses show what has begun.
+`runs/quota.py` has the calculations, and `runs/quota_order.py` the order.
 """
 
 from __future__ import annotations
 
 import itertools
+import math
 import threading
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Generic, TypeVar
@@ -25,8 +26,10 @@ from cinderbank.runs.quota import (
     QuotaState,
     Shortage,
     find_shortage,
+    held_amounts,
     needed_amounts,
 )
+from cinderbank.runs.quota_order import Candidate, QuotaOrder, team_shares
 
 K = TypeVar("K", bound=Hashable)
 
@@ -42,8 +45,9 @@ class _RunEntry:
     age: tuple[str, int]
     is_granted: bool = False
     """True if its volume is reserved."""
-    previous: tuple[QuotaNeed | None, bool] = (None, False)
-    """Its need, and whether it waited, after its last reconciliation. Within one, both may change and change back."""
+    previous: tuple[QuotaNeed | None, bool, tuple[str, ...]] = (None, False, ())
+    """Its need, whether it waited, and whom it led, after its last reconciliation. Within one, these may change and
+    change back."""
 
     @property
     def need(self) -> QuotaNeed:
@@ -55,8 +59,8 @@ class _RunEntry:
         return (self.is_granted or self.state.has_begun) and not self.state.is_stuck
 
     @property
-    def order(self) -> tuple[bool, bool, tuple[str, int]]:
-        return not self.state.has_begun, not self.state.need.stays, self.age
+    def group(self) -> tuple[bool, bool]:
+        return not self.state.has_begun, not self.state.need.stays
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,15 +69,24 @@ class _QuotaWaiter:
     lacks: frozenset[str]
     requested_at: datetime
 
+    def is_stale(self, now: datetime) -> bool:
+        return abs(now - self.requested_at) > WAITER_TIMEOUT
+
 
 @dataclass(slots=True)
 class _ProjectQuota(Generic[K]):
+    team_of: Callable[[K], str]
     entries: dict[K, _RunEntry] = field(default_factory=dict)
     waiters: dict[K, _QuotaWaiter] = field(default_factory=dict)
     ended: list[tuple[datetime, QuotaNeed]] = field(default_factory=list)
     reading: tuple[datetime, FreeQuota | None] | None = None
+    order: QuotaOrder[K] = field(default_factory=QuotaOrder)
 
-    def active_needs(self, excluded: K, members: Sequence[str]) -> dict[K, QuotaNeed]:
+    @property
+    def last_quota(self) -> FreeQuota:
+        return (self.reading and self.reading[1]) or UNKNOWN_QUOTA
+
+    def active_needs(self, excluded: K | None = None, members: Sequence[str] = ()) -> dict[K, QuotaNeed]:
         """Return the needs of the begun runs, except `excluded` and `members`. A set begins with its leader."""
         led_ids = {member for each in self.entries.values() for member in each.state.leads}
         return {
@@ -87,16 +100,39 @@ class _ProjectQuota(Generic[K]):
     def iter_waiters(self) -> Iterator[tuple[K, frozenset[str]]]:
         """Yield the waiting runs in order, each with those of its quotas that an earlier run waits for."""
         lacking = frozenset[str]()
-        for key in sorted(self.waiters, key=lambda key: self.entries[key].order):
+        for key in self.in_order(self.waiters):
             yield key, lacking & self.waiters[key].wants
             lacking |= self.waiters[key].lacks
 
+    def in_order(self, keys: Collection[K]) -> list[K]:
+        """Sort all waiting runs, and possibly one that requests quota now."""
+        candidates = [Candidate(key, self.team_of(key), self.entries[key].group, self.entries[key].age) for key in keys]
+        has_several_teams = len({each.team for each in candidates}) > 1
+        return self.order.sort(candidates, self._shares() if has_several_teams else {})
+
+    def record_grant(self, key: K, wants: frozenset[str]) -> None:
+        group = self.entries[key].group
+        competing = (other for other, waiter in self.waiters.items() if waiter.lacks & wants)
+        self.order.record_grant(key, {other for other in competing if self.entries[other].group == group})
+
+    def _shares(self) -> dict[str, float]:
+        needs: dict[str, list[QuotaNeed]] = {}
+        for key, need in self.active_needs().items():
+            needs.setdefault(self.team_of(key), []).append(need)
+        shares = team_shares(needs, self.last_quota)
+        for key, entry in self.entries.items():
+            if entry.state.has_yielded:  # it holds nothing now, and would at once take back what it gave up
+                shares[self.team_of(key)] = math.inf
+        return shares
+
 
 class Reservations(Generic[K]):
-    """Thread-safe quota reservations. No cloud request holds the lock. `wake` requeues a run; it must not call back."""
+    """Thread-safe quota reservations. No cloud request holds the lock. `wake` requeues a run; it must not call back.
+    `team_of` names the team of a run. By default all runs belong to one."""
 
-    def __init__(self, wake: Callable[[K], None]) -> None:
+    def __init__(self, wake: Callable[[K], None], team_of: Callable[[K], str] = lambda key: "") -> None:
         self._wake = wake
+        self._team_of = team_of
         self._projects: dict[str, _ProjectQuota[K]] = {}
         self._ages: dict[K, tuple[str, int]] = {}
         self._arrivals = itertools.count()
@@ -110,6 +146,23 @@ class Reservations(Generic[K]):
         with self._lock:
             return any(key in each.waiters for each in self._projects.values())
 
+    def is_wanted(self, key: K, members: Sequence[str], now: datetime) -> bool:
+        """Return True if another team waits for a quota of which the `members` of this run's set hold something."""
+        team = self._team_of(key)
+        with self._lock:
+            for project in self._projects.values():
+                lacks = set[str]()
+                for other, waiter in project.waiters.items():
+                    if self._team_of(other) != team and not waiter.is_stale(now):
+                        lacks |= waiter.lacks
+                if not lacks:
+                    continue
+                active = project.active_needs()
+                needs = [need for each, need in active.items() if project.entries[each].state.backup_id in members]
+                if lacks & held_amounts(needs, project.last_quota).keys():
+                    return True
+            return False
+
     def see(self, key: K, standings: Mapping[str, QuotaState], now: datetime, created: str = "") -> None:
         """Store a run's quota state in each project, after each reconciliation. `created` sorts runs by age."""
         by_name = {_project_key(project): state for project, state in standings.items()}
@@ -120,10 +173,8 @@ class Reservations(Generic[K]):
             for name, state in by_name.items():
                 project = self._store(key, name, state)
                 entry = project.entries[key]
-                old, entry.previous = (
-                    entry.previous,
-                    (entry.need if entry.is_active else None, key in project.waiters),
-                )
+                old = entry.previous
+                entry.previous = entry.need if entry.is_active else None, key in project.waiters, state.leads
                 if old != entry.previous:
                     self._wake_first(project)
 
@@ -141,7 +192,7 @@ class Reservations(Generic[K]):
             entry, last = project.entries[key], project.reading
             if entry.is_granted and not state.has_begun:
                 return None
-            wants = frozenset(needed_amounts(needs, (last and last[1]) or UNKNOWN_QUOTA))
+            wants = frozenset(needed_amounts(needs, project.last_quota))
             if not question.was_too_small and (blocked := self._enqueue(project, key, question, wants)):
                 return blocked
             before = project.active_needs(key, state.leads)
@@ -154,6 +205,8 @@ class Reservations(Generic[K]):
             project.reading = now, quota
             running = {**project.active_needs(key, state.leads), **_with_grants(project, before)}
             found = _shortage_for(project, entry, question, quota, needs, running)
+            if found is None and not entry.is_granted:
+                project.record_grant(key, wants)
             entry.is_granted = found is None and not question.members
             if found is None:
                 entry.state = state
@@ -170,24 +223,25 @@ class Reservations(Generic[K]):
         """Queue the run and return a shortage if an earlier run waits for the same quota. Drop stale waiters."""
         if project.entries[key].is_granted:
             return None
-        lacks, order = set[str](), project.entries[key].order
         for other, waiter in [*project.waiters.items()]:
-            entry = project.entries[other]
-            was_leader = entry.state.backup_id in request.standing.leads
-            if other != key and (was_leader or abs(request.now - waiter.requested_at) > WAITER_TIMEOUT):
+            was_leader = project.entries[other].state.backup_id in request.standing.leads
+            if other != key and (was_leader or waiter.is_stale(request.now)):
                 del project.waiters[other]
-            elif entry.order < order:
-                lacks |= waiter.lacks & wants
+        queue = project.in_order({*project.waiters, key})
+        ahead = queue[: queue.index(key)]
+        lacks = set[str]()
+        for other in ahead:
+            lacks |= project.waiters[other].lacks & wants
         if not lacks:
             return None
         project.waiters[key] = _QuotaWaiter(wants, frozenset(lacks), request.now)
         message = f"an earlier backup or restore of the project waits for quota {', '.join(sorted(lacks))}"
         if request.standing.has_begun:  # runs/wait_limits.py sees by the message that the queue moves
-            message += f" ({sum(project.entries[each].order < order for each in project.waiters)} ahead)"
+            message += f" ({len(ahead)} ahead)"
         return QueuedShortage(frozenset(lacks), message, passes=True)
 
     def _store(self, key: K, name: str, state: QuotaState) -> _ProjectQuota[K]:
-        project = self._projects.setdefault(name, _ProjectQuota())
+        project = self._projects.setdefault(name, _ProjectQuota(self._team_of))
         entry = project.entries.setdefault(key, _RunEntry(state, self._ages[key]))
         if entry.state.need.volume is Allocation.NONE and state.need.volume is not Allocation.NONE:
             entry.is_granted = False  # the backup has given up Ceph, and only its snapshot was reserved
