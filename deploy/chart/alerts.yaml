@@ -3,6 +3,8 @@
 #
 # Only the leader exports metrics about objects. `last_over_time` and `without (instance, pod)` preserve the identity of
 # an alert when the operator restarts or another replica takes over.
+#
+# In a cluster with a ClusterBackupBank, a team's own banks and policies (`team_owned`) cause only warnings.
 groups:
 - name: cinderbank
   rules:
@@ -17,15 +19,18 @@ groups:
   - alert: CinderbankClusterUnprotected
     expr: |
       min without (instance, pod, state) (last_over_time(cinderbank_cluster_bank_pvcs{state="unprotected"}[10m])) > 0
+        or min without (instance, pod) (last_over_time(cinderbank_cluster_bank_lost_pvcs[10m])) > 0
         or max without (instance, pod) (last_over_time(cinderbank_cluster_bank_ready[10m])) == 0
     for: 30m
     labels: {severity: critical}
     annotations:
-      summary: ClusterBackupBank {{ $labels.name }} reports unprotected PVCs, or is not Ready.
+      summary: ClusterBackupBank {{ $labels.name }} reports unprotected or Lost PVCs, or is not Ready.
       runbook: docs/alerts.md#cinderbankclusterunprotected
 
   - alert: CinderbankBankNotReady
-    expr: max without (instance, pod) (last_over_time(cinderbank_bank_ready[10m])) == 0
+    expr: |
+      max without (instance, pod) (last_over_time(cinderbank_bank_ready[10m])) == 0
+        unless max without (instance, pod) (last_over_time(cinderbank_bank_team_owned[10m])) == 1
     for: 30m
     labels: {severity: critical}
     annotations:
@@ -33,12 +38,27 @@ groups:
       runbook: docs/alerts.md#cinderbankbanknotready
 
   - alert: CinderbankBankNotIntact
-    expr: max without (instance, pod) (last_over_time(cinderbank_bank_intact[10m])) == 0
+    expr: |
+      max without (instance, pod) (last_over_time(cinderbank_bank_intact[10m])) == 0
+        unless max without (instance, pod) (last_over_time(cinderbank_bank_team_owned[10m])) == 1
     for: 10m
     labels: {severity: critical}
     annotations:
       summary: The last check of BackupBank {{ $labels.namespace }}/{{ $labels.name }} did not find it intact.
       runbook: docs/alerts.md#cinderbankbanknotintact
+
+  - alert: CinderbankTeamBankFailing
+    expr: |
+      (
+        max without (instance, pod) (last_over_time(cinderbank_bank_ready[10m])) == 0
+          or max without (instance, pod) (last_over_time(cinderbank_bank_intact[10m])) == 0
+      )
+        and max without (instance, pod) (last_over_time(cinderbank_bank_team_owned[10m])) == 1
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: A team's own BackupBank {{ $labels.namespace }}/{{ $labels.name }} cannot be used, or is not intact.
+      runbook: docs/alerts.md#cinderbankteambankfailing
 
   - alert: CinderbankCopiesLate
     expr: min without (instance, pod) (last_over_time(cinderbank_bank_copy_lag_seconds[10m])) > 86400
@@ -50,14 +70,31 @@ groups:
 
   - alert: CinderbankRPONotMet
     expr: |
-      time() - max without (instance, pod) (last_over_time(cinderbank_policy_oldest_recovery_point_timestamp_seconds[10m]))
-          > max without (instance, pod) (last_over_time(cinderbank_policy_rpo_seconds[10m]))
-        or max without (instance, pod) (last_over_time(cinderbank_policy_rpo_met[10m])) == 0
+      (
+        time() - max without (instance, pod) (last_over_time(cinderbank_policy_oldest_recovery_point_timestamp_seconds[10m]))
+            > max without (instance, pod) (last_over_time(cinderbank_policy_rpo_seconds[10m]))
+          or max without (instance, pod) (last_over_time(cinderbank_policy_rpo_met[10m])) == 0
+      )
+        unless max without (instance, pod) (last_over_time(cinderbank_policy_team_owned[10m])) == 1
     for: 30m
     labels: {severity: critical}
     annotations:
       summary: VolumeBackupPolicy {{ $labels.namespace }}/{{ $labels.name }} has a volume without a backup within spec.rpo.
       runbook: docs/alerts.md#cinderbankrponotmet
+
+  - alert: CinderbankTeamRPONotMet
+    expr: |
+      (
+        time() - max without (instance, pod) (last_over_time(cinderbank_policy_oldest_recovery_point_timestamp_seconds[10m]))
+            > max without (instance, pod) (last_over_time(cinderbank_policy_rpo_seconds[10m]))
+          or max without (instance, pod) (last_over_time(cinderbank_policy_rpo_met[10m])) == 0
+      )
+        and max without (instance, pod) (last_over_time(cinderbank_policy_team_owned[10m])) == 1
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: A team's own VolumeBackupPolicy {{ $labels.namespace }}/{{ $labels.name }} has a volume without a backup within spec.rpo.
+      runbook: docs/alerts.md#cinderbankteamrponotmet
 
   - alert: CinderbankNoGoodBackup  # only for policies without spec.rpo
     # A policy that is Ready without any volume has nothing to back up (NoRemainingPVCs).

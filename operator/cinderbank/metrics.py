@@ -41,6 +41,21 @@ GAUGES = {
     "restores": (("phase",), "VolumeRestores by phase."),
     "bank_ready": (BY_OBJECT, "1 if the BackupBank is Ready, else 0."),
     "bank_intact": (BY_OBJECT, "1 if the last BankCheck of the whole bank found no damage, else 0."),
+    "bank_size_bytes": (
+        BY_OBJECT,
+        (
+            "Size of the bank's current objects at the last garbage collection. Old object versions are not counted."
+            " Missing while the BackupBank has no status.size."
+        ),
+    ),
+    "bank_size_timestamp_seconds": (BY_OBJECT, "Unix time at which cinderbank_bank_size_bytes was measured."),
+    "bank_team_owned": (
+        BY_OBJECT,
+        (
+            "1 if the cluster has a ClusterBackupBank, and the BackupBank is neither maintained by one nor in the"
+            " operator's namespace, else 0."
+        ),
+    ),
     "bank_copy_lag_seconds": (
         BY_OBJECT,
         (
@@ -68,6 +83,13 @@ GAUGES = {
     "policy_rpo_met": (
         BY_OBJECT,
         "1 if the newest good backup of every volume is younger than spec.rpo, else 0. Missing while that is unknown.",
+    ),
+    "policy_team_owned": (
+        BY_OBJECT,
+        (
+            "1 if the cluster has a ClusterBackupBank, and the policy is neither a default policy nor in the operator's"
+            " namespace, else 0."
+        ),
     ),
     "policy_rpo_seconds": (BY_OBJECT, "spec.rpo of the policy."),
     "policy_oldest_recovery_point_timestamp_seconds": (

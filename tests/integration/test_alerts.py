@@ -53,6 +53,17 @@ CASES: dict[str, tuple[str, str, dict[str, str], dict[int, bool]]] = {
         },
         {35: False, 45: True, 55: True, 65: True, 91: False, 135: False},
     ),
+    "a PVC is Lost and then restored, while another one stays unbound": (
+        "CinderbankClusterUnprotected",
+        'name="cluster"',
+        {
+            f'cinderbank_cluster_bank_pvcs{{name="cluster",state="unprotected",{A}}}': "0x120",
+            f'cinderbank_cluster_bank_lost_pvcs{{name="cluster",{A}}}': "0x49 1x49 0x20",
+            f'cinderbank_cluster_bank_unbound_pvcs{{name="cluster",{A}}}': "1x120",
+            f'cinderbank_cluster_bank_ready{{name="cluster",{A}}}': "1x120",
+        },
+        {45: False, 75: False, 85: True, 101: False},
+    ),
     "no PVC remains for a default policy": (
         "CinderbankNoGoodBackup",
         POLICY,
@@ -228,6 +239,28 @@ CASES: dict[str, tuple[str, str, dict[str, str], dict[int, bool]]] = {
         dict.fromkeys(range(0, 200, 10), False),
     ),
 }
+
+# The series of a fault, its labels, and the alert for an object of the administrator and for a team's own.
+FAULTS = [
+    ("bank", "ready", BANK, "CinderbankBankNotReady", "CinderbankTeamBankFailing"),
+    ("bank", "intact", BANK, "CinderbankBankNotIntact", "CinderbankTeamBankFailing"),
+    ("policy", "rpo_met", POLICY, "CinderbankRPONotMet", "CinderbankTeamRPONotMet"),
+]
+for kind, gauge, labels, critical, warning in FAULTS:
+    # After an hour the ClusterBackupBank is deleted, so that the object is no longer a team's.
+    series = {
+        f"cinderbank_{kind}_{gauge}{{{labels},{A}}}": "0x120",
+        f"cinderbank_{kind}_team_owned{{{labels},{A}}}": "1x59 0x60",
+    }
+    CASES[f"{kind}_{gauge} of a team is not critical"] = (critical, labels, series, {50: False, 100: True})
+    CASES[f"{kind}_{gauge} of a team is a warning"] = (warning, labels, series, {50: True, 100: False})
+OLD_BACKUPS_OF_A_TEAM = {
+    f"cinderbank_policy_rpo_seconds{{{POLICY},{A}}}": "60x60",
+    f"cinderbank_policy_oldest_recovery_point_timestamp_seconds{{{POLICY},{A}}}": "0x60",
+    f"cinderbank_policy_team_owned{{{POLICY},{A}}}": "1x60",
+}
+CASES["old backups of a team are not critical"] = ("CinderbankRPONotMet", POLICY, OLD_BACKUPS_OF_A_TEAM, {50: False})
+CASES["old backups of a team are a warning"] = ("CinderbankTeamRPONotMet", POLICY, OLD_BACKUPS_OF_A_TEAM, {50: True})
 
 
 @pytest.fixture(scope="module")
