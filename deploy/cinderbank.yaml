@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 3d334e88bff7dfe8
+    cinderbank.io/schema-hash: 65adac58b8b959f4
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -442,10 +442,14 @@ spec:
       type: integer
       description: Backups in the bank
       jsonPath: .status.counts.backups
-    - name: Stored
+    - name: Added
       type: string
-      description: Size of these backups in the bank
+      description: Bytes that these backups added, without data of deleted backups
       jsonPath: .status.counts.stored
+    - name: Size
+      type: string
+      description: Current objects at the last garbage collection, without old versions
+      jsonPath: .status.size.current
     - name: Newest
       type: date
       description: Snapshot time of the newest backup
@@ -477,6 +481,11 @@ spec:
       type: date
       description: Newest backup of spec.site
       jsonPath: .status.siteCounts.newestSnapshotTime
+      priority: 1
+    - name: Measured
+      type: date
+      description: When the size was measured
+      jsonPath: .status.size.measuredTime
       priority: 1
     - name: Copied
       type: string
@@ -1146,7 +1155,7 @@ spec:
                 description: True if new backups store only the changed blocks of a chunk; see spec.patches.
                 type: boolean
               counts:
-                description: Statistics of the backups of all sites, as of the last validation.
+                description: Statistics of the backups of all sites.
                 type: object
                 required:
                 - backups
@@ -1157,14 +1166,16 @@ spec:
                     format: int64
                     minimum: 0
                   storedBytes:
-                    description: Bytes that these backups have added to the bank. Chunks of a deleted
-                      backup that later backups still use are not counted. In a bank with many backups
-                      it takes several validations until this is known.
+                    description: 'Bytes that these backups added to the bank when they were made. This
+                      is not the size of the bank, which is status.size: chunks of deleted backups that
+                      later backups still use are not counted. In a bank with many backups it takes several
+                      validations until this is known.'
                     type: integer
                     format: int64
                     minimum: 0
                   stored:
-                    description: storedBytes in human-readable form, for example 1.2 TiB.
+                    description: The bytes that these backups added (storedBytes) in human-readable form,
+                      for example 1.2 TiB.
                     type: string
                     maxLength: 32
                   newestBackupID:
@@ -1176,7 +1187,7 @@ spec:
                     type: string
                     format: date-time
               siteCounts:
-                description: Statistics of the backups of spec.site, as of the last validation.
+                description: Statistics of the backups of spec.site.
                 type: object
                 required:
                 - backups
@@ -1187,14 +1198,16 @@ spec:
                     format: int64
                     minimum: 0
                   storedBytes:
-                    description: Bytes that these backups have added to the bank. Chunks of a deleted
-                      backup that later backups still use are not counted. In a bank with many backups
-                      it takes several validations until this is known.
+                    description: 'Bytes that these backups added to the bank when they were made. This
+                      is not the size of the bank, which is status.size: chunks of deleted backups that
+                      later backups still use are not counted. In a bank with many backups it takes several
+                      validations until this is known.'
                     type: integer
                     format: int64
                     minimum: 0
                   stored:
-                    description: storedBytes in human-readable form, for example 1.2 TiB.
+                    description: The bytes that these backups added (storedBytes) in human-readable form,
+                      for example 1.2 TiB.
                     type: string
                     maxLength: 32
                   newestBackupID:
@@ -1206,8 +1219,9 @@ spec:
                     type: string
                     format: date-time
               size:
-                description: Size of the bank's current objects at the last successful garbage collection;
-                  unset before it. Old object versions are not counted.
+                description: Size of the bank's current objects at the last successful garbage collection.
+                  Old object versions are not counted. After the first backup of a bank, it is unset until
+                  the next garbage collection.
                 type: object
                 required:
                 - currentBytes
@@ -1228,6 +1242,11 @@ spec:
                     description: When that garbage collection finished. Later backups are not counted.
                     type: string
                     format: date-time
+                  backups:
+                    description: Number of backups that the bank had then.
+                    type: integer
+                    format: int64
+                    minimum: 0
               capabilities:
                 description: Tested features of the object store. The test runs at the first validation,
                   after a change of the spec and after an error, unless accessMode is ReadOnly.

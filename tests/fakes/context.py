@@ -40,6 +40,7 @@ class FakeContext(Context):
             "devices": DeviceSettings(),
             "surveys": OwnerCache(),
             "origins": Cache(1000),
+            "protection_reports": {},
             "claim_restores": RestoreIndex(),
         }
         super().__init__(**usual | {name: given[name] for name in given.keys() & names})

@@ -54,15 +54,17 @@ COPIED = "Copied"
 
 
 class CountsStatus(ApiModel):
-    """Contents of the bank at the last validation."""
+    """The backups in the bank. They are counted about a minute after a VolumeBackup has ended or was deleted, at each
+    validation, and when a catalog sync finds a change."""
 
     backups: Count
     """Number of backups, counted up to 100000."""
     stored_bytes: Count | None = None
-    """Bytes that these backups have added to the bank. Chunks of a deleted backup that later backups still use are not
-    counted. In a bank with many backups it takes several validations until this is known."""
+    """Bytes that these backups added to the bank when they were made. This is not the size of the bank, which is
+    status.size: chunks of deleted backups that later backups still use are not counted. In a bank with many backups it
+    takes several validations until this is known."""
     stored: Annotated[str, Field(max_length=32)] | None = None
-    """storedBytes in human-readable form, for example 1.2 TiB."""
+    """The bytes that these backups added (storedBytes) in human-readable form, for example 1.2 TiB."""
     newest_backup_id: Annotated[str, Field(max_length=26)] | None = None
     """ID of the newest backup."""
     newest_snapshot_time: Time | None = None
@@ -79,6 +81,8 @@ class SizeStatus(ApiModel):
     """currentBytes in human-readable form, for example 1.2 TiB."""
     measured_time: Time
     """When that garbage collection finished. Later backups are not counted."""
+    backups: Count | None = None
+    """Number of backups that the bank had then."""
 
 
 class Capabilities(ApiModel):
@@ -183,12 +187,12 @@ class BackupBankStatus(ApiModel):
     patches: bool | None = None
     """True if new backups store only the changed blocks of a chunk; see spec.patches."""
     counts: CountsStatus | None = None
-    """Statistics of the backups of all sites, as of the last validation."""
+    """Statistics of the backups of all sites."""
     site_counts: CountsStatus | None = None
-    """Statistics of the backups of spec.site, as of the last validation."""
+    """Statistics of the backups of spec.site."""
     size: SizeStatus | None = None
-    """Size of the bank's current objects at the last successful garbage collection; unset before it. Old object
-    versions are not counted."""
+    """Size of the bank's current objects at the last successful garbage collection. Old object versions are not
+    counted. After the first backup of a bank, it is unset until the next garbage collection."""
     capabilities: Capabilities | None = None
     """Tested features of the object store. The test runs at the first validation, after a change of the spec and after
     an error, unless accessMode is ReadOnly."""

@@ -211,6 +211,10 @@ class GcEnded:
     """Number of volumes of which nothing was deleted, because it is unknown what their backups need."""
     kept_message: str | None = None
     """Why the first of the `kept_volumes` was skipped, and what to do about it."""
+    current_bytes: int | None = None
+    """Size of the bank's current objects afterwards. None if the listing failed, and from a Job before version 0.6.0."""
+    live_backups: int | None = None
+    """Number of backups that it kept. None from a Job before version 0.6.0."""
 
 
 GcFacts = JobAbsent | JobRunning[None] | GcEnded | JobFailed

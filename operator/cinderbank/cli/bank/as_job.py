@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import time
 from collections.abc import Callable
 from dataclasses import replace
@@ -10,11 +11,15 @@ from itertools import islice
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.maintenance.gc import GcRules, SkippedVolume, collect
 from cinderbank.bank.maintenance.repair import Defect
+from cinderbank.bank.maintenance.size import measure_current_bytes
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
 from cinderbank.bank.verify.store_check import require_consistent_store
+from cinderbank.errors import CinderbankError
 from cinderbank.facts import JobFailed
 from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS
 from cinderbank.ports.jobs import CheckEnded, CheckProgress, CheckRequest, DamagedBackup, GcEnded, GcRequest
+
+log = logging.getLogger(__name__)
 
 # Limits of the result for the operator, which must fit into one event and into a status.
 MAX_EXAMPLES = 20
@@ -85,7 +90,18 @@ def run_gc(request: GcRequest, bank: StoredBank) -> GcEnded | JobFailed:
         report.complete,
         len(report.kept),
         format_kept_volume(report.kept[0])[:MAX_MESSAGE_CHARACTERS] if report.kept else None,
+        current_bytes=_measure_size(bank),
+        live_backups=report.live_backups,
     )
+
+
+def _measure_size(bank: StoredBank) -> int | None:
+    """Return the size of the bank, or None if it cannot be listed. That must not hide what was deleted."""
+    try:
+        return measure_current_bytes(bank.store)
+    except CinderbankError as error:
+        log.warning("the size of the bank was not measured: %s", error.message)
+        return None
 
 
 def format_kept_volume(volume: SkippedVolume) -> str:

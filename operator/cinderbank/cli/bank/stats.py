@@ -6,7 +6,9 @@ import argparse
 from dataclasses import asdict, dataclass
 from datetime import datetime
 
+from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank import layout
+from cinderbank.bank.maintenance.size import measure_current_bytes
 from cinderbank.bank.metadata import damage_reports
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.cli.bank.arguments import FILTER, build_filters
@@ -47,7 +49,12 @@ class _SiteTotals:
     *BANK_AND_OUTPUT,
 )
 def stats(arguments: argparse.Namespace) -> int:
-    """Show the number and size of the backups of each site.
+    """Show the number and size of the backups of each site, and the size of the bank.
+
+    ADDED (storedBytes in JSON) is what these backups added when they were made. It
+    omits the data of deleted backups that they still use. The size of the bank
+    includes that, but not the old versions in a versioned bucket. It takes one LIST
+    request per 1000 objects, and is left out if you filter the backups.
 
     Examples:
       cinderbank bank stats --bank bank.yaml
@@ -64,6 +71,7 @@ def stats(arguments: argparse.Namespace) -> int:
             count.stored_bytes += entry.stored_bytes or 0
             count.first, count.last = count.first or entry.begun, entry.begun
         objects = _count_objects(bank.store, arguments.site) if arguments.objects else {}
+        current_bytes = None if _is_filtered(arguments) else measure_current_bytes(bank.store)
         bank_id = bank.open().bank_id
     sites = {site: _SiteTotals() for site in objects} | sites
     rows = {
@@ -73,7 +81,7 @@ def stats(arguments: argparse.Namespace) -> int:
     if arguments.output == "json":
         if arguments.objects:
             rows = {site: row | {"objects": objects.get(site, {})} for site, row in rows.items()}
-        formats.print_json({"bankID": bank_id, "sites": rows})
+        formats.print_json({"bankID": bank_id, "sites": rows, "currentBytes": current_bytes})
         return OK
     formats.print_table(
         "site backups degraded sizeBytes storedBytes first last",
@@ -89,7 +97,13 @@ def stats(arguments: argparse.Namespace) -> int:
                 for kind, each in kinds.items()
             ),
         )
+    if current_bytes is not None:
+        print(f"\nSize of the bank: {format_binary_size(current_bytes)}. Old object versions are not counted.")
     return OK
+
+
+def _is_filtered(arguments: argparse.Namespace) -> bool:
+    return any(each is not None for each in (arguments.site, arguments.volume, arguments.since, arguments.until))
 
 
 def _count_objects(store: ObjectStore, site: str | None) -> dict[str, dict[str, dict[str, int]]]:

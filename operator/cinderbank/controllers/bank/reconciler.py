@@ -12,24 +12,18 @@ from typing import Any
 
 from cinderbank.api.backup_bank import BackupBankSpec, ScheduledCheck, is_read_only
 from cinderbank.api.bank_conditions import ROLLED_BACK, SITE_SHARED, BankValidation, BankVerdict, evaluate_bank
-from cinderbank.api.bank_status import (
-    COPIED,
-    BackupBankStatus,
-    Capabilities,
-    CountsStatus,
-    EncryptionStatus,
-    MaintenanceStatus,
-)
+from cinderbank.api.bank_status import COPIED, BackupBankStatus, Capabilities, EncryptionStatus, MaintenanceStatus
 from cinderbank.api.recovery_point import BANK_LABEL
-from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.format.records import FORMAT_MAJOR
 from cinderbank.bank.verify.store_check import MAX_MARKER_INTERVAL, OtherWriters
+from cinderbank.controllers.bank.counts import BackupCounter, with_counts
 from cinderbank.controllers.bank.lost_backups import LossDetector
 from cinderbank.controllers.bank.recovery_points import CatalogSync, owner_reference
+from cinderbank.controllers.bank.size import with_measured_size
 from cinderbank.controllers.context.bandwidth import require_enough_bandwidth
 from cinderbank.controllers.context.clients import Context, read_cluster_uid, status_conditions
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, StoreFull, Unavailable
-from cinderbank.facts import BackupCount, JobAbsent, JobFailed, JobRunning, StoreCapabilities
+from cinderbank.facts import JobAbsent, JobFailed, JobRunning, StoreCapabilities
 from cinderbank.kube.client import KubeApi, create_object
 from cinderbank.kube.objects import BANK_CHECK, Key, Raw
 from cinderbank.kube.paths import kind_path, object_path
@@ -56,7 +50,8 @@ class BankReconciler:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._cluster_uid = cache(partial(read_cluster_uid, context.api))
-        self._catalog = CatalogSync(context)
+        self._counter = BackupCounter(context)
+        self._catalog = CatalogSync(context, self._counter.recount)
         self._losses = LossDetector(context)
         self._synced: set[str] = set()
         """The uids of the banks for which `_maintain_or_sync` last chose the sync."""
@@ -65,10 +60,11 @@ class BankReconciler:
         self._synced.discard(key.uid)
         self._context.protection_reports.pop(key.uid, None)
         self._catalog.forget(key)
+        self._counter.forget(key)
         self._losses.forget(key)
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
-        """Validate the bank if that is due, or else maintain or sync it. Return the seconds until the next call."""
+        """Validate the bank if that is due, or else keep it up to date. Return the seconds until the next call."""
         if "deletionTimestamp" in raw["metadata"]:
             return None
         spec = BackupBankSpec.read(raw.get("spec"), "spec")
@@ -85,7 +81,7 @@ class BankReconciler:
         due_seconds = 0.0 if last_at is None else seconds_until(last_at + interval, self._context.clock.now(), interval)
         if due_seconds > 0:
             # Maintenance requires a recent successful validation, so that it never runs on the wrong bank.
-            return min(due_seconds, self._maintain_or_sync(key, raw, spec, before), self._find_losses(key, raw, spec))
+            return min(due_seconds, self._keep_current(key, raw, spec, before), self._find_losses(key, raw, spec))
         found = self._validate(key, spec, before, _tested_capabilities(before) if is_settled else None)
         verdict = evaluate_bank(found, before.bank_id, _is_true(before, SITE_SHARED))
         self._context.writer.write_if_worth_it(raw, self._build_status(key, raw, before, verdict))
@@ -102,6 +98,7 @@ class BankReconciler:
         delays = (
             maintenance_due_seconds(spec, before, self._context.clock.now()),
             self._catalog.due_seconds(spec, before, generation, sync_request_of(raw)),
+            self._counter.due_seconds(key),
         )
         return min([seconds, self._find_losses(key, raw, spec), *map(_requeue_delay, delays)])
 
@@ -115,6 +112,14 @@ class BankReconciler:
         except InvalidSpec:  # the catalog sync reports it, unless it is suspended
             interval = parse_duration(spec.validation.interval, "spec.validation.interval")
         return self._losses.follow(key, raw["metadata"].get("generation", 0), interval, why_gone, sync_request_of(raw))
+
+    def _keep_current(self, key: Key, raw: Raw, spec: BackupBankSpec, before: BackupBankStatus) -> float:
+        """Count the backups if that is due, or else maintain or sync. Return the seconds until the next call."""
+        count_due = self._counter.due_seconds(key)
+        if count_due > 0:
+            return min(count_due, self._maintain_or_sync(key, raw, spec, before))
+        self._counter.count(key, raw, spec, before)
+        return NEXT_STEP_SECONDS  # the other steps must read the new status
 
     def _maintain_or_sync(self, key: Key, raw: Raw, spec: BackupBankSpec, before: BackupBankStatus) -> float:
         """Run either maintenance or the catalog sync, as each writes the status that was read before. They alternate,
@@ -171,8 +176,6 @@ class BankReconciler:
                 "concurrent_writers": _merge_writers(before.concurrent_writers or (), found.others) or None,
                 "format_version": FORMAT_MAJOR,
                 "patches": found.has_patches,
-                "counts": _status_counts(found.counts, before.counts),
-                "site_counts": _status_counts(found.site_counts, before.site_counts),
                 "encryption": EncryptionStatus(
                     encrypted=found.keys.encrypted,
                     key_ids=list(found.keys.kek_ids[:64]),
@@ -182,7 +185,10 @@ class BankReconciler:
             }
             if found.capabilities is not None:
                 changes["capabilities"] = Capabilities(**asdict(found.capabilities))
-        return before.model_copy(update=changes).dump()
+        after = before.model_copy(update=changes)
+        if found is not None:
+            after = with_counts(after, found.counts, found.site_counts)
+        return after.dump()
 
     def _report_ready(self, raw: Raw, before: BackupBankStatus, verdict: BankVerdict) -> None:
         ready = verdict.conditions[0]
@@ -218,20 +224,6 @@ def _tested_capabilities(before: BackupBankStatus) -> StoreCapabilities | None:
 def _requeue_delay(due: float | None) -> float:
     """Return a delay of at least one second, so that other objects are reconciled too; infinity if nothing is due."""
     return float("inf") if due is None else max(due, 1.0)
-
-
-def _status_counts(found: BackupCount, before: CountsStatus | None) -> CountsStatus:
-    """Build the counts for the status. Keep the previous stored size until this operator process has measured it."""
-    stored = found.stored_bytes
-    if stored is None and before is not None:
-        stored = before.stored_bytes
-    return CountsStatus(
-        backups=found.backups,
-        stored_bytes=stored,
-        stored=None if stored is None else format_binary_size(stored),
-        newest_backup_id=found.newest,
-        newest_snapshot_time=found.newest_snapshot_at,
-    )
 
 
 def _merge_writers(before: Sequence[str], others: OtherWriters) -> tuple[str, ...]:
@@ -351,12 +343,18 @@ def _write_gc_result(context: Context, raw: Raw, status: BackupBankStatus, job: 
     else:
         result = MaintenanceStatus(
             last_run_time=now,
-            **{**asdict(job), "kept_message": (job.kept_message or "")[:MAX_MESSAGE_CHARACTERS] or None},
+            freed_objects=job.freed_objects,
+            freed_bytes=job.freed_bytes,
+            refused_deletes=job.refused_deletes,
+            complete=job.complete,
+            kept_volumes=job.kept_volumes,
+            kept_message=(job.kept_message or "")[:MAX_MESSAGE_CHARACTERS] or None,
         )
         reason = "VolumesKept" if job.kept_volumes else ""
         message = f"nothing was freed for {job.kept_volumes} volumes. {job.kept_message}"
         is_new = before is None or before.kept_message != result.kept_message
-    context.writer.write_if_worth_it(raw, status.model_copy(update={"maintenance": result}).dump())
+    after = with_measured_size(status.model_copy(update={"maintenance": result}), job, now)
+    context.writer.write_if_worth_it(raw, after.dump())
     if reason:
         context.metrics.error(reason)
         if is_new:

@@ -12,7 +12,7 @@ from itertools import chain, islice
 from typing import Any
 
 from cinderbank.api.backup_bank import MAX_CATALOG_ENTRIES, BackupBankSpec
-from cinderbank.api.bank_status import BackupBankStatus, CatalogStatus
+from cinderbank.api.bank_status import BackupBankStatus, CatalogStatus, CountsStatus
 from cinderbank.api.recovery_point import (
     BANK_LABEL,
     DAMAGE_FOUND,
@@ -60,13 +60,18 @@ BUSY_SECONDS = 0.7
 MAX_SKIPPED = 20_000
 """Number of skipped backups that are remembered; any more are read again in each sync."""
 
+Recount = Callable[[Key, BackupBankSpec, BackupBankStatus], BackupBankStatus]
+"""Returns the status with the backups that the bank has now. Raises CinderbankError."""
+
 
 class CatalogSync:
     """Syncs the RecoveryPoints of BackupBanks that are Ready. Only one slice of a namespace runs at a time: this
     limits its memory to one manifest and one page of objects, and a slow store delays no other namespace."""
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, recount: Recount | None = None) -> None:
+        """With `recount`, a sync also updates status.counts if it finds other backups than were counted."""
         self._context = context
+        self._recount = recount
         self._syncing: dict[str, object] = {}
         self._skipped: dict[str, _SkippedBackups] = {}
 
@@ -94,19 +99,19 @@ class CatalogSync:
         if self._syncing.setdefault(key.namespace, token) is not token:  # atomic
             return BUSY_SECONDS
         try:
-            catalog = self._run_slice(key, raw, spec, status.catalog or CatalogStatus())
+            after = self._run_slice(key, raw, spec, status)
         finally:
             del self._syncing[key.namespace]
-        after = status.model_copy(update={"catalog": catalog})
         self._context.writer.write_if_worth_it(raw, after.dump())
-        self._report_failure(raw, status.catalog, catalog)
+        self._report_failure(raw, status.catalog, after.catalog)
         due = self.due_seconds(spec, after, raw["metadata"].get("generation", 0))
         return None if due is None else max(due, NEXT_SLICE_SECONDS)
 
     def forget(self, key: Key) -> None:
         self._skipped.pop(key.uid, None)
 
-    def _run_slice(self, key: Key, raw: Raw, spec: BackupBankSpec, before: CatalogStatus) -> CatalogStatus:
+    def _run_slice(self, key: Key, raw: Raw, spec: BackupBankSpec, status: BackupBankStatus) -> BackupBankStatus:
+        before = status.catalog or CatalogStatus()
         now, generation = self._context.clock.now(), raw["metadata"].get("generation", 0)
         changes: dict[str, Any] = {"observed_generation": generation, "last_try_time": now.replace(microsecond=0)}
         changes["observed_request"] = sync_request_of(raw)
@@ -120,6 +125,10 @@ class CatalogSync:
             volumes = MAX_CATALOG_ENTRIES if spec.catalog.shows_every_volume and choice.limit and not tags else 0
             one_slice = _SyncSlice(bank, points, key.name, choice, tags, skipped, self._context.clock, volumes)
             found = one_slice.run()
+            are_counts_current = _confirms_counts(spec, found.backups, one_slice.newest_id, status.counts)
+            if self._recount and not found.pending and not are_counts_current:
+                # Users read the time of the sync as the age of the counts, so it is not complete without them.
+                status = self._recount(key, spec, status)
         except CinderbankError as error:
             failure: CinderbankError = error
         except Exception as unexpected:
@@ -132,9 +141,9 @@ class CatalogSync:
             for reason in one_slice.newly_unreadable:
                 self._context.metrics.error(reason)
             changes["last_sync_time"] = before.last_sync_time if found.pending else changes["last_try_time"]
-            return found.model_copy(update=changes)
+            return status.model_copy(update={"catalog": found.model_copy(update=changes)})
         changes |= {"reason": failure.reason[:64], "message": truncate_text(failure.message, 1024)}
-        return before.model_copy(update=changes)
+        return status.model_copy(update={"catalog": before.model_copy(update=changes)})
 
     def _skipped_backups(self, key: Key, generation: int) -> _SkippedBackups:
         """Return the skipped backups. They are reset when the generation changes, as the selector may have changed."""
@@ -143,13 +152,22 @@ class CatalogSync:
             skipped = self._skipped[key.uid] = _SkippedBackups(generation)
         return skipped
 
-    def _report_failure(self, raw: Raw, before: CatalogStatus | None, after: CatalogStatus) -> None:
-        if after.reason is None:
+    def _report_failure(self, raw: Raw, before: CatalogStatus | None, after: CatalogStatus | None) -> None:
+        if after is None or after.reason is None:
             return
         self._context.metrics.error(after.reason)
         if before is None or before.reason != after.reason:
             log.warning("the sync of RecoveryPoints failed: %s", after.message)
             self._context.events.say(raw, after.reason, after.message or "", warning=True)
+
+
+def _confirms_counts(
+    spec: BackupBankSpec, backups: int, newest_id: BackupId | None, counts: CountsStatus | None
+) -> bool:
+    """Return True if a sync has listed the whole bank, and has found the backups that were counted."""
+    if spec.catalog.selector is not None or counts is None:
+        return False
+    return backups == counts.backups and newest_id == counts.newest_backup_id
 
 
 @dataclass(slots=True)
@@ -185,10 +203,12 @@ class _SyncSlice:
         self._created = self._names_taken = self._readable_again = 0
         self.newly_unreadable: list[str] = []
         """The error reason of each RecoveryPoint that this slice has created for an unreadable backup."""
+        self.newest_id: BackupId | None = None
 
     def run(self) -> CatalogStatus:
         newest = self._bank.newest(self._choice, self._skipped.keys, self._clock.now())
         self._skipped.keys &= newest.passed
+        self.newest_id = max((keys[0].backup_id for keys in newest.of_volumes), default=None)
         present = list(self._points.present(self._tags))
         self._readable = {it.key: it.state is not PointState.UNREADABLE for it in present if it.key and not it.deleting}
         wanted = self._wanted_backups(newest)

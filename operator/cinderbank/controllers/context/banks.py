@@ -17,7 +17,7 @@ from cinderbank.api.backup_bank import (
 from cinderbank.api.bank_conditions import BankValidation
 from cinderbank.api.bank_status import EncryptionStatus
 from cinderbank.bank.bank import StoredBank
-from cinderbank.bank.catalog.listing import BackupSizeCache, count_backups
+from cinderbank.bank.catalog.listing import BackupSizeCache, BankCounts, count_backups
 from cinderbank.bank.format.crypto import KeyEncryptionKey, parse_kek
 from cinderbank.bank.metadata.keyring import check_keys
 from cinderbank.bank.object_lock.locks import LockSetting
@@ -49,7 +49,7 @@ MAX_KEYS = 16
 
 LISTING_SECONDS = 300.0
 COMMIT_READ_SECONDS = 20.0
-"""The time limit for reading commit records in one validation of a bank; the next validation continues there."""
+"""The time limit for reading commit records in one count of the backups; the next count continues there."""
 MAX_BANKS_WITH_SIZES = 2000
 MAX_CACHED_SIZES = 300_000
 """The maximum number of backup sizes that are kept in memory, for all banks together: about 100 MiB."""
@@ -139,10 +139,7 @@ class BankClients:
             health, others, full_message = self._check_health(opened, writer, proven)
             bank_id = opened.bank.open().bank_id
             keys = check_keys(opened.bank.store, opened.bank.keys, access.newest_data_key)
-            sizes = self._sizes.get((namespace, spec.s3.model_dump_json(), bank_id), BackupSizeCache)
-            timed_store = opened.bank.within(COMMIT_READ_SECONDS)
-            counts = count_backups(opened.bank.store, spec.site, sizes, opened.bank.keys, timed_store)
-            self._sizes.shrink(lambda each: len(each.known), MAX_CACHED_SIZES)
+            counts = self.count_backups(namespace, spec, opened.bank)
         finally:
             opened.store.close()
         return BankValidation(
@@ -156,6 +153,14 @@ class BankClients:
             full=full_message,
             has_patches=opened.bank.has_patches,
         )
+
+    def count_backups(self, namespace: str, spec: BackupBankSpec, bank: StoredBank) -> BankCounts:
+        """Count the backups of a bank whose Secrets are in `namespace`. Lists the commit records, and reads only new
+        ones. Raises what the store raises."""
+        sizes = self._sizes.get((namespace, spec.s3.model_dump_json(), bank.open().bank_id), BackupSizeCache)
+        counts = count_backups(bank.store, spec.site, sizes, bank.keys, bank.within(COMMIT_READ_SECONDS))
+        self._sizes.shrink(lambda each: len(each.known), MAX_CACHED_SIZES)
+        return counts
 
     def _check_health(
         self, opened: OpenBank, writer: str, tested: StoreCapabilities | None
