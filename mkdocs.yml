@@ -55,10 +55,13 @@ nav:
   - Recover databases: databases.md
   - Failback and planned move: failback.md
   - Recover from ransomware: stolen-keys.md
+  - Recover from a stolen team token: stolen-token.md
+  - Copy data into staging: staging.md
 - How to operate:
   - Use the web UI: ui.md
   - Monitoring and alerts: alerts.md
   - Troubleshoot: troubleshooting.md
+  - Rename a namespace: rename-namespace.md
   - Work without Kubernetes: bank-cli.md
 - Concepts:
   - How it works: how-it-works.md

@@ -30,7 +30,7 @@ class User:
 
     def runs(self, commands: str, **variables: str) -> str:
         began_at, programs = time.monotonic(), (cli_program(self.folder), self.home.kubectl)
-        output = shell(f"exec 2>&1\n{commands}", self.folder, *programs, **self.variables, **variables)
+        output = shell(f"exec 2>&1\n{commands}", self.folder, *programs, **(self.variables | variables))
         print(f"$ {commands}\n{output}({time.monotonic() - began_at:.0f} s)")
         return output
 
