@@ -96,7 +96,7 @@ else:
 
 
 class DefaultPolicy(_PolicyFields):
-    """The policy for the PVCs that no policy of a team selects."""
+    """The policy for the PVCs that no policy of a team backs up within this policy's objective."""
 
     exclude: PvcPattern | None = None
     """PVCs that need no backup, such as caches."""
@@ -124,7 +124,7 @@ class ClusterBackupBankSpec(ApiModel):
     mappings: Mappings | None = None
     """Default mappings of volume types, availability zones and StorageClasses for all restores and standbys."""
     policy: DefaultPolicy | None = None
-    """The policy for the PVCs that no policy of a team selects. If unset, teams schedule their own backups."""
+    """The policy for the PVCs that no policy of a team backs up within this policy's objective. If unset, teams schedule their own backups."""
 
     def bank_for(self, name: str, namespace: str) -> BackupBankSpec:
         """Return the only spec with which a namespace may use the ClusterBackupBank `name`."""
@@ -197,7 +197,7 @@ class ClusterBackupBankStatus(ApiModel):
     """The metadata.generation that this status describes."""
     conditions: Conditions | None = None
     """Ready is True if the object store and the cloud can be used. Accepted is True once the prefix is known not to be
-    a bank. Protected is False if a PVC is unprotected, and Unknown while one waits for its first backup. A read-only
+    a bank. Protected is False if a PVC is unprotected or Lost, and Unknown while one waits for its first backup. A read-only
     bank, or one that only receives copies, has no condition Protected."""
     secrets_namespace: ShortText | None = None
     """The operator's namespace, from which the Secrets are read."""
@@ -217,7 +217,8 @@ class ClusterBackupBankStatus(ApiModel):
     """When the operator last confirmed this status, which it does every five minutes. If it is more than 15 minutes
     ago, the operator is not working, and the other fields are out of date."""
     problems: Annotated[tuple[NamespaceProblem, ...], Field(max_length=MAX_LISTED_ENTRIES)] | None = None
-    """A partial list of the namespaces whose BackupBank or default policy does not work."""
+    """A partial list of the namespaces whose BackupBank or default policy does not work, or in which the default policy
+    stands in for a policy of the team."""
     unserved_banks: Annotated[tuple[ShortText, ...], Field(max_length=1000)] | None = None
     """Names under the prefix whose namespace does not exist or is not selected, up to 1000. Nothing deletes their
     backups."""
@@ -245,7 +246,14 @@ CLUSTER_BACKUP_BANK = Resource(
         Column("Pending", ".status.pvcs.pending", "PVCs that wait for their first backup", type="integer"),
         Column("Unprotected", ".status.pvcs.unprotected", "PVCs without a recent good backup", type="integer"),
         Column("Skipped", ".status.pvcs.skipped", "PVCs that are not selected", type="integer"),
+        Column("Lost", ".status.pvcs.lost", "PVCs whose PersistentVolume is gone", type="integer"),
+        Column("Checked", ".status.lastCheckTime", "Over 15 minutes means that no operator works", type="date"),
         AGE_COLUMN,
+        Column("Unbound", ".status.pvcs.unbound", "PVCs without a volume", type="integer", wide=True),
+        Column(
+            "Own-Bank-Only", ".status.pvcs.ownBankOnly", "PVCs only in a team's own bank", type="integer", wide=True
+        ),
+        Column("Retained", ".status.retainedVolumeCount", "Volumes that rollbacks retain", type="integer", wide=True),
         Column("Schedule", ".spec.policy.schedule", "Schedule of the default policy", wide=True),
         Column("Protection", condition_path("Protected", "message"), "Which PVCs are unprotected", wide=True),
         MESSAGE_COLUMN,

@@ -7,7 +7,7 @@ from typing import Annotated
 
 from pydantic import Field
 
-from cinderbank.model import ApiModel, CloudID, Count, ShortText, Time
+from cinderbank.model import ApiModel, Count, ShortText, Time
 
 MAX_LISTED_PVCS = 1000
 MAX_LISTED_RETAINED_VOLUMES = 100
@@ -20,7 +20,7 @@ class PvcProtection(ApiModel):
 
     name: ShortText
     """Name of the PVC."""
-    volume_id: CloudID | None = None
+    volume_id: ShortText | None = None
     """ID of its volume in Cinder; unset if it is not bound to a Cinder volume."""
     reason: ShortText | None = None
     """Why it is not protected, as in status.notProtected of the ClusterBackupBank. Unset if it is protected."""
@@ -54,7 +54,7 @@ class NamespaceProtection(ApiModel):
     """The PVCs and the retained volumes of a namespace."""
 
     pvc_count: Count = 0
-    """Number of PVCs in the namespace."""
+    """Number of PVCs in the namespace, except excluded ones that have no volume."""
     pvcs: Annotated[tuple[PvcProtection, ...], Field(max_length=MAX_LISTED_PVCS)] = ()
     """Up to 1000 of these PVCs, beginning with the least protected."""
     retained_volume_count: Count = 0

@@ -162,7 +162,8 @@ class VolumeBackupPolicyStatus(ApiModel):
     and False, only if the last run could not create all its backups. Drilled is True if the last drill of each volume
     restored identical data. BackupsSucceeded is False if the last backup of a volume failed, is Stalled or is lost.
     Consistent is present only with hooks, and is True if the newest good backups of all volumes were taken during the
-    same freeze."""
+    same freeze. TeamPoliciesOnTime is present, and False, only while the default policy of a ClusterBackupBank backs up
+    PVCs whose own policy misses the cluster's objective."""
     next_run_time: Time | None = None
     """When the next scheduled run starts."""
     last_run_at: Time | None = Field(alias="lastRunTime", default=None)
@@ -194,7 +195,7 @@ class VolumeBackupPolicyStatus(ApiModel):
     volumes: Annotated[tuple[PolicyVolume, ...], Field(max_length=MAX_LISTED)] = ()
     """A partial list of the selected volumes, beginning with the oldest recovery point."""
     selected_volume_ids: Annotated[tuple[CloudID, ...], Field(max_length=MAX_SELECTED_IDS)] | None = None
-    """IDs of all volumes that the policy backs up. Set only if status.volumes does not list them all."""
+    """IDs of all selected volumes. Set only if status.volumes does not list them all."""
     late_volume_ids: Annotated[tuple[CloudID, ...], Field(max_length=MAX_SELECTED_IDS)] | None = None
     """IDs of the volumes that miss spec.rpo. Unset if there are none."""
     oldest_recovery_point: Time | None = None
@@ -335,7 +336,7 @@ class VolumeSelector(VolumePattern):
     """All volumes that are attached to these servers, and optionally their root disks. See docs/servers.md."""
     remaining_pvcs: bool | None = Field(alias="remainingPVCs", default=None)
     """If true, selects the bound PVCs of this namespace that no other working policy selects. The default policy of a
-    ClusterBackupBank comes last."""
+    ClusterBackupBank comes last, and also selects the PVCs whose policy misses the cluster's objective."""
     exclude: VolumePattern | None = None
     """Volumes to leave out, even if other fields match them."""
 

@@ -222,6 +222,11 @@ class ResourceInventory:
         with self._lock:
             return tuple(self._children.get((kind, namespace, policy), {}).values())
 
+    def is_default_policy(self, key: Key) -> bool:
+        with self._lock:
+            summary = self._objects.get(key)
+            return summary is not None and summary.is_default_policy
+
     def policy_backups(self, namespace: str) -> list[Child]:
         """Return the backups of all policies of a namespace, also of deleted ones."""
         with self._lock:

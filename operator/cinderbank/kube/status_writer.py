@@ -24,7 +24,7 @@ from typing import Any
 from cinderbank.api.run_status import RunStatus
 from cinderbank.errors import CinderbankError, SourceGone, Unavailable
 from cinderbank.kube.client import KubeApi
-from cinderbank.kube.objects import VOLUME_STANDBY
+from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP_POLICY, VOLUME_STANDBY
 from cinderbank.kube.paths import events_path, object_path
 from cinderbank.kube.work_queue import is_within_share
 from cinderbank.model import API_VERSION, FINALIZER, GROUP
@@ -35,6 +35,7 @@ log = logging.getLogger(__name__)
 
 FIELD_MANAGER = "cinderbank"
 STATUS_LIMIT_BYTES = 16 << 10
+_KINDS_THAT_LIST_VOLUMES = frozenset({BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP_POLICY, VOLUME_STANDBY})
 
 STATUS_REFUSED = "StatusRefused"
 REFUSAL_CODES = frozenset({400, 403, 413, 422})
@@ -175,7 +176,7 @@ class StatusWriter:
 
     def _write(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any]:
         size_bytes = len(json.dumps(status))
-        if size_bytes > STATUS_LIMIT_BYTES and target["kind"] != VOLUME_STANDBY:  # a standby lists every volume
+        if size_bytes > STATUS_LIMIT_BYTES and target["kind"] not in _KINDS_THAT_LIST_VOLUMES:
             name = target["metadata"]["name"]
             log.warning("status of %s %s is %d bytes", target["kind"], name, size_bytes)
         try:

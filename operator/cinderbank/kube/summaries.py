@@ -15,6 +15,7 @@ from typing import Any
 from cinderbank import lineage
 from cinderbank.api.backup_bank import BackupBankSpec, is_read_only
 from cinderbank.api.bank_status import COPIED, SYNC_ANNOTATION
+from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL
 from cinderbank.api.run_status import OutcomeStatus, PvcStatus, SourceVolume
 from cinderbank.api.view import (
     EPOCH,
@@ -97,6 +98,7 @@ class ResourceSummary:
     """Only for a BackupBank: changes with its spec and its keys."""
     is_read_only: bool = field(default=False, kw_only=True)
     sync_request: str = field(default="", kw_only=True)
+    is_default_policy: bool = field(default=False, kw_only=True)
     committed: tuple[str, BackupId, str] | None = None
     """Only for a VolumeBackup that was committed and is not being deleted: site, id, and the reason of status.loss."""
 
@@ -118,6 +120,7 @@ def summarize(raw: Mapping[str, Any]) -> ResourceSummary:
         version=_bank_version(resource) if isinstance(resource, BackupBank) else "",
         is_read_only=isinstance(resource, BackupBank) and is_read_only(resource.spec),
         sync_request=sync_request_of(raw) if isinstance(resource, BackupBank) else "",
+        is_default_policy=isinstance(resource, VolumeBackupPolicy) and is_default_policy(raw),
         uncopied_since=_uncopied_since(resource) if isinstance(resource, BackupBank) else None,
         committed=_committed_backup(resource.status) if isinstance(resource, VolumeBackup) and not deleting else None,
         intact=_check_verdict(resource) if isinstance(resource, BankCheck) else None,
@@ -225,6 +228,8 @@ def _to_child(run: RunView) -> Child | None:
         return None
     if not is_child(metadata.name, labels, drill=is_drill):
         return None
+    if isinstance(run, VolumeBackup) and not _is_backup_of(run, labels[VOLUME_LABEL]):
+        return None
     run_at = _parse_run_time(labels[RUN_LABEL])
     assert run_at is not None  # is_child has read it
     stuck = _stuck_cleanup_outcome(run)
@@ -240,13 +245,15 @@ def _to_child(run: RunView) -> Child | None:
     backup_id, site, ended_at = status.backup_id, status.site, status.completed_at
     is_written = not is_working or bool(run.condition("Reconciling").type)
     consistent = run.condition("Consistent")
+    # A policy's backup never starts before its run. If this one has, its label must not make its data look newer.
+    began_at = min(run_at, status.started_at or run_at)
     return Child(
         name=metadata.name,
         uid=metadata.uid,
         volume_id=VolumeId(labels[VOLUME_LABEL]),
         run_at=run_at,
         state=state,
-        point_at=_recovery_point_time(status.snapshot_taken_at, run_at, ended_at),
+        point_at=_recovery_point_time(status.snapshot_taken_at, began_at, ended_at),
         ended_at=ended_at or (stuck.at if stuck and stuck.at != EPOCH else None),
         hold=spec.hold,
         encrypted=source is not None and source.encrypted and not traits_of(status.transport).sees_plaintext,
@@ -272,8 +279,34 @@ def _to_child(run: RunView) -> Child | None:
         created_at=metadata.creation_timestamp,
         run_size=lineage.read_count(metadata.annotations, lineage.RUN_SIZE_TAG),
         run_number=lineage.read_count(metadata.annotations, lineage.RUN_NUMBER_TAG),
+        cluster_bank=sys.intern(spec.cloud_credentials_ref.cluster_bank or ""),
         has_volume_group=lineage.GROUP_TAG in spec.tags,
         leftover_kinds=tuple(each.kind for each in status.temporaries if stuck and each.kind in ("snapshot", "volume")),
+    )
+
+
+def _is_backup_of(backup: VolumeBackup, volume_id: str) -> bool:
+    """Return True if the backup has the current data of this volume. Only its status and its immutable source tell."""
+    source = backup.spec.source
+    if source.snapshot_id:
+        return False  # an existing snapshot may be of any age
+    if backup.status.source is not None and backup.status.source.id:
+        return backup.status.source.id.lower() == volume_id.lower()
+    if source.root_disk_of:
+        return lineage.root_disk_id(source.root_disk_of) == volume_id.lower()
+    # It has not found its volume yet. A PVC or a name may turn out to be any volume.
+    return (source.volume_id or "").lower() == volume_id.lower()
+
+
+def is_default_policy(raw: Mapping[str, Any]) -> bool:
+    """Return True if the policy has the name, the label and the template that a ClusterBackupBank gives its own."""
+    policy = VolumeBackupPolicy(raw)
+    name = policy.metadata.name
+    template = policy.spec.template.spec
+    return (
+        policy.metadata.labels.get(CLUSTER_BANK_LABEL) == name
+        and template.cloud_credentials_ref.cluster_bank == name
+        and template.bank_ref.name == name
     )
 
 
@@ -314,10 +347,10 @@ def _volume_identity(
     return identity_of(volume_id, source.name, source.metadata, pvc_name)
 
 
-def _recovery_point_time(taken_at: datetime | None, run_at: datetime, ended_at: datetime | None) -> datetime:
+def _recovery_point_time(taken_at: datetime | None, began_at: datetime, ended_at: datetime | None) -> datetime:
     """Return the snapshot time, clamped to the operator's own start and end times. It comes from the cloud's
     clock, which may be wrong: with a clock that is ahead, one backup would be the newest for a long time."""
-    point_at = run_at if taken_at is None else max(taken_at, run_at)
+    point_at = began_at if taken_at is None else max(taken_at, began_at)
     return point_at if ended_at is None else min(point_at, ended_at)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -51,6 +51,20 @@ class PvcVolumes:
     """The PVC of each volume, as namespace/name."""
 
 
+@dataclass(frozen=True, slots=True, eq=False)
+class Floor:
+    """What the default policy of a ClusterBackupBank does in place of the team's policies; see `policy.floor`."""
+
+    volumes: frozenset[VolumeId] = frozenset()
+    """The volumes that it backs up, although a working policy of the team selects them."""
+    late_policies: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    """The names of the PVCs for which each policy of the team misses the objective."""
+    next_lapse_at: datetime | None = None
+    """When the next policy of the team misses the objective, unless it completes a run."""
+    overdue_at: Mapping[VolumeId, datetime] = field(default_factory=dict)
+    """When each volume has no backup within the objective any more, by whichever policy."""
+
+
 @dataclass(frozen=True, slots=True)
 class Selection:
     volumes: tuple[VolumeFacts, ...]
@@ -66,6 +80,7 @@ class Selection:
     """Selected PVCs whose volumes the project does not have, by volume."""
     root_disks_left_out: tuple[str, ...] = field(default=(), kw_only=True)
     """The names of the servers whose root disk is left out, although the user has not chosen that."""
+    floor: Floor = field(default=Floor(), kw_only=True, compare=False)
 
     def server_of(self, volume_id: VolumeId) -> ServerFacts | None:
         return next((each for each in self.servers if volume_id in each.volume_ids), None)
@@ -102,9 +117,10 @@ def protectable_ids(volumes: Iterable[VolumeFacts]) -> frozenset[VolumeId]:
     return frozenset(each.id for each in volumes if not is_temporary(each) and each.status not in TRANSIENT_STATUSES)
 
 
-# A policy's children are its VolumeBackups and drills. Three labels (policy, volume, time of the run) and a name
-# derived from them prove that the policy created one. So a policy continues after a GitOps tool recreates it or its
-# status is lost, and a user's object with our labels is not mistaken for a child and deleted.
+# A policy's children are its VolumeBackups and drills. They have three labels (policy, volume, time of the run) and a
+# name derived from them. So a policy continues after a GitOps tool recreates it or its status is lost, and a user's
+# object with our labels is not mistaken for a child and deleted. Anybody can imitate both, so a backup must also be of
+# the volume that its label names (`kube.summaries`).
 
 POLICY_LABEL = "cinderbank.io/policy"
 VOLUME_LABEL = "cinderbank.io/volume-id"
@@ -229,6 +245,8 @@ class Child:
     """True for a root disk that cannot be backed up. A retry would only copy it, and may suspend the guest."""
     has_volume_group: bool = field(default=False, kw_only=True)
     """True if its policy has spec.group."""
+    cluster_bank: str = field(default="", kw_only=True)
+    """The ClusterBackupBank whose cloud it uses, and so its bank is the cluster's too. Empty for a cloud Secret."""
 
     @property
     def first_run_at(self) -> datetime:
@@ -285,12 +303,12 @@ def trigger_digest(trigger: str) -> str:
 
 
 def child_labels(policy: str, volume_id: VolumeId, run_at: datetime) -> dict[str, str]:
-    """Return the labels that prove, together with its name, whose child an object is."""
+    """Return the labels that say, together with its name, whose child an object is."""
     return {POLICY_LABEL: policy, VOLUME_LABEL: volume_id.lower(), RUN_LABEL: run_label(run_at)}
 
 
 def is_child(name: str, labels: Mapping[str, str], *, drill: bool = False) -> bool:
-    """Return True if a policy has created the VolumeBackup, or the drill, with this name and these labels."""
+    """Return True if a policy would give a VolumeBackup, or a drill, this name and these labels."""
     policy, volume_id = labels.get(POLICY_LABEL, ""), labels.get(VOLUME_LABEL, "")
     run_at = read_run_label(labels.get(RUN_LABEL, ""))
     if not policy or not volume_id or run_at is None:

@@ -2,31 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 
-from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
-from cinderbank.api.view import EPOCH, AnyKind, BackupBank
-from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
-from cinderbank.controllers.cluster_bank.children import is_child
-from cinderbank.controllers.cluster_bank.protection import ActivePolicy, BoundPvc, Objective
+from cinderbank.api.protection_status import PvcProtection, RetainedVolume
+from cinderbank.api.view import EPOCH, AnyKind
+from cinderbank.controllers.cluster_bank.protection import PVC_LOST, UNBOUND, BoundPvc
 from cinderbank.controllers.context.clients import Context
-from cinderbank.errors import InvalidSpec
 from cinderbank.facts import VolumeId
-from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw, key_of
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import kind_path
-from cinderbank.model import parse_duration
-from cinderbank.policy.volume_selection import last_by_volume, newest_good_backups
+from cinderbank.kube.pvc.volume_owners import VolumeOwner
 
 NAMESPACES_PATH = "/api/v1/namespaces"
 
 
 @dataclass(slots=True)
 class NamespaceState:
+    name: str
     is_selected: bool
     pvcs: list[BoundPvc] = field(default_factory=list)
+    pvcs_without_volume: list[PvcProtection] = field(default_factory=list)
+    """The unbound and Lost PVCs that are not excluded."""
+    retained_volumes: list[RetainedVolume] = field(default_factory=list)
     needs_bank: bool = False
     """True if it has a Cinder PVC, or an unbound one, which may wait for a restore."""
     is_stored: bool = False
@@ -37,29 +36,23 @@ class NamespaceState:
 
 def read_namespaces(context: Context, spec: ClusterBackupBankSpec) -> dict[str, NamespaceState]:
     """Return all namespaces, except the operator's and those that are being deleted. Raises API errors."""
-    api, access, exclude = context.api, context.cluster_access, spec.policy.exclude if spec.policy else None
-    found = {
-        raw["metadata"]["name"]: NamespaceState(access.selects(spec, raw))
-        for raw in api.list_all(NAMESPACES_PATH)
-        if not AnyKind(raw).is_deleting and raw["metadata"]["name"] != access.secrets_namespace
-    }
-    bound = []
-    for raw in api.list_all("/api/v1/persistentvolumeclaims"):
-        metadata = AnyKind(raw).metadata
-        if (state := found.get(metadata.namespace)) is None:
-            continue
-        if (raw.get("status") or {}).get("phase") == "Bound":
-            is_excluded = exclude is not None and exclude.match_labels.items() <= metadata.labels.items()
-            bound.append((state, metadata.uid, BoundPvc(metadata.name, None, EPOCH, is_excluded)))
-        else:
-            state.needs_bank = True
+    api, access = context.api, context.cluster_access
+    found: dict[str, NamespaceState] = {}
+    for raw in api.list_all(NAMESPACES_PATH):
+        name = raw["metadata"]["name"]
+        if not AnyKind(raw).is_deleting and name != access.secrets_namespace:
+            found[name] = NamespaceState(name, access.selects(spec, raw))
+    pvcs = [*api.list_all("/api/v1/persistentvolumeclaims")]
     # The PersistentVolumes are listed after the PVCs, so that none of a bound PVC is missing.
-    owners = access.owners.by_volume(is_fresh=True)
-    volumes = {it.pvc_uid: (VolumeId(handle), it.created_at) for handle, each in owners.items() for it in each}
-    for state, uid, pvc in bound:
-        volume_id, bound_at = volumes.get(uid, (None, EPOCH))
-        state.pvcs.append(replace(pvc, volume_id=volume_id, bound_at=bound_at))
-        state.needs_bank |= volume_id is not None
+    volumes = _cinder_volumes(access.owners.by_volume(is_fresh=True))
+    by_pvc_uid = {owner.pvc_uid: (volume_id, owner) for volume_id, owner in volumes}
+    for raw in pvcs:
+        if state := found.get(raw["metadata"]["namespace"]):
+            _add_pvc(state, spec, raw, by_pvc_uid)
+    bound_ids = _bound_volume_ids(found)
+    for volume_id, owner in volumes:
+        if owner.is_retained and volume_id not in bound_ids and owner.namespace in found:
+            found[owner.namespace].retained_volumes.append(_retained_volume(volume_id, owner))
     for kind in (BACKUP_BANK, VOLUME_BACKUP_POLICY):
         for raw in api.list_all(kind_path(kind, None)):
             if state := found.get(raw["metadata"]["namespace"]):
@@ -67,31 +60,47 @@ def read_namespaces(context: Context, spec: ClusterBackupBankSpec) -> dict[str, 
     return found
 
 
-def objective_of(spec: VolumeBackupPolicySpec, uid: str) -> Objective:
-    """Raises InvalidSpec for an invalid schedule or duration."""
-    return Objective(None if spec.rpo is None else parse_duration(spec.rpo, "spec.rpo"), spec.to_rules(uid))
+def _cinder_volumes(owners: Mapping[str, Sequence[VolumeOwner]]) -> list[tuple[VolumeId, VolumeOwner]]:
+    volumes: list[tuple[VolumeId, VolumeOwner]] = []
+    for handle, of_volume in owners.items():
+        volumes += ((VolumeId(handle), owner) for owner in of_volume)
+    return volumes
 
 
-def active_policies(
-    context: Context, state: NamespaceState, default: VolumeBackupPolicySpec | None
-) -> Iterator[ActivePolicy]:
-    """Yield the namespace's working policies. The objective of the `default` policy also applies to those of teams."""
-    for raw in state.policies.values():
-        with suppress(InvalidSpec):  # the policy reports that, and protects nothing
-            key, spec = key_of(raw), VolumeBackupPolicySpec.read(raw.get("spec"), "spec")
-            if spec.suspend or AnyKind(raw).is_deleting:
-                continue
-            objective = objective_of(spec, key.uid)
-            bank = BackupBank(state.banks.get(bank_name := spec.template.spec.bank_ref.name))
-            in_bank = (each for each in context.inventory.policy_backups(key.namespace) if each.bank == bank_name)
-            backups = context.inventory.children(key.namespace, key.name)
-            last, selected = last_by_volume(backups), context.inventory.selection_of(key)
-            yield ActivePolicy(
-                objective_of(default, key.uid) if default and state.is_selected else objective,
-                is_default=is_child(raw),
-                is_bank_ready=bool(bank.raw)
-                and not (bank.is_deleting or is_read_only(bank.spec) or bank.holds("Ready") is False),
-                selected=last if selected is None else selected,
-                newest_good=newest_good_backups(in_bank),
-                last=last,
-            )
+def _add_pvc(
+    state: NamespaceState, spec: ClusterBackupBankSpec, raw: Raw, volumes: Mapping[str, tuple[VolumeId, VolumeOwner]]
+) -> None:
+    """Add a PVC to its namespace. `volumes` are the Cinder volumes by the uid of their PVC."""
+    metadata = AnyKind(raw).metadata
+    exclude = spec.policy.exclude if spec.policy else None
+    is_excluded = exclude is not None and exclude.match_labels.items() <= metadata.labels.items()
+    phase = (raw.get("status") or {}).get("phase")
+    if phase != "Bound":
+        state.needs_bank = True
+        if not is_excluded:
+            reason = PVC_LOST if phase == "Lost" else UNBOUND
+            state.pvcs_without_volume.append(PvcProtection(name=metadata.name, reason=reason))
+    elif metadata.uid in volumes:
+        volume_id, owner = volumes[metadata.uid]
+        state.needs_bank = True
+        state.pvcs.append(BoundPvc(metadata.name, volume_id, owner.created_at, is_excluded, owner.is_restored))
+    else:
+        state.pvcs.append(BoundPvc(metadata.name, None, EPOCH, is_excluded))
+
+
+def _bound_volume_ids(namespaces: Mapping[str, NamespaceState]) -> set[VolumeId | None]:
+    found: set[VolumeId | None] = set()
+    for state in namespaces.values():
+        found.update(each.volume_id for each in state.pvcs)
+    return found
+
+
+def _retained_volume(volume_id: VolumeId, owner: VolumeOwner) -> RetainedVolume:
+    return RetainedVolume(
+        namespace=owner.namespace,
+        pvc=owner.pvc_name,
+        persistent_volume=owner.persistent_volume,
+        volume_id=volume_id,
+        size_bytes=owner.size_bytes,
+        is_static=owner.is_static or None,
+    )

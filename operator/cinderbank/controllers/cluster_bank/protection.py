@@ -5,21 +5,29 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from cinderbank.api.cluster_backup_bank import PvcCounts, PvcEntry
+from cinderbank.api.protection_status import PvcProtection
 from cinderbank.errors import format_names
 from cinderbank.facts import Condition, VolumeId
-from cinderbank.policy.schedule import RunRules
+from cinderbank.policy.objective import Objective
 from cinderbank.policy.volume_selection import Child, ChildState
 
+PVC_LOST = "PVCLost"
+UNBOUND = "Unbound"
+NOT_SELECTED = "NamespaceNotSelected"
 STATE_BY_REASON = {
+    PVC_LOST: "lost",
     **dict.fromkeys(("NoPolicy", "BankNotReady", "BackupsFailed", "TooOld"), "unprotected"),
     "NoBackupYet": "pending",
-    **dict.fromkeys(("Excluded", "NamespaceNotSelected", "NotCinder"), "skipped"),
+    **dict.fromkeys(("Excluded", NOT_SELECTED, "NotCinder"), "skipped"),
+    UNBOUND: "unbound",
     "": "protected",
 }
 """In the order of status.notProtected."""
+_RANKS = {reason: rank for rank, reason in enumerate(STATE_BY_REASON)}
+MAX_NAMES_SHOWN = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,67 +37,90 @@ class BoundPvc:
     """None if it is not a Cinder volume."""
     bound_at: datetime
     is_excluded: bool
-
-
-@dataclass(frozen=True, slots=True)
-class Objective:
-    """When a backup is too old: after `rpo` or, without one, when the second run after it is due."""
-
-    rpo: timedelta | None
-    rules: RunRules
-
-    def deadline(self, backup_at: datetime) -> datetime:
-        if self.rpo is not None:
-            return backup_at + self.rpo
-        timetable, jitter = self.rules.timetable, self.rules.jitter
-        return timetable.next_after(timetable.next_after(backup_at - jitter)) + jitter
+    is_restored: bool = False
+    """True if a restore has filled its volume."""
 
 
 @dataclass(frozen=True, slots=True)
 class ActivePolicy:
-    """A valid policy that is not suspended."""
+    """A valid policy that is not suspended. Backups from another cloud than the cluster's are left out."""
 
     objective: Objective
     is_default: bool
     is_bank_ready: bool
     selected: Collection[VolumeId]
     newest_good: Mapping[VolumeId, Child]
+    """The newest good backup of each volume in the policy's bank, whichever policy has made it."""
     last: Mapping[VolumeId, Child]
 
+    def selects(self, pvc: BoundPvc) -> bool:
+        # The default policy backs up whatever the others leave, even if its selection is not known yet.
+        return pvc.volume_id in self.selected or (self.is_default and not pvc.is_excluded)
 
-def why_not_protected(pvc: BoundPvc, policies: Sequence[ActivePolicy], since: datetime, now: datetime) -> str:
-    """Return a key of `STATE_BY_REASON`. `since` is when the ClusterBackupBank was created."""
-    if (volume_id := pvc.volume_id) is None:
-        return "NotCinder"
-    selecting = [it for it in policies if volume_id in it.selected or (it.is_default and not pvc.is_excluded)]
+    def has_failed(self, volume_id: VolumeId) -> bool:
+        last = self.last.get(volume_id)
+        return last is not None and last.state in (ChildState.FAILED, ChildState.LOST)
+
+
+def judge_pvc(pvc: BoundPvc, policies: Sequence[ActivePolicy], since: datetime, now: datetime) -> PvcProtection:
+    """Return the verdict on a bound PVC. `since` is when the ClusterBackupBank was created."""
+
+    def not_protected(reason: str) -> PvcProtection:
+        return PvcProtection(name=pvc.name, volume_id=pvc.volume_id, reason=reason)
+
+    volume_id = pvc.volume_id
+    if volume_id is None:
+        return not_protected("NotCinder")
+    selecting = [each for each in policies if each.selects(pvc)]
     if not selecting:
-        return "Excluded" if pvc.is_excluded else "NoPolicy"
-    if not (usable := [each for each in selecting if each.is_bank_ready]):
-        return "BankNotReady"
-    deadlines = [it.objective.deadline(good.point_at) for it in usable if (good := it.newest_good.get(volume_id))]
-    if deadlines and now <= max(deadlines):
-        return ""
-    if any((last := it.last.get(volume_id)) and last.state in (ChildState.FAILED, ChildState.LOST) for it in usable):
-        return "BackupsFailed"
-    is_new = not deadlines and any(now <= each.objective.deadline(max(since, pvc.bound_at)) for each in usable)
-    return "NoBackupYet" if is_new else "TooOld"
+        return not_protected("Excluded" if pvc.is_excluded else "NoPolicy")
+    usable = [each for each in selecting if each.is_bank_ready]
+    if not usable:
+        return not_protected("BankNotReady")
+    backups = [(it.newest_good[volume_id], it.objective) for it in usable if volume_id in it.newest_good]
+    deadlines = [(backup, objective.deadline(backup.point_at)) for backup, objective in backups]
+    if recent := [(backup, deadline) for backup, deadline in deadlines if now <= deadline]:
+        is_in_cluster_bank = any(backup.cluster_bank for backup, _ in recent)
+        return PvcProtection(
+            name=pvc.name,
+            volume_id=volume_id,
+            protected_until=max(deadline for _, deadline in recent),
+            own_bank_only=None if is_in_cluster_bank else True,
+        )
+    if any(each.has_failed(volume_id) for each in usable):
+        return not_protected("BackupsFailed")
+    waits_since = max(since, pvc.bound_at)
+    if not backups and any(now <= each.objective.deadline(waits_since) for each in usable):
+        return not_protected("NoBackupYet")
+    return not_protected("TooOld")
+
+
+def rank_of(reason: str | None) -> int:
+    """Return a sort key that puts the least protected PVCs first."""
+    return _RANKS[reason or ""]
 
 
 def summarize_protection(entries: Sequence[PvcEntry]) -> tuple[PvcCounts, list[PvcEntry], Condition]:
     """Return the counts, the PVCs that are not protected with the worst first, and the condition Protected."""
-    counts, order = PvcCounts(**Counter(STATE_BY_REASON[each.reason] for each in entries)), [*STATE_BY_REASON]
-    listed = sorted((it for it in entries if it.reason), key=lambda it: (order.index(it.reason), it.namespace, it.name))
-    if counts.unprotected:
-        names = format_names([f"{it.namespace}/{it.name} ({it.reason})" for it in listed[: counts.unprotected]], most=5)
-        verdict = "False", "PVCsUnprotected", f"{counts.unprotected} PVCs are unprotected: {names}"
-    elif counts.pending:
-        verdict = "Unknown", "NoBackupYet", f"{counts.pending} PVCs wait for their first backup"
-    elif not counts.protected:
-        verdict = "Unknown", "NothingSelected", f"no PVC is selected, and {counts.skipped} are skipped"
-    else:
-        verdict = (
-            "True",
-            "YoungEnough",
-            f"{counts.protected} PVCs have a recent backup, and {counts.skipped} are skipped",
-        )
-    return counts, listed, Condition("Protected", *verdict)
+    counts = PvcCounts(**Counter(STATE_BY_REASON[each.reason] for each in entries))
+    not_protected = [each for each in entries if each.reason]
+    not_protected.sort(key=lambda each: (rank_of(each.reason), each.namespace, each.name))
+    return counts, not_protected, _protected_condition(counts, not_protected)
+
+
+def _protected_condition(counts: PvcCounts, worst_first: Sequence[PvcEntry]) -> Condition:
+    if counts.unprotected or counts.lost:
+        failing = worst_first[: counts.lost + counts.unprotected]
+        names = format_names([f"{it.namespace}/{it.name} ({it.reason})" for it in failing], most=MAX_NAMES_SHOWN)
+        return Condition("Protected", "False", "PVCsUnprotected", f"{len(failing)} PVCs are unprotected: {names}")
+    if counts.pending:
+        message = f"{counts.pending} PVCs wait for their first backup"
+        if recreated := [f"{it.namespace}/{it.name}" for it in worst_first if it.has_earlier_backups]:
+            names = format_names(recreated, most=MAX_NAMES_SHOWN)
+            message += f". These may have been recreated empty, because their names have earlier backups: {names}"
+        return Condition("Protected", "Unknown", "NoBackupYet", message)
+    if not counts.protected:
+        message = f"no PVC is selected, and {counts.skipped} are skipped"
+        return Condition("Protected", "Unknown", "NothingSelected", message)
+    message = f"{counts.protected} PVCs have a recent backup, and {counts.skipped} are skipped"
+    return Condition("Protected", "True", "YoungEnough", message)

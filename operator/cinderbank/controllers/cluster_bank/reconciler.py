@@ -6,28 +6,29 @@ Nothing here deletes a VolumeBackup or writes to a bank.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
+from datetime import timedelta
 
 from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.bank_status import COPIED
 from cinderbank.api.cluster_backup_bank import (
-    MAX_LISTED_ENTRIES,
     ClusterBackupBankSpec,
     ClusterBackupBankStatus,
     NamespaceProblem,
     PvcCounts,
-    PvcEntry,
 )
-from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank, or_empty, raw_json
+from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.controllers.cluster_bank.children import delete_child, ensure_child, ensure_policy, is_child
-from cinderbank.controllers.cluster_bank.namespaces import (
-    NamespaceState,
-    active_policies,
+from cinderbank.controllers.cluster_bank.namespaces import NamespaceState, read_namespaces
+from cinderbank.controllers.cluster_bank.overview import (
+    NamespaceVerdicts,
+    Requirements,
+    judge_namespace,
     objective_of,
-    read_namespaces,
+    with_overview,
 )
-from cinderbank.controllers.cluster_bank.protection import summarize_protection, why_not_protected
+from cinderbank.controllers.cluster_bank.selector_check import selector_error
 from cinderbank.controllers.context.clients import Context, status_conditions
 from cinderbank.controllers.context.clouds import csi_trust_problem
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, Unavailable, format_names, prefix_errors
@@ -37,6 +38,8 @@ from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_PO
 from cinderbank.kube.status_writer import add_finalizer, remove_finalizer
 from cinderbank.metrics import Gauges
 from cinderbank.model import FINALIZER, truncate_text
+from cinderbank.policy.floor import TEAM_POLICIES_ON_TIME, TEAM_POLICY_LATE
+from cinderbank.policy.objective import ClusterCloud
 from cinderbank.runs.conditions import error_conditions, ready_conditions
 from cinderbank.runs.retry import as_cinderbank_error
 from cinderbank.stores.namespace_banks import PREFIX_IS_BANK, list_namespace_banks
@@ -47,6 +50,10 @@ WAKE_SECONDS = 2.0
 MAX_BUSY_SHARE = 0.02
 """A reconciliation lists all PVCs. Changes of other objects may keep it listing for this share of the time."""
 MAX_PROBLEMS = 10
+MAX_UNSERVED_BANKS = 1000
+CHECK_TIME_INTERVAL = timedelta(minutes=5)
+"""How often status.lastCheckTime is renewed. It is the only sign that a status is not that of a stopped operator."""
+BOUND_STATES = ("protected", "pending", "unprotected", "skipped")
 
 
 class ClusterBankReconciler:
@@ -84,16 +91,21 @@ class ClusterBankReconciler:
             self.wake_all()
 
     def gauges(self) -> Gauges:
-        parents = [*self._parents.items()]
+        is_ready: dict[str, bool] = {}
+        counts: dict[str, PvcCounts] = {}
+        for key, parent in [*self._parents.items()]:
+            is_ready[key.name] = bool(parent.holds("Ready")) and key not in self._failing
+            if parent.status.pvcs is not None:
+                counts[key.name] = parent.status.pvcs
+        bound_pvcs: dict[tuple[str, str], int] = {}
+        for name, each in counts.items():
+            bound_pvcs |= {(name, state): getattr(each, state) for state in BOUND_STATES}
         return {
-            "cluster_bank_ready": {
-                key.name: bool(it.holds("Ready")) and key not in self._failing for key, it in parents
-            },
-            "cluster_bank_pvcs": {
-                (key.name, state): count
-                for key, it in parents
-                for state, count in raw_json(or_empty(it.status.pvcs, PvcCounts)).items()
-            },
+            "cluster_bank_ready": is_ready,
+            "cluster_bank_pvcs": bound_pvcs,
+            "cluster_bank_lost_pvcs": {name: each.lost for name, each in counts.items()},
+            "cluster_bank_unbound_pvcs": {name: each.unbound for name, each in counts.items()},
+            "cluster_bank_own_bank_only_pvcs": {name: each.own_bank_only for name, each in counts.items()},
         }
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
@@ -123,53 +135,106 @@ class ClusterBankReconciler:
 
     def _serve(self, key: Key, raw: Raw, spec: ClusterBackupBankSpec) -> bool:
         """Update all namespaces and the status. Return True if the prefix has only just been accepted."""
-        context, stored, store_error = self._context, list[str](), None
-        if (policy := spec.policy_for(key.name)) is not None:
-            with prefix_errors("spec.policy"):
-                objective_of(policy, key.uid)
-                policy.retention.to_domain()
-        try:
-            stored = list_namespace_banks(context.banks.open(self._secrets_namespace, spec.bank, None).store)
-        except CinderbankError as error:
-            store_error = error
-        accepted, began_at = _accepted(raw, store_error), context.clock.now()
-        namespaces = read_namespaces(context, spec)
-        busy_seconds = (context.clock.now() - began_at).total_seconds()
-        self._wake_seconds = max(WAKE_SECONDS, busy_seconds / MAX_BUSY_SHARE)
+        policy = _valid_default_policy(key, spec)
+        stored, store_error = self._list_stored_banks(spec)
+        accepted = _accepted(raw, store_error)
+        namespaces = self._read_namespaces(spec, stored)
         # A new BackupBank is refused until the stored status has the condition Accepted.
         is_newly_accepted = accepted.status == "True" and not AnyKind(raw).holds("Accepted")
         may_create = accepted.status == "True" and not is_newly_accepted
-        problems, banks = [], []
-        for name, state in sorted(namespaces.items()):
-            state.is_stored = name in stored
-            try:
-                if not state.is_selected:
-                    self._release(name, key.name, state)
-                elif may_create and _needs_children(key.name, spec, state):
-                    self._update_children(name, key.name, spec, policy, state)
-                    banks.append(bank := AnyKind(state.banks.get(key.name)))
-                    _require_working(bank, AnyKind(None if is_read_only(spec.bank) else state.policies.get(key.name)))
-            except CinderbankError as error:
-                message = truncate_text(error.message, 500)
-                problems.append(NamespaceProblem(namespace=name, reason=error.reason, message=message))
-        unserved = [name for name in stored if not (name in namespaces and namespaces[name].is_selected)]
+        banks, problems = self._update_namespaces(key.name, spec, policy, namespaces, may_create=may_create)
+        selected = {name for name, state in namespaces.items() if state.is_selected}
+        unserved = [name for name in stored if name not in selected]
         status = ClusterBackupBankStatus(
-            namespaces=sum(each.holds("Ready") is True for each in banks),
+            namespaces=len([each for each in banks if each.holds("Ready")]),
             problems=tuple(problems[:MAX_PROBLEMS]) or None,
-            unserved_banks=tuple(unserved[:1000]) or None,
+            unserved_banks=tuple(unserved[:MAX_UNSERVED_BANKS]) or None,
         )
-        failure = store_error or self._cloud_error(spec) or _banks_error(banks, is_new=is_newly_accepted)
-        message = f"namespaces served: {status.namespaces}; with an entry in status.problems: {len(problems)}"
-        conditions = [*(error_conditions(failure) if failure else ready_conditions("Validated", message)), accepted]
-        copies = {it.name for each in [*self._parents.values()] if (it := each.spec.bank.copy_to)}
-        if not is_read_only(spec.bank) and (spec.policy or key.name not in copies):
-            counts, listed, protected = summarize_protection(self._pvc_entries(raw, spec, namespaces))
-            status = status.model_copy(
-                update={"pvcs": counts, "not_protected": (*listed[:MAX_LISTED_ENTRIES],) or None}
-            )
+        cloud, cloud_error = self._check_cloud(spec)
+        invalid_selector = selector_error(spec)
+        failure = store_error or cloud_error or invalid_selector or _banks_error(banks, is_new=is_newly_accepted)
+        if failure is None:
+            conditions = [*ready_conditions("Validated", _headline(status, problems)), accepted]
+        else:
+            conditions = [*error_conditions(failure), accepted]
+        verdicts: dict[str, NamespaceVerdicts] = {}
+        if self._makes_backups(key.name, spec):
+            since = AnyKind(raw).metadata.creation_timestamp or self._context.clock.now()
+            required = Requirements(key.name, policy, cloud, since)
+            verdicts = {name: judge_namespace(self._context, required, state) for name, state in namespaces.items()}
+            status, protected = with_overview(status, verdicts)
+            if invalid_selector is not None and protected.status == "True":
+                # The PVCs that the selector was meant for count as skipped.
+                protected = Condition("Protected", "Unknown", invalid_selector.reason, invalid_selector.message)
             conditions.append(protected)
+        self._report_to_namespaces(key.name, namespaces, verdicts)
         self._write(raw, status, conditions)
         return is_newly_accepted
+
+    def _list_stored_banks(self, spec: ClusterBackupBankSpec) -> tuple[list[str], CinderbankError | None]:
+        """Return the names of the banks under the prefix, or none and the error."""
+        try:
+            store = self._context.banks.open(self._secrets_namespace, spec.bank, None).store
+            return list_namespace_banks(store), None
+        except CinderbankError as error:
+            return [], error
+
+    def _read_namespaces(self, spec: ClusterBackupBankSpec, stored: Collection[str]) -> dict[str, NamespaceState]:
+        began_at = self._context.clock.now()
+        namespaces = read_namespaces(self._context, spec)
+        busy_seconds = (self._context.clock.now() - began_at).total_seconds()
+        self._wake_seconds = max(WAKE_SECONDS, busy_seconds / MAX_BUSY_SHARE)
+        for name in namespaces.keys() & stored:
+            namespaces[name].is_stored = True
+        return namespaces
+
+    def _update_namespaces(
+        self,
+        name: str,
+        spec: ClusterBackupBankSpec,
+        policy: VolumeBackupPolicySpec | None,
+        namespaces: Mapping[str, NamespaceState],
+        *,
+        may_create: bool,
+    ) -> tuple[list[AnyKind], list[NamespaceProblem]]:
+        """Maintain the children of every namespace. Return the BackupBanks, and the problems with the worst first."""
+        banks: list[AnyKind] = []
+        problems: list[NamespaceProblem] = []
+        for namespace, state in sorted(namespaces.items()):
+            try:
+                if not state.is_selected:
+                    self._release(namespace, name, state)
+                elif may_create and _needs_children(name, spec, state):
+                    self._update_children(namespace, name, spec, policy, state)
+                    banks.append(bank := AnyKind(state.banks.get(name)))
+                    # The policy of a read-only bank only populates PVCs, and is never Ready.
+                    _require_working(bank, AnyKind(None if is_read_only(spec.bank) else state.policies.get(name)))
+            except CinderbankError as error:
+                message = truncate_text(error.message, 500)
+                problems.append(NamespaceProblem(namespace=namespace, reason=error.reason, message=message))
+        # The default policy makes up for a late policy of a team, so that must not displace another problem.
+        problems.sort(key=lambda each: each.reason == TEAM_POLICY_LATE)
+        return banks, problems
+
+    def _makes_backups(self, name: str, spec: ClusterBackupBankSpec) -> bool:
+        """Return False for a ClusterBackupBank that is read-only, or that only receives copies."""
+        copy_targets = [each.spec.bank.copy_to for each in [*self._parents.values()]]
+        receives_copies = any(each is not None and each.name == name for each in copy_targets)
+        return not is_read_only(spec.bank) and (spec.policy is not None or not receives_copies)
+
+    def _report_to_namespaces(
+        self, name: str, namespaces: Mapping[str, NamespaceState], verdicts: Mapping[str, NamespaceVerdicts]
+    ) -> None:
+        """Have each BackupBank show the verdicts on its namespace, because a team cannot read this status."""
+        for namespace, state in namespaces.items():
+            bank = state.banks.get(name)
+            if bank is None or not is_child(bank):
+                continue
+            report = verdicts[namespace].to_status() if namespace in verdicts else None
+            key = key_of(bank)
+            self._context.protection_reports[key.uid] = report
+            if (bank.get("status") or {}).get("protection") != (report and report.dump()):
+                self._wake(key, 0.0)
 
     def _update_children(
         self,
@@ -219,40 +284,52 @@ class ClusterBankReconciler:
             raise Unavailable(format_names(waits, ". ", most=3), reason="CleaningUp")
         remove_finalizer(self._context.api, raw)
 
-    def _cloud_error(self, spec: ClusterBackupBankSpec) -> CinderbankError | None:
-        reference = spec.cloud_credentials_ref
+    def _check_cloud(self, spec: ClusterBackupBankSpec) -> tuple[ClusterCloud, CinderbankError | None]:
+        """Return the cluster's cloud as far as it is known, and why it cannot be used."""
+        context, reference = self._context, spec.cloud_credentials_ref
+        found = ClusterCloud("", context.csi_auth_urls)
         try:
-            cloud = self._context.clouds.open(self._secrets_namespace, reference.secret_name, reference.cloud_name)
+            cloud = context.clouds.open(self._secrets_namespace, reference.secret_name, reference.cloud_name)
+            found = ClusterCloud(cloud.project, context.csi_auth_urls)
             cloud.cinder.volume_types()  # a cached connection proves nothing
         except CinderbankError as error:
-            return error
-        problem = csi_trust_problem(cloud, self._context.csi_auth_urls)
-        return InvalidSpec(f"no PVC can be restored: {problem}", reason="ClaimsNotAllowed") if problem else None
-
-    def _pvc_entries(
-        self, raw: Raw, spec: ClusterBackupBankSpec, namespaces: Mapping[str, NamespaceState]
-    ) -> list[PvcEntry]:
-        metadata, now, entries = AnyKind(raw).metadata, self._context.clock.now(), []
-        default = spec.policy_for(metadata.name)
-        for name, state in namespaces.items():
-            policies = [*active_policies(self._context, state, default)]
-            for pvc in state.pvcs:
-                reason = why_not_protected(pvc, policies, metadata.creation_timestamp or now, now)
-                reason = "NamespaceNotSelected" if reason and not state.is_selected else reason
-                entries.append(PvcEntry(namespace=name, name=pvc.name, reason=reason))
-        return entries
+            return found, error
+        if problem := csi_trust_problem(cloud, context.csi_auth_urls):
+            return found, InvalidSpec(f"no PVC can be restored: {problem}", reason="ClaimsNotAllowed")
+        return found, None
 
     def _write(self, raw: Raw, status: ClusterBackupBankStatus, conditions: Collection[Condition]) -> None:
+        now = self._context.clock.now().replace(microsecond=0)
+        checked_at = ClusterBackupBank(raw).status.last_check_time
+        is_recent = checked_at is not None and checked_at <= now < checked_at + CHECK_TIME_INTERVAL
         changes = {
             "observed_generation": raw["metadata"].get("generation", 0),
             "conditions": status_conditions(raw, conditions, self._context.clock.now()),
             "secrets_namespace": self._secrets_namespace,
+            "last_check_time": checked_at if is_recent else now,
         }
         self._context.writer.write_if_worth_it(raw, status.model_copy(update=changes).dump())
 
     @property
     def _secrets_namespace(self) -> str:
         return self._context.cluster_access.secrets_namespace
+
+
+def _valid_default_policy(key: Key, spec: ClusterBackupBankSpec) -> VolumeBackupPolicySpec | None:
+    """Return the spec of the default policy, if there is one. Raises InvalidSpec."""
+    policy = spec.policy_for(key.name)
+    if policy is not None:
+        with prefix_errors("spec.policy"):
+            objective_of(policy, key.uid)
+            policy.retention.to_domain()
+    return policy
+
+
+def _headline(status: ClusterBackupBankStatus, problems: Sequence[NamespaceProblem]) -> str:
+    headline = f"the object store and the cloud work; namespaces with a bank: {status.namespaces}"
+    if not problems:
+        return headline
+    return f"{headline}; with a problem: {format_names([each.namespace for each in problems], most=5)}"
 
 
 def _accepted(raw: Raw, error: CinderbankError | None) -> Condition:
@@ -274,6 +351,8 @@ def _require_working(*children: AnyKind) -> None:
         if (copies := BackupBank(child.raw).status.copies) and copies.reason:
             message = f"the ClusterBackupBank of spec.bank.copyTo gets no copies: {child.condition(COPIED).message}"
             raise Unavailable(message, reason=copies.reason)
+        if (on_time := child.condition(TEAM_POLICIES_ON_TIME)).status == "False":
+            raise Unavailable(on_time.message, reason=on_time.reason)
 
 
 def _banks_error(banks: Collection[AnyKind], *, is_new: bool) -> CinderbankError | None:

@@ -216,7 +216,15 @@ class PolicyObjects:
             if child.state is ChildState.GOOD and child.stored in damaged_in(child.bank)
             else child
             for child in self._context.inventory.children(key.namespace, key.name)
+            if self._counts_for(key, child)
         )
+
+    def _counts_for(self, key: Key, child: Child) -> bool:
+        """Return True if a backup with the policy's name and labels counts for its runs, its RPO and its retention."""
+        if self._context.inventory.is_default_policy(key):
+            # A team's own cloud can have any data under the volume's ID, and its own bank can pretend to hold it.
+            return child.cluster_bank == child.bank == key.name
+        return True
 
     def _bank_state(self, namespace: str, bank: str) -> _BankState:
         """Return a bank's damaged backups from a cache; if the bank is unreadable, the last list and the error."""
@@ -290,7 +298,7 @@ class PolicyObjects:
             if child.state is ChildState.GOOD and owes_copies(raw)
             else child
             for raw in self._api.list_all(path, labels)
-            if (child := child_of(raw)) is not None
+            if (child := child_of(raw)) is not None and self._counts_for(key, child)
         ]
         found |= {child.name: child for child in listed}
         if not min_good:
@@ -371,7 +379,7 @@ class PolicyObjects:
             self._api.merge_patch(object_path(VOLUME_BACKUP, key.namespace, child.name), patch)
 
     def labelled(self, kind: str, key: Key) -> Iterator[Raw]:
-        """Yield the objects with the label of this policy. Only their names prove that the policy has created them."""
+        """Yield the objects with the label of this policy. Only their names tell whether the policy has created them."""
         return self._api.list_all(kind_path(kind, key.namespace), f"{POLICY_LABEL}={key.name}")
 
     def create(
@@ -391,12 +399,19 @@ class PolicyObjects:
             return create_object(self._api, kind, key.namespace, name, spec, labels={**others, **labels}, **extra)
         except Conflict:
             existing = self._api.get(object_path(kind, key.namespace, name))
-        if existing is None or labels.items() <= (existing["metadata"].get("labels") or {}).items():
+        if existing is None:
+            return None
+        has_labels = labels.items() <= (existing["metadata"].get("labels") or {}).items()
+        if has_labels and not (kind == VOLUME_BACKUP and self._is_imitation(key, existing)):
             return existing
         raise InvalidSpec(
             f"{kind} {key.namespace}/{name} exists already and does not belong to this policy; rename or delete it",
             reason="ChildNameTaken",
         )
+
+    def _is_imitation(self, key: Key, backup: Raw) -> bool:
+        child = child_of(backup)
+        return child is None or not self._counts_for(key, child)
 
     def delete_child(self, key: Key, child: Child) -> bool:
         """Delete a VolumeBackup and its data in the bank, even if an earlier owner created the backup. Return False,

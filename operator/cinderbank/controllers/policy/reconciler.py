@@ -65,6 +65,7 @@ from cinderbank.model import parse_duration
 from cinderbank.policy.coverage import Coverage, evaluate_coverage
 from cinderbank.policy.deleted_volumes import has_observation_gap
 from cinderbank.policy.drills import RunInterval, drilled_condition, plan_drills
+from cinderbank.policy.floor import with_due_catch_up
 from cinderbank.policy.retention import (
     RetentionReason,
     RetentionRules,
@@ -206,6 +207,9 @@ class PolicyReconciler:
             before = state.before
             memory = replace(decision.memory, missed=before.missed, last_missed_at=before.last_missed_at)
             decision = replace(decision, memory=memory, missed=0)
+        decision, catch_up_at = with_due_catch_up(
+            decision, selection.floor, chosen if can_run else (), children, state.since, now
+        )
         units = group_dependent_volumes(chosen, selection.servers, has_hooks=state.spec.is_one_unit)
         # Exclude the backups of the current run, so that an interrupted repeat finds the same volumes again.
         earlier = [
@@ -260,7 +264,8 @@ class PolicyReconciler:
         is_waiting = is_waiting or (not selected and now - state.since < NEW_POLICY_AGE)
         max_seconds = self._context.retry_seconds if is_waiting else MAX_DELAY_SECONDS
         check_at = checks.status.next_run_time if checks and checks.status else None
-        return min(max_seconds, *(_seconds_until(at, now) for at in (rpo_at, decision.next_at, repeat_at, check_at)))
+        due_times = rpo_at, decision.next_at, repeat_at, check_at, catch_up_at, selection.floor.next_lapse_at
+        return min(max_seconds, *(_seconds_until(at, now) for at in due_times))
 
     def _check_coverage(self, state: ValidPolicy, volumes: Sequence[VolumeFacts], selection: Selection) -> Coverage:
         """Find the volumes that are no longer selected: released if an edit of the selector dropped them, else lost."""

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL
 from cinderbank.api.view import VolumeBackupPolicy
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumePattern
 from cinderbank.backup.root_disk import root_disk_of
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.policy.compat_volume_group import with_members
+from cinderbank.controllers.policy.floor import read_floor
 from cinderbank.controllers.policy.objects import PolicyObjects
 from cinderbank.controllers.policy.status import ValidPolicy
 from cinderbank.errors import CinderbankError
@@ -19,7 +19,8 @@ from cinderbank.facts import ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw, key_of
 from cinderbank.kube.paths import kind_path
-from cinderbank.policy.volume_selection import TRANSIENT_STATUSES, Pattern, PvcVolumes, Selection, select_volumes
+from cinderbank.kube.summaries import is_default_policy
+from cinderbank.policy.volume_selection import TRANSIENT_STATUSES, Floor, Pattern, PvcVolumes, Selection, select_volumes
 
 
 class PolicySelector:
@@ -33,9 +34,17 @@ class PolicySelector:
         selector = state.spec.volumes
         include, included = self._resolve_pattern(state, selector, is_fresh)
         exclude, excluded = self._resolve_pattern(state, selector.exclude, is_fresh)
+        floor = Floor()
         if selector.remaining_pvcs:
             included = self._objects.claimed(state.key.namespace, {}, now=is_fresh)
-            include = replace(include, ids=include.ids | (included.volumes - self._taken_by_others(state, is_fresh)))
+            working = self._working_policies(state, is_fresh)
+            if is_default_policy(state.raw) and not state.spec.suspend:
+                pvcs = {each: name for each, name in included.names.items() if each not in exclude.ids}
+                floor = read_floor(self._context, state, working, pvcs)
+            remaining = set(included.volumes)
+            for _, taken in working:
+                remaining.difference_update(each.id for each in taken.volumes)
+            include = replace(include, ids=include.ids | remaining | floor.volumes)
         volumes = self._objects.volumes(state.project, frozenset(map(VolumeId, include.ids)))
         selection = select_volumes(volumes, include, exclude, claims_cut=included.cut or excluded.cut)
         if selector.remaining_pvcs:  # a volume that has left its PVC, or moved to another policy, is not lost
@@ -46,7 +55,7 @@ class PolicySelector:
             selection.absent
         )
         unseen = {each: pvc for each, pvc in included.names.items() if each in absent and each not in exclude.ids}
-        selection = replace(selection, servers=servers, absent=tuple(sorted(absent)), unseen=unseen)
+        selection = replace(selection, servers=servers, absent=tuple(sorted(absent)), unseen=unseen, floor=floor)
         return self._with_root_disks(state, volumes, selection, exclude)
 
     def _with_root_disks(
@@ -90,9 +99,11 @@ class PolicySelector:
         )
         return has_pvcs and self.select(state, is_fresh=True)[1] != selection
 
-    def _taken_by_others(self, state: ValidPolicy, is_fresh: bool) -> set[VolumeId]:
-        """Return the volumes of the working policies that take precedence. In doubt, a volume is backed up twice."""
-        context, namespace, taken = self._context, state.key.namespace, set[VolumeId]()
+    def _working_policies(self, state: ValidPolicy, is_fresh: bool) -> list[tuple[ValidPolicy, Selection]]:
+        """Return the working policies that take precedence, and what they select. In doubt, a policy is left out, and
+        its volumes are backed up twice."""
+        context, namespace = self._context, state.key.namespace
+        found = []
         for raw in context.api.list_all(kind_path(VOLUME_BACKUP_POLICY, namespace)):
             policy, key = VolumeBackupPolicy(raw), key_of(raw)
             if _precedence(raw) >= _precedence(state.raw) or policy.spec.suspend or policy.is_deleting:
@@ -104,9 +115,10 @@ class PolicySelector:
                 project = ProjectKey.of(namespace, template.cloud_credentials_ref)
                 if context.inventory.accepts_backups(namespace, template.bank_ref.name):
                     other = replace(state, key=key, raw=raw, spec=with_members(context, key, spec), project=project)
-                    volumes = self.select(other, is_fresh=is_fresh)[1].volumes
-                    taken.update(each.id for each in volumes if len(volumes) <= spec.max_volumes)
-        return taken
+                    _, selection = self.select(other, is_fresh=is_fresh)
+                    if len(selection.volumes) <= spec.max_volumes:
+                        found.append((other, selection))
+        return found
 
     def _select_servers(self, state: ValidPolicy, spec: VolumePattern) -> tuple[ServerFacts, ...]:
         if spec.servers is None:
@@ -133,4 +145,4 @@ def _precedence(raw: Raw) -> int:
     policy = VolumeBackupPolicy(raw)
     if policy.spec.selector is None or not policy.spec.selector.remaining_pvcs:
         return 0
-    return 2 if policy.metadata.labels.get(CLUSTER_BANK_LABEL) == policy.metadata.name else 1
+    return 2 if is_default_policy(raw) else 1

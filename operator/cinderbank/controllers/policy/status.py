@@ -11,6 +11,7 @@ from cinderbank.api.compat import DrillCounts, VerifyStatus
 from cinderbank.api.volume_backup_policy import (
     MAX_LISTED,
     MAX_RELEASED_VOLUMES,
+    MAX_SELECTED_IDS,
     EarlierBackups,
     GoneVolume,
     PolicyVolume,
@@ -32,6 +33,7 @@ from cinderbank.lineage import NOT_OWNER
 from cinderbank.model import find_condition, truncate_text
 from cinderbank.policy.adoption import OrphanedBackups
 from cinderbank.policy.coverage import Coverage
+from cinderbank.policy.floor import team_policies_condition
 from cinderbank.policy.health import backups_succeeded_condition, consistent_condition, coverage_problem
 from cinderbank.policy.retention import RetentionReason, RetentionVerdict
 from cinderbank.policy.rpo import RpoVerdict, evaluate_rpo, rpo_start_time
@@ -51,7 +53,7 @@ from cinderbank.runs.conditions import error_conditions, ready_conditions, retry
 # |---|---|---|---|---|
 # | on schedule, suspended | True | False | False | Current |
 # | a run is active | True | False | False | Current |
-# | a backup failed once or is lost; hooks failed (the reason says so) | True | False | False | Current |
+# | a backup failed once or is lost; hooks failed; a team's policy is late (the reason says so) | True | False | False | Current |
 # | cloud, bank, Secret or PVCs cannot be read | False | True | False | InProgress |
 # | invalid schedule or time zone; a read-only bank; no or too many volumes selected; a volume lost; backups rejected, not started, Stalled or failing again | False | False | True | Failed |
 
@@ -300,6 +302,8 @@ def build_status(
             "volumes_selected": len(volumes),
             "volumes_covered": sum(volume.id in newest for volume in volumes),
             "volumes": _list_worst_first(volumes, newest),
+            "selected_volume_ids": _list_ids(volumes) if len(volumes) > MAX_LISTED else None,
+            "late_volume_ids": _late_volume_ids(tick, required, standing.points),
             "oldest_recovery_point": _oldest_point(tick, required, standing.points),
             "lost_volumes": _list_worst_first(coverage.lost, newest) or None,
             "released_volume_ids": tuple(sorted(coverage.released)[:MAX_RELEASED_VOLUMES]) or None,
@@ -339,7 +343,8 @@ def _health_conditions(
     """Return Ready, Reconciling and Stalled, by the worst finding, and the conditions about the last backups."""
     ids = {each.id for each in selection.volumes}
     succeeded, needs_person = backups_succeeded_condition(verified.children, ids, outcome.repeat_at)
-    others = [succeeded, *([consistent_condition(verified.children, ids)] if state.spec.template.spec.hooks else [])]
+    consistent = consistent_condition(verified.children, ids) if state.spec.template.spec.hooks else None
+    others = [each for each in (succeeded, team_policies_condition(selection.floor), consistent) if each is not None]
     rejection, group = outcome.not_made, state.spec.group
     if outcome.left_out is None or outcome.was_repeat:
         rejection = rejection or _previous_condition(state.before, "BackupsMade")
@@ -406,6 +411,19 @@ def _oldest_point(
     return min((rpo_start_time(each, points.get(each.id), state.since) for each in volumes), default=None)
 
 
+def _late_volume_ids(
+    state: PolicyState, volumes: Sequence[VolumeFacts], points: Mapping[VolumeId, Child]
+) -> tuple[str, ...] | None:
+    if state.rpo is None:
+        return None
+    late = [it for it in volumes if state.now - rpo_start_time(it, points.get(it.id), state.since) > state.rpo]
+    return _list_ids(late) or None
+
+
+def _list_ids(volumes: Sequence[VolumeFacts]) -> tuple[str, ...]:
+    return tuple(sorted(each.id for each in volumes)[:MAX_SELECTED_IDS])
+
+
 def last_known_volumes(about: PolicyState) -> list[VolumeFacts]:
     """Return the volumes in the status and, if that list is truncated, those of the last run. Used in an outage."""
     before = about.before
@@ -435,6 +453,7 @@ def blocked_status(
     changes = {
         "observed_generation": about.raw["metadata"].get("generation", 0),
         "conditions": status_conditions(about.raw, conditions, about.now),
+        "late_volume_ids": _late_volume_ids(about, volumes, standing.points),
         "oldest_recovery_point": _oldest_point(about, volumes, standing.points),
     }
     return before.model_copy(update=changes), rpo_due_at

@@ -7,16 +7,21 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import lru_cache
 
 from cinderbank.api.view import EPOCH, parse_time_or_none
 from cinderbank.errors import SourceGone, Unavailable
 from cinderbank.kube.client import KubeApi
+from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import persistent_volume_path
-from cinderbank.kube.pvc.client import RETAINED_BY, csi_of
+from cinderbank.kube.pvc.client import PROVISIONED_BY, RETAINED_BY, csi_of, quantity_bytes
+from cinderbank.lineage import RESTORED_BACKUP
 from cinderbank.ports.clock import Clock
 from cinderbank.runs.pvc.interface import CSI_DRIVER
 
 _MAX_AGE = timedelta(seconds=10)
+_capacity_bytes = lru_cache(maxsize=256)(quantity_bytes)
+"""Cached, because parsing is slow and a cluster has few different sizes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +33,13 @@ class VolumeOwner:
     is_retained: bool
     """True if a rollback has retained the volume."""
     created_at: datetime
+    pvc_name: str = ""
+    persistent_volume: str = ""
+    size_bytes: int = 0
+    is_restored: bool = False
+    """True if a restore has created the PersistentVolume, and has filled its volume from a backup."""
+    is_static: bool = False
+    """True if no provisioner deletes the PersistentVolume."""
 
 
 class VolumeOwners:
@@ -52,16 +64,26 @@ class VolumeOwners:
         owners = defaultdict(list)
         try:
             for raw in self._api.list_all(persistent_volume_path()):
-                csi, reference, metadata = csi_of(raw), raw["spec"].get("claimRef") or {}, raw["metadata"]
+                csi = csi_of(raw)
                 if csi.get("driver") == CSI_DRIVER:
-                    owners[str(csi.get("volumeHandle")).lower()].append(
-                        VolumeOwner(
-                            reference.get("namespace") or "",
-                            reference.get("uid") or "",
-                            RETAINED_BY in (metadata.get("annotations") or ()),
-                            parse_time_or_none(metadata.get("creationTimestamp")) or EPOCH,
-                        )
-                    )
+                    owners[str(csi.get("volumeHandle")).lower()].append(_owner_of(raw))
         except SourceGone as error:  # the list has expired between two pages
             raise Unavailable(error.message) from error
         return dict(owners)
+
+
+def _owner_of(persistent_volume: Raw) -> VolumeOwner:
+    metadata, spec = persistent_volume["metadata"], persistent_volume["spec"]
+    reference = spec.get("claimRef") or {}
+    annotations = metadata.get("annotations") or {}
+    return VolumeOwner(
+        namespace=reference.get("namespace") or "",
+        pvc_uid=reference.get("uid") or "",
+        is_retained=RETAINED_BY in annotations,
+        created_at=parse_time_or_none(metadata.get("creationTimestamp")) or EPOCH,
+        pvc_name=reference.get("name") or "",
+        persistent_volume=metadata["name"],
+        size_bytes=_capacity_bytes(str((spec.get("capacity") or {}).get("storage", "0"))),
+        is_restored=RESTORED_BACKUP in annotations,
+        is_static=PROVISIONED_BY not in annotations,
+    )

@@ -54,6 +54,14 @@ class PvcMetadata:
     """Keys that would have been kept, but are too large or invalid."""
 
 
+def is_label_key(text: str) -> bool:
+    return _KEY.fullmatch(text) is not None
+
+
+def is_label_value(text: str) -> bool:
+    return _LABEL_VALUE.fullmatch(text) is not None
+
+
 def portable_metadata(
     labels: Mapping[str, object], annotations: Mapping[str, object], *, in_place: bool = False
 ) -> PvcMetadata | None:

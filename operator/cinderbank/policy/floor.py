@@ -1,0 +1,138 @@
+"""Makes the default policy of a ClusterBackupBank a floor under the policies of a team. Pure functions.
+
+The default policy leaves a PVC to a working policy of the team while that meets the cluster's objective. Otherwise it
+backs up the PVC and the rest of its consistency group. When a PVC that its last run has left out becomes overdue, it
+starts a run at once, because the next scheduled one may be a whole period away.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from cinderbank.errors import format_names
+from cinderbank.facts import Condition, VolumeFacts, VolumeId
+from cinderbank.policy.consistency_groups import recovery_points
+from cinderbank.policy.objective import Objective
+from cinderbank.policy.schedule import Run, RunDecision
+from cinderbank.policy.volume_selection import Child, ChildState, Floor, newest_good_backups
+
+TEAM_POLICIES_ON_TIME = "TeamPoliciesOnTime"
+TEAM_POLICY_LATE = "TeamPolicyLate"
+MAX_NAMES_SHOWN = 3
+
+
+@dataclass(frozen=True, slots=True)
+class TeamPolicy:
+    """A valid policy of a team that is not suspended, and whose bank is ready."""
+
+    name: str
+    created_at: datetime
+    volumes: Sequence[VolumeFacts]
+    groups: Sequence[Sequence[VolumeId]]
+    """The selected volumes, divided into those that need each other."""
+    backups: Sequence[Child]
+    """Its backups from the cluster's cloud."""
+    uses_cluster_cloud: bool
+
+
+def decide_floor(
+    policies: Sequence[TeamPolicy],
+    pvcs: Mapping[VolumeId, str],
+    backups: Sequence[Child],
+    objective: Objective,
+    since: datetime,
+    now: datetime,
+) -> Floor:
+    """Decide which volumes the default policy takes over. `pvcs` names the PVCs that it does not exclude. `backups` are
+    those of all policies of the namespace that count, and `since` is when the default policy was created."""
+    lapse_at = _lapse_times(policies, pvcs, backups, objective, since)
+    on_time = {volume_id for volume_id, at in lapse_at.items() if now <= at}
+    taken_over: set[VolumeId] = set()
+    late_policies: dict[str, list[str]] = {}
+    for policy in policies:
+        for group in policy.groups:
+            members = [each for each in group if each in pvcs]
+            if late := [each for each in members if each not in on_time]:
+                # A restore needs the whole group from one run, also the members that another policy has backed up.
+                taken_over.update(members)
+                late_policies.setdefault(policy.name, []).extend(pvcs[each] for each in late)
+    backed_up_until = {it: objective.deadline(good.point_at) for it, good in newest_good_backups(backups).items()}
+    return Floor(
+        volumes=frozenset(taken_over),
+        late_policies=late_policies,
+        next_lapse_at=min((lapse_at[each] for each in on_time), default=None),
+        overdue_at=lapse_at | backed_up_until,
+    )
+
+
+def _lapse_times(
+    policies: Sequence[TeamPolicy],
+    pvcs: Collection[VolumeId],
+    backups: Sequence[Child],
+    objective: Objective,
+    since: datetime,
+) -> dict[VolumeId, datetime]:
+    """Return for each volume when the last of its policies misses the objective."""
+    lapse_at: dict[VolumeId, datetime] = {}
+    for policy in policies:
+        if not policy.uses_cluster_cloud:
+            continue  # none of its backups will count, so there is nothing to wait for
+        for volume_id, covered_at in _covered_times(policy, backups, since).items():
+            if volume_id in pvcs:
+                deadline = objective.deadline(covered_at)
+                lapse_at[volume_id] = max(deadline, lapse_at.get(volume_id, deadline))
+    return lapse_at
+
+
+def _covered_times(policy: TeamPolicy, backups: Sequence[Child], since: datetime) -> dict[VolumeId, datetime]:
+    """Return for each volume of the policy the time from which the objective counts."""
+    complete = recovery_points(policy.backups, {each.id: each.id for each in policy.volumes})
+    # A new policy has only the time that the PVC had left. So creating it again and again postpones no backup.
+    inherited = newest_good_backups(each for each in backups if each.point_at <= policy.created_at)
+    first_chance_at = min(policy.created_at, since)
+    found: dict[VolumeId, datetime] = {}
+    for volume in policy.volumes:
+        times = [each[volume.id].point_at for each in (complete, inherited) if volume.id in each]
+        found[volume.id] = max(times, default=max(first_chance_at, volume.created_at or first_chance_at))
+    return found
+
+
+def with_due_catch_up(
+    decision: RunDecision,
+    floor: Floor,
+    selected: Iterable[VolumeId],
+    children: Sequence[Child],
+    since: datetime,
+    now: datetime,
+) -> tuple[RunDecision, datetime | None]:
+    """Start a run in the decision if a volume has become overdue since the last run, which has left it out. Otherwise
+    also return when that will happen. A volume causes one such run, and `policy.retry` repeats it if it fails."""
+    memory = decision.memory
+    if memory.run is not None or not floor.overdue_at:
+        return decision, None
+    last_run_at = memory.last_run_at or since
+    tried = {it.volume_id for it in children if it.run_at >= last_run_at or it.state is ChildState.WORKING}
+    left_out = [each for each in selected if each in floor.overdue_at and each not in tried]
+    times = [floor.overdue_at[each] for each in left_out]
+    due_at = min((each for each in times if each > last_run_at), default=None)
+    run_at = now.replace(microsecond=0)
+    if due_at is None or due_at > run_at:
+        return decision, due_at
+    memory = replace(memory, run=Run(run_at), last_run_at=run_at, deleted_in_run=0, last_repeat_at=None)
+    return replace(decision, memory=memory, began=True), None
+
+
+def team_policies_condition(floor: Floor) -> Condition | None:
+    """Return the condition of a default policy that stands in for a late policy of the team, otherwise None."""
+    if not floor.late_policies:
+        return None
+    late = []
+    for name, pvcs in sorted(floor.late_policies.items()):
+        late.append(f"{name} (for {format_names(sorted(pvcs), most=MAX_NAMES_SHOWN)})")
+    message = (
+        "the default policy stands in, without hooks, for policies that have no complete run from the cluster's cloud"
+        f" within its objective: {format_names(late, most=MAX_NAMES_SHOWN)}. Correct their failures or their schedule"
+    )
+    return Condition(TEAM_POLICIES_ON_TIME, "False", TEAM_POLICY_LATE, message)
