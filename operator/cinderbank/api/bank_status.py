@@ -7,6 +7,7 @@ from typing import Annotated
 from pydantic import Field
 
 from cinderbank.api.protection_status import NamespaceProtection
+from cinderbank.api.selection_status import SelectionStatus
 from cinderbank.model import ApiModel, BackupULID, Conditions, Count, ObjectName, Time
 
 SYNC_ANNOTATION = "cinderbank.io/sync-request"
@@ -175,6 +176,9 @@ class BackupBankStatus(ApiModel):
     bank_id: Annotated[str, Field(max_length=64)] | None = None
     """ID of the bank, which is stored in the bucket. If the ID in the bucket changes, the operator stops using the
     bank, so that two banks are never mixed."""
+    selection: SelectionStatus | None = None
+    """Set while a ClusterBackupBank provides this bank and selects the namespace. Without it, nothing is deleted from
+    such a bank."""
     writer_id: Annotated[str, Field(max_length=64)] | None = None
     """ID that identifies this cluster in the bank. It is the UID of the namespace kube-system, or the UID of this
     BackupBank if the operator may not read that namespace."""

@@ -22,6 +22,7 @@ from cinderbank.controllers.bank.recovery_points import CatalogSync, owner_refer
 from cinderbank.controllers.bank.size import with_measured_size
 from cinderbank.controllers.context.bandwidth import require_enough_bandwidth
 from cinderbank.controllers.context.clients import Context, read_cluster_uid, status_conditions
+from cinderbank.controllers.context.selection import follow_selection
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, StoreFull, Unavailable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning, StoreCapabilities
 from cinderbank.kube.client import KubeApi, create_object
@@ -65,6 +66,7 @@ class BankReconciler:
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
         """Validate the bank if that is due, or else keep it up to date. Return the seconds until the next call."""
+        raw = follow_selection(self._context, key, raw)
         if "deletionTimestamp" in raw["metadata"]:
             return None
         spec = BackupBankSpec.read(raw.get("spec"), "spec")
@@ -134,6 +136,8 @@ class BankReconciler:
         return min(_requeue_delay(due), self._maintain(key, raw, spec, before))
 
     def _maintain(self, key: Key, raw: Raw, spec: BackupBankSpec, before: BackupBankStatus) -> float:
+        if spec.cluster_bank and before.selection is None:
+            return self._context.retry_seconds  # a namespace that has left the selector deletes nothing more
         try:
             seconds = maintain_bank(self._context, key, raw, spec, before)
         except CinderbankError as error:

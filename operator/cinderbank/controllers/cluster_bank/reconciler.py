@@ -262,6 +262,8 @@ class ClusterBankReconciler:
         delete_child(context.api, state.policies.get(name))
         if bank is None or not is_child(bank):
             return
+        if "selection" in (bank.get("status") or {}):
+            self._wake(key_of(bank), 0.0)  # its own reconciliation ends its garbage collection
         keys = context.inventory.keys()
         for key in (
             each for each in keys if each.namespace == namespace and each.kind in (VOLUME_BACKUP, VOLUME_RESTORE)
