@@ -438,7 +438,7 @@ class Operator:
             transfer_slots=transfer_slots,
             retry_seconds=settings.blocked_retry_seconds,
             left=OrphanCleaner(api, own_namespace(), events, clock, clouds.projects, metrics.left_in_cloud.set),
-            turns=RunQueue(transfer_slots, self._queue.wake),
+            turns=RunQueue(transfer_slots, self._queue.wake, self._has_teams),
             sets=SetIndex(lambda key: self._queue.wake(key, SET_WAKE_SECONDS)),
             csi_auth_urls=settings.csi_auth_urls,
             devices=DeviceSettings(settings.devices and as_pods, own_namespace(), settings.cross_az_attach),
@@ -448,12 +448,26 @@ class Operator:
         )
 
     def _make_runner(self, api: KubeApi, kind: JobKind, slots: int, as_pods: bool, spare_pods: int = 1) -> Runner:
+        def is_limited_to_half(key: Key) -> bool:
+            """A team's backups and their copies are, also those of its own banks. People wait for restores."""
+            return kind is TRANSFER and key.kind != VOLUME_RESTORE and self._has_teams()
+
         if as_pods:
-            return KubeJobs(kind, api, own_namespace(), slots, self._on_job_end, spare_pods)
-        folder = self._folder / "jobs"
+            return KubeJobs(
+                kind, api, own_namespace(), slots, self._on_job_end, spare_pods, is_limited_to_half=is_limited_to_half
+            )
         return JobProcesses[Key](
-            kind, folder, slots, self._on_progress, self._queue.add, namespace_of=lambda key: key.namespace
+            kind,
+            self._folder / "jobs",
+            slots,
+            self._on_progress,
+            self._queue.add,
+            namespace_of=lambda key: key.namespace,
+            is_limited_to_half=is_limited_to_half,
         )
+
+    def _has_teams(self) -> bool:
+        return self._cluster_banks.exists_any()
 
     def _collect_gauges(self) -> Gauges:
         inventory = self._context.inventory

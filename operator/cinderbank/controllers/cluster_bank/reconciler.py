@@ -72,6 +72,10 @@ class ClusterBankReconciler:
         if is_deleted or after.is_deleting or before is None or before.metadata.generation != after.metadata.generation:
             self._wake(key, 0.0)
 
+    def exists_any(self) -> bool:
+        """Return True if the cluster has a ClusterBackupBank."""
+        return bool(self._parents)
+
     def wake_all(self, *event: object) -> None:
         for key in [*self._parents]:
             self._wake(key, self._wake_seconds)
