@@ -318,7 +318,9 @@ class RunReconciler(ABC):
         if is_in_set(raw):
             context.sets.see(key, raw)  # the watch may not have brought its last status yet
             sets = SetView(context.sets, key)
-            build = partial(SetContext, sets=sets, hooks=PodHooks(context.api, key.namespace))
+            hooks = PodHooks(context.api, key.namespace)
+            is_quota_wanted = partial(context.turns.quota.is_wanted, key)
+            build = partial(SetContext, sets=sets, hooks=hooks, is_quota_wanted=is_quota_wanted)
         nodes = credentials.nodes_cloud_name
         open_nodes = partial(self._open_nodes_cloud, key, credentials.secret_name, nodes, is_ending) if nodes else None
         return build(
