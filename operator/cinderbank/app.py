@@ -20,6 +20,7 @@ from cinderbank.compat.backup_copies import BackupCopies
 from cinderbank.config import Settings, installed_version
 from cinderbank.controllers.bank.check_reconciler import CheckReconciler
 from cinderbank.controllers.bank.copies import CopyReconciler
+from cinderbank.controllers.bank.gauges import BankGauges
 from cinderbank.controllers.bank.reconciler import BankReconciler
 from cinderbank.controllers.cluster_bank.defaults import missing_references, set_default_references
 from cinderbank.controllers.cluster_bank.namespaces import NAMESPACES_PATH
@@ -178,12 +179,14 @@ class Operator:
         )
         self._pvc_watches = PvcWatches(api, settings.namespaces, self._on_event)
         self._populator = Populator(context, self._queue.wake, self._pvc_watches.is_watched)
+        self._bank_gauges = BankGauges(context.cluster_access.secrets_namespace)
         self._observers = [
             _Observer(lambda key: context.writer.forget(key.uid)),
             _Observer(
                 context.sets.forget, context.sets.see, lambda _, raw: is_in_set(raw) and not missing_references(raw)
             ),
             _Observer(cluster_banks.forget, cluster_banks.see),
+            _Observer(self._bank_gauges.forget, self._bank_gauges.see),
             _Observer(context.claim_restores.forget, context.claim_restores.see),
             _Observer(self._populator.forget, lambda _, raw: self._populator.see(raw)),
             _Observer(backups.forget, backups.see, lambda it, _: it.must_run and it.key.kind == VOLUME_BACKUP),
@@ -478,6 +481,7 @@ class Operator:
             "bank_intact": inventory.banks_intact(),
             "bank_copy_lag_seconds": inventory.copy_lags(),
             **self._cluster_banks.gauges(),
+            **self._bank_gauges.gauges(self._cluster_banks.parents()),
             **inventory.policies(),
             **inventory.standby_gauges(),
             "unprotected_volumes": inventory.unprotected_counts(),

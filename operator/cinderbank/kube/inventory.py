@@ -107,6 +107,8 @@ class ResourceInventory:
             elif key.kind == BACKUP_BANK:
                 self._banks[key.namespace, key.name] = key
             wakes = self.waiting_for(key) if changed else ()
+            if after.committed and not (before and before.committed):
+                wakes += self._banks_of(key, after)  # so that it counts its backups
         secrets = () if after.finished else [name for kind, name in after.references if kind == SECRET]
         return QueueUpdate(
             key, must_run, wakes, policy,
@@ -130,7 +132,12 @@ class ResourceInventory:
             # A policy repeats a drill that was deleted, and must not count a backup that vanished without a finalizer.
             wakes = key.kind == VOLUME_RESTORE or (summary.made is not None and summary.made.state is ChildState.GOOD)
             policy = self._policies.get((key.namespace, summary.policy)) if wakes else None
-            return self.waiting_for(key) + ((policy,) if policy else ())
+            banks = self._banks_of(key, summary) if key.kind == VOLUME_BACKUP else ()
+            return self.waiting_for(key) + banks + ((policy,) if policy else ())
+
+    def _banks_of(self, key: Key, summary: ResourceSummary) -> tuple[Key, ...]:
+        names = [(key.namespace, name) for kind, name in summary.references if kind == BACKUP_BANK]
+        return tuple(self._banks[name] for name in names if name in self._banks)
 
     def waiting_for(self, on: Key) -> tuple[Key, ...]:
         """Return the unfinished objects that refer to `on`. A recovered bank must not wake finished ones."""

@@ -76,6 +76,9 @@ class ClusterBankReconciler:
         """Return True if the cluster has a ClusterBackupBank."""
         return bool(self._parents)
 
+    def parents(self) -> dict[str, ClusterBackupBank]:
+        return {key.name: parent for key, parent in [*self._parents.items()]}
+
     def wake_all(self, *event: object) -> None:
         for key in [*self._parents]:
             self._wake(key, self._wake_seconds)
