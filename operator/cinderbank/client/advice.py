@@ -25,11 +25,12 @@ from cinderbank.api.view import (
     or_empty,
     view_by_kind,
 )
-from cinderbank.api.volume_restore import BankSource, ResolvedStatus
+from cinderbank.api.volume_restore import BankSource, ResolvedStatus, RestoreSelector
 from cinderbank.client.cluster import KIND_WORDS, credentials_of
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS, advice_without_cluster, reword_for_local_run
 from cinderbank.client.reasons import BAD_IF_TRUE, StatusVerdict, classify_condition, classify_outcome, classify_reason
 from cinderbank.kube.objects import Raw
+from cinderbank.lineage import PVC_NAMESPACE_TAG
 from cinderbank.restore.pvc_state import PvcMode, RollbackStage
 from cinderbank.runs.conditions import PHASE_MESSAGES
 
@@ -43,6 +44,11 @@ _LOCAL = "without Kubernetes"
 _INIT = re.compile("`cinderbank init[^`]*")
 _NEEDS_ADMINISTRATOR = re.compile(
     r"`cinderbank (init|bank|files)|`openstack |\b(Secret|bucket|store|project|chart|helm|PersistentVolume|BackupBank)s?\b"
+)
+_OTHER_NAMESPACE_ACTION = (
+    "With a ClusterBackupBank, a namespace reaches only its own bank; `cinderbank get points` lists what that has. An"
+    " administrator can copy a PVC from another namespace (docs/staging.md), or move the backups of a renamed one"
+    " (docs/rename-namespace.md)."
 )
 _LINK = re.compile(r"\[([^]]+)\]\(([^)#]*)(#[^)]*)?\)")
 
@@ -108,8 +114,17 @@ def find_problems(raw: Raw, now: datetime | None = None) -> list[ObjectProblem]:
         return list(map(_for_local_run, found.values()))
     spec = subject.spec.template.spec if isinstance(subject, VolumeBackupPolicy) else VolumeBackup(raw).spec
     if parent := BackupBank(raw).spec.cluster_bank or spec.cloud_credentials_ref.cluster_bank:
+        if "NoBackupFits" in found and _selects_another_namespace(VolumeRestore(raw)):
+            found["NoBackupFits"] = replace(found["NoBackupFits"], action=_OTHER_NAMESPACE_ACTION)
         return [_for_team(each, parent) for each in found.values()]
     return [replace(each, action=_INIT.sub(partial(_complete_init, raw), each.action)) for each in found.values()]
+
+
+def _selects_another_namespace(restore: VolumeRestore) -> bool:
+    """Return True if the restore asks for a PVC of another namespace, as `--pvc NAMESPACE/NAME` does."""
+    source = or_empty(restore.spec.source.bank, BankSource)
+    tags = or_empty(source.selector, RestoreSelector).tags
+    return tags.get(PVC_NAMESPACE_TAG) not in (None, restore.metadata.namespace)
 
 
 def with_cluster_init(action: str, parent: str) -> str:
