@@ -82,7 +82,7 @@ ALONE = {
     "ceph": pytest("-s", "tests/contract/ceph", "tests/e2e/test_ceph.py"),
     "swift": ["-m", "tests.contract.swift", "-q", "--durations=5", "tests/contract/bank", "tests/contract/swift"],
     "rebuild": pytest("-s", "tests/e2e/test_rebuild.py"),
-    "cluster-bank": pytest("-s", "tests/e2e/test_cluster_bank.py"),
+    "cluster-bank": pytest("-s", "tests/e2e/test_cluster_bank.py", "tests/e2e/test_cluster_bank_tasks.py"),
     "cloudnative-pg": pytest("-s", "tests/e2e/test_cloudnative_pg.py"),
     "failback": pytest("-s", "tests/e2e/test_failback.py"),
     "delta": pytest("-s", "tests/e2e/test_delta.py"),
