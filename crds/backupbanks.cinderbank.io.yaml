@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 65adac58b8b959f4
+    cinderbank.io/schema-hash: bfdfc73d47c8b346
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -745,6 +745,35 @@ spec:
                   the operator stops using the bank, so that two banks are never mixed.
                 type: string
                 maxLength: 64
+              selection:
+                description: Set while a ClusterBackupBank provides this bank and selects the namespace.
+                  Without it, nothing is deleted from such a bank.
+                type: object
+                required:
+                - sinceTime
+                - clusterBankUid
+                - clusterBankGeneration
+                - namespaceVersion
+                properties:
+                  sinceTime:
+                    description: The namespace has been selected without interruption at least since this
+                      time.
+                    type: string
+                    format: date-time
+                  clusterBankUid:
+                    description: UID of the ClusterBackupBank.
+                    type: string
+                    maxLength: 1024
+                  clusterBankGeneration:
+                    description: The last metadata.generation of the ClusterBackupBank that was seen to
+                      select the namespace.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  namespaceVersion:
+                    description: The metadata.resourceVersion of the namespace.
+                    type: string
+                    maxLength: 1024
               writerID:
                 description: ID that identifies this cluster in the bank. It is the UID of the namespace
                   kube-system, or the UID of this BackupBank if the operator may not read that namespace.
@@ -1107,7 +1136,7 @@ spec:
                 type: object
                 properties:
                   pvcCount:
-                    description: Number of PVCs in the namespace.
+                    description: Number of PVCs in the namespace, except excluded ones that have no volume.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1128,8 +1157,7 @@ spec:
                           description: ID of its volume in Cinder; unset if it is not bound to a Cinder
                             volume.
                           type: string
-                          maxLength: 64
-                          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                          maxLength: 1024
                         reason:
                           description: Why it is not protected, as in status.notProtected of the ClusterBackupBank.
                             Unset if it is protected.

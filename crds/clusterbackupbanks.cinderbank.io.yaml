@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: bfd11fafac93dbd8
+    cinderbank.io/schema-hash: 1683ddd320d63427
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -61,10 +61,33 @@ spec:
       type: integer
       description: PVCs that are not selected
       jsonPath: .status.pvcs.skipped
+    - name: Lost
+      type: integer
+      description: PVCs whose PersistentVolume is gone
+      jsonPath: .status.pvcs.lost
+    - name: Checked
+      type: date
+      description: Over 15 minutes means that no operator works
+      jsonPath: .status.lastCheckTime
     - name: Age
       type: date
       description: Age of this object
       jsonPath: .metadata.creationTimestamp
+    - name: Unbound
+      type: integer
+      description: PVCs without a volume
+      jsonPath: .status.pvcs.unbound
+      priority: 1
+    - name: Own-Bank-Only
+      type: integer
+      description: PVCs only in a team's own bank
+      jsonPath: .status.pvcs.ownBankOnly
+      priority: 1
+    - name: Retained
+      type: integer
+      description: Volumes that rollbacks retain
+      jsonPath: .status.retainedVolumeCount
+      priority: 1
     - name: Schedule
       type: string
       description: Schedule of the default policy
@@ -763,8 +786,8 @@ spec:
                     - message: a name must have 1 to 255 characters
                       rule: self.all(key, key.size() >= 1 && key.size() <= 255)
               policy:
-                description: The policy for the PVCs that no policy of a team selects. If unset, teams
-                  schedule their own backups.
+                description: The policy for the PVCs that no policy of a team backs up within this policy's
+                  objective. If unset, teams schedule their own backups.
                 type: object
                 required:
                 - schedule
@@ -1030,9 +1053,9 @@ spec:
                 minimum: 0
               conditions:
                 description: Ready is True if the object store and the cloud can be used. Accepted is
-                  True once the prefix is known not to be a bank. Protected is False if a PVC is unprotected,
-                  and Unknown while one waits for its first backup. A read-only bank, or one that only
-                  receives copies, has no condition Protected.
+                  True once the prefix is known not to be a bank. Protected is False if a PVC is unprotected
+                  or Lost, and Unknown while one waits for its first backup. A read-only bank, or one
+                  that only receives copies, has no condition Protected.
                 type: array
                 items:
                   description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
@@ -1249,7 +1272,7 @@ spec:
                 format: date-time
               problems:
                 description: A partial list of the namespaces whose BackupBank or default policy does
-                  not work.
+                  not work, or in which the default policy stands in for a policy of the team.
                 type: array
                 items:
                   description: Why the BackupBank or the default policy of a namespace does not work.

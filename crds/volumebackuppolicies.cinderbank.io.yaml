@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 79a658b7e9831c7a
+    cinderbank.io/schema-hash: 8b775c6f85a56eb9
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -252,7 +252,8 @@ spec:
                       rule: has(self.ids) || has(self.names) || has(self.metadata)
                   remainingPVCs:
                     description: If true, selects the bound PVCs of this namespace that no other working
-                      policy selects. The default policy of a ClusterBackupBank comes last.
+                      policy selects. The default policy of a ClusterBackupBank comes last, and also selects
+                      the PVCs whose policy misses the cluster's objective.
                     type: boolean
                   exclude:
                     description: Volumes to leave out, even if other fields match them.
@@ -1145,7 +1146,9 @@ spec:
                   run could not create all its backups. Drilled is True if the last drill of each volume
                   restored identical data. BackupsSucceeded is False if the last backup of a volume failed,
                   is Stalled or is lost. Consistent is present only with hooks, and is True if the newest
-                  good backups of all volumes were taken during the same freeze.
+                  good backups of all volumes were taken during the same freeze. TeamPoliciesOnTime is
+                  present, and False, only while the default policy of a ClusterBackupBank backs up PVCs
+                  whose own policy misses the cluster's objective.
                 type: array
                 items:
                   description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
@@ -1297,8 +1300,8 @@ spec:
                       format: date-time
                 maxItems: 20
               selectedVolumeIDs:
-                description: IDs of all volumes that the policy backs up. Set only if status.volumes does
-                  not list them all.
+                description: IDs of all selected volumes. Set only if status.volumes does not list them
+                  all.
                 type: array
                 items:
                   type: string

@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 65adac58b8b959f4
+    cinderbank.io/schema-hash: bfdfc73d47c8b346
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1132,6 +1132,35 @@ spec:
                   the operator stops using the bank, so that two banks are never mixed.
                 type: string
                 maxLength: 64
+              selection:
+                description: Set while a ClusterBackupBank provides this bank and selects the namespace.
+                  Without it, nothing is deleted from such a bank.
+                type: object
+                required:
+                - sinceTime
+                - clusterBankUid
+                - clusterBankGeneration
+                - namespaceVersion
+                properties:
+                  sinceTime:
+                    description: The namespace has been selected without interruption at least since this
+                      time.
+                    type: string
+                    format: date-time
+                  clusterBankUid:
+                    description: UID of the ClusterBackupBank.
+                    type: string
+                    maxLength: 1024
+                  clusterBankGeneration:
+                    description: The last metadata.generation of the ClusterBackupBank that was seen to
+                      select the namespace.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  namespaceVersion:
+                    description: The metadata.resourceVersion of the namespace.
+                    type: string
+                    maxLength: 1024
               writerID:
                 description: ID that identifies this cluster in the bank. It is the UID of the namespace
                   kube-system, or the UID of this BackupBank if the operator may not read that namespace.
@@ -1494,7 +1523,7 @@ spec:
                 type: object
                 properties:
                   pvcCount:
-                    description: Number of PVCs in the namespace.
+                    description: Number of PVCs in the namespace, except excluded ones that have no volume.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1515,8 +1544,7 @@ spec:
                           description: ID of its volume in Cinder; unset if it is not bound to a Cinder
                             volume.
                           type: string
-                          maxLength: 64
-                          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                          maxLength: 1024
                         reason:
                           description: Why it is not protected, as in status.notProtected of the ClusterBackupBank.
                             Unset if it is protected.
@@ -2010,7 +2038,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: bfd11fafac93dbd8
+    cinderbank.io/schema-hash: 1683ddd320d63427
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2063,10 +2091,33 @@ spec:
       type: integer
       description: PVCs that are not selected
       jsonPath: .status.pvcs.skipped
+    - name: Lost
+      type: integer
+      description: PVCs whose PersistentVolume is gone
+      jsonPath: .status.pvcs.lost
+    - name: Checked
+      type: date
+      description: Over 15 minutes means that no operator works
+      jsonPath: .status.lastCheckTime
     - name: Age
       type: date
       description: Age of this object
       jsonPath: .metadata.creationTimestamp
+    - name: Unbound
+      type: integer
+      description: PVCs without a volume
+      jsonPath: .status.pvcs.unbound
+      priority: 1
+    - name: Own-Bank-Only
+      type: integer
+      description: PVCs only in a team's own bank
+      jsonPath: .status.pvcs.ownBankOnly
+      priority: 1
+    - name: Retained
+      type: integer
+      description: Volumes that rollbacks retain
+      jsonPath: .status.retainedVolumeCount
+      priority: 1
     - name: Schedule
       type: string
       description: Schedule of the default policy
@@ -2765,8 +2816,8 @@ spec:
                     - message: a name must have 1 to 255 characters
                       rule: self.all(key, key.size() >= 1 && key.size() <= 255)
               policy:
-                description: The policy for the PVCs that no policy of a team selects. If unset, teams
-                  schedule their own backups.
+                description: The policy for the PVCs that no policy of a team backs up within this policy's
+                  objective. If unset, teams schedule their own backups.
                 type: object
                 required:
                 - schedule
@@ -3032,9 +3083,9 @@ spec:
                 minimum: 0
               conditions:
                 description: Ready is True if the object store and the cloud can be used. Accepted is
-                  True once the prefix is known not to be a bank. Protected is False if a PVC is unprotected,
-                  and Unknown while one waits for its first backup. A read-only bank, or one that only
-                  receives copies, has no condition Protected.
+                  True once the prefix is known not to be a bank. Protected is False if a PVC is unprotected
+                  or Lost, and Unknown while one waits for its first backup. A read-only bank, or one
+                  that only receives copies, has no condition Protected.
                 type: array
                 items:
                   description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
@@ -3251,7 +3302,7 @@ spec:
                 format: date-time
               problems:
                 description: A partial list of the namespaces whose BackupBank or default policy does
-                  not work.
+                  not work, or in which the default policy stands in for a policy of the team.
                 type: array
                 items:
                   description: Why the BackupBank or the default policy of a namespace does not work.
@@ -3768,7 +3819,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 79a658b7e9831c7a
+    cinderbank.io/schema-hash: 8b775c6f85a56eb9
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4012,7 +4063,8 @@ spec:
                       rule: has(self.ids) || has(self.names) || has(self.metadata)
                   remainingPVCs:
                     description: If true, selects the bound PVCs of this namespace that no other working
-                      policy selects. The default policy of a ClusterBackupBank comes last.
+                      policy selects. The default policy of a ClusterBackupBank comes last, and also selects
+                      the PVCs whose policy misses the cluster's objective.
                     type: boolean
                   exclude:
                     description: Volumes to leave out, even if other fields match them.
@@ -4905,7 +4957,9 @@ spec:
                   run could not create all its backups. Drilled is True if the last drill of each volume
                   restored identical data. BackupsSucceeded is False if the last backup of a volume failed,
                   is Stalled or is lost. Consistent is present only with hooks, and is True if the newest
-                  good backups of all volumes were taken during the same freeze.
+                  good backups of all volumes were taken during the same freeze. TeamPoliciesOnTime is
+                  present, and False, only while the default policy of a ClusterBackupBank backs up PVCs
+                  whose own policy misses the cluster's objective.
                 type: array
                 items:
                   description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools
@@ -5057,8 +5111,8 @@ spec:
                       format: date-time
                 maxItems: 20
               selectedVolumeIDs:
-                description: IDs of all volumes that the policy backs up. Set only if status.volumes does
-                  not list them all.
+                description: IDs of all selected volumes. Set only if status.volumes does not list them
+                  all.
                 type: array
                 items:
                   type: string
