@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -25,6 +26,11 @@ def add_pod(kube: FakeKube, name: str, app: str) -> Object:
     return kube.objects[path]
 
 
+def _duration(script: str) -> timedelta:
+    found = re.fullmatch(r"sleep (\d+)", script)
+    return timedelta(seconds=int(found[1])) if found else COMMAND
+
+
 @dataclass
 class Freeze:
     since: datetime
@@ -41,7 +47,7 @@ class FakeContainers:
     unreachable: set[str] = field(default_factory=set)
 
     def execute(self, pod: str, container: str, command: Sequence[str]) -> str:
-        request, _, token, _, _, max_freeze, before, *_ = command[4:]
+        request, _, token, _, _, max_freeze, before, after, *_ = command[4:]
         now, name = self.clock.now(), pod.rpartition("/")[2]
         if name in self.unreachable:
             raise Unavailable("no kubelet answers")
@@ -51,14 +57,14 @@ class FakeContainers:
             self.faults.read(request)
             return "able\n"
         with self.faults.effect(request):
-            new = Freeze(now + COMMAND, now + timedelta(seconds=int(max_freeze)), "expired")
+            new = Freeze(now + _duration(before), now + timedelta(seconds=int(max_freeze)), "expired")
             if request == "thaw" or before == "false":
                 new = Freeze(now, now, "lost" if request == "thaw" else "before-exit 1")
             freeze = self.freezes.setdefault((name, token), new)
             if request == "thaw" and now < freeze.until:
-                freeze.until, freeze.problem = now, ""
-        if now >= freeze.until + COMMAND:
-            return f"ended {freeze.problem}\n"
+                freeze.until, freeze.problem = now, "stopped" if now < freeze.since else ""
+        if now >= freeze.until + _duration(after):
+            return f"ended {freeze.problem}{' after-exit 1' if after == 'false' else ''}\n"
         return "frozen\n" if freeze.since <= now < freeze.until else "running\n"
 
     def _is_frozen(self, pod: str) -> bool:

@@ -55,6 +55,7 @@ class Programs:
                 self.news.put,
                 lambda job: [sys.executable, "-S", "-c", self.program, str(job)],
                 lambda key: key.rpartition("/")[0],
+                is_limited_to_half=lambda key: "/backup" in key,
             )
             for request, kind in KINDS
         }
@@ -242,6 +243,17 @@ def test_an_object_may_have_a_job_of_each_kind(programs: Programs) -> None:
         with pytest.raises(Unavailable) as full:
             programs.run(BLOCKS, "another", of=of)
         assert (conflict.value.reason, full.value.reason) == (f"{kind}Running", f"No{kind}Slot")
+
+
+@pytest.mark.parametrize("programs", [2], indirect=True)
+def test_the_backups_of_a_team_get_half_of_the_processes(programs: Programs) -> None:
+    programs.run(BLOCKS, "team/backup-1")
+    with pytest.raises(Unavailable, match="backups of one namespace"):
+        programs.run(BLOCKS, "team/backup-2")
+    programs.run(BLOCKS, "team/restore")
+    programs.forget("team/backup-1")
+    programs.woken("team/backup-2")
+    programs.run(BLOCKS, "team/backup-2")
 
 
 @pytest.mark.parametrize("programs", [2], indirect=True)

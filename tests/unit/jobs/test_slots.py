@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cinderbank.errors import Unavailable
-from cinderbank.jobs.job import CHECK, RunningJobs, Slots
+from cinderbank.jobs.job import CHECK, TRANSFER, RunningJob, RunningJobs, Slots
 from tests.unit.jobs.test_processes import ACCESS
 
 
@@ -38,3 +38,26 @@ def test_spare_slots_are_for_other_namespaces() -> None:
     slots.take("c1", ACCESS, running)
     with pytest.raises(Unavailable, match="all 1 check slots"):
         slots.take("a1", ACCESS, running)
+
+
+def _start_all(slots: Slots[str], keys: list[str], running: list[RunningJob]) -> int:
+    """Return how many of the jobs start."""
+    started = 0
+    for key in keys:
+        try:
+            slots.take(key, ACCESS, running)
+        except Unavailable:
+            continue
+        running.append(slots.job_of(key, ACCESS))
+        started += 1
+    return started
+
+
+@pytest.mark.parametrize(("setting", "backups", "restores"), [(1, 1, 0), (2, 1, 1), (3, 2, 1), (8, 4, 4)])
+def test_backups_get_half_of_the_slots_and_restores_the_rest(setting: int, backups: int, restores: int) -> None:
+    slots = Slots[str](TRANSFER, setting, lambda key: key[0], is_limited_to_half=lambda key: "backup" in key)
+    running: list[RunningJob] = []
+    assert _start_all(slots, [f"a-backup-{number}" for number in range(9)], running) == backups
+    assert _start_all(slots, [f"a-restore-{number}" for number in range(9)], running) == restores
+    assert slots.offer(running) == []
+    assert _start_all(slots, ["b-backup"], running) == 1

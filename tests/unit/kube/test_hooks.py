@@ -104,6 +104,7 @@ def test_a_failed_after_does_not_hide_why_before_failed(container: Container) ->
     container.result("freeze")
     problem = container.result("thaw")
     assert problem.reason == "HookFailed" and "with 7" in problem.message and "with 8" in problem.message
+    assert not container.ask("thaw").has_thawed
 
 
 def test_a_session_that_ends_early_held_nothing(container: Container) -> None:
@@ -202,6 +203,15 @@ def test_a_thaw_ends_a_before_that_still_runs(container: Container, changes: Any
     if not is_watched:
         os.kill(int((container.folder / "cinderbank-hook.A.db/watchdog").read_text().split()[0]), signal.SIGKILL)
     assert (container.result("thaw").reason, container.ran()) == ("HookInterrupted", ["after"])
+    assert container.ask("thaw").has_thawed
+
+
+def test_a_hook_runs_again_only_with_a_new_token(container: Container) -> None:
+    for token in ("A", "A", "A-1"):
+        container.ask("freeze", token)
+        until(lambda: "before" in container.ran(), 120, "the freeze")
+        container.result("thaw", token)
+    assert container.ran().count("after") == 2
 
 
 def test_a_watchdog_that_is_terminated_thaws_first(container: Container) -> None:

@@ -2,6 +2,7 @@
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
@@ -91,3 +92,37 @@ def test_a_tick_that_changes_nothing_wakes_nobody():
         assert quota.ask("second", QuotaRequest("p", MEMBER, NOW, lambda: FreeQuota(0, None))).passes
         quota.see("second", {"p": unanswered}, NOW)
     assert woken == []
+
+
+def snapshots_left(count, standing=NEW, members=()):
+    return QuotaRequest("p", standing, NOW, lambda: FreeQuota(None, None, count), members)
+
+
+@pytest.fixture
+def teams():
+    """The first letter of a key is its team."""
+    return Reservations(lambda key: None, team_of=lambda key: key[0])
+
+
+def test_the_team_that_holds_less_goes_before_one_that_has_waited_longer(teams):
+    teams.see("a1", {"p": RUNNING}, NOW)
+    assert teams.ask("a2", snapshots_left(0)) and teams.ask("b1", snapshots_left(0))
+    assert teams.ask("a2", snapshots_left(1))
+    assert teams.ask("b1", snapshots_left(1)) is None
+
+
+def test_a_set_that_has_yielded_goes_behind_a_team_that_holds_more(teams):
+    teams.see("b1", {"p": RUNNING}, NOW)
+    assert teams.ask("b2", snapshots_left(0))
+    assert teams.ask("a1", snapshots_left(1, replace(NEW, has_yielded=True), [NEW.need]))
+
+
+@pytest.mark.parametrize(
+    ("waiter", "lacks", "is_wanted"), [("b1", "snapshots", True), ("a3", "snapshots", False), ("b1", "volumes", False)]
+)
+def test_a_set_only_delays_another_team_that_lacks_what_it_holds(teams, waiter, lacks, is_wanted):
+    from_ceph = QuotaNeed(10, volume=Allocation.NONE)
+    teams.see("a1", {"p": QuotaState(from_ceph, backup_id="A", leads=("A",))}, NOW)
+    teams.see("c1", {"p": RUNNING}, NOW)
+    assert teams.ask(waiter, snapshots_left(1) if lacks == "snapshots" else volumes_left(0)).passes
+    assert teams.is_wanted("a1", ["A"], NOW) == is_wanted
