@@ -76,6 +76,7 @@ class Settings(BaseModel):
     Pod, and otherwise `processes`."""
     max_concurrent_transfers: int | None = Field(default=None, ge=1, le=1000)
     """Maximum number of concurrent transfers of one namespace. One additional transfer may run for another namespace.
+    In a cluster with a ClusterBackupBank, the backups of one namespace get at most half of all transfers.
     Other backups and restores wait in phase Queued. Defaults to 8 with Kubernetes Jobs and 2 with processes. Each
     transfer uses about 180 MiB of memory (up to 400 MiB with a high-latency object store), and more than one CPU if
     available."""
