@@ -23,6 +23,10 @@ class UnchargedVolume:
     gib: int
     volume_type: str
     is_bound: bool = False
+    charged_gib: int = 0
+    """The rest of a bound volume, which its PVC requests."""
+    charged_class: str = ""
+    """The StorageClass of that PVC. A restore may name one that has another volume type."""
 
 
 def read_storage_limits(api: KubeApi, namespace: str) -> dict[str, int]:
@@ -48,25 +52,49 @@ def require_within_limits(
     limits: Mapping[str, int], class_types: Mapping[str, str], held: Sequence[UnchargedVolume], new: UnchargedVolume
 ) -> None:
     """Raise ResourceFailed (NamespaceQuotaExceeded) if `new` does not fit beside `held`."""
+    _require_fit(limits, [""], [*held, new])
+    for classes in _possible_classes(new, class_types):
+        of_type = [each for each in held if _classes_of(each.volume_type, class_types) == classes]
+        uncharged = [_uncharged_in(classes, each) for each in of_type]
+        _require_fit(limits, [f"{name}.storageclass.storage.k8s.io/" for name in classes], [*uncharged, new])
 
-    def classes_of(volume: UnchargedVolume) -> list[str]:
-        volume_type = volume.volume_type if volume.volume_type in class_types.values() else ""
-        return [name for name, each in class_types.items() if each == volume_type]
 
-    scopes = [([""], [*held, new])]
-    if classes := classes_of(new):
-        prefixes = [f"{name}.storageclass.storage.k8s.io/" for name in classes]
-        scopes.append((prefixes, [each for each in (*held, new) if classes_of(each) == classes]))
-    for prefixes, volumes in scopes:
-        for resource, needed, unit in (
-            (_STORAGE, sum(each.gib for each in volumes), "GiB"),
-            (_COUNT, sum(not each.is_bound for each in volumes), "volumes"),
-        ):
-            if needed > (limit := sum(limits.get(prefix + resource, math.inf) for prefix in prefixes)):
-                raise ResourceFailed(
-                    f"this namespace would have {needed} {unit} besides its PVCs (restores, drills, standbys and"
-                    f" retained volumes), and its ResourceQuota {prefixes[0]}{resource} allows {limit}. Delete restores"
-                    " or standbys that you do not need, or ask an administrator to delete the retained"
-                    " PersistentVolumes or to raise the quota",
-                    reason="NamespaceQuotaExceeded",
-                )
+def _classes_of(volume_type: str, class_types: Mapping[str, str]) -> list[str]:
+    """Return the StorageClasses of a volume type. A type that none of them names may be the cloud's default."""
+    if volume_type not in class_types.values():
+        volume_type = ""
+    return [name for name, each in class_types.items() if each == volume_type]
+
+
+def _possible_classes(new: UnchargedVolume, class_types: Mapping[str, str]) -> list[list[str]]:
+    """Return the StorageClasses whose quotas a new volume must fit, grouped by volume type."""
+    if classes := _classes_of(new.volume_type, class_types):
+        return [classes]
+    if new.volume_type:
+        return []
+    # It gets the cloud's default type, which may be that of any class.
+    return [_classes_of(each, class_types) for each in sorted(set(class_types.values()))]
+
+
+def _uncharged_in(classes: Sequence[str], volume: UnchargedVolume) -> UnchargedVolume:
+    """Return the part of a volume that Kubernetes does not charge to the StorageClasses of its type."""
+    if volume.charged_gib and volume.charged_class not in classes:
+        return UnchargedVolume(volume.gib + volume.charged_gib, volume.volume_type)
+    return volume
+
+
+def _require_fit(limits: Mapping[str, int], prefixes: Sequence[str], volumes: Sequence[UnchargedVolume]) -> None:
+    """Raise unless the volumes fit into the sum of the limits whose names have these prefixes."""
+    without_pvc = [each for each in volumes if not each.is_bound]
+    needs = ((_STORAGE, sum(each.gib for each in volumes), "GiB"), (_COUNT, len(without_pvc), "volumes"))
+    for resource, needed, unit in needs:
+        limit = sum(limits.get(prefix + resource, math.inf) for prefix in prefixes)
+        if needed > limit:
+            raise ResourceFailed(
+                f"this namespace would have {needed} {unit} besides its PVCs (restores, drills, standbys, retained"
+                " volumes, and restored volumes whose PVC has a StorageClass of another volume type), and its"
+                f" ResourceQuota {prefixes[0]}{resource} allows {limit}. Delete those that you do not need, restore"
+                " with another volume type, or ask an administrator to delete the retained PersistentVolumes or to"
+                " raise the quota",
+                reason="NamespaceQuotaExceeded",
+            )

@@ -19,12 +19,17 @@ from cinderbank.errors import Conflict, SourceGone
 from cinderbank.facts import ImageId, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.pvc.client import KubePvcs
-from cinderbank.kube.pvc.volume_owners import VolumeOwners
+from cinderbank.kube.pvc.volume_owners import VolumeOwner, VolumeOwners
+from cinderbank.lineage import CREATED_EMPTY
 from cinderbank.ports.cloud import Cinder
-from cinderbank.runs.intents import BACKUP_TAG, STANDBY_TAG
+from cinderbank.runs.intents import BACKUP_TAG, RESTORE_TAG, STANDBY_TAG
+from cinderbank.runs.pvc.interface import PvcFacts
 
 NAMESPACE_TAG = "cinderbank.io/namespace"
 """On every volume and snapshot that is created for a namespace: SITE/NAMESPACE. Clusters may share a project."""
+GIVEN_TO_TAG = "cinderbank.io/given-to"
+"""On a volume that another namespace had before: the namespace that last backed it up. It outlasts the PersistentVolume
+that has given the volume to that namespace."""
 MAX_SNAPSHOTS_PER_VOLUME = 4
 """The members of a set take their snapshots before they queue, so the transfer slots do not limit these."""
 
@@ -66,14 +71,34 @@ class NamespaceVolumes:
             own.update(self.pvcs.bound_volumes())
         if unbound := [each for each in volumes if each.id not in own]:
             owners = self.owners.by_volume(is_fresh=is_fresh)
-            for volume in unbound:
-                # The Device transport binds a volume to a PVC in the operator's namespace.
-                namespaces = {each.namespace for each in owners.get(volume.id, ())} - {self.operator_namespace}
-                if namespaces == {self.namespace} or (not namespaces and self._is_tagged(volume)):
-                    own.add(volume.id)
+            own.update(each.id for each in unbound if self._owns_unbound(each, owners.get(each.id, ())))
         found = [each for each in volumes if each.id in own]
         self._shown.update((each.id, each) for each in found)
         return found
+
+    def _owns_unbound(self, volume: VolumeFacts, owners: Sequence[VolumeOwner]) -> bool:
+        if volume.metadata.get(GIVEN_TO_TAG, self.namespace) != self.namespace:
+            return False  # it has another team's data, whatever has become of that team's PersistentVolume
+        if namespaces := self._namespaces_of(owners):
+            return namespaces == {self.namespace}
+        return self._is_tagged(volume)
+
+    def _namespaces_of(self, owners: Sequence[VolumeOwner]) -> set[str]:
+        # The Device transport binds a volume to a PVC in the operator's namespace.
+        return {each.namespace for each in owners} - {self.operator_namespace}
+
+    def _cached_namespaces_of(self, volume_id: VolumeId) -> set[str]:
+        return self._namespaces_of(self.owners.by_volume().get(volume_id, ()))
+
+    def _mark_if_given(self, volume: VolumeFacts) -> None:
+        """Record on a volume of this namespace's PVC that no earlier owner may have it any more."""
+        given_to = volume.metadata.get(GIVEN_TO_TAG)
+        if given_to == self.namespace:
+            return
+        created_for = volume.metadata.get(NAMESPACE_TAG, "").partition("/")[2]
+        owners = {given_to, created_for, *self._cached_namespaces_of(volume.id)}
+        if any(each and each != self.namespace for each in owners):
+            self.cinder.add_metadata(volume.id, {GIVEN_TO_TAG: self.namespace})
 
     def find_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
         return next(iter(self._select_own(filter(None, [self.cinder.find_volume(volume_id)]), is_fresh=True)), None)
@@ -100,8 +125,9 @@ class NamespaceVolumes:
         if BACKUP_TAG not in metadata:
             self._shown.pop(volume_id, None)
             self._require_own(volume_id)
-        elif self.pvcs.find_claim_of(volume_id) is None:
-            raise self._not_found_error(volume_id)
+        else:
+            self.require_bound(volume_id)
+            self._mark_if_given(self._require_own(volume_id))
         existing = self.cinder.snapshots_tagged(NAMESPACE_TAG, self._tag)
         if sum(each.volume_id == volume_id for each in existing) >= MAX_SNAPSHOTS_PER_VOLUME:
             raise Conflict(
@@ -122,7 +148,11 @@ class NamespaceVolumes:
     def clone_volume(self, source_id: VolumeId, *, metadata: Mapping[str, str], **fields: Any) -> VolumeFacts:
         self._shown.pop(source_id, None)
         with self.quota_lock:
-            self.require_quota(fields["size_gib"], self._require_own(source_id).volume_type)
+            source = self._require_own(source_id)
+            if _was_restored(source) and not self._cached_namespaces_of(source_id):
+                # It had a PersistentVolume, which an administrator deletes to give the volume away.
+                raise self._not_found_error(source_id)
+            self.require_quota(fields["size_gib"], source.volume_type)
             return self.cinder.clone_volume(source_id, metadata=self._with_tag(metadata), **fields)
 
     def create_volume(self, image_id: ImageId | None, *, metadata: Mapping[str, str], **fields: Any) -> VolumeFacts:
@@ -143,6 +173,11 @@ class NamespaceVolumes:
         if volume is not None and self._select_own([volume], is_fresh=True):
             self.cinder.delete_volume(volume_id)
 
+    def require_bound(self, volume_id: VolumeId) -> None:
+        """Raise SourceGone unless a PVC of this namespace has the volume. No other volume is backed up."""
+        if self.pvcs.find_claim_of(volume_id) is None:
+            raise self._not_found_error(volume_id)
+
     def require_quota(self, gib: int, volume_type: str, instead_of: str = "") -> None:
         """Raise ResourceFailed unless the namespace's ResourceQuotas allow another volume without a PVC."""
         if not (limits := read_storage_limits(self.api, self.namespace)):
@@ -152,13 +187,16 @@ class NamespaceVolumes:
             is_retained = any(each.is_retained and each.namespace == self.namespace for each in owners)
             if is_retained and handle not in volumes and (found := self.cinder.find_volume(VolumeId(handle))):
                 volumes[found.id] = found
-        charged_gib = {each: facts.size_gib(pvc.requested_bytes) for each, pvc in self.pvcs.bound_volumes().items()}
+        pvcs = self.pvcs.bound_volumes()
         held = [
-            UnchargedVolume(max(0, it.size_gib - charged_gib.get(it.id, 0)), it.volume_type, it.id in charged_gib)
+            _uncharged_part(it, pvcs.get(it.id))
             for it in volumes.values()
             if it.id != instead_of and it.status != "deleting" and BACKUP_TAG not in it.metadata
         ]
-        require_within_limits(limits, read_class_types(self.api), held, UnchargedVolume(gib, volume_type))
+        # A StorageClass and a restore may give the ID of a volume type, but a volume always shows its name.
+        names = {each.id: each.name for each in self.cinder.volume_types()}
+        class_types = {name: names.get(each, each) for name, each in read_class_types(self.api).items()}
+        require_within_limits(limits, class_types, held, UnchargedVolume(gib, names.get(volume_type, volume_type)))
 
     def _call_for_own_volume(self, method: str, volume_id: VolumeId, *arguments: Any, **fields: Any) -> Any:
         return getattr(self.cinder, method)(self._require_own(volume_id).id, *arguments, **fields)
@@ -180,3 +218,20 @@ class NamespaceVolumes:
 
     def _with_tag(self, metadata: Mapping[str, str]) -> dict[str, str]:
         return {**metadata, NAMESPACE_TAG: self._tag}
+
+
+def _was_restored(volume: VolumeFacts) -> bool:
+    return RESTORE_TAG in volume.metadata or CREATED_EMPTY in volume.metadata
+
+
+def _uncharged_part(volume: VolumeFacts, pvc: PvcFacts | None) -> UnchargedVolume:
+    if pvc is None:
+        return UnchargedVolume(volume.size_gib, volume.volume_type)
+    charged_gib = min(volume.size_gib, facts.size_gib(pvc.requested_bytes))
+    return UnchargedVolume(
+        volume.size_gib - charged_gib,
+        volume.volume_type,
+        is_bound=True,
+        charged_gib=charged_gib,
+        charged_class=pvc.storage_class,
+    )

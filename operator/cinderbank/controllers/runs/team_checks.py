@@ -1,4 +1,5 @@
-"""Fails a backup or restore that asks a ClusterBackupBank for more than a team may have, before it creates anything."""
+"""Fails a backup or restore that asks a ClusterBackupBank for more than a team may have, before it creates anything.
+Keeps a restore from deleting a volume that may have been given to another team."""
 
 from __future__ import annotations
 
@@ -9,11 +10,15 @@ from cinderbank.backup.steps import BackupObserved
 from cinderbank.controllers.context.cluster_access import NamespaceCloud, not_allowed_error
 from cinderbank.errors import SourceGone
 from cinderbank.facts import size_gib
+from cinderbank.lineage import NOT_OWNER
 from cinderbank.ports.bank import source_volume_facts
 from cinderbank.restore.placement import choose_placement
+from cinderbank.restore.pvc.binding import DeletePersistentVolume
 from cinderbank.restore.standby_state import StandbyMode
-from cinderbank.restore.steps import RestoreObserved
+from cinderbank.restore.steps import OnDelete, RestoreObserved
+from cinderbank.runs import intents
 from cinderbank.runs.reconcile import RunKind
+from cinderbank.runs.state import Phase
 from cinderbank.runs.steps import ReconcileContext
 
 
@@ -27,9 +32,48 @@ def with_team_checks(kind: RunKind[Any], cloud: NamespaceCloud) -> RunKind[Any]:
                 _check_restore(seen, cloud)
             else:
                 _check_backup(seen, cloud)
+        if isinstance(seen, BackupObserved) and seen.source is not None and _may_lack_pvc(seen):
+            cloud.volumes.require_bound(seen.source.id)
+        if isinstance(seen, RestoreObserved) and _may_be_given_away(seen):
+            return _without_restored_volume(seen, context)
         return seen
 
     return replace(kind, observe=observe)
+
+
+def _may_lack_pvc(seen: BackupObserved) -> bool:
+    """Return True if a backup begins without naming a PVC, or its snapshot was refused: a rollback may have retained
+    the volume while it waited. The namespace still sees such a volume, so the snapshot would be requested for ever."""
+    memory = seen.memory
+    if seen.is_ending or seen.snapshots or memory.snapshot_taken_at is not None:
+        return False
+    if memory.source is None:
+        return seen.request.claim_name is None
+    return memory.failures > 0
+
+
+def _may_be_given_away(seen: RestoreObserved) -> bool:
+    """Return True if the restore is about to delete its volume, but somebody else has deleted its PersistentVolume.
+    An administrator does that to give the volume to another team, whose own PersistentVolume may be gone by now."""
+    memory, request = seen.memory, seen.request
+    is_completed = memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
+    if not (is_completed and seen.identity.deleting and request.on_delete is OnDelete.DELETE):
+        return False
+    if request.claim is None or seen.persistent_volume is not None:
+        return False
+    return intents.find(memory, DeletePersistentVolume.intent) is None
+
+
+def _without_restored_volume(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
+    volume_id = seen.memory.created_volume_id
+    others = [each for each in seen.volumes if each.id != volume_id]
+    if len(others) < len(seen.volumes):
+        message = (
+            f"volume {volume_id} is not deleted: an administrator has deleted its PersistentVolume, so it may have been"
+            " given to another team. Ask the administrator to delete it in Cinder"
+        )
+        context.records.event(NOT_OWNER, message, warning=True)
+    return replace(seen, volumes=others)
 
 
 def _check_backup(seen: BackupObserved, cloud: NamespaceCloud) -> None:

@@ -87,6 +87,7 @@ class DeletePersistentVolume(Delete):
     """Delete the PersistentVolume, but not its Cinder volume."""
 
     intent = "delete-persistent-volume"
+    durable = True  # the intent distinguishes this deletion from an administrator's, who may give the volume away
     kind = "persistentvolume"
     name: str = ""
 

@@ -47,3 +47,27 @@ def test_one_more_gib(limits, volume_type, fits):
     held = [UnchargedVolume(2, "ssd"), UnchargedVolume(4, "hdd", is_bound=True)]
     with nullcontext() if fits else pytest.raises(ResourceFailed, match=next(iter(limits))):
         require_within_limits(limits, CLASS_TYPES, held, UnchargedVolume(1, volume_type))
+
+
+@pytest.mark.parametrize(
+    ("limits", "charged_class", "fits"),
+    [
+        ({SLOW + STORAGE: 1, SLOW + COUNT: 1}, "slow", True),
+        ({SLOW + STORAGE: 5, SLOW + COUNT: 2}, "fast", True),
+        ({SLOW + STORAGE: 4}, "fast", False),
+        ({SLOW + STORAGE: 4}, "", False),
+        ({SLOW + COUNT: 1}, "usual", False),
+        ({STORAGE: 1, COUNT: 1}, "fast", True),
+    ],
+)
+def test_a_pvc_of_another_class_does_not_pay_for_the_class_of_its_volume(limits, charged_class, fits):
+    held = [UnchargedVolume(0, "hdd", is_bound=True, charged_gib=4, charged_class=charged_class)]
+    with nullcontext() if fits else pytest.raises(ResourceFailed, match=next(iter(limits))):
+        require_within_limits(limits, CLASS_TYPES, held, UnchargedVolume(1, "hdd"))
+
+
+def test_the_default_type_must_fit_every_class_unless_one_stands_for_it():
+    limits, new = {SLOW + STORAGE: 0}, UnchargedVolume(1, "")
+    require_within_limits(limits, CLASS_TYPES, [], new)
+    with pytest.raises(ResourceFailed, match=SLOW):
+        require_within_limits(limits, {"fast": "ssd", "slow": "hdd"}, [], new)
