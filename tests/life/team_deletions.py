@@ -181,6 +181,7 @@ def the_deprecated_copies_of_a_backup_stay(site):
     site.run(MINUTE)
     copied = _back_up_as_version_0_5(site, "copied", bankRef={"name": "cluster"}, copies=[OFFSITE])
     _delete(site, "copied")
+    site.run(10 * MINUTE)
     assert site.get(BACKUP, "team", "copied") is None
     assert copied in _stored(site, "offsite") and copied not in _stored(site)
 
