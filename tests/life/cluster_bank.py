@@ -67,10 +67,15 @@ def new_namespaces_and_pvcs_are_protected_by_the_next_run(site):
     assert site.operator._collect_gauges()["cluster_bank_pvcs"]["cluster", "protected"] == 4
 
 
-def an_idle_cluster_bank_writes_nothing(site):
-    before = site.get(PARENT, ""), [it["metadata"]["generation"] for it in site.all(BANK, POLICY)]
-    site.run(HOUR / 4)
-    assert (site.get(PARENT, ""), [it["metadata"]["generation"] for it in site.all(BANK, POLICY)]) == before
+def an_idle_cluster_bank_only_renews_its_check_time(site):
+    before = {**site.summary}, [it["metadata"]["generation"] for it in site.all(BANK, POLICY)]
+    versions = set()
+    for _ in range(15):
+        site.run(HOUR / 60)
+        versions.add(site.get(PARENT, "")["metadata"]["resourceVersion"])
+    assert site.summary["lastCheckTime"] > before[0]["lastCheckTime"] and len(versions) <= 4, versions
+    status = site.summary | {"lastCheckTime": before[0]["lastCheckTime"]}
+    assert (status, [it["metadata"]["generation"] for it in site.all(BANK, POLICY)]) == before
 
 
 def a_team_restores_and_rolls_back_without_naming_a_bank(site):
@@ -113,7 +118,12 @@ def a_weaker_team_policy_is_reported(site):
     site.create(POLICY, "team", "db", _OWN_POLICY | {"schedule": "@yearly"})
     site.run(3 * HOUR, may_doze=True)
     site.back_up_all()
-    assert _listed(site) == {"team/data": "TooOld", "shop/cache": "Excluded"}, site.summary
+    assert _listed(site) == {"shop/cache": "Excluded"}, site.summary
+    assert [(it["namespace"], it["reason"]) for it in site.summary["problems"]] == [("team", "TeamPolicyLate")]
+    site.edit(PARENT, "", policy={"suspend": True})
+    site.run(3 * HOUR, may_doze=True)
+    site.run(60)
+    assert _listed(site)["team/data"] == "TooOld", site.summary
     assert site.reason(PARENT, "", condition="Protected") == "PVCsUnprotected"
     assert site.reason(PARENT, "") == "Validated"
 

@@ -1,13 +1,13 @@
 """Makes the default policy of a ClusterBackupBank a floor under the policies of a team. Pure functions.
 
 The default policy leaves a PVC to a working policy of the team while that meets the cluster's objective. Otherwise it
-backs up the PVC and the rest of its consistency group. When a PVC that its last run has left out becomes overdue, it
+backs up the PVC and the rest of its consistency group. When a PVC that it has left to a team becomes overdue, it
 starts a run at once, because the next scheduled one may be a whole period away.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -37,57 +37,62 @@ class TeamPolicy:
     uses_cluster_cloud: bool
 
 
+@dataclass(frozen=True, slots=True)
+class DefaultPolicy:
+    objective: Objective
+    created_at: datetime
+    pvcs: Mapping[VolumeId, str]
+    """The names of the namespace's PVCs that it does not exclude."""
+    backups: Sequence[Child]
+
+
 def decide_floor(
-    policies: Sequence[TeamPolicy],
-    pvcs: Mapping[VolumeId, str],
-    backups: Sequence[Child],
-    objective: Objective,
-    since: datetime,
-    now: datetime,
+    default: DefaultPolicy, policies: Sequence[TeamPolicy], backups: Sequence[Child], now: datetime
 ) -> Floor:
-    """Decide which volumes the default policy takes over. `pvcs` names the PVCs that it does not exclude. `backups` are
-    those of all policies of the namespace that count, and `since` is when the default policy was created."""
-    lapse_at = _lapse_times(policies, pvcs, backups, objective, since)
+    """Decide which volumes the default policy takes over. `backups` are those that count, of all policies."""
+    lapse_at = _lapse_times(default, policies, backups)
     on_time = {volume_id for volume_id, at in lapse_at.items() if now <= at}
     taken_over: set[VolumeId] = set()
     late_policies: dict[str, list[str]] = {}
     for policy in policies:
         for group in policy.groups:
-            members = [each for each in group if each in pvcs]
+            members = [each for each in group if each in default.pvcs]
             if late := [each for each in members if each not in on_time]:
                 # A restore needs the whole group from one run, also the members that another policy has backed up.
                 taken_over.update(members)
-                late_policies.setdefault(policy.name, []).extend(pvcs[each] for each in late)
-    backed_up_until = {it: objective.deadline(good.point_at) for it, good in newest_good_backups(backups).items()}
+                late_policies.setdefault(policy.name, []).extend(default.pvcs[each] for each in late)
+    own_names = {each.name for each in default.backups}
+    overdue_at = dict(lapse_at)
+    for volume_id, newest in newest_good_backups(backups).items():
+        # The second case is a PVC whose policy was suspended or deleted since the default policy's last run.
+        if volume_id in lapse_at or newest.name not in own_names:
+            overdue_at[volume_id] = default.objective.deadline(newest.point_at)
     return Floor(
         volumes=frozenset(taken_over),
         late_policies=late_policies,
         next_lapse_at=min((lapse_at[each] for each in on_time), default=None),
-        overdue_at=lapse_at | backed_up_until,
+        overdue_at=overdue_at,
     )
 
 
 def _lapse_times(
-    policies: Sequence[TeamPolicy],
-    pvcs: Collection[VolumeId],
-    backups: Sequence[Child],
-    objective: Objective,
-    since: datetime,
+    default: DefaultPolicy, policies: Sequence[TeamPolicy], backups: Sequence[Child]
 ) -> dict[VolumeId, datetime]:
     """Return for each volume when the last of its policies misses the objective."""
     lapse_at: dict[VolumeId, datetime] = {}
     for policy in policies:
         if not policy.uses_cluster_cloud:
             continue  # none of its backups will count, so there is nothing to wait for
-        for volume_id, covered_at in _covered_times(policy, backups, since).items():
-            if volume_id in pvcs:
-                deadline = objective.deadline(covered_at)
+        for volume_id, covered_at in _covered_times(policy, backups, default.created_at).items():
+            if volume_id in default.pvcs:
+                deadline = default.objective.deadline(covered_at)
                 lapse_at[volume_id] = max(deadline, lapse_at.get(volume_id, deadline))
     return lapse_at
 
 
 def _covered_times(policy: TeamPolicy, backups: Sequence[Child], since: datetime) -> dict[VolumeId, datetime]:
-    """Return for each volume of the policy the time from which the objective counts."""
+    """Return for each volume of the policy the time from which the objective counts. `since` is when the default
+    policy was created."""
     complete = recovery_points(policy.backups, {each.id: each.id for each in policy.volumes})
     # A new policy has only the time that the PVC had left. So creating it again and again postpones no backup.
     inherited = newest_good_backups(each for each in backups if each.point_at <= policy.created_at)
@@ -113,7 +118,9 @@ def with_due_catch_up(
     if memory.run is not None or not floor.overdue_at:
         return decision, None
     last_run_at = memory.last_run_at or since
-    tried = {it.volume_id for it in children if it.run_at >= last_run_at or it.state is ChildState.WORKING}
+    # A scheduled time at which the team's policies had all PVCs starts no run.
+    last_chance_at = max(last_run_at, memory.judged_until or last_run_at)
+    tried = {it.volume_id for it in children if it.run_at >= last_chance_at or it.state is ChildState.WORKING}
     left_out = [each for each in selected if each in floor.overdue_at and each not in tried]
     times = [floor.overdue_at[each] for each in left_out]
     due_at = min((each for each in times if each > last_run_at), default=None)

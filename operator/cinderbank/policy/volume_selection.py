@@ -62,7 +62,7 @@ class Floor:
     next_lapse_at: datetime | None = None
     """When the next policy of the team misses the objective, unless it completes a run."""
     overdue_at: Mapping[VolumeId, datetime] = field(default_factory=dict)
-    """When each volume has no backup within the objective any more, by whichever policy."""
+    """When each volume that was left to the team has no backup within the objective any more, by whichever policy."""
 
 
 @dataclass(frozen=True, slots=True)

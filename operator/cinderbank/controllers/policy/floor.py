@@ -11,7 +11,7 @@ from cinderbank.controllers.policy.status import ValidPolicy
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import VolumeId
 from cinderbank.kube.inventory import ProjectKey
-from cinderbank.policy.floor import TeamPolicy, decide_floor
+from cinderbank.policy.floor import DefaultPolicy, TeamPolicy, decide_floor
 from cinderbank.policy.objective import ClusterCloud, Objective
 from cinderbank.policy.volume_selection import Child, Floor, Selection
 
@@ -44,7 +44,7 @@ def read_floor(
         )
     backups = [*filter(counts, inventory.policy_backups(namespace))]
     objective = Objective(default.rpo, default.spec.to_rules(default.key.uid))
-    return decide_floor(policies, pvcs, backups, objective, default.since, default.now)
+    return decide_floor(DefaultPolicy(objective, default.since, pvcs, default.children), policies, backups, default.now)
 
 
 def _uses_cloud(context: Context, project: ProjectKey, cloud: ClusterCloud) -> bool:

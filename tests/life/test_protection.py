@@ -1,0 +1,12 @@
+"""Runs the scenes of protection.py."""
+
+import pytest
+
+from tests.life.discovery import scenes_of
+
+SLOW = ["creating_*", "a_suspended_*", "a_teams_own_*", "an_own_bank_*", "a_later_run_*"]
+
+
+@pytest.mark.parametrize("scene", scenes_of("protection", sweep=SLOW))
+def test_what_protected_means(play, scene):
+    play(scene)

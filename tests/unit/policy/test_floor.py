@@ -1,0 +1,126 @@
+"""The default policy of a ClusterBackupBank as a floor. It runs daily, and its objective is a day and a half."""
+
+from dataclasses import replace
+
+import pytest
+
+from cinderbank.policy.floor import DefaultPolicy, TeamPolicy, decide_floor, with_due_catch_up
+from cinderbank.policy.objective import ClusterCloud, Objective
+from cinderbank.policy.schedule import Run, RunDecision, RunMemory, RunRules, parse_schedule
+from cinderbank.policy.volume_selection import ChildState, Floor
+from tests.fakes.clock import START
+from tests.unit.policy.children import DAY, child, volume, volume_id
+
+OBJECTIVE = Objective(1.5 * DAY, RunRules(parse_schedule("@daily", "Etc/UTC")))
+FAILED, WORKING, LOST = ChildState.FAILED, ChildState.WORKING, ChildState.LOST
+
+
+def at(days):
+    return START + days * DAY
+
+
+def team(backups=(), numbers=(1, 2), *, hooks=False, name="db", created=0, volumes_created=0, is_ours=True):
+    ids = [volume_id(each) for each in numbers]
+    if hooks:
+        backups = [replace(it, has_hooks=True, set_name=str(it.run_at), set_size=len(ids)) for it in backups]
+    volumes = [volume(each, created_at=at(volumes_created)) for each in numbers]
+    return TeamPolicy(name, at(created), volumes, [ids] if hooks else [[each] for each in ids], backups, is_ours)
+
+
+def both(days, policy="db"):
+    return [child(days, of=1, policy=policy), child(days, of=2, policy=policy)]
+
+
+def floor_of(*policies, own=(), others=(), pvcs=(1, 2), created=0):
+    """Decide on day 10."""
+    default = DefaultPolicy(OBJECTIVE, at(created), {volume_id(each): f"pvc-{each}" for each in pvcs}, own)
+    backups = [*own, *others]
+    for policy in policies:
+        backups += policy.backups
+    return decide_floor(default, policies, backups, at(10))
+
+
+SECOND_FAILS = [*both(8), child(9, of=1), child(9, FAILED, of=2)]
+CASES = {
+    "on time": (floor_of(team(both(9))), []),
+    "exactly at the objective": (floor_of(team(both(8.5))), []),
+    "too old": (floor_of(team(both(8))), [1, 2]),
+    "one volume fails": (floor_of(team(SECOND_FAILS)), [2]),
+    "one volume of a group fails": (floor_of(team(SECOND_FAILS, hooks=True)), [1, 2]),
+    "the members of a group fail in turn": (
+        floor_of(team([*SECOND_FAILS, child(9.5, FAILED, of=1), child(9.5, of=2)], hooks=True)),
+        [1, 2],
+    ),
+    "still running": (floor_of(team([*both(8), child(9, of=1), child(9, WORKING, of=2)])), [2]),
+    "lost from the bank": (floor_of(team([*both(8), child(9, of=1), child(9, LOST, of=2)])), [2]),
+    "an excluded PVC": (floor_of(team(SECOND_FAILS), pvcs=[1]), []),
+    "an excluded member": (floor_of(team(SECOND_FAILS, hooks=True), pvcs=[1]), [1]),
+    "a second policy is on time": (floor_of(team(both(2)), team(both(9), name="daily")), []),
+    "a second policy has a part of the group": (
+        floor_of(team(both(2), hooks=True), team([child(9, of=1)], [1], name="daily")),
+        [1, 2],
+    ),
+    "the default policy has stood in": (floor_of(team(both(2)), own=both(9, "cluster")), [1, 2]),
+    "a new policy has the time that was left": (floor_of(team(created=9.5), own=both(9, "cluster")), []),
+    "a new policy gains no time": (floor_of(team(created=9.9), own=both(8, "cluster")), [1, 2]),
+    "a new policy for old PVCs without backups": (floor_of(team(created=9.9)), [1, 2]),
+    "new volumes": (floor_of(team(volumes_created=9)), []),
+    "a new policy in a new cluster": (floor_of(team(created=9.5), created=9), []),
+    "an old policy that never worked, in a new cluster": (floor_of(team(), created=9.9), [1, 2]),
+    "another cloud": (floor_of(team(volumes_created=9.9, is_ours=False)), [1, 2]),
+}
+
+
+@pytest.mark.parametrize(("floor", "expected"), CASES.values(), ids=CASES)
+def test_which_volumes_the_default_policy_takes_over(floor, expected):
+    assert floor.volumes == {volume_id(each) for each in expected}
+    assert bool(floor.late_policies) == bool(expected)
+
+
+def test_only_volumes_that_were_left_to_a_team_become_overdue():
+    own = [child(9, of=each, policy="cluster") for each in (1, 2)] + [child(7, of=3, policy="cluster")]
+    floor = floor_of(team([child(9.5, of=1)], [1]), own=own, others=[child(9.25, of=3)], pvcs=(1, 2, 3))
+    assert floor.overdue_at == {volume_id(1): at(11), volume_id(3): at(10.75)}
+    assert floor.next_lapse_at == at(11)
+
+
+CATCH_UPS = {
+    "overdue since the last run": (9.5, RunMemory(last_run_at=at(9)), [], "now"),
+    "not overdue yet": (10.5, RunMemory(last_run_at=at(9)), [], at(10.5)),
+    "the last run began after that": (9.5, RunMemory(last_run_at=at(9.7)), [], None),
+    "the last run has tried": (9.5, RunMemory(last_run_at=at(9)), [child(9, FAILED)], None),
+    "a later scheduled time was idle": (9.5, RunMemory(last_run_at=at(8), judged_until=at(9)), [child(8)], "now"),
+    "an earlier backup is running": (9.5, RunMemory(last_run_at=at(9)), [child(8, WORKING)], None),
+    "a run is active": (9.5, RunMemory(last_run_at=at(9), run=Run(at(9))), [], None),
+    "overdue before the installation": (4, RunMemory(), [], None),
+}
+
+
+@pytest.mark.parametrize(("overdue", "memory", "children", "expected"), CATCH_UPS.values(), ids=CATCH_UPS)
+def test_when_a_run_starts_outside_the_schedule(overdue, memory, children, expected):
+    floor = Floor(overdue_at={volume_id(1): at(overdue)})
+    before = RunDecision(memory, False, 0, at(11))
+    decision, due_at = with_due_catch_up(before, floor, [volume_id(1)], children, at(5), at(10))
+    if expected == "now":
+        assert decision.began and decision.memory.run == Run(at(10)) and decision.memory.last_run_at == at(10)
+    else:
+        assert (decision, due_at) == (before, expected)
+
+
+@pytest.mark.parametrize(
+    ("project", "expected"),
+    [
+        ("p1 one https://keystone/v3", True),
+        ("p1  https://internal/v3/", True),
+        ("p2 one https://keystone/v3", False),
+        ("p1 one https://team/v3", False),
+        ("p1 one https://team/ https://keystone/v3", False),
+        ("", False),
+    ],
+)
+def test_which_backups_come_from_the_clusters_cloud(project, expected):
+    cloud = ClusterCloud("p1 one https://keystone/v3", ["https://keystone/v3/", "https://internal/v3"])
+    backup = replace(child(1), project=project)
+    assert cloud.is_source_of(backup) is expected
+    assert not replace(cloud, project="").is_source_of(backup)
+    assert cloud.is_source_of(replace(backup, cluster_bank="cluster"))
