@@ -170,3 +170,4 @@ nav:
     - adr/0052-compression-level.md
     - adr/0053-cluster-backup-bank.md
     - adr/0054-root-disks.md
+    - adr/0055-teams-take-turns.md
