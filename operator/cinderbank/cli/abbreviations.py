@@ -8,7 +8,11 @@ from itertools import takewhile
 _STATEFULSET = {"--st": "--statefulset", "--sta": "--statefulset"}
 _DRY_RUN = {"--d": "--dry-run"}
 RELEASED = {
-    "init": {"--a": "--access-key-id-file", **{"--namespace"[:end]: "--namespace" for end in range(4, 11)}},
+    "init": {
+        "--a": "--access-key-id-file",
+        "--no": "--nodes-cloud",
+        **{"--namespace"[:end]: "--namespace" for end in range(4, 11)},
+    },
     "backup": {"--d": "--description"},
     "restore": {"--cla": "--claim", "--clai": "--claim", "--all-": "--all-namespaces", **_STATEFULSET, **_DRY_RUN},
     "rollback": _STATEFULSET | _DRY_RUN,
