@@ -116,7 +116,7 @@ class Operator:
         facts = BankFacts(manifest=True, sealed=True)
         bank: Any = StoredBank(self.store, "site-a")
         bank.observe, bank.damaged_backups = lambda site, backup_id: facts, frozenset
-        return SimpleNamespace(bank=bank)
+        return SimpleNamespace(bank=bank, spec=SimpleNamespace(cluster_bank=None))
 
 
 def test_from_a_policy_to_backups_to_retention(api: KubeApi, namespace: Namespace) -> None:

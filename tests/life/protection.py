@@ -270,7 +270,7 @@ def a_lost_pvc_is_a_problem_and_an_unbound_one_is_not(site):
     assert _counts(site) == {"protected": 2, "unbound": 1} and _listed(site) == {"waiting": "Unbound"}
     assert site.reason(PARENT, "", condition="Protected") == "YoungEnough"
     site.kube.drop(persistent_volume_path(site.plane.volume_of("log")["metadata"]["name"]))
-    site.kube.merge_patch(f"{pvc_path('team', 'log')}/status", {"status": {"phase": "Lost"}})
+    site.kube.merge_patch(pvc_path("team", "log"), {"status": {"phase": "Lost"}})
     site.run(20)
     assert _counts(site) == {"protected": 1, "unbound": 1, "lost": 1} and _listed(site)["log"] == "PVCLost"
     assert site.reason(PARENT, "", condition="Protected") == "PVCsUnprotected"

@@ -292,10 +292,10 @@ def _is_backup_of(backup: VolumeBackup, volume_id: str) -> bool:
         return False  # an existing snapshot may be of any age
     if backup.status.source is not None and backup.status.source.id:
         return backup.status.source.id.lower() == volume_id.lower()
-    if source.root_disk_of:
-        return lineage.root_disk_id(source.root_disk_of) == volume_id.lower()
-    # It has not found its volume yet. A PVC or a name may turn out to be any volume.
-    return (source.volume_id or "").lower() == volume_id.lower()
+    if source.persistent_volume_claim or source.volume_name:
+        return False  # it has not found its volume yet, which may turn out to be any
+    named = lineage.root_disk_id(source.root_disk_of) if source.root_disk_of else source.volume_id
+    return named is None or named.lower() == volume_id.lower()
 
 
 def is_default_policy(raw: Mapping[str, Any]) -> bool:

@@ -31,7 +31,7 @@ def rebuilt(**retention):
     house.clouds.found = [volume(1)]
     bank = StoredBank(house.store, "a", now=house.clock.now)
     bank.open()
-    house.context.open_bank = lambda *_: SimpleNamespace(bank=bank)
+    house.context.open_bank = lambda *_: SimpleNamespace(bank=bank, spec=SimpleNamespace(cluster_bank=None))
     return house
 
 

@@ -209,7 +209,7 @@ class House:
         damaged = frozenset(("a", each) for each in self.damaged)
         bank: Any = StoredBank(self.store, "a")
         bank.observe, bank.damaged_backups = observe, lambda: damaged
-        return SimpleNamespace(bank=bank)
+        return SimpleNamespace(bank=bank, spec=SimpleNamespace(cluster_bank=None))
 
 
 def SimpleKey(kind: str, namespace: str, name: str, uid: str) -> Any:
