@@ -18,7 +18,7 @@ spec:
     secretName: openstack    # openstack-secret.yaml
     cloudName: openstack
   namespaceSelector: {}      # all namespaces except the operator's
-  policy:                    # for the PVCs that no policy of a team selects
+  policy:                    # for the PVCs that no policy of a team backs up in time
     schedule: "0 2 * * *"
     retention:
       keepDaily: 7

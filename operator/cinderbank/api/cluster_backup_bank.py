@@ -124,7 +124,8 @@ class ClusterBackupBankSpec(ApiModel):
     mappings: Mappings | None = None
     """Default mappings of volume types, availability zones and StorageClasses for all restores and standbys."""
     policy: DefaultPolicy | None = None
-    """The policy for the PVCs that no policy of a team backs up within this policy's objective. If unset, teams schedule their own backups."""
+    """The policy for the PVCs that no policy of a team backs up within this policy's objective. If unset, teams schedule
+    their own backups."""
 
     def bank_for(self, name: str, namespace: str) -> BackupBankSpec:
         """Return the only spec with which a namespace may use the ClusterBackupBank `name`."""
