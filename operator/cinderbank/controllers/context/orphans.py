@@ -1,22 +1,24 @@
-"""Cleans up in the cloud for objects whose namespace was deleted before they were finished.
+"""Cleans up in the cloud for objects that are gone before they were finished.
 
 Kubernetes deletes a namespace's Secrets too, so an operator that starts later cannot clean up, and a cloud may be down
 for days. A namespace does not wait for that: an object is released `CLEANUP_TIMEOUT` after its deletion. Its possible
 orphans are recorded in a ConfigMap in the operator's namespace, and deleted once any Secret opens their project.
+The same is done for a run under a ClusterBackupBank whose finalizer was removed: see `controllers.runs.vanished`.
 In the bank nothing is deleted: maintenance ends the session of a backup that nobody continues.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from contextlib import suppress
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
 
 from cinderbank.api.view import VolumeRestore
 from cinderbank.errors import CinderbankError, Conflict, Permanent
-from cinderbank.facts import BackupId
+from cinderbank.facts import BackupId, VolumeFacts
 from cinderbank.kube.client import KubeApi, is_deleting_or_gone
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.kube.paths import namespace_path
@@ -35,7 +37,21 @@ log = logging.getLogger(__name__)
 
 CLEANUP_TIMEOUT = timedelta(minutes=15)
 INTERVAL_SECONDS = 600.0
+FOLLOW_UP_SECONDS = 30.0
+"""A snapshot can be deleted only when its volume is gone, and other teams may be waiting for the quota of both."""
 ORPHAN_LABEL = f"{GROUP}/left-in-cloud"
+CLUSTER_BANK_KEY = "clusterBank"
+"""In the record of a run whose finalizer was removed: the ClusterBackupBank that opens its project."""
+HANDED_OVER_TAG = f"{GROUP}/handed-over"
+"""On a volume that was restored under a ClusterBackupBank, from just before it gets its PersistentVolume."""
+
+
+@dataclass(frozen=True, slots=True)
+class OrphanProject:
+    cinder: Cinder
+    glance: Glance
+    persistent_volumes: Callable[[], Container[str]] = tuple
+    """Returns the IDs of the volumes that must stay for now, because a PersistentVolume names them."""
 
 
 class OrphanCleaner:
@@ -58,6 +74,8 @@ class OrphanCleaner:
         self._clock = clock
         self._projects = projects
         self._report_count = count
+        self._next_looks: dict[str, datetime] = {}
+        """When each record is due again, by uid. A record without an entry is due at every call."""
 
     def keep(self, raw: Raw) -> None:
         """Record and report the possible orphans of a VolumeBackup or VolumeRestore. Idempotent. Raises Unavailable."""
@@ -96,6 +114,19 @@ class OrphanCleaner:
         if nodes_project := status.get("nodesProject"):  # its volume may have been moved there
             self._create_record(f"left-{uid}-nodes", {**data, "project": nodes_project})
 
+    def keep_vanished(self, uid: str, entry: Mapping[str, str]) -> None:
+        """Record and report the possible orphans that an entry of the ledger names. Idempotent. Raises API errors."""
+        data = {**entry, "since": self._clock.now().isoformat()}
+        message = (
+            f"{data['object']} was deleted without its finalizer, before its clean-up in the cloud was done. Project:"
+            f" {data['project']}. The operator deletes the images named {data['images']}"
+        )
+        if data["tag"]:
+            message += f", and the snapshots and volumes with metadata {data['tag']} that no PVC may need"
+        with suppress(Conflict):  # an earlier call has recorded it
+            self._store_record(f"left-{uid}", data, message)
+            log.warning("%s", message)
+
     def _release_pvc(self, restore: VolumeRestore) -> bool:
         """Release the PVC of a rollback, and delete a reserved PersistentVolume, which a later namespace of this name
         would otherwise get. Return True if the Cinder volume must stay, because a PVC has it or may need it."""
@@ -127,7 +158,6 @@ class OrphanCleaner:
 
     def _create_record(self, name: str, data: Mapping[str, str]) -> None:
         tag, images = data["tag"], data["images"]
-        metadata = {"name": name, "namespace": self._namespace, "labels": {ORPHAN_LABEL: "true"}}
         message = (
             f"{data['object']} was deleted with its namespace before its clean-up in the cloud was done. Project:"
             f" {data['project']}. Possibly remaining: {data['resources']}; volumes and snapshots with metadata"
@@ -137,51 +167,86 @@ class OrphanCleaner:
         if not tag:
             message += ", except for the restored volume and its PersistentVolume, which a workload may need"
         try:
-            record = self._api.create(
-                self._path, {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
-            )
-            self._events.say(record, "LeftInCloud", message, warning=True)
+            self._store_record(name, data, message)
         except Conflict:
             return  # an earlier reconciliation has recorded it
         except Permanent as error:  # this must not block the deletion of the namespace
             message += f". This could not be recorded: {error.message}"
         log.warning("%s", message)
 
-    def clean(self) -> float:
-        """Delete the orphans in all open projects; return the seconds until the next call. Raises API server errors."""
-        records, projects = list(self._api.list_all(self._path, f"{ORPHAN_LABEL}=true")), self._projects()
-        self._report_count(len(records))
-        for each in records:
-            if each["data"]["project"] in projects:
-                try:
-                    self._delete_orphans(each, *projects[each["data"]["project"]])
-                except CinderbankError as error:
-                    log.info(
-                        "the cloud resources that %s left behind cannot be deleted yet: %s",
-                        each["data"]["object"],
-                        error.message,
-                    )
-        return INTERVAL_SECONDS
+    def _store_record(self, name: str, data: Mapping[str, str], message: str) -> None:
+        metadata = {"name": name, "namespace": self._namespace, "labels": {ORPHAN_LABEL: "true"}}
+        body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
+        self._events.say(self._api.create(self._path, body), "LeftInCloud", message, warning=True)
 
-    def _delete_orphans(self, record: Raw, cinder: Cinder, glance: Glance) -> None:
-        data = record["data"]
+    def clean(self, open_shared: Callable[[Mapping[str, str]], OrphanProject] | None = None) -> float:
+        """Delete the orphans in all open projects; return the seconds until the next call. `open_shared` opens the
+        project of a record that names a ClusterBackupBank. Raises API server errors."""
+        records = list(self._api.list_all(self._path, f"{ORPHAN_LABEL}=true"))
+        self._report_count(len(records))
+        now = self._clock.now()
+        self._next_looks = {uid: due_at for uid, due_at in self._next_looks.items() if due_at > now}
+        seconds = INTERVAL_SECONDS
+        for record in records:
+            data, uid = record["data"], record["metadata"]["uid"]
+            if uid in self._next_looks:
+                continue
+            try:
+                project = self._find_project(data, open_shared)
+                if project is None:
+                    continue
+                has_orphans = self._delete_orphans(record, project)
+            except CinderbankError as error:
+                log.info(
+                    "the cloud resources that %s left behind cannot be deleted yet: %s", data["object"], error.message
+                )
+                continue
+            if has_orphans and CLUSTER_BANK_KEY in data and now < _deadline(data):
+                seconds = FOLLOW_UP_SECONDS
+            else:
+                self._next_looks[uid] = now + timedelta(seconds=INTERVAL_SECONDS)
+        return seconds
+
+    def _find_project(
+        self, data: Mapping[str, str], open_shared: Callable[[Mapping[str, str]], OrphanProject] | None
+    ) -> OrphanProject | None:
+        if CLUSTER_BANK_KEY in data:
+            return None if open_shared is None else open_shared(data)
+        clients = self._projects().get(data["project"])
+        return None if clients is None else OrphanProject(*clients)
+
+    def _delete_orphans(self, record: Raw, project: OrphanProject) -> bool:
+        """Begin to delete the orphans of a record, and return True if it had any."""
+        data, cinder, glance = record["data"], project.cinder, project.glance
         key, _, value = data["tag"].partition("=")
-        deadline = datetime.fromisoformat(data["since"]) + timedelta(seconds=intents.LATE_SECONDS)
-        # A copy that somebody made may have our tag, too: see restore/drill.py.
-        volumes = [
-            each
-            for each in (cinder.volumes_tagged(key, value) if key else ())
-            if each.created_at and each.created_at < deadline and data["volume"] in ("", each.name)
-        ]
+        volumes = [each for each in (cinder.volumes_tagged(key, value) if key else ()) if _is_orphan(each, data)]
         snapshots = cinder.snapshots_tagged(key, value) if key else ()
         images = existing_images(image for name in data["images"].split() for image in glance.images_named(name))
+        # The PersistentVolume of a Job's device is about to go. Any other is an administrator's, who gets the alert.
+        held = project.persistent_volumes() if volumes else ()
+        unused = [each for each in volumes if each.id not in held]
         deletes = [partial(glance.delete_image, each.id) for each in images]
-        deletes += [partial(cinder.withdraw_offer, each.id) for each in volumes if each.status == OFFERED]
-        deletes += [partial(cinder.delete_volume, each.id) for each in volumes]
+        deletes += [partial(cinder.withdraw_offer, each.id) for each in unused if each.status == OFFERED]
+        deletes += [partial(cinder.delete_volume, each.id) for each in unused]
         deletes += [partial(cinder.delete_snapshot, each.id) for each in snapshots if not volumes]
         for delete in deletes:
             with suppress(Conflict, Permanent):  # another orphan still depends on it, or somebody protects it
                 delete()
-        if not (volumes or snapshots or images) and self._clock.now() > deadline:
+        has_orphans = bool(volumes or snapshots or images)
+        if not has_orphans and self._clock.now() > _deadline(data):
             self._api.delete(f"{self._path}/{record['metadata']['name']}", record["metadata"]["uid"])
             log.info("no resource of %s is left in the cloud", data["object"])
+        return has_orphans
+
+
+def _deadline(data: Mapping[str, str]) -> datetime:
+    """Return until when an unanswered request of the run may still create something."""
+    return datetime.fromisoformat(data["since"]) + timedelta(seconds=intents.LATE_SECONDS)
+
+
+def _is_orphan(volume: VolumeFacts, data: Mapping[str, str]) -> bool:
+    """Return True if a volume with the record's tag is the run's own, and no user may need it."""
+    if CLUSTER_BANK_KEY in data and HANDED_OVER_TAG in volume.metadata:
+        return False  # it has or had a PersistentVolume; the record is older than that, and cannot tell
+    # A copy that somebody made may have our tag, too: see restore/drill.py.
+    return volume.created_at is not None and volume.created_at < _deadline(data) and data["volume"] in ("", volume.name)

@@ -1,0 +1,184 @@
+"""Records each backup and restore that uses the cloud of a ClusterBackupBank, where its team cannot erase it.
+
+A team may remove our finalizer, and so delete a run together with the status that names its cloud resources. So before
+a run creates any, it gets an entry: a ConfigMap in the operator's namespace. The entry is deleted when the run has
+cleaned up. `vanished.py` looks for entries whose run is gone.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+
+from cinderbank.controllers.context.clients import Context, read_cluster_uid
+from cinderbank.controllers.context.cluster_access import unrestricted
+from cinderbank.controllers.context.orphans import CLUSTER_BANK_KEY, HANDED_OVER_TAG
+from cinderbank.errors import CinderbankError, Conflict, Permanent, SourceGone
+from cinderbank.facts import BackupId, VolumeId
+from cinderbank.kube.inventory import ProjectKey
+from cinderbank.kube.objects import Key, Raw
+from cinderbank.kube.paths import namespace_path
+from cinderbank.lineage import CREATED_EMPTY
+from cinderbank.model import GROUP
+from cinderbank.restore.steps import RestoreMemory
+from cinderbank.runs import intents
+from cinderbank.runs.state import Memory, RunReport
+from cinderbank.runs.steps import Records
+
+log = logging.getLogger(__name__)
+
+RUN_LABEL = f"{GROUP}/run"
+"""On an entry: the uid of its VolumeBackup or VolumeRestore."""
+
+
+class RunLedger:
+    """Reads and writes the entries. Raises the errors of the API server."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._entered: set[str] = set()
+        """The uids of the runs that this process has entered. It only saves requests."""
+
+    @cached_property
+    def cluster_uid(self) -> str:
+        return read_cluster_uid(self._context.api) or ""
+
+    @property
+    def _path(self) -> str:
+        return f"{namespace_path(self._context.devices.namespace)}/configmaps"
+
+    def entries(self, selector: str = RUN_LABEL) -> list[Raw]:
+        return list(self._context.api.list_all(self._path, selector))
+
+    def delete(self, entry: Raw) -> None:
+        self._context.api.delete(f"{self._path}/{entry['metadata']['name']}", entry["metadata"]["uid"])
+
+    def forget(self, key: Key) -> None:
+        self._entered.discard(key.uid)
+
+    def track(self, key: Key, raw: Raw, records: Records) -> Records:
+        """Return `records`, extended to maintain the entry if the run uses a ClusterBackupBank."""
+        reference = (raw.get("spec") or {}).get("cloudCredentialsRef") or {}
+        if not reference.get("clusterBank"):
+            return records  # the project is the team's own
+        project = ProjectKey(key.namespace, "", "", cluster_bank=reference["clusterBank"])
+        status = raw.get("status") or {}
+        return _TrackedRecords(
+            records,
+            enter=lambda memory: self._enter(key, project, memory, is_drill=bool(raw["spec"].get("drill"))),
+            leave=lambda: self._leave(key),
+            hand_over=lambda volume_id: self._hand_over(project, volume_id),
+            stored_steps={each.get("step") for each in status.get("intents") or ()},
+            was_final=bool((status.get("outcome") or {}).get("final")),
+        )
+
+    def _enter(self, key: Key, project: ProjectKey, memory: Memory, *, is_drill: bool) -> None:
+        if key.uid in self._entered:
+            return
+        data = {
+            "object": f"{key.kind} {key.namespace}/{key.name}",
+            "cluster": self.cluster_uid,
+            CLUSTER_BANK_KEY: project.cluster_bank,
+            "project": memory.project or "",
+            **_names_in_cloud(key.uid, memory, is_drill=is_drill),
+        }
+        metadata = {"name": f"run-{key.uid}", "labels": {RUN_LABEL: key.uid}}
+        body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
+        try:
+            self._context.api.create(self._path, body)
+        except Conflict:
+            pass  # an earlier operator has entered it
+        except Permanent as error:  # backups and restores matter more than this precaution
+            log.warning("nothing will clean up for %s if its finalizer is removed: %s", key, error.message)
+        self._entered.add(key.uid)
+
+    def _leave(self, key: Key) -> None:
+        self.forget(key)
+        try:
+            for entry in self.entries(f"{RUN_LABEL}={key.uid}"):
+                self.delete(entry)
+        except Permanent as error:
+            log.warning("the ConfigMap run-%s cannot be deleted: %s", key.uid, error.message)
+
+    def _hand_over(self, project: ProjectKey, volume_id: VolumeId) -> None:
+        cinder = unrestricted(self._context.open_cloud(project, has_begun=True)).cinder
+        with suppress(SourceGone):  # the restore notices that itself
+            cinder.add_metadata(volume_id, {HANDED_OVER_TAG: "true"})
+
+
+@dataclass
+class _TrackedRecords:
+    """Implements `Records`. The entry and the tag of the hand-over precede the intent, and so precede the effect."""
+
+    records: Records
+    enter: Callable[[Memory], None]
+    leave: Callable[[], None]
+    hand_over: Callable[[VolumeId], None]
+    stored_steps: set[str]
+    was_final: bool
+
+    def remember(self, memory: Memory, report: RunReport) -> None:
+        if _uses_cloud(memory):
+            self.enter(memory)
+        if volume_id := _volume_to_hand_over(memory):
+            try:
+                self.hand_over(volume_id)
+            except CinderbankError as error:  # the status is not written, so it cannot show this
+                self.event(error.reason, error.message, warning=True)
+                raise
+        self.records.remember(memory, report)
+
+    def publish(self, memory: Memory, report: RunReport) -> None:
+        if _uses_cloud(memory):
+            self.enter(memory)  # an earlier release may have begun the run
+        elif memory.is_final and not self.stored_steps.isdisjoint(intents.MADE_IN_CLOUD):
+            self.leave()  # it has just cleaned up
+        self.records.publish(memory, report)
+
+    def add_finalizer(self) -> None:
+        self.records.add_finalizer()
+
+    def remove_finalizer(self) -> None:
+        if not self.was_final:
+            self.leave()  # the operator gives the run up, and has reported what remains
+        self.records.remove_finalizer()
+
+    def event(self, reason: str, message: str, *, warning: bool = False) -> None:
+        self.records.event(reason, message, warning=warning)
+
+
+def _uses_cloud(memory: Memory) -> bool:
+    return not memory.is_final and any(each.step in intents.MADE_IN_CLOUD for each in memory.intents)
+
+
+def _may_have_persistent_volume(memory: Memory) -> bool:
+    return intents.find(memory, intents.PERSISTENT_VOLUME) is not None
+
+
+def _volume_to_hand_over(memory: Memory) -> VolumeId | None:
+    """Return the volume of a restore that is about to create its PersistentVolume."""
+    if not isinstance(memory, RestoreMemory) or memory.outcome is not None:
+        return None
+    if _may_have_persistent_volume(memory) and not intents.made_something(memory, intents.PERSISTENT_VOLUME):
+        return memory.created_volume_id
+    return None
+
+
+def _names_in_cloud(uid: str, memory: Memory, *, is_drill: bool) -> dict[str, str]:
+    """Return how `OrphanCleaner` finds the run's resources: their tag, the name of its volume, and those of its images."""
+    if not isinstance(memory, RestoreMemory):
+        backup_id = memory.backup_id or BackupId("")
+        tag = f"{intents.BACKUP_TAG}={backup_id}"
+        return {"tag": tag, "volume": intents.volume_name(backup_id), "images": intents.image_name(backup_id)}
+    image = intents.restore_image_name(uid)
+    if is_drill:
+        images = f"{image} {intents.drill_image_name(uid)}"
+        return {"tag": f"{intents.RESTORE_TAG}={uid}", "volume": intents.drill_volume_name(uid), "images": images}
+    if memory.standby is not None or _may_have_persistent_volume(memory):
+        # A standby's volume may be the only copy of the data, and an earlier release hands a volume over without the tag.
+        return {"tag": "", "volume": "", "images": image}
+    tag_name = CREATED_EMPTY if memory.is_empty else intents.RESTORE_TAG
+    return {"tag": f"{tag_name}={uid}", "volume": "", "images": image}
