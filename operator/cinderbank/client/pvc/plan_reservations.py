@@ -26,6 +26,7 @@ from cinderbank.client.restore.choice import (
     with_warnings,
 )
 from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.restore.missing_backups import advise_pvcs_without_backup, pvc_command
 from cinderbank.client.restore.plan import RestorePlan, reminders_of
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest, require_one_volume
 from cinderbank.client.run_specs import pvc_spec, requested_pvcs
@@ -87,6 +88,17 @@ class _NamespacePlan:
             args += ["--pvc", name if namespace == self.backend.namespace else f"{namespace}/{name}"]
         bank = self.other_banks.get(pvcs[0]) or request.bank
         return self.backend.suggest(*args, *request.options(option), *[f"--bank={bank}"] * bool(bank))
+
+    def with_advice_for_missing(self, request: ReserveRequest, plans: list[PlannedRestore]) -> list[PlannedRestore]:
+        """If only some PVCs lack a matching backup, as after a scale-up, say how to go on without them."""
+        others = [self.sources[each.label.partition("/")[2]] for each in plans if not each.problem]
+        if not others and not self.existing:
+            return plans
+        action = "If the PVC did not exist then, let it be created empty. Otherwise restore it alone, with --pvc."
+        if request.claim and others:  # named PVCs are restored all or none
+            command = pvc_command(self.backend, request, ["restore", "--reserve", "--wait"], others)
+            action = f"To restore only the other PVCs, run {command}."
+        return advise_pvcs_without_backup(plans, request, action)
 
     def to_plan(self) -> RestorePlan:
         possible = [each for each in self.plans if not each.problem]
@@ -261,7 +273,7 @@ class _ReservationPlanner:
         part.lookups = {it.label: it for it in with_warnings(plans, choice, request) if it.label in part.existing}
         new = backend.with_lost([it for it in plans if it.label not in part.existing])
         new = apply_choice(backend, request, new, choice)
-        part.plans = disaster_recovery.with_source_warnings(new, last_at)
+        part.plans = part.with_advice_for_missing(request, disaster_recovery.with_source_warnings(new, last_at))
         self.parts.append(part)
 
     def check_existing(self, part: _NamespacePlan) -> None:

@@ -28,6 +28,7 @@ from cinderbank.client.restore import dry_run
 from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.choice import NO_COMMON_RUN, apply_choice, consistency_warnings, histories_of
 from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.restore.missing_backups import advise_pvcs_without_backup, pvc_command
 from cinderbank.client.restore.plan import EarlierRollback, RestorePlan
 from cinderbank.client.restore.requests import InPlaceRequest, RollbackRequest, UndoRequest, require_one_volume
 from cinderbank.client.run_specs import old_namespace, pvc_spec, requested_pvcs
@@ -188,13 +189,32 @@ def _propose_rollback(backend: ClusterBackend, request: RollbackRequest, state: 
     plans, notes = [each for each in newest if each not in idle], []
     if not any(each.problem for each in plans):
         plans = _choose_run(backend, request, plans, [each for each in idle if not each.problem], planner)
-    if not any(each.problem for each in plans):
-        require_template_size(found, {each.label: each.row["sizeBytes"] // GIB for each in plans})
-        if skipped := [each.label for each in idle if each.label not in {it.label for it in plans}]:
-            notes.append(
-                f"these PVCs of scaled-down replicas have no matching backup, and are not changed: {format_names(skipped)}"
-            )
-    return _to_proposal(plans, state, notes)
+    # Also if some PVC has a problem: the advice may be to go on with --pvc, which knows no template.
+    require_template_size(found, {each.label: each.row["sizeBytes"] // GIB for each in plans if not each.problem})
+    skipped = [each.label for each in idle if each.label not in {it.label for it in plans}]
+    if skipped and not any(each.problem for each in plans):
+        notes.append(
+            f"these PVCs of scaled-down replicas have no matching backup, and are not changed: {format_names(skipped)}"
+        )
+    return _to_proposal(_with_advice_to_narrow(backend, request, plans, sources), state, notes)
+
+
+def _with_advice_to_narrow(
+    backend: ClusterBackend,
+    request: RollbackRequest,
+    plans: Sequence[PlannedRestore],
+    sources: Mapping[str, tuple[str, str]],
+) -> list[PlannedRestore]:
+    """If only some PVCs lack a matching backup, as after a scale-up, name the command that rolls back the others."""
+    others = [sources[each.label] for each in plans if not each.problem]
+    if not others:
+        return list(plans)
+    command = pvc_command(backend, request, ["rollback"], others)
+    action = (
+        f"To roll back only the other PVCs, run {command}. This PVC then keeps its current data. If it belongs to a"
+        " replica that was added later, scale the application down first."
+    )
+    return advise_pvcs_without_backup(plans, request, action)
 
 
 def _choose_run(

@@ -43,6 +43,8 @@ class PlannedRestore:
     """The command's own warnings about the choice of the backup, which the dry run cannot know."""
     refusal: ObjectProblem | None = None
     """Why the command does not start the restore, although the operator would."""
+    explanation: ObjectProblem | None = None
+    """The problem of the dry run, reworded with what the command knows of the other dry runs."""
 
     def noting(self, warnings: Iterable[RunWarning]) -> PlannedRestore:
         return replace(self, noted=limit_warnings((*self.noted, *warnings)))
@@ -72,7 +74,7 @@ class PlannedRestore:
         """Why the restore is not possible now; None if it is."""
         if self.refusal or is_ready(self.dry_run):
             return self.refusal
-        return next(
+        return self.explanation or next(
             iter(find_problems(self.dry_run)), explain_reason("NotSeen", "the operator has not finished the plan")
         )
 

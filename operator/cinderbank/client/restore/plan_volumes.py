@@ -11,6 +11,7 @@ from cinderbank.bank.catalog.selector import KEY_REASONS, NEWER_SKIPPED, Point, 
 from cinderbank.client.restore.backend import PlanningBackend
 from cinderbank.client.restore.choice import apply_choice, choice_mode_of, histories_of, with_refusals
 from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.restore.missing_backups import advise_pvcs_without_backup, run_option
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.requests import AllVolumesRequest, ServerRequest, require_one_volume
 from cinderbank.client.restore.servers import ServerMember, ServerSet, choose_server_set
@@ -132,6 +133,10 @@ def _build_plan(
     if not isinstance(request, ServerRequest):  # its sets are chosen before the dry runs
         choice = choose_backups(histories_of(dry_runs), choice_mode_of(request))
         dry_runs = apply_choice(backend, request, with_refusals(dry_runs, choice, command), choice)
+    possible = [each.label for each in dry_runs if not each.problem]
+    if request.claim and not request.volumes and possible:
+        action = f"To restore only the other PVCs, run {command(possible, run_option(request))}."
+        dry_runs = advise_pvcs_without_backup(dry_runs, request, action)
     # After the loss of a site, one volume without a good backup must not hold back the others.
     plan = plan_from_dry_runs(dry_runs, allow_partial=isinstance(request, AllVolumesRequest))
     return replace(plan, existing=begun, requested=specs)
