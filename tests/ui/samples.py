@@ -136,6 +136,20 @@ def bank(**status: Any) -> Object:
     return sample("BackupBank", "main", 999, {"s3": s3, "site": "paris"}, status)
 
 
+def verdict(pvc: str, reason: str = "", *, hours_left: float = 20, **fields: Any) -> Object:
+    """The operator's verdict on a PVC whose volume has the same name."""
+    result = {"reason": reason} if reason else {"protectedUntil": ago(-hours_left)}
+    return {"name": pvc, "volumeID": volume_id(pvc), **result, **fields}
+
+
+def team_bank(*verdicts: Object, retained: Sequence[Object] = (), validated_hours: float = 0) -> Object:
+    """The bank that the ClusterBackupBank `main` maintains."""
+    protection = {"pvcCount": len(verdicts), "pvcs": list(verdicts), "retainedVolumes": list(retained)}
+    found = bank(protection=protection, lastValidationTime=ago(validated_hours))
+    found["spec"]["clusterBank"] = "main"
+    return found
+
+
 def standby(name: str, hours: float | None, *, fault: str = "", text: str = "") -> Object:
     """A standby of two volumes, one of which has the fault. `hours` is its lag."""
     spec = {"bankRef": MAIN, "site": "oslo", "cloudCredentialsRef": CREDENTIALS}

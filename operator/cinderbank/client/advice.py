@@ -29,6 +29,7 @@ from cinderbank.api.volume_restore import BankSource, ResolvedStatus, RestoreSel
 from cinderbank.client.cluster import KIND_WORDS, credentials_of
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS, advice_without_cluster, reword_for_local_run
 from cinderbank.client.reasons import BAD_IF_TRUE, StatusVerdict, classify_condition, classify_outcome, classify_reason
+from cinderbank.client.staleness import why_bank_is_stale
 from cinderbank.kube.objects import Raw
 from cinderbank.lineage import PVC_NAMESPACE_TAG
 from cinderbank.restore.pvc_state import PvcMode, RollbackStage
@@ -187,6 +188,8 @@ def _status_reasons(subject: ResourceView, now: datetime) -> Iterator[tuple[Stat
     is_seen = isinstance(subject, RecoveryPoint) or subject.status.observed_generation or ready.observed_generation
     if not is_seen and now - (subject.metadata.creation_timestamp or now) > FIRST_STATUS_TIMEOUT:
         yield StatusVerdict.PROBLEM, "NotSeen", "no operator has written a status for this object"
+    if isinstance(subject, BackupBank) and (message := why_bank_is_stale(subject, now)):
+        yield StatusVerdict.PROBLEM, "NotSeen", message
     for each in (ready, *(subject.status.conditions or ())):
         if type_ := each.type:
             reason = each.reason or "Unknown"

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 
 from cinderbank.api.view import EPOCH, ClusterBackupBank
 from cinderbank.client.advice import FIRST_STATUS_TIMEOUT, ObjectProblem, explain_reason, with_cluster_init
+from cinderbank.client.staleness import why_cluster_bank_is_stale
 from cinderbank.kube.objects import Raw
 
 ENABLE_ADVICE = (
@@ -15,14 +16,22 @@ ENABLE_ADVICE = (
 )
 
 
+def is_working(raw: Raw) -> bool:
+    """Return True if the ClusterBackupBank is ready, and the operator has confirmed that lately."""
+    parent = ClusterBackupBank(raw)
+    return bool(parent.holds("Ready")) and not why_cluster_bank_is_stale(parent, datetime.now(UTC))
+
+
 def cluster_bank_problems(raw: Raw) -> list[ObjectProblem]:
-    """Return why the bank is not ready, why PVCs are unprotected, and the problems of its namespaces."""
+    """Return why the status is out of date or the bank is not ready, why PVCs are unprotected, and the problems of its namespaces."""
     parent = ClusterBackupBank(raw)
     if not parent.status.observed_generation:
         is_new = datetime.now(UTC) - (parent.metadata.creation_timestamp or EPOCH) <= FIRST_STATUS_TIMEOUT
         return [ObjectProblem("NotSeen", "no operator has written a status", "", f"{ENABLE_ADVICE}.", is_new)]
     failed = ["Ready"] * (not parent.holds("Ready")) + ["Protected"] * (parent.holds("Protected") is False)
-    found = [explain_reason(it.reason, it.message) for it in map(parent.condition, failed)]
+    stale = why_cluster_bank_is_stale(parent, datetime.now(UTC))
+    found = [explain_reason("NotSeen", stale)] if stale else []
+    found += [explain_reason(it.reason, it.message) for it in map(parent.condition, failed)]
     found += [
         explain_reason(it.reason, f"namespace {it.namespace}: {it.message}") for it in parent.status.problems or ()
     ]

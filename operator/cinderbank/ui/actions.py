@@ -37,7 +37,16 @@ MAX_SYNCS = 20
 class ViewRequest(ApiModel):
     lists: tuple[
         Literal[
-            "volumes", "backups", "activity", "running", "problems", "banks", "policies", "standbys", "clusterBanks"
+            "volumes",
+            "backups",
+            "activity",
+            "running",
+            "problems",
+            "banks",
+            "policies",
+            "standbys",
+            "clusterBanks",
+            "retained",
         ],
         ...,
     ]
@@ -139,7 +148,7 @@ class Actions:
             now = time.time()
             version = self._cache.changes, now // LIST_CACHE_SECONDS
             if self._cached_lists is None or self._cached_lists[0] != version:
-                self._cached_lists = version, build_lists(self._cache.items(), now)
+                self._cached_lists = version, build_lists(self._cache.items(), now, self._cache.retained.volumes())
             return self._cached_lists[1]
 
     def prepare(self, request: object) -> Raw:

@@ -32,7 +32,9 @@ from cinderbank.client.cluster import KIND_WORDS
 from cinderbank.client.object_lock import format_lock_setting
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
 from cinderbank.client.policy.updates import is_default_policy, manager_of
+from cinderbank.client.pvc.retained_volumes import retained_volumes
 from cinderbank.client.root_disks import left_out_warning
+from cinderbank.client.staleness import why_bank_is_stale
 from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import (
     BACKUP_BANK,
@@ -44,6 +46,7 @@ from cinderbank.kube.objects import (
     VOLUME_RESTORE,
     VOLUME_STANDBY,
     Name,
+    Raw,
 )
 from cinderbank.kube.summaries import rpo_seconds
 from cinderbank.lineage import RESTORED_FROM
@@ -51,6 +54,7 @@ from cinderbank.runs.state import TERMINAL_PHASES
 from cinderbank.ui.backup_history import Verifications, daily_history
 from cinderbank.ui.cluster_banks import cluster_bank_problems, cluster_bank_row
 from cinderbank.ui.object_cache import CachedObject, unix_time
+from cinderbank.ui.verdicts import UNCONFIRMED_STATE, Verdicts, verdict_fields
 
 Row = dict[str, Any]
 _ReplacedVolumes = Mapping[Name, Mapping[tuple[str, str], RunWarning]]
@@ -62,15 +66,20 @@ LATE_SECONDS = 900
 MAX_PROBLEM_OBJECTS = 3
 
 STATES = {
+    "PVC lost": "bad",
     "No backup": "bad",
     "Too old": "bad",
+    "Bank not ready": "bad",
     "Last backup failed": "warning",
     "Policy not running": "warning",
     "No policy": "warning",
+    UNCONFIRMED_STATE: "warning",
+    "No backup yet": "warning",
     "Protected": "good",
+    "Skipped": "plain",
     "Other site": "neutral",
 }
-"""The states of a volume with their severity, in the order of the list. See docs/reference/web-ui.md."""
+"""The states of a volume with their usual severity, in the order of the list. See docs/reference/web-ui.md."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +112,8 @@ class Lists:
         return {"total": len(rows), "start": start, "rows": rows[start : start + size]}
 
 
-def build_lists(items: Iterable[CachedObject], now: float) -> Lists:
+def build_lists(items: Iterable[CachedObject], now: float, persistent_volumes: Iterable[Raw] | None = None) -> Lists:
+    """Build all lists. `persistent_volumes` is None if the user may not list them."""
     by_kind: dict[str, list[CachedObject]] = defaultdict(list)
     for item in items:
         if not (item.kind == VOLUME_RESTORE and VolumeRestore(item.raw).spec.dry_run):
@@ -111,12 +121,20 @@ def build_lists(items: Iterable[CachedObject], now: float) -> Lists:
     backups, points = _backup_rows(by_kind, now)
     replaced = {bank: superseded_warnings(own) for bank, own in points.items()}
     warnings = dict(_restore_warnings(points, replaced))
+    moment = datetime.fromtimestamp(now, UTC)
+    banks = _whole_objects(by_kind[BACKUP_BANK])
+    verdicts = Verdicts(banks, _whole_objects(by_kind[CLUSTER_BACKUP_BANK]), moment)
     summaries = dict(_collect_volumes(by_kind, backups, now))
-    volumes = [_volume_row(key, volume, now) for key, volume in summaries.items()]
+    for key, verdict in verdicts.by_volume.items():
+        summaries.setdefault(key, VolumeSummary(name=verdict.pvc.name))
+    volumes = [_volume_row(key, volume, verdicts, now) for key, volume in summaries.items()]
+    retained = retained_volumes(banks, _whole_objects(by_kind[VOLUME_RESTORE]), persistent_volumes)
     for row in volumes:
         newest = tuple(row["newest"][each] for each in ("namespace", "bank", "site", "backupID") if row["newest"])
         row["warnings"] = [each.message for each in warnings.get(newest, ())]
-        row["superseded"] = _is_superseded(summaries[row["namespace"], row["volumeID"]], replaced)
+        key = row["namespace"], row["volumeID"]
+        is_in_use = key in verdicts.by_volume  # an undo binds a replaced volume again
+        row["superseded"] = not is_in_use and _is_superseded(summaries[key], replaced)
     volumes.sort(key=_volume_order)
     runs = sorted((_run_row(item) for kind in RUN_KINDS for item in by_kind[kind]), key=_run_order)
     rows = {
@@ -126,17 +144,19 @@ def build_lists(items: Iterable[CachedObject], now: float) -> Lists:
         "running": [row for row in runs if row["running"]],
         "problems": list(_problem_rows(by_kind, now)),
         "policies": sorted((_policy_row(item, now) for item in by_kind[VOLUME_BACKUP_POLICY]), key=_policy_order),
-        "banks": [_bank_row(item) for item in by_kind[BACKUP_BANK]],
-        "clusterBanks": [cluster_bank_row(item) for item in by_kind[CLUSTER_BACKUP_BANK]],
+        "banks": [_bank_row(item, moment) for item in by_kind[BACKUP_BANK]],
+        "clusterBanks": [cluster_bank_row(item, moment) for item in by_kind[CLUSTER_BACKUP_BANK]],
         "standbys": [_standby_row(item) for item in by_kind[VOLUME_STANDBY]],
+        "retained": [each.to_row() for each in retained],
     }
     severities = Counter(row["severity"] for row in volumes if not row["superseded"])
     superseded_keys = {(row["namespace"], row["volumeID"]) for row in volumes if row["superseded"]}
     without_policy = sum(_count_unprotected(policy, superseded_keys) for policy in by_kind[VOLUME_BACKUP_POLICY])
-    unprotected_pvcs = (row["pvcs"].get("unprotected", 0) for row in rows["clusterBanks"])
+    unprotected_pvcs = (row["pvcs"].get("unprotected", 0) + row["pvcs"].get("lost", 0) for row in rows["clusterBanks"])
+    at_risk = severities["bad"] + severities["warning"] + verdicts.count_lost()
     counts = {
         "protected": severities["good"],
-        "atRisk": max(severities["bad"] + severities["warning"], without_policy, *unprotected_pvcs),
+        "atRisk": max(at_risk, without_policy, *unprotected_pvcs),
         "otherSites": severities["neutral"],
         "running": len(rows["running"]),
         "problems": len(_group_problems(rows["problems"], 0)),
@@ -144,11 +164,15 @@ def build_lists(items: Iterable[CachedObject], now: float) -> Lists:
     return Lists(
         rows,
         counts,
-        list(_completeness_notes(by_kind)),
+        [*_completeness_notes(by_kind), *verdicts.notes()],
         warnings,
         summaries,
         Verifications(by_kind[BANK_CHECK], by_kind[VOLUME_RESTORE]),
     )
+
+
+def _whole_objects(items: Iterable[CachedObject]) -> list[Raw]:
+    return [item.raw for item in items if item.raw]
 
 
 def _backup_rows(by_kind: Mapping[str, list[CachedObject]], now: float) -> tuple[list[Row], dict[Name, list[Point]]]:
@@ -256,6 +280,8 @@ class VolumeSummary:
     origin: str = ""
     """Says what the volume was restored from; empty unless a restore created it."""
     root_disk_of: str = field(default="", kw_only=True)
+    is_late: bool = field(default=False, kw_only=True)
+    """True if the operator says that it misses the RPO of a policy."""
 
     @property
     def is_own(self) -> bool:
@@ -288,15 +314,7 @@ def _collect_volumes(
         volume.origin = volume.origin or row["origin"]
         volume.backups.append(row)
     for policy in by_kind[VOLUME_BACKUP_POLICY]:
-        for each in (*VolumeBackupPolicy(policy.raw).status.volumes, *_unprotected_status(policy).volumes):
-            volume = volumes[policy.namespace, each.volume_id]
-            volume.name = volume.name or each.name or ""
-            volume.known_by = volume.known_by or (policy.kind, policy.name)
-            volume.cinder_name = each.name or ""
-        coverage = _policy_coverage(policy, now)
-        for key in _selected_volumes(policy, volumes):
-            volumes[key].policies.append(coverage)
-            volumes[key].known_by = policy.kind, volumes[key].policies[0].name
+        _add_policy(volumes, policy, now)
     for item in (*by_kind[VOLUME_BACKUP], *by_kind[RECOVERY_POINT]):
         if item.root_disk_of and (disk := volumes.get((item.namespace, item.volume_id))):
             disk.root_disk_of = item.root_disk_of
@@ -305,6 +323,23 @@ def _collect_volumes(
         if item.backup_id and (restored := volumes.get((item.namespace, restore.status.created_volume_id or ""))):
             restored.origin = restored.origin or describe_restore_origin({RESTORED_FROM: item.volume_id})
     return volumes
+
+
+def _add_policy(volumes: Mapping[Name, VolumeSummary], policy: CachedObject, now: float) -> None:
+    """Add what the status of a policy says. `volumes` must create the entries that it lacks."""
+    status = VolumeBackupPolicy(policy.raw).status
+    for each in (*status.volumes, *_unprotected_status(policy).volumes):
+        volume = volumes[policy.namespace, each.volume_id]
+        volume.name = volume.name or each.name or ""
+        volume.known_by = volume.known_by or (policy.kind, policy.name)
+        volume.cinder_name = each.name or ""
+    coverage = _policy_coverage(policy, now)
+    for volume_id in status.selected_volume_ids or {each.volume_id for each in status.volumes}:
+        volume = volumes[policy.namespace, volume_id]
+        volume.policies.append(coverage)
+        volume.known_by = policy.kind, volume.policies[0].name
+    for volume_id in status.late_volume_ids or ():
+        volumes[policy.namespace, volume_id].is_late = True
 
 
 def _unprotected_status(policy: CachedObject) -> UnprotectedStatus:
@@ -327,49 +362,51 @@ def _is_superseded(volume: VolumeSummary, replaced: _ReplacedVolumes) -> bool:
     )
 
 
-def _selected_volumes(policy: CachedObject, volumes: Mapping[Name, VolumeSummary]) -> set[Name]:
-    """Return the volumes that a policy selects. Its status names only the 20 with the oldest backups, so add those
-    whose newest backup by this policy is at least as new as that of the 20th."""
-    status = VolumeBackupPolicy(policy.raw).status
-    found = {(policy.namespace, each.volume_id) for each in status.volumes}
-    if 0 < len(status.volumes) < status.volumes_selected:
-        since = unix_time(status.volumes[-1].recovery_point)
-        ours = ((key, volume) for key, volume in volumes.items() if key[0] == policy.namespace)
-        found |= {key for key, volume in ours if volume.made_by.get(policy.name, -1) >= since}
-    return found
-
-
-def _volume_row(key: Name, volume: VolumeSummary, now: float) -> Row:
+def _volume_row(key: Name, volume: VolumeSummary, verdicts: Verdicts, now: float) -> Row:
     # A backup that only a bank with spec.at shows has been deleted. It can be restored, but protects nothing.
     backups = [row for row in volume.counted if not (row["past"] and volume.is_own)]
     good = [row for row in backups if not row["fault"]]
     newest = next((row for row in (*good, *volume.counted) if not row["fault"]), None)
-    if not good:
-        state = "No backup"
-    elif not volume.is_own:
-        state = "Other site"
-    elif any(now - good[0]["time"] > policy.rpo_seconds for policy in volume.policies):
-        state = "Too old"
-    elif max(volume.failed_at, backups[0]["time"]) > good[0]["time"]:
-        state = "Last backup failed"
-    elif not volume.policies:
-        state = "No policy"
+    if verdict := verdicts.by_volume.get(key):
+        pvc = verdict.label
+        state, severity = verdicts.state_of(verdict)
     else:
-        state = "Protected" if any(policy.is_running for policy in volume.policies) else "Policy not running"
+        pvc = newest["claim"] if newest else next((row["claim"] for row in volume.counted), "")
+        state = _state_from_policies(volume, backups, now)
+        if state == "Protected" and verdicts.contradicts(key[0], pvc):
+            state = UNCONFIRMED_STATE
+        severity = STATES[state]
     return {
         "namespace": key[0],
         "volumeID": key[1],
         "volume": volume.name,
-        "claim": newest["claim"] if newest else next((row["claim"] for row in volume.counted), ""),
-        "own": volume.is_own or not backups,
+        "claim": pvc,
+        "own": bool(verdict) or volume.is_own or not backups,
         "state": state,
-        "severity": STATES[state],
+        "severity": severity,
         "policy": ", ".join(policy.name for policy in volume.policies),
         "site": newest["site"] if newest else "",
         "backups": len({row["backupID"] for row in good}),
         "newest": newest,
         "origin": volume.origin,
+        **verdict_fields(verdict),
     }
+
+
+def _state_from_policies(volume: VolumeSummary, backups: Sequence[Row], now: float) -> str:
+    """Return the state of a volume on which no ClusterBackupBank reports. Its `backups` begin with the newest."""
+    good = next((row for row in backups if not row["fault"]), None)
+    if good is None:
+        return "No backup"
+    if not volume.is_own:
+        return "Other site"
+    if volume.is_late or any(now - good["time"] > policy.rpo_seconds for policy in volume.policies):
+        return "Too old"
+    if max(volume.failed_at, backups[0]["time"]) > good["time"]:
+        return "Last backup failed"
+    if not volume.policies:
+        return "No policy"
+    return "Protected" if any(policy.is_running for policy in volume.policies) else "Policy not running"
 
 
 def _volume_order(row: Row) -> tuple[Any, ...]:
@@ -377,7 +414,8 @@ def _volume_order(row: Row) -> tuple[Any, ...]:
     time = row["newest"]["time"] if row["newest"] else 0
     if row["superseded"]:
         return len(STATES), -time, row["volume"]
-    return list(STATES).index(row["state"]), time, row["volume"]
+    rank = list(STATES).index(row["state"]) if row["state"] in STATES else 0  # a reason of a newer operator
+    return rank, time, row["volume"]
 
 
 class _PolicyCoverage(NamedTuple):
@@ -399,9 +437,10 @@ def _completeness_notes(by_kind: Mapping[str, list[CachedObject]]) -> Iterator[s
         name, status = f"{policy.namespace}/{policy.name}", VolumeBackupPolicy(policy.raw).status
         yield from filter(None, [left_out_warning(VolumeBackupPolicy(policy.raw))])
         unprotected = _unprotected_status(policy)
+        selected = status.selected_volume_ids or status.volumes
         for count, listed, lack in (
             (unprotected.count, unprotected.volumes, "a policy"),
-            (status.volumes_selected - status.volumes_covered, status.volumes, "a backup"),
+            (status.volumes_selected - status.volumes_covered, selected, "a backup"),
         ):
             if count > len(listed):
                 yield f"Policy {name} has found {count} volumes without {lack}, but lists only {len(listed)} of them."
@@ -456,7 +495,7 @@ def _problem_rows(by_kind: Mapping[str, list[CachedObject]], now: float) -> Iter
     """Yield problems, first those of banks, which cause others. Omit runs that were canceled, only wait, or were
     retried successfully."""
     for item in by_kind[CLUSTER_BACKUP_BANK]:
-        yield from cluster_bank_problems(item)
+        yield from cluster_bank_problems(item, datetime.fromtimestamp(now, UTC))
     succeeded = (item for kind in RUN_KINDS for item in by_kind[kind] if item.ready)
     succeeded_at = {
         key: item.created_at for item in sorted(succeeded, key=lambda each: each.created_at) for key in _task_keys(item)
@@ -561,8 +600,10 @@ def _standby_row(item: CachedObject) -> Row:
     }
 
 
-def _bank_row(item: CachedObject) -> Row:
+def _bank_row(item: CachedObject, now: datetime) -> Row:
     bank = BackupBank(item.raw)
+    size = bank.status.size
+    fault = "" if item.ready else item.reason
     counts, copy_to, copies = bank.status.counts, bank.spec.copy_to, bank.status.copies
     return {
         "namespace": item.namespace,
@@ -572,7 +613,9 @@ def _bank_row(item: CachedObject) -> Row:
         "readOnly": is_read_only(bank.spec),
         "lock": format_lock_setting(bank.spec),
         "at": unix_time(bank.spec.at) or None,
-        "fault": "" if item.ready else item.reason,
+        "fault": "NotSeen" if why_bank_is_stale(bank, now) else fault,
+        "size": size.current if size else None,
+        "sizeAt": unix_time(size.measured_time) if size else None,
         "backups": counts.backups if counts else None,
         "stored": counts.stored if counts else None,
         "copyTo": copy_to.name if copy_to else None,

@@ -23,6 +23,7 @@ from tests.ui.samples import (
     running,
     sample,
     shop,
+    volume_id,
 )
 
 
@@ -41,6 +42,7 @@ def in_the_past(found: Object) -> tuple[Object, Object]:
     return past, found
 
 
+DB_AND_OTHER = [volume_id("db"), volume_id("other")]
 DB, GOOD = policy({"db": 2}), backup("db", 2)
 STATES = {
     "recent": ("Protected", DB, GOOD, backup("db", 9, fault="VolumeBusy"), running("db", 5)),
@@ -55,8 +57,10 @@ STATES = {
     "left out of the catalogue": ("Protected", DB, GOOD, synced(1, 1)),
     "by hand": ("No policy", backup("db", 2, policy="")),
     "no longer selected": ("No policy", policy({"other": 2}), GOOD),
-    "beyond the listed": ("Protected", policy({"other": 3}, volumesSelected=2), GOOD),
-    "would be listed": ("No policy", policy({"other": 1}, volumesSelected=2), GOOD),
+    "beyond the listed": ("Protected", policy({"other": 3}, volumesSelected=2, selectedVolumeIDs=DB_AND_OTHER), GOOD),
+    "named by no status": ("No policy", policy({"other": 3}, volumesSelected=2), GOOD),
+    "late, says the operator": ("Too old", policy({"db": 2}, lateVolumeIDs=[volume_id("db")]), GOOD),
+    "validation overdue": ("Not confirmed", bank(lastValidationTime=ago(1)), DB, GOOD),
     "suspended": ("Policy not running", policy({"db": 2}, suspend=True), GOOD),
     "blocked": ("Policy not running", policy({"db": 2}, fault="SecretNotFound"), GOOD),
     "no operator": ("Policy not running", policy({"db": 2}, nextRunTime=ago(1)), GOOD),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from operator import call
 
 from cinderbank.api.backup_bank import AccessMode, is_read_only
@@ -15,7 +15,7 @@ from cinderbank.api.view import BackupBank
 from cinderbank.client.advice import ObjectProblem, describe_activity, find_problems, is_ready, is_reserved
 from cinderbank.client.clouds import open_connection
 from cinderbank.client.cluster import KIND_WORDS, Cluster, has_ended, title, value_at
-from cinderbank.client.cluster_banks import cluster_bank_problems
+from cinderbank.client.cluster_banks import cluster_bank_problems, is_working
 from cinderbank.client.diagnostics.findings import Finding, Level, format_problem, run_check
 from cinderbank.client.diagnostics.operator_status import (
     find_operators,
@@ -23,6 +23,7 @@ from cinderbank.client.diagnostics.operator_status import (
     operator_problem,
     read_setting,
 )
+from cinderbank.client.staleness import why_bank_is_stale
 from cinderbank.errors import Forbidden, Permanent, format_names
 from cinderbank.facts import FreeQuota, VolumeFacts
 from cinderbank.jobs.job import JobCloud
@@ -106,10 +107,10 @@ def _check_objects(cluster: Cluster) -> Iterator[Finding]:
 
 def examine_cluster_banks(parents: Sequence[Raw]) -> Iterator[Finding]:
     for raw in parents:
-        if is_ready(raw):
+        if is_working(raw):
             yield Finding("ok", "cbank", f"{title(raw)} is ready: {describe_activity(raw)}.")
         for problem in cluster_bank_problems(raw):
-            level: Level = "warning" if is_ready(raw) or problem.passes else "problem"
+            level: Level = "warning" if is_working(raw) or problem.passes else "problem"
             yield Finding(level, "cbank", f"{title(raw)}: {format_problem(problem)}")
 
 
@@ -121,7 +122,7 @@ def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
         for problem in find_problems(raw):
             if not problem.passes and problem.reason != "Canceled":
                 by_reason[level, KIND_WORDS[raw["kind"]], problem.reason].append((title(raw), problem))
-        if raw["kind"] == BACKUP_BANK and is_ready(raw):
+        if raw["kind"] == BACKUP_BANK and is_ready(raw) and not why_bank_is_stale(BackupBank(raw), datetime.now(UTC)):
             bank = BackupBank(raw)
             encryption = "encrypted" if bank.status.encryption and bank.status.encryption.encrypted else "not encrypted"
             mode = AccessMode.READ_ONLY if is_read_only(bank.spec) else bank.spec.access_mode

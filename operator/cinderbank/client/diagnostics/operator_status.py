@@ -31,9 +31,14 @@ def operator_problem(cluster: Cluster) -> str | None:
     found = find_operators(cluster)
     if not found:
         return f"No Deployment serves namespace {cluster.namespace}. Add it to the chart's value `namespaces`."
-    if any(value_at(raw, "status.readyReplicas") for raw in found):
+    return why_not_running(found)
+
+
+def why_not_running(deployments: list[Raw]) -> str | None:
+    """Return a message if the operator is installed in the cluster, but has no ready Pod."""
+    if not deployments or any(value_at(raw, "status.readyReplicas") for raw in deployments):
         return None
-    namespace = found[0]["metadata"]["namespace"]
+    namespace = deployments[0]["metadata"]["namespace"]
     return f"No Pod of the operator is ready. `kubectl -n {namespace} describe deployments,pods` shows why."
 
 

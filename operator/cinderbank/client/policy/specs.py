@@ -90,8 +90,12 @@ def policies_by_volume(
     for policy in map(VolumeBackupPolicy, policies):
         name, selector = policy.metadata.name, policy.spec.selector
         selected = {each.volume_id for each in policy.status.volumes}
-        if runs[name] and (
-            not selector or selector.persistent_volume_claims or selector.remaining_pvcs or selector.servers
+        selected.update(policy.status.selected_volume_ids or ())
+        # An operator before 0.6.0 lists only some of the volumes.
+        if (
+            len(selected) < policy.status.volumes_selected
+            and runs[name]
+            and (not selector or selector.persistent_volume_claims or selector.remaining_pvcs or selector.servers)
         ):
             selected |= runs[name][max(runs[name])] - {each.volume_id for each in policy.status.lost_volumes or ()}
         include, exclude = pattern_of(selector), pattern_of(selector and selector.exclude)

@@ -9,13 +9,20 @@ export const link = (route, ...contents) => el("a", { href: address(route), "dat
 const badge = (severity, text) => el(`span.badge.${severity}`, text);
 const lines = (first, second) => [el("div", first), second && el("small", second)];
 const ageAndDate = (unixTime) => lines(age(unixTime), unixTime && date(unixTime));
-const pvcLabel = (row) => row.claim && `PVC ${row.claim}`;
 const health = (fault, good) => (fault ? badge("bad", fault) : badge("good", good));
 const volumeName = (row) => row.volume || row.volumeID;
+/** Returns NAMESPACE/PVC if there is a PVC, because the name of its volume is generated. */
+const subjectName = (row) => row.claim || volumeName(row);
+/** Returns what `subjectName` leaves out. A backup of another site may name a PVC of another namespace. */
+const subjectDetails = (row) => joinParts(
+  row.claim && row.claim !== `${row.namespace}/${row.volume}` && row.volume,
+  !row.claim.startsWith(`${row.namespace}/`) && row.namespace);
+/** Returns NAMESPACE/NAME. What a ClusterBackupBank maintains has the same name everywhere, so its namespace stands out. */
+const objectName = ({ namespace, name }, isOfCluster) => (isOfCluster ? [el("b", namespace), `/${name}`] : [`${namespace}/`, el("b", name)]);
 const origin = (row) => row.origin && el("small.origin", row.origin);
 const noCephNote = (row) => row.noCeph && el("div", el("small", `Ceph transport not used: ${row.noCeph}`));
 const missedChange = (row) => row.missedChange && el("div", lines(badge("warning", "Change missed"), row.missedChange));
-const volumeLink = (row, key, text = volumeName(row)) => el("a", {
+const volumeLink = (row, key, text = subjectName(row)) => el("a", {
   href: address({ view: "volume", namespace: row.namespace, id: row.volumeID }),
   "data-key": joinParts(row.namespace, row.volumeID, key),
 }, el("b", text));
@@ -76,7 +83,7 @@ function progress(run) {
 }
 
 const runTable = table({
-  Operation: (row) => lines([`${row.what} `, el("b", row.volume)], `${row.namespace}/${row.name}`),
+  Operation: (row) => lines([`${row.what} `, el("b", subjectName(row))], `${row.namespace}/${row.name}`),
   Phase: (row) => badge({ Completed: "good", Failed: "bad" }[row.phase] ?? "neutral", row.phase),
   Progress: (row) => [progress(row), noCephNote(row), missedChange(row)],
   Time: (row) => lines(age(row.time), row.running ? "created" : "finished"),
@@ -98,40 +105,60 @@ function problem(group) {
     advice(group));
 }
 
-function clusterBank({ name, site, fault, message, pvcs, notProtected, problems }) {
-  const counts = ["protected", "pending", "unprotected", "skipped"].map((state) => state in pvcs && `${number(pvcs[state])} ${state}`);
-  const unlisted = pvcs.unprotected + pvcs.pending + pvcs.skipped - notProtected.length;
-  const pvcsWith = (reason) => notProtected.filter((it) => it.reason === reason).map((it) => `${it.namespace}/${it.name}`).join(", ");
+const OWN_BANK_ONLY = "only in a team's own bank, which the cluster's lock and copies do not cover";
+const ownBankNote = (row) => row.ownBankOnly && el("small", `Backed up ${OWN_BANK_ONLY}.`);
+const recreatedNote = (row) => row.recoveryCommand && el("small.newer", badge("warning", "May be empty"),
+  " An earlier PVC of this name has backups. This brings them back: ", el("code", row.recoveryCommand));
+
+function clusterBank({ name, site, fault, message, pvcs, notProtected, ownBankOnly, problems }) {
+  const { lost = 0, unbound = 0 } = pvcs;
+  const counts = [
+    ...["protected", "pending", "unprotected", "skipped"].map((state) => state in pvcs && `${number(pvcs[state])} ${state}`),
+    lost > 0 && `${number(lost)} lost`,
+    unbound > 0 && `${number(unbound)} unbound`,
+  ];
+  const unlisted = pvcs.unprotected + pvcs.pending + pvcs.skipped + lost + unbound - notProtected.length;
+  const names = (entries) => entries.map((it) => `${it.namespace}/${it.name}`).join(", ");
+  const pvcsWith = (reason) => names(notProtected.filter((it) => it.reason === reason));
   const entry = (heading, text) => el("li", el("div", el("small", heading), text));
   return el("article",
-    el("h3", name, " ", health(fault, "Ready"), " ", pvcs.unprotected > 0 && badge("bad", "Unprotected PVCs")),
+    el("h3", name, " ", health(fault, "Ready"), " ", pvcs.unprotected > 0 && badge("bad", "Unprotected PVCs"), " ", lost > 0 && badge("bad", "Lost PVCs")),
     el("p", lines(counts.some(Boolean) && `PVCs: ${joinParts(...counts)}`, joinParts(`site ${site}`, message))),
     el("ul",
       [...new Set(notProtected.map((it) => it.reason))].map((reason) => entry(`Not protected: ${reason}`, pvcsWith(reason))),
       unlisted > 0 && el("li", `and ${number(unlisted)} more`),
+      pvcs.ownBankOnly > 0 && entry(`${number(pvcs.ownBankOnly)} protected ${OWN_BANK_ONLY}`, names(ownBankOnly)),
       problems.map((it) => entry(`Problem in namespace ${it.namespace}: ${it.reason}`, it.message))));
+}
+
+function retainedVolume({ namespace, pvc, volumeID, sizeBytes, isConfirmed, deleteCommands }) {
+  return el("article",
+    lines(el("b", `${namespace}/${pvc}`), joinParts(sizeBytes && size(sizeBytes), `volume ${volumeID}`)),
+    deleteCommands.map((command) => el("p", el("code", command))),
+    !isConfirmed && el("small", "You may not list PersistentVolumes, so it may be deleted already, or statically provisioned (docs/rollback.md)."));
 }
 
 const lock = (row) => row.lockedUntil && el("small", `${row.locked ? "Locked until" : "Lock expired"} ${date(row.lockedUntil)}`);
 const access = (bank) => joinParts(bank.readOnly && "Read-only", bank.at && `point-in-time view of ${date(bank.at)}`, bank.lock && `Object Lock: ${bank.lock}`);
 
-const volumeLocation = (row) => joinParts(pvcLabel(row), row.namespace, row.site, row.volumeID.slice(0, 8));
+const volumeLocation = (row) => joinParts(subjectDetails(row), row.site, row.volumeID.slice(0, 8));
 const backupSummary = (row) => joinParts(`${number(row.backups)} backup${row.backups === 1 ? "" : "s"}`, row.policy && `policy ${row.policy}`);
 
 const supersededBadge = (row) => row.superseded && badge("plain", "Superseded");
 
-/** Returns one line for a superseded volume. Prefers the PVC's name, because a restored volume has a generated name in Cinder. */
+/** Returns one line for a superseded volume. */
 const supersededLine = (row) => row.superseded && [
-  supersededBadge(row), " ", volumeLink(row, "", row.claim.replace(/^.*?\//, "") || volumeName(row)), " ",
-  joinParts(row.namespace, row.site, row.volumeID.slice(0, 8), backupSummary(row), row.newest && `newest ${age(row.newest.time)}`),
+  supersededBadge(row), " ", volumeLink(row), " ",
+  joinParts(!row.claim && row.namespace, row.site, row.volumeID.slice(0, 8), backupSummary(row), row.newest && `newest ${age(row.newest.time)}`),
 ];
 
 /** Returns the header and history chart of a volume's detail view. */
 export function volumeHeader(row) {
   return el("section", { id: "volume" },
     el("header",
-      el("div", el("h2", volumeName(row), " ", badge(row.severity, row.state), " ", supersededBadge(row)),
-        el("small", joinParts(pvcLabel(row), `namespace ${row.namespace}`, row.volumeID, backupSummary(row))), origin(row), newerWarning(row.warnings)),
+      el("div", el("h2", subjectName(row), " ", badge(row.severity, row.state), " ", supersededBadge(row)),
+        el("small", joinParts(row.claim && row.volume, `namespace ${row.namespace}`, row.volumeID, backupSummary(row))),
+        origin(row), newerWarning(row.warnings), ownBankNote(row), recreatedNote(row)),
       volumeButtons(row)),
     el("div.card", historyChart(row.nights)),
     legend("The bars show how much data each day's backups added to the bank."));
@@ -147,7 +174,7 @@ export const LISTS = {
     title: "Volumes",
     empty: "No volume is known yet. Choose Back up or Protect beside a bank in the overview.",
     show: table({
-      Volume: (row) => [lines(volumeLink(row), volumeLocation(row)), origin(row), newerWarning(row.warnings)],
+      Volume: (row) => [lines(volumeLink(row), volumeLocation(row)), origin(row), newerWarning(row.warnings), ownBankNote(row), recreatedNote(row)],
       State: (row) => lines(badge(row.severity, row.state), backupSummary(row)),
       "Newest backup": (row) => row.newest && [ageAndDate(row.newest.time), row.warnings.length > 0 && badge("warning", "Not the newest")],
       History: (row) => historyStrip(row.nights),
@@ -160,7 +187,7 @@ export const LISTS = {
     title: "Backups",
     empty: "There are no backups yet.",
     show: table({
-      Volume: (row) => [lines(volumeLink(row, joinParts(row.bank, row.backupID)), joinParts(pvcLabel(row), row.namespace, row.backupID)), origin(row)],
+      Volume: (row) => [lines(volumeLink(row, joinParts(row.bank, row.backupID)), joinParts(subjectDetails(row), row.backupID)), origin(row)],
       State: (row) => [lines(health(row.fault, "Ready"), describeMarks(row.proofs)), missedChange(row)],
       Snapshot: (row) => [ageAndDate(row.time), el("div", lock(row))],
       Bank: (row) => lines(joinParts(row.bank, row.site),
@@ -173,12 +200,20 @@ export const LISTS = {
         row.own && !row.past && objectButton("Delete", { ...row, what: row.name ? "backup" : "point", name: row.name || row.point })),
     }),
   },
+  retained: {
+    title: "Retained volumes",
+    optional: true,
+    empty: "No rollback has retained a volume.",
+    show: (rows) => rows.map(retainedVolume),
+    legend: () => el("p.muted.legend", "Rollbacks have replaced these volumes, which use quota. An administrator can delete one for good"
+      + " with the command shown. Its rollback then cannot be undone."),
+  },
   policies: {
     title: "Policies",
     empty: "There is no policy. Choose Protect beside a volume.",
     show: table({
       Policy: (row) => [
-        lines(el("b", row.name), joinParts(row.namespace, `bank ${row.bank}`, row.isDefault ? "default policy of the cluster" : row.manager && `managed by ${row.manager}`)),
+        lines(objectName(row, row.isDefault), joinParts(`bank ${row.bank}`, row.isDefault ? "default policy of the cluster" : row.manager && `managed by ${row.manager}`)),
         el("small", `Selects ${row.selects}`),
         row.warning && el("div", el("small", prose(row.warning))),
       ],
@@ -193,7 +228,7 @@ export const LISTS = {
     optional: true,
     empty: "There is no standby. `cinderbank standby` creates one.",
     show: table({
-      Standby: (row) => lines(el("b", row.name), joinParts(row.namespace, `follows ${row.site}`)),
+      Standby: (row) => lines(objectName(row), `follows ${row.site}`),
       State: (row) => lines(health(row.fault, "Ready"), row.fault && row.message),
       Volumes: (row) => `${number(row.readyVolumes)} of ${number(row.volumes)} ready`,
       "Oldest data (lag)": (row) => ageAndDate(row.oldestSnapshotAt),
@@ -203,13 +238,18 @@ export const LISTS = {
     title: "Banks",
     empty: "There is no bank. `cinderbank init` creates one.",
     show: table({
-      Bank: (row) => lines(el("b", row.name), joinParts(row.namespace, row.site, row.clusterBank && "belongs to the cluster")),
+      Bank: (row) => lines(objectName(row, row.clusterBank), joinParts(row.site, row.clusterBank && "belongs to the cluster")),
       State: (row) => lines(health(row.fault, "Ready"), access(row)),
-      Backups: (row) => lines(number(row.backups), joinParts(row.stored, row.syncedAt && `synced ${age(row.syncedAt)}`)),
+      Backups: (row) => [
+        lines(number(row.backups), joinParts(row.stored && `added ${row.stored}`, row.syncedAt && `synced ${age(row.syncedAt)}`)),
+        el("small", row.size ? `Bank size ${row.size}, ${age(row.sizeAt)}` : "Bank size not measured yet"),
+      ],
       "Copied to": (row) => lines(row.copyTo ?? "–", row.uncopied && `${number(row.uncopied)} not copied yet`),
       Action: ({ namespace, name, readOnly }) => !readOnly && buttons(
         button("Protect…", "protect", { namespace, bank: name }, `a volume with bank ${name}`),
         button("Back up…", "backup", { namespace, bank: name }, `a volume into bank ${name}`)),
     }),
+    legend: () => el("p.muted.legend", "The bank size is that of its current objects at the last garbage collection; old versions are not counted."
+      + " “Added” is what the existing backups have added, without the data that they share with deleted ones."),
   },
 };

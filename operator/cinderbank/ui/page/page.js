@@ -13,7 +13,7 @@ const ROWS = 50;
 const ROWS_IN_OVERVIEW = 6;
 const PROBLEMS_IN_OVERVIEW = 2;
 const VOLUME_HISTORY_DAYS = 31;
-const OVERVIEW = ["problems", "clusterBanks", "running", "volumes", "policies", "standbys", "banks"];
+const OVERVIEW = ["problems", "clusterBanks", "running", "volumes", "retained", "policies", "standbys", "banks"];
 
 function tiles({ counts, complete }) {
   const tile = (view, count, severity, label) => el(`a.${complete && count ? severity : "muted"}`,
