@@ -63,6 +63,10 @@ spec:
       type: date
       description: Age of this object
       jsonPath: .metadata.creationTimestamp
+    - name: PVC
+      type: string
+      description: The PVC of the volume
+      jsonPath: .status.persistentVolumeClaim.name
     - name: Transport
       type: string
       description: Device, Raw or Vdi

@@ -72,6 +72,10 @@ spec:
       type: date
       description: Age of this object
       jsonPath: .metadata.creationTimestamp
+    - name: PVC
+      type: string
+      description: The PVC that is restored
+      jsonPath: .spec.target.persistentVolumeClaim.name
     - name: Transport
       type: string
       description: Ceph, Device, Raw or Qcow2

@@ -5481,6 +5481,10 @@ spec:
       type: date
       description: Age of this object
       jsonPath: .metadata.creationTimestamp
+    - name: PVC
+      type: string
+      description: The PVC of the volume
+      jsonPath: .status.persistentVolumeClaim.name
     - name: Transport
       type: string
       description: Device, Raw or Vdi
@@ -7252,6 +7256,10 @@ spec:
       type: date
       description: Age of this object
       jsonPath: .metadata.creationTimestamp
+    - name: PVC
+      type: string
+      description: The PVC that is restored
+      jsonPath: .spec.target.persistentVolumeClaim.name
     - name: Transport
       type: string
       description: Ceph, Device, Raw or Qcow2

@@ -478,6 +478,7 @@ VOLUME_BACKUP = Resource(
         Column("Bank", ".spec.bankRef.name", "The BackupBank"),
         Column("Snapshot-Time", ".status.snapshotTime", "Time of the snapshot", type="date"),
         AGE_COLUMN,
+        Column("PVC", ".status.persistentVolumeClaim.name", "The PVC of the volume"),
         Column("Transport", ".status.transport", "Device, Raw or Vdi", wide=True),
         Column("Volume-ID", ".status.source.volumeID", "The volume in Cinder", wide=True),
         Column("Backup-ID", ".status.backupID", "ID of the backup, for a restore at any site", wide=True),

@@ -755,6 +755,7 @@ VOLUME_RESTORE = Resource(
         Column("Standby-Of", ".status.standby.source", "The PVC or volume whose standby is updated or taken"),
         Column("Snapshot-Time", ".status.snapshotTime", "Time of the snapshot", type="date"),
         AGE_COLUMN,
+        Column("PVC", ".spec.target.persistentVolumeClaim.name", "The PVC that is restored"),
         Column("Transport", ".status.transport", "Ceph, Device, Raw or Qcow2", wide=True),
         Column("Backup-ID", ".status.backupID", "The backup in the bank", wide=True),
         Column("Site", ".status.site", "Site that wrote the backup", wide=True),

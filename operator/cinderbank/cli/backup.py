@@ -18,7 +18,7 @@ from cinderbank.cli.output.formats import Row, print_json, say
 from cinderbank.cli.restore.confirm import print_plan
 from cinderbank.cli.volume_lookup import VolumeLookup, find_volumes, project_if_reachable
 from cinderbank.client.advice import ObjectProblem
-from cinderbank.client.cluster import new_object
+from cinderbank.client.cluster import new_object, value_at
 from cinderbank.client.pvc.lookup import select_by_labels
 from cinderbank.client.restore.plan import PlanTable
 from cinderbank.client.run_specs import UserBackupRequest, backup_spec, backup_specs
@@ -172,7 +172,7 @@ def _print_plan(
 ) -> int:
     rows = [_plan_row(label, lookup.volumes.get(label), spec) for label, spec in specs.items() if label not in problems]
     clouds = [lookup.project.whereabouts] if lookup.project else []
-    print_plan(PlanTable("volume volumeID sizeBytes", rows * arguments.dry_run, [], problems, clouds), arguments)
+    print_plan(PlanTable(_plan_columns(rows), rows * arguments.dry_run, [], problems, clouds), arguments)
     if not arguments.dry_run:
         say("Nothing was backed up.")
         if arguments.output == "json":
@@ -180,12 +180,21 @@ def _print_plan(
     return FAILED if problems else OK
 
 
+def _plan_columns(rows: list[Row]) -> str:
+    """Return the columns. Only the operator looks up the volume of a PVC."""
+    are_pvcs = [bool(row.get("claim")) for row in rows]
+    if all(are_pvcs):
+        return "claim"
+    return "claim volume volumeID sizeBytes" if any(are_pvcs) else "volume volumeID sizeBytes"
+
+
 def _plan_row(label: str, volume: VolumeFacts | None, spec: Raw) -> Row:
     if volume is None:
         source = spec["source"] if "server" in spec else {}
         volume_id = root_disk_id(source["rootDiskOf"]) if "rootDiskOf" in source else source.get("volumeID")
-        return {"volume": label, "volumeID": volume_id, "sizeBytes": None}
-    return {"volume": volume.name, "volumeID": volume.id, "sizeBytes": volume.size_gib * GIB}
+        pvc = value_at(spec, "source.persistentVolumeClaim.name")
+        return {"volume": label, "volumeID": volume_id, "sizeBytes": None, "claim": pvc}
+    return {"volume": volume.name, "volumeID": volume.id, "sizeBytes": volume.size_gib * GIB, "claim": None}
 
 
 def _selected_pvcs(backend: Backend, labels: str) -> list[str]:

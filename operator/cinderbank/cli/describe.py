@@ -25,12 +25,14 @@ from cinderbank.cli.command import CLUSTER, OUTPUT, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.object_lookup import MAX_RECENT, cells_of, describe_catalog, find_objects, format_age, next_step_for
 from cinderbank.cli.output.formats import print_json
+from cinderbank.cli.protection_report import verdict_lines
 from cinderbank.client.advice import describe_activity, explain_reason, find_problems, policy_remarks
 from cinderbank.client.cluster import describe_credentials, has_ended, title, value_at
 from cinderbank.client.diagnostics.operator_status import has_worked_lately, operator_problem
 from cinderbank.client.object_lock import format_lock
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
 from cinderbank.client.policy.updates import manager_of
+from cinderbank.client.protection import pvc_verdicts
 from cinderbank.client.root_disks import left_out_warning
 from cinderbank.errors import Forbidden
 from cinderbank.kube.objects import Raw
@@ -83,7 +85,9 @@ def _describe_object(raw: Raw) -> Iterator[tuple[str, object]]:
     resource = view_by_kind(raw)
     yield "Name:", f"{title(raw)} in namespace {resource.metadata.namespace}"
     for name, cell in cells_of(raw, wide=True).items():
-        if name not in (REASON_COLUMN.name, MESSAGE_COLUMN.name):
+        is_repeated = name == "Claim" and isinstance(resource, VolumeRestore)  # it also has the column PVC
+        is_explained = name in ("Size", "Measured", "Added") and isinstance(resource, BackupBank)
+        if name not in (REASON_COLUMN.name, MESSAGE_COLUMN.name) and not is_repeated and not is_explained:
             yield f"{name.replace('-', ' ')}:", cell
     if isinstance(resource, VolumeBackup):
         for copy in resource.status.copies or ():
@@ -99,9 +103,19 @@ def _describe_object(raw: Raw) -> Iterator[tuple[str, object]]:
         yield "Cloned from:", each.delta_from
         yield "No delta:", each.no_delta
     if isinstance(resource, BackupBank):
+        yield from _describe_sizes(resource)
         yield "Points:", describe_catalog(raw)
+        yield from verdict_lines(list(pvc_verdicts([raw])))
     if all(each.reason != resource.condition("Ready").reason for each in find_problems(raw)):
         yield "State:", describe_activity(raw)
+
+
+def _describe_sizes(bank: BackupBank) -> Iterator[tuple[str, object]]:
+    if size := bank.status.size:
+        measured = f"at the garbage collection {format_age(size.measured_time)} ago"
+        yield "Size:", f"{size.current} of current objects {measured}; old versions are not counted"
+    if (counts := bank.status.counts) and counts.stored:
+        yield ("Added:", f"{counts.stored} by the existing backups, without data that they share with deleted ones")
 
 
 def _describe_policy(policy: VolumeBackupPolicy) -> Iterator[tuple[str, object]]:

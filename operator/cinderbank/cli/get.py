@@ -3,25 +3,55 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
 
-from cinderbank.api.view import view_by_kind
+from cinderbank.api.view import BackupBank, view_by_kind
 from cinderbank.cli.backends.select import CLOUD
-from cinderbank.cli.cluster import CREDENTIALS, cluster_of, suggest
-from cinderbank.cli.cluster_banks import CLUSTER_BANK_WORDS, print_cluster_banks, show_cluster_banks
+from cinderbank.cli.cluster import CREDENTIALS, cluster_of, print_labeled, suggest
+from cinderbank.cli.cluster_banks import (
+    CLUSTER_BANK_WORDS,
+    print_cluster_banks,
+    show_cluster_banks,
+    warn_if_operator_is_down,
+)
 from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.get_volumes import get_volumes, warn_of_root_disks
-from cinderbank.cli.object_lookup import MAX_RECENT, cells_of, describe_catalog, names_of, needs_attention, sort_time
+from cinderbank.cli.object_lookup import (
+    MAX_RECENT,
+    SIZE_REMARK,
+    cells_of,
+    describe_catalog,
+    names_of,
+    needs_attention,
+    sort_time,
+)
 from cinderbank.cli.output.formats import print_json, print_table, say
+from cinderbank.cli.protection_report import LABEL_WIDTH, print_retained, verdict_lines
 from cinderbank.client.catalog.from_cluster import point_of, source_pvc_of
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin
-from cinderbank.client.cluster import KIND_WORDS, parse_kind, title
+from cinderbank.client.cluster import KIND_WORDS, Cluster, parse_kind, title
 from cinderbank.client.cluster_banks import cluster_bank_problems
+from cinderbank.client.protection import HARMLESS_STATES, PvcVerdict, best_verdicts
+from cinderbank.client.pvc.retained_volumes import Retained, find_retained
+from cinderbank.client.staleness import why_bank_is_stale
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, RECOVERY_POINT, VOLUME_BACKUP, Raw
 
 _KINDS = (*KIND_WORDS.values(), "cbank", "volume")
+
+
+@dataclass(frozen=True, slots=True)
+class _Overview:
+    """What `get` shows besides the objects if no kind is given."""
+
+    parents: Sequence[Raw] = ()
+    verdicts: Sequence[PvcVerdict] = ()
+    """Of the namespaces for which no ClusterBackupBank is shown."""
+    retained: Sequence[Retained] = ()
 
 
 @options(
@@ -48,8 +78,9 @@ def get(arguments: argparse.Namespace) -> int:
     `get points` lists RecoveryPoints, which are the backups of all sites in a bank.
     `get volumes` lists the volumes in the cloud and in the bank, each with its
     policies and its newest backup. Without KIND, the command lists the newest
-    objects and all objects that have a problem. With -A, it ends with the
-    ClusterBackupBanks (cbank) and the PVCs that they do not protect.
+    objects, all objects that have a problem, the PVCs that a ClusterBackupBank
+    does not protect, and the volumes that rollbacks have retained. With -A, it also
+    lists the ClusterBackupBanks (cbank).
 
     Examples:
       cinderbank get
@@ -67,29 +98,58 @@ def get(arguments: argparse.Namespace) -> int:
         return show_cluster_banks({name, *arguments.names} - {""}, arguments)
     kinds = [parse_kind(word)] if word else [kind for kind in KIND_WORDS if kind != RECOVERY_POINT]
     cluster, names = cluster_of(arguments), {name, *arguments.names} - {""}
-    fetch = cluster.all if word else cluster.all_if_served
-    found = [
-        raw
-        for kind in kinds
-        for raw in sorted(fetch(kind, arguments.selector, everywhere=arguments.all_namespaces), key=sort_time)
-        if (not names or names & names_of(raw)) and (not arguments.problems or needs_attention(raw))
-    ]
+    listed = _list_objects(cluster, kinds, arguments)
+    found = [raw for raw in listed if not names or names & names_of(raw)]
+    if arguments.problems:
+        found = list(filter(needs_attention, found))
     if kinds == [RECOVERY_POINT]:
         with suppress(Forbidden):
             for bank in cluster.all(BACKUP_BANK, everywhere=arguments.all_namespaces):
                 say(f"{view_by_kind(bank).metadata.namespace}: " * arguments.all_namespaces + describe_catalog(bank))
     if missing := names.difference(*map(names_of, found)):
         raise SourceGone(f"no {KIND_WORDS[kinds[0]]} matches {', '.join(sorted(missing))}")
-    listed = fetch(CLUSTER_BACKUP_BANK, arguments.selector) if arguments.all_namespaces and not word else ()
-    parents = [raw for raw in listed if not arguments.problems or cluster_bank_problems(raw)]
+    banks = [raw for raw in listed if raw["kind"] == BACKUP_BANK]
+    overview = _Overview() if word else _read_overview(cluster, banks, arguments)
     if arguments.output == "json":
-        print_json({"items": list(map(_with_locked_until, found))} | ({"clusterBanks": parents} if parents else {}))
+        optional = {"clusterBanks": overview.parents, "retainedVolumes": [each.to_row() for each in overview.retained]}
+        print_json({"items": list(map(_with_locked_until, found))} | {key: it for key, it in optional.items() if it})
     else:
-        _print_tables(found, parents, arguments, cluster.namespace)
+        _print_tables(found, overview, arguments, cluster.namespace)
     return OK
 
 
-def _print_tables(found: list[Raw], parents: list[Raw], arguments: argparse.Namespace, namespace: str) -> None:
+def _list_objects(cluster: Cluster, kinds: Sequence[str], arguments: argparse.Namespace) -> list[Raw]:
+    fetch = cluster.all if arguments.kind else cluster.all_if_served
+    found: list[Raw] = []
+    try:
+        for kind in kinds:
+            found += sorted(fetch(kind, arguments.selector, everywhere=arguments.all_namespaces), key=sort_time)
+    except Forbidden as error:
+        if arguments.all_namespaces:
+            error.message = (
+                "Kubernetes does not let you list the objects of all namespaces. Omit --all-namespaces (-A) to see"
+                f" namespace {cluster.namespace}, or choose another one with --namespace"
+            )
+        raise
+    return found
+
+
+def _read_overview(cluster: Cluster, banks: list[Raw], arguments: argparse.Namespace) -> _Overview:
+    everywhere = arguments.all_namespaces
+    parents = list(cluster.all_if_served(CLUSTER_BACKUP_BANK, arguments.selector)) if everywhere else []
+    if parents:
+        warn_if_operator_is_down(cluster)
+    now = datetime.now(UTC)
+    verdicts = [] if parents else best_verdicts(banks, now)
+    if not arguments.problems:
+        return _Overview(parents, verdicts, find_retained(cluster, banks, everywhere=everywhere))
+    return _Overview(
+        [raw for raw in parents if cluster_bank_problems(raw)],
+        [each for each in verdicts if each.state(now) not in HARMLESS_STATES or each.pvc.has_earlier_backups],
+    )
+
+
+def _print_tables(found: list[Raw], overview: _Overview, arguments: argparse.Namespace, namespace: str) -> None:
     for number, kind in enumerate(dict.fromkeys(raw["kind"] for raw in found)):
         shown = objects = [raw for raw in found if raw["kind"] == kind]
         if not arguments.kind:
@@ -99,13 +159,24 @@ def _print_tables(found: list[Raw], parents: list[Raw], arguments: argparse.Name
         print_table(" ".join(name for name in rows[0] if any(row[name] != "" for row in rows)), rows)
         if len(shown) < len(objects):
             print(f"and {len(objects) - len(shown)} older ones: {suggest(arguments, 'get', KIND_WORDS[kind])}")
-    print(end="\n" if found and parents else "")
-    print_cluster_banks(parents)
+    has_summary = overview.parents or overview.verdicts
+    print(end="\n" if found and has_summary else "")
+    print_cluster_banks(overview.parents)
+    print_labeled(verdict_lines(overview.verdicts), width=LABEL_WIDTH)
+    print_retained(overview.retained)
     warn_of_root_disks(found)
-    if not (found or parents):
+    _explain_banks([BackupBank(raw) for raw in found if raw["kind"] == BACKUP_BANK])
+    if not (found or has_summary):
         say(f"Nothing was found in {'any namespace' if arguments.all_namespaces else f'namespace {namespace}'}.")
     elif count := sum(map(needs_attention, found)):
         say(f"{count} with a problem: {suggest(arguments, 'describe', 'NAME')} shows what to do.")
+
+
+def _explain_banks(banks: Sequence[BackupBank]) -> None:
+    if any(each.status.counts or each.status.size for each in banks):
+        say(SIZE_REMARK)
+    if any(why_bank_is_stale(each, datetime.now(UTC)) for each in banks):
+        say("Warning: the operator is not working, so the other states are out of date. `cinderbank doctor` shows why.")
 
 
 def _with_locked_until(raw: Raw) -> Raw:
@@ -119,9 +190,10 @@ def _with_locked_until(raw: Raw) -> Raw:
 def _table_row(raw: Raw, arguments: argparse.Namespace) -> dict[str, object]:
     row: dict[str, object] = {"namespace": view_by_kind(raw).metadata.namespace if arguments.all_namespaces else ""}
     cells = cells_of(raw, wide=arguments.output == "wide")
+    pvc = cells.pop("PVC", "")
+    claim = cells.pop("Claim", "")
+    row["claim"] = source_pvc_of(raw).partition("/")[2] if raw["kind"] == VOLUME_BACKUP else pvc or claim
     row |= {"name": title(raw)} | {name.lower(): cell for name, cell in cells.items()}
-    if raw["kind"] == VOLUME_BACKUP:
-        row["claim"] = source_pvc_of(raw).partition("/")[2]
     if raw["kind"] in (VOLUME_BACKUP, RECOVERY_POINT):
         row["origin"] = describe_restore_origin(point.metadata) if (point := point_of(raw)) else ""
     return row

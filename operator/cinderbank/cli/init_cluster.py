@@ -14,7 +14,7 @@ from cinderbank.cli.doctor import print_findings
 from cinderbank.cli.output.formats import say
 from cinderbank.client.advice import is_ready
 from cinderbank.client.cluster import Cluster, parse_credentials, title, value_at
-from cinderbank.client.cluster_banks import ENABLE_ADVICE, cluster_bank_problems
+from cinderbank.client.cluster_banks import ENABLE_ADVICE, cluster_bank_problems, is_working
 from cinderbank.client.diagnostics.doctor import examine_cluster_banks
 from cinderbank.client.diagnostics.operator_status import find_operators, read_setting
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words
@@ -118,7 +118,7 @@ def await_parent(cluster: Cluster, written: Raw, seconds: float, output: str) ->
     raw = next(raw for [raw] in cluster.follow([written]) if is_settled(raw) or time.monotonic() > deadline)
     print_findings(examine_cluster_banks([raw]), output)
     parent = ClusterBackupBank(raw)
-    if not is_ready(raw) or parent.status.observed_generation != parent.metadata.generation:
+    if not is_working(raw) or parent.status.observed_generation != parent.metadata.generation:
         say(f"The settings are stored, but not validated. `cinderbank describe {title(raw)}` shows the state.")
         return None
     return raw

@@ -35,7 +35,7 @@ def with_new_trigger(cluster: Cluster, name: str, spec: Raw) -> Raw:
 
 def _recreated_pvcs(cluster: Cluster, name: str) -> list[str]:
     banks = cluster.all(BACKUP_BANK, f"{CLUSTER_BANK_LABEL}={name}", everywhere=True)
-    return [f"{each.namespace}/{each.pvc.name}" for each in pvc_verdicts(banks) if each.pvc.has_earlier_backups]
+    return [each.label for each in pvc_verdicts(banks) if each.pvc.has_earlier_backups]
 
 
 def report_run(cluster: Cluster, raw: Raw) -> int:

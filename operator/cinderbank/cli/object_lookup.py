@@ -27,6 +27,7 @@ from cinderbank.client.catalog.from_cluster import source_pvc_of
 from cinderbank.client.cluster import KINDS, Cluster, condition, split_kind_name, title, value_at
 from cinderbank.client.object_lock import format_lock, format_lock_setting
 from cinderbank.client.pvc.rollbacks import PvcRestore
+from cinderbank.client.staleness import why_bank_is_stale
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Raw
 from cinderbank.model import LOCKED_UNTIL_COLUMN, Column
@@ -34,6 +35,12 @@ from cinderbank.model import LOCKED_UNTIL_COLUMN, Column
 COLUMNS = {each.kind: each.columns for each in RESOURCES}
 MAX_RECENT = 10
 """The number of Events that `describe` shows, and of objects without a problem of each kind in the overview."""
+STALE_CELLS = {"Ready": "Unknown", "Reason": "NotSeen"}
+"""What a table shows instead of a status that the operator no longer updates."""
+SIZE_REMARK = (
+    "SIZE is that of a bank's current objects at its last garbage collection; old versions are not counted. ADDED is"
+    " only what the existing backups have added, without the data that they share with deleted ones."
+)
 
 
 def run_of(raw: Raw) -> RunView:
@@ -88,8 +95,8 @@ def cell_of(raw: Raw, column: Column) -> str:
 
 
 def cells_of(raw: Raw, *, wide: bool) -> dict[str, str]:
-    """Return an object's cells by column name, with what JSONPath cannot express: whether a lock has expired, and that
-    `spec.at` makes a bank read-only. Locks are included even without `wide`."""
+    """Return an object's cells by column name, with what JSONPath cannot express: whether a lock has expired or a
+    status is out of date, and that `spec.at` makes a bank read-only. Locks are included even without `wide`."""
     found, cells = view_by_kind(raw), {}
     for column in COLUMNS[raw["kind"]]:
         if column is LOCKED_UNTIL_COLUMN and isinstance(found, VolumeBackup | RecoveryPoint):
@@ -100,6 +107,8 @@ def cells_of(raw: Raw, *, wide: bool) -> dict[str, str]:
             cells |= {"Lock": format_lock_setting(spec), "At": format_exact_time(spec.at) if spec.at else ""}
         elif wide or not column.wide:
             cells[column.name] = cell_of(raw, column)
+    if isinstance(found, BackupBank) and why_bank_is_stale(found, datetime.now(UTC)):
+        cells |= STALE_CELLS
     return cells
 
 

@@ -48,7 +48,7 @@ def print_table(columns: str, rows: Iterable[Row]) -> int:
     """Print rows as they arrive, aligned in blocks, and return their number. `columns` are keys of the rows, separated
     by spaces. Numbers are right-aligned, and shown in KiB, MiB and so on if their key ends in Bytes."""
     names = columns.split()
-    headings = [_HEADINGS.get(name) or _SUFFIX.sub("", name).upper() for name in names]
+    headings = [_heading(name, names) for name in names]
     count, widths = 0, list(map(len, headings))
     source = iter(rows)
     while block := list(islice(source, ROWS_PER_BLOCK)):
@@ -60,6 +60,14 @@ def print_table(columns: str, rows: Iterable[Row]) -> int:
             print(Verbatim("  ".join(texts).rstrip()))
         count += len(cells)
     return count
+
+
+def _heading(name: str, names: list[str]) -> str:
+    """Return the heading of a column. It lacks the suffix of its key, unless another column would then be the same."""
+    stem = _SUFFIX.sub("", name)
+    if stem != name and stem in names:
+        return f"{stem}-{name.removeprefix(stem)}".upper()
+    return _HEADINGS.get(name) or stem.upper()
 
 
 def _is_number(name: str, value: object) -> bool:

@@ -1,0 +1,78 @@
+"""Prints which PVCs are not protected, and which volumes rollbacks have retained."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import UTC, datetime
+
+from cinderbank.api.run_status import format_binary_size
+from cinderbank.cli.cluster import print_labeled
+from cinderbank.client.protection import PROTECTED, PvcVerdict, recovery_command
+from cinderbank.client.pvc.retained_volumes import Retained
+from cinderbank.errors import format_names
+
+LABEL_WIDTH = 17
+MAX_NAMES = 50
+
+Line = tuple[str, object]
+
+
+def not_protected_lines(pvcs: Iterable[tuple[str, str]]) -> Iterator[Line]:
+    """Yield a line for each reason. `pvcs` has the name and the reason of each PVC."""
+    by_reason: dict[str, list[str]] = defaultdict(list)
+    for name, reason in pvcs:
+        by_reason[reason].append(name)
+    for reason, names in by_reason.items():
+        yield "Not protected:", f"{reason}: {format_names(names, most=MAX_NAMES)}"
+
+
+def own_bank_lines(names: Sequence[str]) -> Iterator[Line]:
+    if names:
+        remark = "The cluster's Object Lock and copies do not cover a team's own bank."
+        yield "Own bank only:", f"{format_names(names, most=MAX_NAMES)}. {remark}"
+
+
+def recreated_lines(pvcs: Iterable[tuple[str, str, str]]) -> Iterator[Line]:
+    """Yield the advice for PVCs that may have been recreated empty. `pvcs` has the bank, namespace and name of each."""
+    by_bank: dict[tuple[str, str], list[str]] = defaultdict(list)
+    for bank, namespace, name in pvcs:
+        by_bank[bank, namespace].append(name)
+    for (bank, namespace), names in by_bank.items():
+        labels = format_names([f"{namespace}/{name}" for name in names], most=MAX_NAMES)
+        command = recovery_command(bank, namespace, names)
+        yield "May be empty:", f"{labels}: an earlier PVC of this name has backups. `{command}` brings them back."
+
+
+def verdict_lines(verdicts: Sequence[PvcVerdict]) -> list[Line]:
+    """Return what a team needs to know of the operator's verdicts on its PVCs."""
+    now = datetime.now(UTC)
+    protected = [each for each in verdicts if each.state(now) == PROTECTED]
+    others = [each for each in verdicts if each.state(now) != PROTECTED]
+    recreated = [each for each in verdicts if each.pvc.has_earlier_backups]
+    return [
+        ("Protected:", format_names([each.label for each in protected])),
+        *own_bank_lines([each.label for each in protected if each.pvc.own_bank_only]),
+        *not_protected_lines((each.label, each.state(now)) for each in others),
+        *recreated_lines((each.bank.metadata.name, each.namespace, each.pvc.name) for each in recreated),
+    ]
+
+
+def print_retained(volumes: Sequence[Retained], count: int = 0) -> None:
+    """Print each volume with the commands that delete it. `count` is their total, if the list may be partial."""
+    if not volumes:
+        return
+    print("\nRollbacks have retained these volumes, which use quota. An administrator can delete one for good,")
+    print("after which its rollback cannot be undone (docs/rollback.md):")
+    width = max(len(f"{each.namespace}/{each.pvc}") for each in volumes) + 2
+    print_labeled(((f"{each.namespace}/{each.pvc}", _describe_retained(each)) for each in volumes), width=width)
+    if count > len(volumes):
+        print(f"and {count - len(volumes)} more; `cinderbank get -n NAMESPACE` lists those of a namespace.")
+    if not all(each.is_confirmed for each in volumes):
+        print("You may not list PersistentVolumes, so some of these may be deleted already, or statically provisioned.")
+
+
+def _describe_retained(volume: Retained) -> str:
+    size = "" if volume.size_bytes is None else f"{format_binary_size(volume.size_bytes)}, "
+    commands = ", then ".join(f"`{each}`" for each in volume.delete_commands)
+    return f"{size}volume {volume.volume_id}: {commands}"

@@ -1,0 +1,95 @@
+"""Scenes of what `get`, `describe`, `doctor` and the web UI tell a team and an administrator about their PVCs."""
+
+import json
+import re
+import shlex
+
+from cinderbank.kube.paths import persistent_volume_path, pvc_path
+from tests.life import cluster_commands
+from tests.life.clock import MINUTE
+from tests.life.cluster_commands import OPERATOR
+from tests.life.cluster_ui import _lists
+
+
+def prepare(clock, folder):
+    site = cluster_commands.prepare(clock, folder)
+    site.run(6 * MINUTE)
+    return site
+
+
+def _headings(text):
+    return [line.split() for line in text.splitlines() if re.fullmatch("[A-Z -]+", line)]
+
+
+def _states(site):
+    return {row["claim"]: row["state"] for row in _lists(site).rows["volumes"] if not row["superseded"]}
+
+
+def lists_lead_with_the_namespace_and_the_pvc(site):
+    assert _headings(site.admin("get backups -A").out)[0][:3] == ["NAMESPACE", "PVC", "NAME"]
+    assert re.search("Protected: +team/data", site.team("get").out)
+    site.add_pvc("team", "logs", "lines", gib=2)
+    site.run(2 * MINUTE)
+    rows = json.loads(site.team("get volumes -o json").out)["volumes"]
+    assert [(it["claim"], it["sizeBytes"] >> 30, it["status"], it["protection"], it["policies"]) for it in rows] == [
+        ("team/data", 1, "bound", "Protected", ["cluster"]),
+        ("team/logs", 2, "bound", "NoBackupYet", ["cluster"]),
+    ]
+    assert site.team("backup -l app=db --dry-run").out.split()[:2] == ["PVC", "data"]
+    assert not site.refused, site.refused
+    assert "Omit --all-namespaces" in site.team("get -A", 66).text
+
+
+def a_stopped_operator_is_reported(site):
+    lines = ("get -A --problems", "get cbank", "describe cbank/cluster")
+    assert not any("NotSeen" in site.admin(line).text for line in lines)
+    assert _states(site) == {"team/data": "Protected", "shop/data": "Protected"}
+    site.answers["/apis/apps/v1/deployments"] = 200, {"metadata": {}, "items": [OPERATOR | {"status": {}}]}
+    assert all("No Pod of the operator is ready" in site.admin(line).text for line in lines)
+    site.answers["/apis/apps/v1/deployments"] = 200, {"metadata": {}, "items": [OPERATOR]}  # ready, but hung
+    site.clock.on_sleep = site.clock.advance
+    site.clock.advance(21 * MINUTE)
+    for line in lines:
+        assert re.search("cbank/cluster +Unknown +NotSeen", site.admin(line).out), line
+    assert re.search("PROBLEM +cbank +cbank/cluster: NotSeen", site.admin("doctor", 1).out)
+    assert "NotConfirmed: team/data" in site.team("get --problems").out
+    assert "NotSeen" in site.team("describe bank/cluster").out
+    assert re.search("PROBLEM +bank +bank/cluster: NotSeen", site.team("doctor", 1).out)
+    assert set(_states(site).values()) == {"Not confirmed"}
+    site.run(5 * MINUTE)
+    assert not any("NotSeen" in site.admin(line).text for line in lines)
+
+
+def a_retained_volume_is_listed_until_its_command_has_deleted_it(site):
+    old = site.volume("team", "data").id
+    site.team("rollback --pvc data --yes")
+    site.run(2 * MINUTE)
+    [row] = _lists(site).rows["retained"]
+    [command] = row["deleteCommands"]
+    assert (row["namespace"], row["pvc"], row["volumeID"]) == ("team", "data", old)
+    for done in (site.team("get"), site.team("get volumes"), site.admin("get -A"), site.admin("get cbank")):
+        assert command in done.out, done.text
+    assert json.loads(site.team("get -o json").out)["retainedVolumes"] == [row]
+    assert not site.refused, site.refused
+    *words, name, _, patch = shlex.split(command)
+    assert words == ["kubectl", "patch", "pv"]
+    site.kube.merge_patch(persistent_volume_path(name), json.loads(patch))
+    site.run(3 * MINUTE)
+    assert "retained" not in site.team("get").out and not _lists(site).rows["retained"]
+
+
+def a_recreated_pvc_names_the_command_that_brings_its_data_back(site):
+    path = pvc_path("team", "data")
+    site.kube.delete(path, site.kube.get(path)["metadata"]["uid"])
+    site.run(30)
+    site.add_pvc("team", "data", "empty")
+    site.run(2 * MINUTE)
+    [command] = filter(None, (row["recoveryCommand"] for row in _lists(site).rows["volumes"]))
+    for done in (site.team("get"), site.team("get --problems"), site.admin("get -A"), site.admin("get cbank")):
+        assert f"`{command}`" in done.out, done.text
+    with cluster_commands._store(site):
+        assert "recreated empty: team/data" in site.admin("init --cluster --now", 64).text
+    site.team(f"{command.removeprefix('cinderbank ')} --yes")
+    assert site.volume("team", "data").content == "orders"
+    site.run(2 * MINUTE)
+    assert "May be empty" not in site.team("get").out
