@@ -6,6 +6,7 @@ from functools import partial
 
 from cinderbank.api.view import AnyKind
 from cinderbank.app import Operator
+from cinderbank.errors import Unavailable
 from cinderbank.kube.client import own_namespace
 from cinderbank.kube.paths import namespace_path, object_path
 from tests.fakes.pods import Freeze, add_pod
@@ -241,8 +242,11 @@ def _let_shop_wait_for_a_hook(site, **commands):
 def a_slow_hook_yields_and_freezes_again_across_restarts(site):
     _let_shop_wait_for_a_hook(site, before=f"sleep {7 * MINUTE}", after="sleep 5")
     _pass_minutes(site, 4)
+    # The new operator cannot know yet that the shop waits.
+    site.faults.lasting["quota_left"] = lambda: Unavailable("Cinder does not answer")
     site.restart()
     site.run(1)
+    site.faults.lasting.clear()
     assert _stages(site) == {"Freezing", "Following"}
     site.clock.advance(MINUTE)
     _run_until(site, lambda: "Thawing" in _stages(site), seconds=10, step=0.01)
@@ -366,7 +370,8 @@ def a_blocked_leader_holds_no_quota_and_asks_for_it_again(site):
     site.containers.unreachable.clear()
     site.kube.merge_patch(path, {"metadata": {"finalizers": None}})
     _run_until(site, lambda: site.reason(BACKUP, "team", "db-0") == "WaitingForQuota")
-    assert not site.containers.freezes
+    site.run(2 * MINUTE)
+    assert _stages(site) == {"WaitingForQuota"} and not site.containers.freezes
     site.jobs["transfer"].pod_problem = ""
     _run_until(site, lambda: _is_done(site, "team"))
     assert _consistency(site) == {("True", "HooksHeld")}
