@@ -36,6 +36,7 @@ from cinderbank.controllers.policy.reconciler import PolicyReconciler
 from cinderbank.controllers.pvc.populator import PVC_LIST, Populator
 from cinderbank.controllers.runs.devices import delete_device
 from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, is_in_set
+from cinderbank.controllers.runs.vanished import VanishedRuns, is_abandoned
 from cinderbank.controllers.standby.reconciler import StandbyReconciler
 from cinderbank.controllers.standby.restores import StandbyRestores
 from cinderbank.errors import CinderbankError, Forbidden
@@ -90,6 +91,9 @@ SET_WAKE_SECONDS = 0.2
 """Short, because an application may be frozen while the members of a set wait for each other."""
 POLICY_WAKE_SECONDS = 20.0
 """Minimum interval at which backups that start or end trigger a reconciliation of their policy."""
+ORPHANS_TASK = Key(CONFIG_MAP, "", "left-in-cloud", "")
+ORPHANS_WAKE_SECONDS = 30.0
+"""Minimum interval at which runs that are deleted unfinished trigger the search for their cloud resources."""
 
 MAX_SECRET_POLL_SECONDS = 600.0
 RETRY_STAGGER_SECONDS = 0.05
@@ -202,7 +206,7 @@ class Operator:
             self._queue, self._process_key, settings.max_concurrent_ticks, context.metrics.error
         )
         self._periodic_tasks = {
-            "left-in-cloud": context.left.clean,
+            ORPHANS_TASK.name: VanishedRuns(context).clean,
             "running": ActiveRunPublisher(
                 api, own_namespace(), context.inventory, context.claim_restores.count_swapping
             ).publish,
@@ -348,6 +352,8 @@ class Operator:
                 observer.observe(seen.key, raw)
         if seen.key.kind in (VOLUME_BACKUP, VOLUME_RESTORE) and (owes_copies(raw) or has_ranges_as_objects(raw)):
             self._queue.remind(seen.key)  # work remains, although the inventory counts the object as finished
+        if seen.key.kind in (VOLUME_BACKUP, VOLUME_RESTORE) and is_abandoned(raw):
+            self._look_for_orphans()
         if seen.must_run:
             for warning in warnings_of(raw):
                 self._context.events.say(raw, DEPRECATED, warning, warning=True)
@@ -393,12 +399,19 @@ class Operator:
         if not served or key.namespace in served:  # a Job may be older than this setting
             self._queue.add(key)
 
+    def _look_for_orphans(self) -> None:
+        if self._has_teams():
+            self._queue.wake(ORPHANS_TASK, ORPHANS_WAKE_SECONDS)
+
     def _on_deleted(self, key: Key) -> None:
+        is_run = key.kind in (VOLUME_BACKUP, VOLUME_RESTORE)
+        if is_run and not self._context.inventory.is_finished(key):
+            self._look_for_orphans()
         for dependent in self._context.inventory.forget(key):
             self._queue.wake(dependent)
         for observer in self._observers:
             observer.forget(key)
-        if self._context.devices.are_enabled and key.kind in (VOLUME_BACKUP, VOLUME_RESTORE):
+        if self._context.devices.are_enabled and is_run:
             delete_device(self._context, key)  # the object may have been deleted without its cleanup
 
     def _make_context(self, api: KubeApi) -> Context:

@@ -151,7 +151,7 @@ class Metrics(Collector):
         )
         self.left_in_cloud = self._gauge(
             "left_in_cloud_objects",
-            "Number of objects that were deleted with their namespace and may have left temporary resources in a cloud.",
+            "Number of objects that were deleted before their clean-up and may have left temporary resources in a cloud.",
         )
         self.bytes = self._counter(
             "processed_bytes",

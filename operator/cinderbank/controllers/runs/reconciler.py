@@ -36,6 +36,7 @@ from cinderbank.controllers.context.orphans import CLEANUP_TIMEOUT
 from cinderbank.controllers.context.selection import why_deletion_is_dropped
 from cinderbank.controllers.ownership import Ownership, requests_adoption
 from cinderbank.controllers.runs.devices import KubeDevices
+from cinderbank.controllers.runs.ledger import RunLedger
 from cinderbank.controllers.runs.standbys import KubeStandbys, StandbyBank
 from cinderbank.controllers.runs.team_checks import with_team_checks
 from cinderbank.controllers.runs.unavailable_bank import UnavailableBank, works_without_bank
@@ -93,6 +94,7 @@ class RunReconciler(ABC):
     def __init__(self, context: Context) -> None:
         self._context = context
         self._handles = VolumeHandles()
+        self._ledger = RunLedger(context)
         # A key is never worked on by two threads at once, so what is kept by uid needs no lock.
         self._processed_bytes: dict[str, int] = {}
         self._had_bank: dict[str, bool] = {}
@@ -102,6 +104,7 @@ class RunReconciler(ABC):
         self._opened_nodes: dict[str, CloudClients] = {}
 
     def forget(self, key: Key) -> None:
+        self._ledger.forget(key)
         self._opened.pop(key.uid, None)
         self._opened_nodes.pop(key.uid, None)
         self._processed_bytes.pop(key.uid, None)
@@ -272,7 +275,7 @@ class RunReconciler(ABC):
 
     def records(self, key: Key, raw: Raw) -> Records:
         context = self._context
-        return KubeRecords(
+        records = KubeRecords(
             raw,
             api=context.api,
             writer=context.writer,
@@ -280,6 +283,7 @@ class RunReconciler(ABC):
             status=self.status,
             now=context.clock.now,
         )
+        return self._ledger.track(key, raw, records)
 
     def _open_context(
         self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory
