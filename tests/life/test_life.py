@@ -1,15 +1,14 @@
 """Runs lives, each in a process of its own, and shows that they notice when a safeguard is taken out of the code."""
 
-import ast
 import json
 import re
-import shutil
 import subprocess
 import sys
 from datetime import date
 
 import pytest
 
+from tests.life.mutants import source_with
 from tests.life.processes import ROOT, environment
 
 SITUATIONS = {
@@ -133,15 +132,11 @@ MUTANTS = {
 @pytest.mark.parametrize("name", MUTANTS)
 def test_a_life_notices_that(name, tmp_path):
     file, function, result, promises, *events = MUTANTS[name]
-    path = shutil.copytree(ROOT / "operator/cinderbank", tmp_path / "cinderbank") / file
-    tree = ast.parse(path.read_text())
-    [found] = [each for each in ast.walk(tree) if isinstance(each, ast.FunctionDef) and each.name == function]
-    found.body = ast.parse(f"return {result}").body
-    path.write_text(ast.unparse(tree))
+    source = source_with(file, function, result, tmp_path)
     if events == [TOUR]:
-        lives = [live(1, TOUR, tmp_path)]
+        lives = [live(1, TOUR, source)]
     else:
-        lives = [live(1, 1, tmp_path, events)] if events else (live(seed, 21, tmp_path) for seed in range(1, 9))
+        lives = [live(1, 1, source, events)] if events else (live(seed, 21, source) for seed in range(1, 9))
     failed = next((each for each in lives if each.returncode), None)
     assert failed, "no life has noticed it"
     print(name, failed.args[3:], re.findall(r"^AssertionError: .{0,120}", failed.stderr, re.MULTILINE))

@@ -1,0 +1,168 @@
+"""What must hold whatever the unruly team does. The message of a broken invariant begins with its name.
+
+The status only says what is claimed. The records decide whether it is true.
+"""
+
+import math
+from dataclasses import dataclass, replace
+from datetime import timedelta
+
+from tests.life.clock import DAY, MINUTE, START
+from tests.life.three_teams.site import (
+    BACKUP,
+    BANK,
+    MAIN_BUCKET,
+    OBJECTIVE_SECONDS,
+    OFFSITE_BUCKET,
+    ORDERLY_PVCS,
+    OWN_BUCKET,
+    PARENT,
+    UNRULY,
+)
+
+NOTICE_SECONDS = 16 * MINUTE
+"""How long a status may lag: a policy looks for its backups every 10 minutes, and a bank is validated every 5."""
+COPY_DELAY_SECONDS = 7 * DAY
+"""See docs/copies.md."""
+
+
+@dataclass(frozen=True)
+class Verdict:
+    """A status says that this PVC is protected."""
+
+    source: str
+    namespace: str
+    pvc: str
+    is_own_bank_only: bool
+
+
+def _names(entries):
+    return {(each["namespace"], each["name"]) for each in entries}
+
+
+class Invariants:
+    def __init__(self, site, records):
+        self.site = site
+        self.records = records
+
+    def check(self):
+        self._protected_pvcs_can_be_restored()
+        self._other_teams_stay_protected()
+        self._copies_outlast_their_originals()
+
+    def next_deadline(self):
+        """Returns when the newest backup of a PVC of the other teams becomes too old."""
+        return min(self._newest_at(*each) for each in ORDERLY_PVCS) + OBJECTIVE_SECONDS
+
+    def check_floor(self):
+        """For a team that has stopped interfering. A status that is never green would keep the first invariant."""
+        # The default policy steps in only when a team's policy has missed the objective, so a short gap is right.
+        lacking = self._lasting(self._uncounted_pvcs)
+        assert not lacking, f"floor: {sorted(lacking)} do not count as protected. {self.site.summary}"
+        self._protected_pvcs_can_be_restored()
+
+    def check_nothing_is_deleted(self, since):
+        """For a namespace that has left the selector."""
+        for backup in self.records.committed(MAIN_BUCKET):
+            if backup.prefix == f"production/{UNRULY}/":
+                deleted_at = self.records.deleted_at(backup)
+                assert deleted_at is None or deleted_at < since, f"deselected: {backup} was deleted"
+
+    def _lasting(self, find):
+        """Returns what `find` returns now and for as long as the operator may take to notice. The team waits."""
+        end = self.site.clock.seconds + NOTICE_SECONDS
+        found = find()
+        while found and self.site.clock.seconds < end:
+            self.site.run(MINUTE)
+            found &= find()
+        return found
+
+    def _protected_pvcs_can_be_restored(self):
+        unfounded = self._lasting(self._unfounded_verdicts)
+        for verdict in self._verdicts_of_the_cluster():
+            assert verdict not in unfounded, self._explain(verdict)
+        for verdict in self._verdicts_of_the_namespaces():
+            assert verdict not in unfounded, self._explain(verdict)
+
+    def _other_teams_stay_protected(self):
+        uncounted = self._uncounted_pvcs()
+        for namespace, pvc in ORDERLY_PVCS:
+            newest_at = self._newest_at(namespace, pvc)
+            assert self._is_recent(newest_at), f"others: {namespace}/{pvc} {self._describe(newest_at)}"
+            assert (namespace, pvc) not in uncounted, f"others: {namespace}/{pvc} does not count. {self.site.summary}"
+        # The default policy has no hook, so this also fails if it doubles the team's policy.
+        at = START + timedelta(seconds=self._newest_at("ledger", "tables"))
+        freezes = [each for (pod, _), each in self.site.containers.freezes.items() if pod == "ledger-db"]
+        assert any(each.since <= at <= each.until for each in freezes), f"others: ledger was not frozen at {at}"
+
+    def _copies_outlast_their_originals(self):
+        originals = set(self.records.committed(MAIN_BUCKET))
+        for copy in self.records.committed(OFFSITE_BUCKET):
+            original = replace(copy, bucket=MAIN_BUCKET)
+            if original in originals and self.records.content_of(copy) is None:
+                deleted_at = self.records.deleted_at(original)
+                assert deleted_at is not None, f"copy: {copy} is gone, although its original was not deleted"
+                delay = (self.records.deleted_at(copy) or self.site.clock.seconds) - deleted_at
+                assert delay >= COPY_DELAY_SECONDS, f"copy: {copy} is gone {delay:.0f} s after its original"
+
+    # What the status says.
+
+    def _verdicts_of_the_cluster(self):
+        """The status lists all other PVCs, as there are only a few."""
+        status = self.site.summary
+        own_bank_only = _names(status.get("ownBankOnly", ()))
+        names = self.site.bound_pvcs().keys() - _names(status.get("notProtected", ()))
+        return [Verdict(PARENT, *each, each in own_bank_only) for each in sorted(names)]
+
+    def _verdicts_of_the_namespaces(self):
+        verdicts = []
+        for bank in self.site.all(BANK):
+            namespace = bank["metadata"]["namespace"]
+            for entry in bank["status"].get("protection", {}).get("pvcs", ()):
+                if not entry.get("reason"):
+                    verdicts.append(Verdict(BANK, namespace, entry["name"], entry.get("ownBankOnly", False)))
+        return verdicts
+
+    def _uncounted_pvcs(self):
+        """Returns the bound PVCs that are not excluded, and that the ClusterBackupBank does not count as protected."""
+        counted = {(each.namespace, each.pvc) for each in self._verdicts_of_the_cluster()}
+        return {each for each in self.site.bound_pvcs().keys() - counted if not self.site.is_excluded(*each)}
+
+    def _unfounded_verdicts(self):
+        verdicts = [*self._verdicts_of_the_cluster(), *self._verdicts_of_the_namespaces()]
+        return {each for each in verdicts if not self._is_recent(self._newest_for(each))}
+
+    def _explain(self, verdict):
+        claim = f"the {verdict.source} counts {verdict.namespace}/{verdict.pvc}"
+        return f"protected: {claim}, which {self._describe(self._newest_for(verdict))}"
+
+    # What the records say.
+
+    def _newest_for(self, verdict):
+        return self._newest_at(verdict.namespace, verdict.pvc, may_be_in_own_bank=verdict.is_own_bank_only)
+
+    def _newest_at(self, namespace, pvc, may_be_in_own_bank=False):
+        """Returns the time of the newest snapshot of the PVC's volume that the namespace can restore."""
+        volume_id = self.site.bound_pvcs().get((namespace, pvc))
+        backups = self._backups_in_cluster_banks(namespace)
+        if may_be_in_own_bank:
+            backups += self.records.committed(OWN_BUCKET)
+        snapshots = filter(None, map(self.records.snapshot_in, backups))
+        return max((each.at for each in snapshots if each.volume_id == volume_id), default=-math.inf)
+
+    def _backups_in_cluster_banks(self, namespace):
+        """A copy counts only if a VolumeBackup has adopted it. Otherwise it would hide that its original is gone."""
+        backups = self.records.committed(MAIN_BUCKET)
+        specs = [each["spec"] for each in self.site.all(BACKUP)]
+        adopted = {each.get("backupID") for each in specs if each.get("bankRef") == {"name": "offsite"}}
+        mere_copies = {each.id for each in backups} - adopted
+        backups += [each for each in self.records.committed(OFFSITE_BUCKET) if each.id not in mere_copies]
+        return [each for each in backups if each.prefix == f"production/{namespace}/"]
+
+    def _is_recent(self, at):
+        return self.site.clock.seconds - at <= OBJECTIVE_SECONDS
+
+    def _describe(self, newest_at):
+        if newest_at == -math.inf:
+            return "has no backup"
+        return f"has no backup after {START + timedelta(seconds=newest_at):%F %T}"
