@@ -355,18 +355,48 @@ def a_team_cannot_turn_the_expiry_of_copies_on_again(site):
 
 def a_deselected_namespace_gets_no_garbage_collection(site):
     def collections():
-        return [key for key in site.jobs[GC.name].running if key.name == "cluster"]
+        return {key.name for key in site.jobs[GC.name].running}
 
     _keep_banks_busy(site)
     site.jobs[GC.name].pod_problem = "no node"
-    site.edit(PARENT, "", bank={"maintenance": {"interval": "1m"}})
-    site.run(2 * MINUTE)
-    assert collections()
-    _select_by_selector(site, False)
+    for name in ("cluster", "offsite"):
+        site.edit(PARENT, "", name, bank={"maintenance": {"interval": "1m"}})
+    site.run(2.5 * MINUTE)
+    assert collections() == {"cluster", "offsite"}
+    for name in ("cluster", "offsite"):
+        _select_by_selector(site, False, name)
     site.run(5)
     assert not collections()
     site.run(3 * MINUTE)
     assert site.get(BANK, "team") and not collections()
     _select_by_selector(site, True)
     site.run(3 * MINUTE)
-    assert collections()
+    assert collections() == {"cluster"}
+
+
+def retention_works_after_a_failover_and_a_failback(site):
+    def move_to(name, from_site):
+        site.new_cluster()
+        site.add_namespace("team")
+        site.install("offsite", bank={"site": name, "s3": {"bucket": "offsite"}}, policy=None)
+        site.install(bank={"site": name, "copyTo": {"name": "offsite"}}, policy={"retention": {"keepLast": 1}})
+        site.run(MINUTE)
+        selector = {"site": from_site, "tags": {"cinderbank.io/pvc-name": "data"}}
+        spec = {"source": {"bank": {"selector": selector}}, "target": {"persistentVolumeClaim": {"name": "data"}}}
+        site.create(RESTORE, "team", "back", spec)
+        site.run(2 * MINUTE)
+        return site.volume("team", "data")
+
+    def assert_retention_works():
+        before = _stored(site)
+        for _ in range(3):
+            site.back_up_all()
+            site.run(5 * MINUTE)
+        assert before < _stored(site) <= _stored(site, "offsite") and len(_stored(site) - before) == 1
+
+    volume = move_to("site-b", "site-a")
+    assert volume.content == "orders"
+    volume.content = "newer orders"
+    assert_retention_works()
+    assert move_to("site-a", "site-b").content == "newer orders"
+    assert_retention_works()

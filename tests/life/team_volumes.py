@@ -79,16 +79,15 @@ def an_undo_does_not_take_back_what_another_team_has_backed_up(site):
     assert _roll_back(site, "undo", source={"undoRef": {"name": "rollback"}}) == "NothingToUndo"
 
 
-def a_standby_does_not_delete_what_another_team_has_backed_up(site):
-    standby = site.complete(STANDBY, "warm", {"site": "site-a", "deletionPolicy": "Delete"}, phase=None)
+def a_standby_does_not_adopt_what_another_team_has_backed_up(site):
+    standby = site.complete(STANDBY, "warm", {"site": "site-a"}, phase=None)
     volume = site.cloud.volumes[standby["status"]["volumes"][0]["volumeID"]]
+    site.kube.drop(object_path(STANDBY, "team", "warm"))
     _lend(site, volume, is_backed_up=True)
     gift = volume.content
-    site.complete(BACKUP, "newer", of_pvc())
-    site.run(5 * MINUTE)
-    site.kube.remove(object_path(STANDBY, "team", "warm"))
-    site.run(MINUTE)
-    assert site.cloud.volumes[volume.id].content == gift
+    site.run(10 * MINUTE)  # until the heartbeat of the old standby is outdated
+    standby = site.complete(STANDBY, "warm", {"site": "site-a"}, phase=None)
+    assert standby["status"]["volumes"][0]["volumeID"] != volume.id and volume.content == gift
 
 
 def a_backup_of_a_retained_volume_fails_before_it_begins(site):
@@ -96,7 +95,7 @@ def a_backup_of_a_retained_volume_fails_before_it_begins(site):
     _roll_back(site)
     for name, source in {"id": {"volumeID": retained.id}, "name": {"volumeName": retained.name}}.items():
         status = site.complete(BACKUP, name, {"source": source}, phase="Failed")["status"]
-        assert site.reason(BACKUP, "team", name) == "VolumeNotFound" and not status.get("intents"), status
+        assert site.reason(BACKUP, "team", name) == "VolumeNotFound" and "backupID" not in status, status
 
 
 def a_backup_fails_if_its_volume_is_retained_while_it_waits(site):
