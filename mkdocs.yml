@@ -171,3 +171,4 @@ nav:
     - adr/0053-cluster-backup-bank.md
     - adr/0054-root-disks.md
     - adr/0055-teams-take-turns.md
+    - adr/0056-deletions-by-teams.md
