@@ -4,7 +4,8 @@
     PYTHONPATH=TREE/operator:TREE python tests/golden/make_banks.py tests/golden/RELEASE
 
 Since version 0.3.0, `patches`, `encrypted-patches` and `locks` are beside them: what TREE's own make_patches.py and
-make_locks.py write. Version 0.4.0 adds `stamps` (make_stamps.py) and `directory` (make_directory.py).
+make_locks.py write. Version 0.4.0 adds `stamps` (make_stamps.py) and `directory` (make_directory.py),
+and version 0.5.0 adds `cluster` (make_cluster.py).
 
 It is run once for each release. A bank that is written again would prove nothing about the old one.
 """

@@ -22,7 +22,7 @@ from tests.stage.namespace import Namespace, Refused
 from tests.stage.releases import RELEASES
 from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, ROOT, Site, backup
 
-FIRST, SECOND, THIRD, FOURTH = RELEASES
+FIRST, SECOND, THIRD, FOURTH, FIFTH = RELEASES
 WHOLE = "kubectl apply -k deploy/; kubectl apply -k deploy/persistent-volumes"
 PARTS = "kubectl apply -k crds/; kubectl apply -k deploy/base; kubectl apply -k deploy/rbac-cluster"
 NAMESPACED = """
@@ -180,9 +180,10 @@ def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: Clus
 @pytest.mark.parametrize(
     ("release", "earlier", "now"),
     [(FIRST, WHOLE, WHOLE), (FIRST, PARTS, PARTS), (FIRST, WHOLE, ONE_FILE), (SECOND, ONE_FILE, ONE_FILE), (SECOND, ONE_FILE, WHOLE),
-     (THIRD, ONE_FILE, ONE_FILE), (THIRD, WHOLE, WHOLE), (FOURTH, ONE_FILE, ONE_FILE), (FOURTH, WHOLE, WHOLE)],
+     (THIRD, ONE_FILE, ONE_FILE), (THIRD, WHOLE, WHOLE), (FOURTH, ONE_FILE, ONE_FILE), (FOURTH, WHOLE, WHOLE),
+     (FIFTH, ONE_FILE, ONE_FILE), (FIFTH, WHOLE, WHOLE)],
     ids=["first-whole", "first-parts", "first-to-one-file", "second-one-file", "second-to-whole", "third-one-file", "third-whole",
-         "fourth-one-file", "fourth-whole"],
+         "fourth-one-file", "fourth-whole", "fifth-one-file", "fifth-whole"],
 )  # fmt: skip
 def test_kubectl_upgrades_an_installation(release: str, earlier: str, now: str, cluster: Cluster) -> None:
     # Other tests have applied the CRDs, under managers that a user's cluster does not have.
@@ -197,8 +198,8 @@ def test_kubectl_upgrades_an_installation(release: str, earlier: str, now: str, 
 @nightly
 @pytest.mark.parametrize(
     ("release", "earlier"),
-    [(FIRST, WHOLE), (SECOND, ONE_FILE), (THIRD, ONE_FILE), (FOURTH, ONE_FILE)],
-    ids=["first", "second", "third", "fourth"],
+    [(FIRST, WHOLE), (SECOND, ONE_FILE), (THIRD, ONE_FILE), (FOURTH, ONE_FILE), (FIFTH, ONE_FILE)],
+    ids=["first", "second", "third", "fourth", "fifth"],
 )
 def test_the_chart_takes_over_an_installation(release: str, earlier: str, cluster: Cluster) -> None:
     cluster.install(release, earlier.replace("--server-side", "--server-side --force-conflicts"))

@@ -9,7 +9,7 @@ from cinderbank.kube.paths import object_path
 from cinderbank.kube.status_writer import remove_finalizer
 from cinderbank.model import FINALIZER
 from tests.stage.namespace import Refused
-from tests.stage.releases import GOLDEN, RELEASES, samples, stored
+from tests.stage.releases import GOLDEN, RELEASES, samples, shared_cluster, stored
 
 STRICT = ("--server-side", "--validate=strict")
 
@@ -43,6 +43,22 @@ def test_every_stored_object_and_its_status_are_valid(home, release):
     objects = [
         {**raw, "metadata": {"name": f"{raw['metadata']['name'][:50]}-{release}"}} for raw in stored(release, "cluster")
     ]
+    assert_apply_with_their_status(home, objects)
+
+
+@pytest.mark.parametrize("release", RELEASES[4:])
+def test_the_objects_of_a_cluster_with_teams_are_valid(home, release):
+    objects = []
+    for raw in shared_cluster(release):
+        name = f"{raw['metadata'].get('namespace', home.name)}-{raw['metadata']['name']}"
+        objects.append({**raw, "metadata": {"name": name}})
+    try:
+        assert_apply_with_their_status(home, objects)
+    finally:
+        home.run("delete", "clusterbackupbank", f"{home.name}-cluster", "--ignore-not-found")
+
+
+def assert_apply_with_their_status(home, objects):
     listed = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
     home.run("apply", *STRICT, "-f-", stdin=listed)
     found = json.loads(home.run("apply", *STRICT, "--subresource=status", "-ojson", "-f-", stdin=listed))["items"]

@@ -10,8 +10,8 @@ import yaml
 
 ROOT = Path(__file__).resolve().parents[2]
 GOLDEN = ROOT / "tests/golden/objects"
-RELEASES = ("40f5e9e", "1ea27619", "25a3c5f8", "d1297eaa")
-"""The commits of versions 0.1.0, 0.2.0, 0.3.0 and 0.4.0."""
+RELEASES = ("40f5e9e", "1ea27619", "25a3c5f8", "d1297eaa", "3eb6abe2")
+"""The commits of versions 0.1.0, 0.2.0, 0.3.0, 0.4.0 and 0.5.0."""
 
 
 def unpack(release, folder):
@@ -32,6 +32,14 @@ def samples(release):
     folder = GOLDEN / release / "samples"
     files = sorted(path for path in folder.rglob("*.yaml") if path.name != "kustomization.yaml")
     return {str(path.relative_to(folder).with_suffix("")): yaml.safe_load(path.read_text()) for path in files}
+
+
+def shared_cluster(release):
+    """Returns our custom resources in its cluster with a ClusterBackupBank; none before version 0.5.0."""
+    if release in RELEASES[:4]:
+        return []
+    objects = json.loads((ROOT / "tests/golden" / release / "cluster/objects.json").read_text())
+    return [raw for path, raw in objects.items() if path.startswith("/apis/cinderbank.io/")]
 
 
 def stored(release, name):

@@ -59,9 +59,13 @@ def test_all_are_there() -> None:
         "patches",
         "encrypted-patches",
         "patches",
+        "encrypted-patches",
+        "patches",
+        "locks",
         "locks",
         "locks",
         "encrypted",
+        "stamps",
         "stamps",
     ]
 
@@ -96,6 +100,7 @@ def test_the_independent_reader_restores_it(golden: Path, tmp_path: Path) -> Non
         ("patches/plain", 11, [1]),
         ("25a3c5f8/patches", 11, range(2, 10)),
         ("d1297eaa/patches", 11, range(2, 10)),
+        ("3eb6abe2/patches", 11, range(2, 10)),
     ],
 )
 def test_stored_block_hashes_give_a_patch_if_they_match_and_else_a_full_chunk(name, last, objects) -> None:
@@ -107,7 +112,7 @@ def test_stored_block_hashes_give_a_patch_if_they_match_and_else_a_full_chunk(na
     assert len(volume.objects(last + 1)[0]) in objects
 
 
-@pytest.mark.parametrize("name", ["locks/claims", "25a3c5f8/locks", "d1297eaa/locks"])
+@pytest.mark.parametrize("name", ["locks/claims", "25a3c5f8/locks", "d1297eaa/locks", "3eb6abe2/locks"])
 def test_the_claims_of_locks_are_read(name) -> None:
     store = Golden(name).store
     assert [str(each.locked_until) for each in listing.list_oldest_first(store)] == [
@@ -117,7 +122,7 @@ def test_the_claims_of_locks_are_read(name) -> None:
     ]
 
 
-@pytest.mark.parametrize("name", ["stamps/encrypted", "d1297eaa/stamps"])
+@pytest.mark.parametrize("name", ["stamps/encrypted", "d1297eaa/stamps", "3eb6abe2/stamps"])
 def test_stored_stamps_spare_the_reading_of_unchanged_chunks(name) -> None:
     golden = Golden(name)
     volume = StampedVolume(b"", golden.store, block_bytes=64, options={"keks": golden.bank().keys.keks})
@@ -126,9 +131,12 @@ def test_stored_stamps_spare_the_reading_of_unchanged_chunks(name) -> None:
     assert volume.chunks_read_by(3) == [0, 3]
 
 
-def test_a_directory_bank_restores_after_a_deletion(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("release", ["d1297eaa", pytest.param("3eb6abe2", marks=pytest.mark.sweep)])
+def test_a_directory_bank_restores_after_a_deletion(
+    release: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
-    golden, image = GOLDEN / "d1297eaa/directory", tmp_path / "disk.raw"
+    golden, image = GOLDEN / release / "directory", tmp_path / "disk.raw"
     bank = f"--bank={shutil.copytree(golden / 'bank', tmp_path / 'bank')}"
     older, newer = expected(golden)
     assert main(["bank", "check", "--level=full", bank]) == 0

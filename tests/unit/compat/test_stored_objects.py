@@ -2,11 +2,11 @@
 
 import pytest
 
-from cinderbank.api.kinds import RESOURCES
+from cinderbank.api.kinds import ALL_RESOURCES, RESOURCES
 from cinderbank.kube.summaries import summarize
-from tests.stage.releases import RELEASES, stored
+from tests.stage.releases import RELEASES, shared_cluster, stored
 
-KINDS = {each.kind: each for each in RESOURCES}
+KINDS = {each.kind: each for each in ALL_RESOURCES}
 
 
 def leaves(value, path=""):
@@ -21,7 +21,18 @@ def leaves(value, path=""):
 def test_every_value_of_every_kind_is_read(release):
     objects = stored(release, "cluster")
     later_kinds = {"VolumeStandby"} if release in RELEASES[:3] else set()
-    assert {each["kind"] for each in objects} == KINDS.keys() - later_kinds
+    assert {each["kind"] for each in objects} == {each.kind for each in RESOURCES} - later_kinds
+    assert_are_read_whole(objects)
+
+
+@pytest.mark.parametrize("release", RELEASES[4:])
+def test_every_value_of_a_cluster_with_teams_is_read(release):
+    objects = shared_cluster(release)
+    assert "ClusterBackupBank" in {each["kind"] for each in objects}
+    assert_are_read_whole(objects)
+
+
+def assert_are_read_whole(objects):
     for raw in objects:
         for part in ("spec", "status"):
             read = getattr(KINDS[raw["kind"]], part).read(raw[part], part).dump()

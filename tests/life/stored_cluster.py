@@ -1,0 +1,59 @@
+"""Scenes in which today's operator takes over the cluster that version 0.5.0 has left (tests/golden/make_cluster.py)."""
+
+import json
+from pathlib import Path
+
+from tests.life.shared_cluster import SharedCluster
+
+FOLDER = Path(__file__).parents[1] / "golden/3eb6abe2/cluster"
+POLICY, BACKUP = "VolumeBackupPolicy", "VolumeBackup"
+
+
+def prepare(clock, folder):
+    site = SharedCluster(clock, folder)
+    cloud = json.loads((FOLDER / "cloud.json").read_text())
+    clock.advance(cloud["seconds"])
+    for volume_id, fields in cloud["volumes"].items():
+        site.cloud.add_volume(volume_id, **fields)
+    for path in (FOLDER / "bucket").rglob("*"):
+        if path.is_file():
+            site.stores["backups"].put(path.relative_to(FOLDER / "bucket").as_posix(), path.read_bytes())
+    for path, raw in json.loads((FOLDER / "objects.json").read_text()).items():
+        site.kube.objects[path] = raw
+    site.restart()
+    site.run(90)
+    return site
+
+
+def _ready_backups(site):
+    return [
+        each for each in site.all(BACKUP) if each["status"].get("phase") == "Completed" and "loss" not in each["status"]
+    ]
+
+
+def its_backups_still_protect_the_pvcs(site):
+    assert {state: count for state, count in site.summary["pvcs"].items() if count} == {"protected": 3}, site.summary
+    assert len(_ready_backups(site)) == len(site.all(BACKUP)) == 10
+    counts = {each["metadata"]["namespace"]: each["status"]["counts"]["backups"] for each in site.all("BackupBank")}
+    assert counts == {"team": 2, "shop": 4, "vms": 4}
+
+
+def the_next_run_builds_on_its_backups(site):
+    earlier = {each["status"]["backupID"] for each in site.all(BACKUP)}
+    site.back_up_all()
+    [new] = [each["status"] for each in _ready_backups(site) if each["status"]["backupID"] not in earlier]
+    assert new["baseBackupID"] in earlier
+
+
+def a_team_restores_its_backup(site):
+    done = site.command("restore", "--pvc", "data", "--to-pvc", "copy", "-n", "team", "--yes", "--wait")
+    assert done.code == 0, done.text
+    assert site.volume("team", "copy").content == "second orders"
+
+
+def a_server_is_restored_with_its_root_disk(site):
+    before = set(site.cloud.volumes)
+    done = site.command("restore", "--server", "web", "-n", "vms", "--yes")
+    assert done.code == 0, done.text
+    restored = {each.content: each.bootable for each in site.cloud.volumes.values() if each.id not in before}
+    assert restored == {"second system": True, "uploads": False}
