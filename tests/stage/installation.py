@@ -145,7 +145,7 @@ class Installation:
         self.holds("bchk", "all", "Intact")
         restored = self.home.get("pvc", "db-data")["spec"]["volumeName"]
         self.home.run("delete", "pvc", "db-data")
-        self.home.run("delete", "pv", restored, "--wait=false")
+        self.home.run("delete", "pv", restored, "--wait=false", "--ignore-not-found")  # a CSI driver may be faster
         if "standby" in self.samples:
             assert self.site.volume_sha256(self.apply_standby()["volumeID"]) == sha256
 
