@@ -101,7 +101,7 @@ def test_a_reader_of_one_namespace_sees_its_state_change(browser: Browser, clust
             browser.press(Keys.ESCAPE)
 
         browser.screen(1060, 690)
-        browser.driver.find_element("link text", "orders-db").click()
+        browser.driver.find_element("link text", "shop/data-orders-0").click()
         browser.wait("Backups 24 ", "#backups")
         assert browser.text("#backups").count("consistent · partly checked · drill passed") == 1
         counted = "document.querySelectorAll('.history rect.{}').length".format
@@ -198,8 +198,8 @@ def test_after_a_failback_each_superseded_volume_has_one_line(browser: Browser, 
         browser.driver.get(ui.link())
         browser.wait("2 Volumes protected 0 At risk 0 Running")
         assert [each.split()[0] for each in browser.value(rows("innerText"))] == [
-            "orders-3",
-            "uploads-3",
+            "shop/orders",
+            "shop/uploads",
             *["Superseded"] * 4,
         ]
         browser.picture("failback")
@@ -212,11 +212,11 @@ def test_after_a_failback_each_superseded_volume_has_one_line(browser: Browser, 
             browser.screen(width, 850)
             assert max(browser.value(rows("offsetHeight"))[3:]) < 50
             assert browser.value("document.documentElement.scrollWidth") == width
-        assert "Superseded <img src=x" in browser.text("#volumes")
+        assert "Superseded shop/<img src=x" in browser.text("#volumes")
         assert browser.value("document.querySelectorAll('img, script').length") == 2
 
-        browser.driver.find_element("link text", "orders").click()
-        browser.wait("orders-2 Other site Superseded", "#volume")
+        browser.driver.find_element("xpath", "//tr[@class='folded']//a[.='shop/orders']").click()
+        browser.wait("shop/orders Other site Superseded orders-2", "#volume")
         assert samples.volume_id("orders-3") in browser.text("#volume") and "Restore" in browser.text("#backups")
         assert browser.complaints() == []
 
@@ -237,6 +237,41 @@ def test_the_page_says_when_it_is_outdated(browser: Browser, cluster: Cluster, o
         browser.wait("after-the-outage")
         until(lambda: not browser.text("#notices"), 120, "the end of the notice")
     browser.wait("cinderbank ui is not responding")
+
+
+@pytest.mark.nightly
+def test_a_team_sees_the_verdicts_of_the_operator(browser: Browser, cluster: Cluster) -> None:
+    cluster.run_kubectl("create", "namespace", "team")
+    kept = {"namespace": "team", "pvc": "orders", "volumeID": samples.volume_id("old"), "sizeBytes": 200 << 30}
+    bank = samples.team_bank(
+        samples.verdict("orders", ownBankOnly=True),
+        samples.verdict("uploads", "NoBackupYet", hasEarlierBackups=True),
+        samples.verdict("cache", "Excluded"),
+        {"name": "new", "reason": "Unbound"},
+        retained=[kept | {"persistentVolume": "pvc-1"}],
+    )
+    bank["status"]["size"] = {"currentBytes": 66 << 20, "current": "66 MiB", "measuredTime": samples.ago(3)}
+    bank["status"]["counts"] = {"backups": 1, "stored": "4.0 MiB"}
+    bank["spec"]["validation"] = {"interval": "6h"}
+    path = store(cluster, "team", bank)
+    for each in (samples.policy({"orders": 2}, volumesCovered=1), samples.made("orders", 2, claim="orders")):
+        store(cluster, "team", each)
+    with command(user(cluster, "team", "cinderbank-view")) as ui:
+        browser.screen(1060, 1250)
+        browser.driver.get(ui.link())
+        browser.wait("1 Volume protected 1 At risk")
+        assert re.search("team/uploads .* May be empty .* rollback -n team --pvc=uploads", browser.text("#volumes"))
+        assert re.search("team/orders .* team's own bank.* team/cache .* Skipped", browser.text("#volumes"))
+        assert re.search("team/orders 200 GiB .* kubectl patch pv pvc-1", browser.text("#retained"))
+        assert re.search("team/main .* Bank size 66 MiB.* old versions are not counted", browser.text("#banks"))
+        browser.picture("team")
+        browser.screen(320, 640)
+        assert browser.value("document.documentElement.scrollWidth") == 320
+
+        cluster.request("PATCH", f"{path}/status", {"status": {"lastValidationTime": samples.ago(7)}})
+        browser.wait("0 Volumes protected 2 At risk")
+        assert "Not confirmed" in browser.text("#volumes") and "NotSeen" in browser.text("#problems")
+        assert browser.complaints() == []
 
 
 def test_a_restore_by_keyboard_at_a_site_with_only_the_bank(
@@ -418,7 +453,7 @@ def test_a_claim_is_rolled_back(browser: Browser, a: Running) -> None:
     browser.screen(900, 640)
     with command(user(a.site.cluster, namespace.name, "view", "cinderbank-view", "cinderbank-edit")) as ui:
         browser.driver.get(ui.link())
-        browser.wait(f"PVC {namespace.name}/data", "#volumes")
+        browser.wait(f"{namespace.name}/data", "#volumes")
         browser.driver.find_element("link text", "Backups").click()
         browser.click("Roll back")
         browser.click("Show plan")

@@ -85,7 +85,12 @@ def a_recreated_pvc_names_the_command_that_brings_its_data_back(site):
     site.add_pvc("team", "data", "empty")
     site.run(2 * MINUTE)
     [command] = filter(None, (row["recoveryCommand"] for row in _lists(site).rows["volumes"]))
-    for done in (site.team("get"), site.team("get --problems"), site.admin("get -A"), site.admin("get cbank")):
+    for done in (
+        site.team("get"),
+        site.team("get --problems"),
+        site.admin("get -A --problems"),
+        site.admin("get cbank"),
+    ):
         assert f"`{command}`" in done.out, done.text
     with cluster_commands._store(site):
         assert "recreated empty: team/data" in site.admin("init --cluster --now", 64).text

@@ -139,13 +139,14 @@ def _read_overview(cluster: Cluster, banks: list[Raw], arguments: argparse.Names
     parents = list(cluster.all_if_served(CLUSTER_BACKUP_BANK, arguments.selector)) if everywhere else []
     if parents:
         warn_if_operator_is_down(cluster)
+    if arguments.problems:
+        parents = [raw for raw in parents if cluster_bank_problems(raw)]
     now = datetime.now(UTC)
     verdicts = [] if parents else best_verdicts(banks, now)
     if not arguments.problems:
         return _Overview(parents, verdicts, find_retained(cluster, banks, everywhere=everywhere))
     return _Overview(
-        [raw for raw in parents if cluster_bank_problems(raw)],
-        [each for each in verdicts if each.state(now) not in HARMLESS_STATES or each.pvc.has_earlier_backups],
+        parents, [each for each in verdicts if each.state(now) not in HARMLESS_STATES or each.pvc.has_earlier_backups]
     )
 
 

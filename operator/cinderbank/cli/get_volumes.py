@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 
-from cinderbank.api.view import RecoveryPoint, VolumeBackupPolicy
+from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackupPolicy
 from cinderbank.bank.catalog.selector import Point, group_by_volume
 from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.interface import Backend
@@ -108,9 +108,11 @@ def _without_cloud(
         by_id[volume_id] = {**row, **fields, "volumeID": volume_id, "policies": policies.get(volume_id, [])}
     points = map(RecoveryPoint, backend.cluster.all(RECOVERY_POINT))
     backup_sizes = {each.spec.backup_id: each.status.size_bytes for each in points}
+    reports = [BackupBank(raw).status.protection for raw in banks]
+    knows_all_pvcs = any(each and each.pvc_count == len(each.pvcs) for each in reports)
     for row in by_id.values():
         row["sizeBytes"] = row["sizeBytes"] or backup_sizes.get(row["backupID"])
-        if verdicts and not row["status"]:
+        if knows_all_pvcs and not row["status"]:
             row["status"] = "not bound"
     return sorted(by_id.values(), key=lambda row: (row["status"] != "bound", row["claim"], row["name"]))
 
