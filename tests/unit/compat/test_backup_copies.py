@@ -58,7 +58,7 @@ class House:
     def open_bank(self, namespace, name):
         if name in self.errors:
             raise self.errors[name]
-        return SimpleNamespace(bank=self.bank(name), name=name)
+        return SimpleNamespace(bank=self.bank(name), name=name, spec=SimpleNamespace(cluster_bank=None))
 
     def of(self, key, target):
         def start(transfer):

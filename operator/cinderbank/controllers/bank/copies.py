@@ -280,7 +280,7 @@ class CopyReconciler:
             return None  # the Ready condition of the bank reports why
         progress = progress or self._progress.setdefault(key.uid, _CopyProgress(copy_to))
         try:
-            pair = self._open_banks(key, copy_to)
+            pair = self._open_banks(key, copy_to.name)
         except CinderbankError as error:
             progress.record_failure(OPENING, error, self._context.clock.now())
             seconds = POLL_SECONDS
@@ -290,10 +290,10 @@ class CopyReconciler:
         self._write_progress(raw, status, progress)
         return seconds
 
-    def _open_banks(self, key: Key, copy_to: CopyTo) -> _BankPair:
+    def _open_banks(self, key: Key, target: str) -> _BankPair:
         """Open both banks. Raises CinderbankError if one is unusable, or if spec.copyTo forms a cycle: a deleted backup
         would then be created again from its copy."""
-        name, visited = copy_to.name, {key.name}
+        name, visited = target, {key.name}
         while name and name not in visited:
             visited.add(name)
             raw = self._context.api.get(object_path(BACKUP_BANK, key.namespace, name)) or {}
@@ -303,8 +303,8 @@ class CopyReconciler:
                 f"spec.copyTo of {' and '.join(sorted(visited))} leads back to {name}: remove one of them",
                 reason="CopyInCircle",
             )
-        first, other = (self._context.open_bank(key.namespace, each) for each in (key.name, copy_to.name))
-        if first.spec.copy_to != copy_to:
+        first, other = (self._context.open_bank(key.namespace, each) for each in (key.name, target))
+        if first.spec.copy_to is None or first.spec.copy_to.name != target:
             # Only the spec that was opened is checked against its ClusterBackupBank. A team may have written the other.
             raise Conflict("spec.copyTo has changed")
         transfers = self._context.transfers.of(key, self._context.job_access(first, target=other))

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.bank import layout
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.records import VOID_RECORD, Tombstone, TombstoneCause
@@ -100,10 +101,13 @@ class House:
         if self.refusal is not None:
             raise self.refusal
         options = {"now": self.clock.now}
+        spec = BackupBankSpec.read(self.raw["spec"], "spec")
         if name == "main":
-            return SimpleNamespace(bank=self.banks.bank_a(**options, **self.source_options))
+            return SimpleNamespace(bank=self.banks.bank_a(**options, **self.source_options), spec=spec)
         assert name == self.raw["spec"]["copyTo"]["name"]
-        return SimpleNamespace(bank=self.banks.bank_b(**options, **self.target_options))
+        return SimpleNamespace(
+            bank=self.banks.bank_b(**options, **self.target_options), spec=spec.model_copy(update={"copy_to": None})
+        )
 
     # ports.Jobs
 

@@ -94,7 +94,7 @@ def test_a_policy_with_a_bank_of_the_past_finds_nothing_lost_and_deletes_nothing
     kept, bank = test_reconciler.remaining(policies), past("a", policies.clock.now())
     # It has the newest backups, so nothing else would stop retention.
     bank.observe = policies.open_bank("team", "main").bank.observe
-    policies.context.open_bank = lambda *_: SimpleNamespace(bank=bank)
+    policies.context.open_bank = lambda *_: SimpleNamespace(bank=bank, spec=SimpleNamespace(cluster_bank=None))
     policies.change(retention={"keepLast": 1})
     policies.clock.advance(test_reconciler.HOUR)
     policies.settle()
