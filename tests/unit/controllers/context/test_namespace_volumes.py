@@ -43,7 +43,9 @@ def project(*namespaces, tag=OWN):
 
 def reserve(volumes, namespace):
     spec = {"csi": {"driver": CSI_DRIVER, "volumeHandle": "v"}, "claimRef": namespace and {"namespace": namespace}}
-    volumes.api.put(persistent_volume_path(f"for-{namespace}"), {"spec": spec})
+    volumes.api.put(
+        persistent_volume_path(f"for-{namespace}"), {"metadata": {"name": f"for-{namespace}"}, "spec": spec}
+    )
 
 
 def has_effect(volumes, change):
