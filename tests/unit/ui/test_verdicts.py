@@ -51,7 +51,7 @@ def test_pvcs_without_any_backup_are_shown() -> None:
 @pytest.mark.parametrize("has_begun", [True, False])
 def test_a_backup_does_not_count_for_the_volume_in_its_label(has_begun: bool) -> None:
     forged = backup("db", 2) if has_begun else backup("db", 2, fault="VolumeBusy")
-    forged["spec"]["source"] = {"volumeID": volume_id("other")}
+    forged["spec"]["source"] = {"persistentVolumeClaim": {"name": "other"}}
     forged["status"]["source"]["volumeID"] = volume_id("other")
     if not has_begun:
         del forged["status"]["source"]
