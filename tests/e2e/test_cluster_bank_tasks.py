@@ -51,14 +51,13 @@ class Installation:
         return in_pod(home, "db-0", READ)
 
     def wait_until_protected(self, home):
-        """The namespace must count, which it does once its default policy covers the PVC."""
-        home.wait("vbp", "cluster", lambda it: it["status"].get("volumesCovered"), seconds=LIMIT_SECONDS)
+        first_backup(home)
 
         def is_protected(parent):
             status = parent["status"]
-            named = {each["namespace"] for each in status.get("notProtected", []) + status.get("problems", [])}
+            entries = [*status.get("notProtected", ()), *status.get("problems", ())]
             is_current = status["observedGeneration"] == parent["metadata"]["generation"]
-            return is_current and home.name not in named
+            return is_current and home.name not in {each["namespace"] for each in entries}
 
         home.wait("cbank", "cluster", is_protected, seconds=LIMIT_SECONDS)
 
@@ -148,8 +147,8 @@ def test_a_team_is_recovered_after_its_token_was_stolen(installation, tmp_path):
     assert installation.listed(home, "cluster") == {}
 
     run(select)
-    assert list(installation.listed(home, "cluster")) == [first_backup(home)["status"]["backupID"]]
     installation.wait_until_protected(home)
+    assert list(installation.listed(home, "cluster")) == [first_backup(home)["status"]["backupID"]]
     assert_has_only_the_clusters_banks(home)
     assert installation.listed(installation.home("production"), "cluster")
 
@@ -225,6 +224,7 @@ def test_a_namespace_is_renamed(installation, tmp_path):
     run(restore)
     assert installation.deploy_and_read(new) == newest
     run(first)
+    installation.wait_until_protected(new)
     run(await_copies)
     run(retire)
     run(retire.splitlines()[-1], S3_BUCKET=installation.offsite_bucket)
@@ -232,7 +232,6 @@ def test_a_namespace_is_renamed(installation, tmp_path):
     for bank in ("cluster", "offsite"):
         found = installation.listed(new, bank)
         assert earlier.keys() <= found.keys() and all(map(is_locked, found.values()))
-    installation.wait_until_protected(new)
     assert_has_only_the_clusters_banks(new)
     team_member(installation.site, new.name, tmp_path / "team").runs(use_earlier, OLD=old.name, NEW=new.name)
     new.apply(pod(installation.site.stage, "earlier"))
