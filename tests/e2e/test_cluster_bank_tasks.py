@@ -166,8 +166,7 @@ def destroy_all_that_a_team_can(intruder, backup_id):
     )
     home.wait_phase("vbk", "wiped", "Completed", seconds=LIMIT_SECONDS)
     home.run("delete", "vbk", "copy")
-    finalizers = [*home.get("vbk", "wiped")["metadata"]["finalizers"], HELD_FOR_EVER]
-    home.patch("vbk", "wiped", {"metadata": {"finalizers": finalizers}})
+    home.patch("vbk", "wiped", {"metadata": {"finalizers": [HELD_FOR_EVER]}})
     home.run("delete", "statefulset/db", "pvc/data")
     intruder.runs("cinderbank restore --pvc data --reserve --yes --wait")
     intruder.runs(
