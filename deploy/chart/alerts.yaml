@@ -173,7 +173,7 @@ groups:
     for: 1d
     labels: {severity: warning}
     annotations:
-      summary: Deleted namespaces may have left resources of {{ $value }} objects in a cloud.
+      summary: Resources of {{ $value }} deleted objects may be left in a cloud.
       runbook: docs/alerts.md#cinderbankleftincloud
 
   - alert: CinderbankStatusRefused

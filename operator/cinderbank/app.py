@@ -183,7 +183,7 @@ class Operator:
         )
         self._pvc_watches = PvcWatches(api, settings.namespaces, self._on_event)
         self._populator = Populator(context, self._queue.wake, self._pvc_watches.is_watched)
-        self._bank_gauges = BankGauges(context.cluster_access.secrets_namespace)
+        self._bank_gauges = BankGauges()
         self._observers = [
             _Observer(lambda key: context.writer.forget(key.uid)),
             _Observer(
@@ -494,7 +494,7 @@ class Operator:
             "bank_intact": inventory.banks_intact(),
             "bank_copy_lag_seconds": inventory.copy_lags(),
             **self._cluster_banks.gauges(),
-            **self._bank_gauges.gauges(self._cluster_banks.parents()),
+            **self._bank_gauges.gauges(self._cluster_banks.parents(), self._cluster_banks.team_namespaces()),
             **inventory.policies(),
             **inventory.standby_gauges(),
             "unprotected_volumes": inventory.unprotected_counts(),

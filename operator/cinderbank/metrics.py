@@ -51,10 +51,7 @@ GAUGES = {
     "bank_size_timestamp_seconds": (BY_OBJECT, "Unix time at which cinderbank_bank_size_bytes was measured."),
     "bank_team_owned": (
         BY_OBJECT,
-        (
-            "1 if the cluster has a ClusterBackupBank, and the BackupBank is neither maintained by one nor in the"
-            " operator's namespace, else 0."
-        ),
+        "1 if a ClusterBackupBank selects the namespace, but does not maintain this BackupBank, else 0.",
     ),
     "bank_copy_lag_seconds": (
         BY_OBJECT,
@@ -86,10 +83,7 @@ GAUGES = {
     ),
     "policy_team_owned": (
         BY_OBJECT,
-        (
-            "1 if the cluster has a ClusterBackupBank, and the policy is neither a default policy nor in the operator's"
-            " namespace, else 0."
-        ),
+        "1 if a ClusterBackupBank selects the namespace, and this is not its default policy, else 0.",
     ),
     "policy_rpo_seconds": (BY_OBJECT, "spec.rpo of the policy."),
     "policy_oldest_recovery_point_timestamp_seconds": (

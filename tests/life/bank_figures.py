@@ -199,6 +199,11 @@ def only_what_the_administrator_controls_is_not_a_teams_own(site):
         ("policy", "other", "cluster"),
     }, _team_owned(site)
     for name in ("cluster", "offsite"):
+        others = {"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": ["other"]}
+        site.edit(PARENT, "", name, namespaceSelector={"matchExpressions": [others]})
+    site.run(20)
+    assert {namespace for _, namespace, _ in _team_owned(site)} == {"team"}
+    for name in ("cluster", "offsite"):
         site.kube.remove(object_path(PARENT, "", name))
     site.run(20)
     assert not _team_owned(site)

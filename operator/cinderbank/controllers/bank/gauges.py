@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from dataclasses import dataclass
 
 from cinderbank.api.view import BackupBank, ClusterBackupBank
@@ -21,8 +21,7 @@ class _Bank:
 class BankGauges:
     """Observes all BackupBanks and policies. `gauges` may be called from another thread."""
 
-    def __init__(self, operator_namespace: str) -> None:
-        self._operator_namespace = operator_namespace
+    def __init__(self) -> None:
         self._banks: dict[Key, _Bank] = {}
         self._policies: set[Key] = set()
 
@@ -36,17 +35,15 @@ class BankGauges:
         self._banks.pop(key, None)
         self._policies.discard(key)
 
-    def gauges(self, parents: Mapping[str, ClusterBackupBank]) -> Gauges:
-        """Return the metrics, given all ClusterBackupBanks by name."""
+    def gauges(self, parents: Mapping[str, ClusterBackupBank], team_namespaces: Container[str]) -> Gauges:
+        """Return the metrics, given all ClusterBackupBanks by name, and the namespaces that they select."""
         banks = {(key.namespace, key.name): bank for key, bank in self._banks.copy().items()}
         policies = {(key.namespace, key.name) for key in self._policies.copy()}
         children = {name for name, bank in banks.items() if bank.is_child and name[1] in parents}
         default_policies = {name for name in children if parents[name[1]].spec.policy is not None}
 
         def is_team_owned(name: Name, maintained: set[Name]) -> bool:
-            if not parents:
-                return False  # without a ClusterBackupBank, nothing says that the cluster has teams
-            return name[0] != self._operator_namespace and name not in maintained
+            return name[0] in team_namespaces and name not in maintained
 
         return {
             "bank_size_bytes": {name: bank.current_bytes for name, bank in banks.items()},

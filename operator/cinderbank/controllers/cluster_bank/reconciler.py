@@ -61,6 +61,8 @@ class ClusterBankReconciler:
         self._context, self._wake = context, wake
         self._parents: dict[Key, ClusterBackupBank] = {}
         self._failing: set[Key] = set()
+        self._selected: dict[Key, set[str]] = {}
+        """The namespaces that each ClusterBackupBank selected at its last reconciliation."""
         self._versions: dict[Key, object] = {}
         """What matters of each BackupBank and policy. Most of their status changes trigger no reconciliation."""
         self._wake_seconds = WAKE_SECONDS
@@ -79,6 +81,9 @@ class ClusterBankReconciler:
     def parents(self) -> dict[str, ClusterBackupBank]:
         return {key.name: parent for key, parent in [*self._parents.items()]}
 
+    def team_namespaces(self) -> set[str]:
+        return set[str]().union(*self._selected.copy().values())
+
     def wake_all(self, *event: object) -> None:
         for key in [*self._parents]:
             self._wake(key, self._wake_seconds)
@@ -93,6 +98,7 @@ class ClusterBankReconciler:
 
     def forget(self, key: Key) -> None:
         self._parents.pop(key, None)
+        self._selected.pop(key, None)
         self._failing.discard(key)
         if self._versions.pop(key, None):
             self.wake_all()
@@ -151,6 +157,7 @@ class ClusterBankReconciler:
         may_create = accepted.status == "True" and not is_newly_accepted
         banks, problems = self._update_namespaces(key.name, spec, policy, namespaces, may_create=may_create)
         selected = {name for name, state in namespaces.items() if state.is_selected}
+        self._selected[key] = selected
         unserved = [name for name in stored if name not in selected]
         status = ClusterBackupBankStatus(
             namespaces=len([each for each in banks if each.holds("Ready")]),
