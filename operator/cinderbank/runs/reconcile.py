@@ -44,7 +44,14 @@ from cinderbank.runs.steps import (
     Step,
     Wait,
 )
-from cinderbank.runs.wait_limits import WORK_FACTOR, current_delay, is_long_delayed, timeout_outcome, with_delay
+from cinderbank.runs.wait_limits import (
+    MAX_DELAY_SECONDS,
+    WORK_FACTOR,
+    current_delay,
+    is_long_delayed,
+    timeout_outcome,
+    with_delay,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +119,12 @@ def reconcile_run(kind: RunKind[L], record: Record, context: ReconcileContext) -
 
 
 def reconcile_blocked(
-    kind: RunKind[L], record: Record, offline: OfflineContext, error: CinderbankError
+    kind: RunKind[L],
+    record: Record,
+    offline: OfflineContext,
+    error: CinderbankError,
+    *,
+    max_delay_seconds: int = MAX_DELAY_SECONDS,
 ) -> ReconcileResult:
     """Record the error that prevents a reconciliation, such as a missing Secret or an unreachable bank.
 
@@ -126,7 +138,7 @@ def reconcile_blocked(
     if (memory.is_final or is_canceled_early(initial)) and not isinstance(kind.next_step(initial), Effect | BackOff):
         return _take_step(kind, initial, offline)
     memory = with_error(memory, error, now=now, seed=identity.uid, performing=False, may_end=False)
-    return _publish(kind, initial, offline, memory, None, None, error)
+    return _publish(kind, initial, offline, memory, None, None, error, max_delay_seconds)
 
 
 def _take_step(kind: RunKind[L], initial: L, context: OfflineContext) -> ReconcileResult:
@@ -227,13 +239,14 @@ def _publish(
     observed: L | None,
     step: Step | None,
     error: CinderbankError | None,
+    max_delay_seconds: int = MAX_DELAY_SECONDS,
 ) -> ReconcileResult:
     """Apply the wait limits, write the status and the Events, and return the result with the requeue delay."""
     waiting = step if isinstance(step, Wait) else None
     name = "" if step is None else type(step).__name__
     o = observed or replace(initial, is_offline=True)
     memory = with_delay(memory, o, step, error)
-    if (outcome := timeout_outcome(memory, o.now)) and not kind.may_be_in_use(o):
+    if (outcome := timeout_outcome(memory, o.now, max_delay_seconds)) and not kind.may_be_in_use(o):
         memory = Conclude(outcome).perform(o, context, memory)
     try:
         report = _build_report(kind, initial, memory, observed, waiting)

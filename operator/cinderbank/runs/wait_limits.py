@@ -79,7 +79,7 @@ def delay_limit_seconds(memory: Memory, now: datetime) -> int:
     return min(base_seconds + WORK_FACTOR * worked_seconds(memory, now), MAX_DELAY_SECONDS)
 
 
-def timeout_outcome(memory: Memory, now: datetime) -> RunOutcome | None:
+def timeout_outcome(memory: Memory, now: datetime, max_seconds: int = MAX_DELAY_SECONDS) -> RunOutcome | None:
     """Return a Failed outcome if the run has held cloud resources for too long without progress, else None."""
     delay = memory.delay
     if delay is None or memory.outcome is not None or not intents.has_created(memory):
@@ -89,7 +89,7 @@ def timeout_outcome(memory: Memory, now: datetime) -> RunOutcome | None:
         limit = MAX_DELAY_SECONDS  # its job may be working well
     if delay.state is DelayState.QUEUED:
         seconds, limit = seconds + delay.paused_seconds, MAX_DELAY_SECONDS
-    if delay.state is DelayState.WORKING or seconds < limit:
+    if delay.state is DelayState.WORKING or seconds < min(limit, max_seconds):
         return None
     message = (
         f"{delay.message.rstrip('.')}. There was no progress for {timedelta(seconds=seconds)}, so the temporary"

@@ -140,11 +140,14 @@ class ClusterAccess:
         `was_validated` outlasts the selection of its namespace, so that its runs can clean up before it is deleted."""
         if name != bank.cluster_bank:
             raise not_allowed_error(f"BackupBank {name}", f"delete it, and use BackupBank {bank.cluster_bank}")
-        # The BackupBank may be newer than the cached ClusterBackupBank.
-        specs = (self._read(name, namespace, was_admitted=was_validated, is_fresh=each) for each in (False, True))
-        if all(bank != spec.bank_for(name, namespace) for spec in specs):
+        if not self.is_genuine(namespace, name, bank, was_validated=was_validated):
             message = f"BackupBank {name} differs from its ClusterBackupBank; waiting until the operator has updated it"
             raise Unavailable(message, reason="BankNotReady")
+
+    def is_genuine(self, namespace: str, name: str, bank: BackupBankSpec, *, was_validated: bool = True) -> bool:
+        # The BackupBank may be newer than the cached ClusterBackupBank.
+        specs = (self._read(name, namespace, was_admitted=was_validated, is_fresh=each) for each in (False, True))
+        return any(bank == spec.bank_for(name, namespace) for spec in specs)
 
     def open_cloud(self, clouds: CloudCache, namespace: str, name: str, *, has_begun: bool) -> NamespaceCloud:
         """Open the cloud of a ClusterBackupBank for a selected namespace, or for work that `has_begun` in one."""

@@ -38,6 +38,7 @@ from cinderbank.controllers.ownership import Ownership, requests_adoption
 from cinderbank.controllers.runs.devices import KubeDevices
 from cinderbank.controllers.runs.ledger import RunLedger
 from cinderbank.controllers.runs.standbys import KubeStandbys, StandbyBank
+from cinderbank.controllers.runs.taken_bank import TAKEN_BANK_LIMIT_SECONDS, is_bank_taken
 from cinderbank.controllers.runs.team_checks import with_team_checks
 from cinderbank.controllers.runs.unavailable_bank import UnavailableBank, works_without_bank
 from cinderbank.errors import (
@@ -77,6 +78,7 @@ from cinderbank.runs.retry import NO_TRANSFER_SLOT
 from cinderbank.runs.state import M, Memory, Phase, Record, RunIdentity
 from cinderbank.runs.steps import Idle, OfflineContext, ReconcileContext, Records
 from cinderbank.runs.transport.traits import traits_of
+from cinderbank.runs.wait_limits import MAX_DELAY_SECONDS
 
 log = logging.getLogger(__name__)
 
@@ -217,11 +219,15 @@ class RunReconciler(ABC):
             self._had_bank.pop(key.uid, None)
             offline = OfflineContext(records, self._context.clock)
             record = Record(identity, replace(request(), **extra), memory)
-            result = reconcile_blocked(self.kind, record, offline, error)
+            is_begun_backup = key.kind == VOLUME_BACKUP and memory.outcome is None and intents.has_created(memory)
+            is_taken = is_begun_backup and is_bank_taken(self._context, key.namespace, spec)
+            limit_seconds = TAKEN_BANK_LIMIT_SECONDS if is_taken else MAX_DELAY_SECONDS
+            result = reconcile_blocked(self.kind, record, offline, error, max_delay_seconds=limit_seconds)
             self._reserve_quota(key, raw, record.request, result.memory)
             self._update_queue(key, raw, result.memory, error)
             self._record_result(key, memory, result, started_at)
-            return blocked_delay_seconds(result, self._context.retry_seconds)
+            seconds = blocked_delay_seconds(result, self._context.retry_seconds)
+            return min(seconds, self._context.retry_seconds) if is_taken else seconds
         memory = replace(
             memory, project=memory.project or run_context.project, cloud=memory.cloud or run_context.whereabouts or None
         )
