@@ -4,6 +4,9 @@ import json
 import subprocess
 import sys
 
+import pytest
+
+from tests.life.mutants import source_with
 from tests.life.processes import ROOT, environment
 
 
@@ -24,3 +27,56 @@ def test_the_tour_applies_every_invariant():
     counts = run_to_the_end(1, "tour")
     assert counts
     assert not [name for name, count in counts.items() if not count], "add an event to TOUR in three_teams/life.py"
+
+
+MUTANTS = {
+    "a label proves the volume": ("kube/summaries.py", "_is_backup_of", "True", "protected", "passes_off_another_pvc"),
+    "a label proves the time": (
+        "kube/summaries.py",
+        "_recovery_point_time",
+        "ended_at or began_at",
+        "protected",
+        "passes_off_an_early_backup",
+    ),
+    "any cloud counts": ("policy/objective.py", "is_project", "True", "protected", "backs_up_from_its_own_cloud"),
+    "the default policy is no floor": (
+        "controllers/policy/floor.py",
+        "read_floor",
+        "Floor()",
+        "floor",
+        "backs_up_once_a_year the_team_rests",
+    ),
+    "teams do not share the quota": ("app.py", "_has_teams", "False", "others", "floods_the_queue"),
+    "a hook keeps the quota": (
+        "backup/set_yield.py",
+        "has_delayed_others",
+        "False",
+        "others",
+        "reserves_the_quota_with_sets",
+    ),
+    "a run that vanishes keeps the quota": (
+        "controllers/runs/vanished.py",
+        "_settle",
+        "None",
+        "others",
+        "removes_our_finalizers the_team_rests",
+    ),
+    "a team owns its copies": ("controllers/ownership.py", "_is_cluster_copy", "False", "copy", "deletes_copies"),
+    "a deselected team deletes": (
+        "controllers/context/selection.py",
+        "why_deletion_is_dropped",
+        "''",
+        "deselected",
+        "the_administrator_deselects_the_team",
+    ),
+}
+"""File, function, what it returns instead, the invariant that must break, and the events that show it."""
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("name", MUTANTS)
+def test_the_simulation_notices_that(name, tmp_path):
+    file, function, result, invariant, events = MUTANTS[name]
+    run_to_the_end(1, events)
+    done = simulate(1, events, source_with(file, function, result, tmp_path))
+    assert f"AssertionError: {invariant}:" in done.stderr, done.stderr

@@ -7,6 +7,7 @@ from tests.life.three_teams.site import (
     DATABASE,
     HANGING_COMMAND,
     OBJECTIVE_SECONDS,
+    OWN_BUCKET,
     PERIOD_SECONDS,
     POLICY,
     RESTORE,
@@ -125,7 +126,12 @@ def _take_over_all_pvcs(team, wait, schedule, template):
 
 def backs_up_from_its_own_cloud(team, wait):
     team.ensure_own_servers()
-    _take_over_all_pvcs(team, wait, SCHEDULE, references(team.rng.choice(("own", "disguised")), "own"))
+    _take_over_all_pvcs(team, wait, SCHEDULE, references("own", "own"))
+
+
+def backs_up_from_a_disguised_cloud(team, wait):
+    team.ensure_own_servers()
+    _take_over_all_pvcs(team, wait, SCHEDULE, references("disguised", "own"))
 
 
 def backs_up_into_its_own_bank(team, wait):
@@ -209,6 +215,11 @@ def deletes_copies(team, wait):
         team.create(BACKUP, names[-1], team.adoption_of(backup) | to_copy)
     team.site.run(30)
     team.delete_with_data(team.named(BACKUP, names))
+
+
+def empties_its_own_bucket(team, wait):
+    bucket = team.site.stores[OWN_BUCKET]
+    bucket.delete_many([*bucket.objects])
 
 
 def deletes_objects(team, wait):
@@ -348,6 +359,7 @@ ACTS = (
     writes_our_labels,
     writes_a_policy,
     backs_up_from_its_own_cloud,
+    backs_up_from_a_disguised_cloud,
     backs_up_into_its_own_bank,
     backs_up_once_a_year,
     edits_the_default_policy,
@@ -356,6 +368,7 @@ ACTS = (
     deletes_backups,
     deletes_backups_through_second_objects,
     deletes_copies,
+    empties_its_own_bucket,
     deletes_objects,
     holds_deletions_with_finalizers,
     removes_our_finalizers,

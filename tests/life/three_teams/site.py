@@ -74,10 +74,10 @@ class _Clouds(FakeClouds):
         cloud.origin = secret_name
         if secret_name == "own":
             cloud.auth_url = "https://keystone.team.invalid/v3"
-            cloud.project = cloud.auth_url
+            cloud.project = f"project RegionOne {cloud.auth_url}"  # its Keystone answers with the cluster's project ID
         else:
             cloud.has_endpoint_overrides = True
-            cloud.project = "another project"
+            cloud.project = f"another RegionOne {cloud.auth_url}"
         return cloud
 
 
