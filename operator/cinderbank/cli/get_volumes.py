@@ -111,7 +111,7 @@ def _without_cloud(
     reports = [BackupBank(raw).status.protection for raw in banks]
     knows_all_pvcs = any(each and each.pvc_count == len(each.pvcs) for each in reports)
     for row in by_id.values():
-        row["sizeBytes"] = row["sizeBytes"] or backup_sizes.get(row["backupID"])
+        row["sizeBytes"] = row["sizeBytes"] or backup_sizes.get(str(row["backupID"]))
         if knows_all_pvcs and not row["status"]:
             row["status"] = "not bound"
     return sorted(by_id.values(), key=lambda row: (row["status"] != "bound", row["claim"], row["name"]))

@@ -39,7 +39,6 @@ from cinderbank.kube.list_watch import ListWatch
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, Raw
 from cinderbank.kube.paths import kind_path
 from cinderbank.kube.summaries import child_of
-from cinderbank.lineage import root_disk_id
 from cinderbank.policy.volume_selection import POLICY_LABEL
 from cinderbank.ui.retained_cache import RetainedCache
 
@@ -183,13 +182,12 @@ def _run_subject(status: RunStatus) -> _Subject:
 
 
 def _backup_subject(backup: VolumeBackup) -> _Subject:
-    """Return the fields of a backup. Until its status names the volume, use its spec: anybody can write a label."""
+    """Return the fields of a backup. Until its status names the volume, use its spec, as `child_of` does."""
     subject, source, child = _run_subject(backup.status), backup.spec.source, child_of(backup.raw)
     name = subject.volume_name or backup.volume_name or or_empty(source.persistent_volume_claim, PvcSource).name
-    requested = root_disk_id(source.root_disk_of) if source.root_disk_of else source.volume_id
     return subject._replace(
         snapshot_at=child.point_at.timestamp() if child else subject.snapshot_at,
-        volume_id=subject.volume_id or (child and requested) or "",
+        volume_id=subject.volume_id or (child.volume_id if child else ""),
         volume_name=name,
         bank=backup.spec.bank_ref.name,
         policy=backup.metadata.labels[POLICY_LABEL] if child else "",
