@@ -64,9 +64,22 @@ class BankReconciler:
         self._counter.forget(key)
         self._losses.forget(key)
 
+    def _show_protection(self, key: Key, raw: Raw) -> Raw:
+        """Write the latest report of the ClusterBackupBank into the status, and return the object."""
+        if key.uid not in self._context.protection_reports:
+            return raw
+        report = self._context.protection_reports[key.uid]
+        status = BackupBankStatus.read(raw.get("status"), "status")
+        if report == status.protection:
+            return raw
+        status = status.model_copy(update={"protection": report})
+        return self._context.writer.write_if_worth_it(raw, status.dump()) or raw
+
     def reconcile(self, key: Key, raw: Raw) -> float | None:
         """Validate the bank if that is due, or else keep it up to date. Return the seconds until the next call."""
         raw = follow_selection(self._context, key, raw)
+        # Also while it is being deleted: a team's finalizer can delay that for ever, and the last verdict would stay.
+        raw = self._show_protection(key, raw)
         if "deletionTimestamp" in raw["metadata"]:
             return None
         spec = BackupBankSpec.read(raw.get("spec"), "spec")
@@ -74,10 +87,6 @@ class BankReconciler:
         if not is_read_only(spec):
             interval = min(interval, MAX_MARKER_INTERVAL)
         before = BackupBankStatus.read(raw.get("status"), "status")
-        report = self._context.protection_reports.get(key.uid, before.protection)
-        if report != before.protection:
-            before = before.model_copy(update={"protection": report})
-            raw = self._context.writer.write_if_worth_it(raw, before.dump()) or raw
         is_settled = before.observed_generation == raw["metadata"].get("generation") and is_served(before)
         last_at = before.last_validation_time if is_settled else None
         due_seconds = 0.0 if last_at is None else seconds_until(last_at + interval, self._context.clock.now(), interval)
