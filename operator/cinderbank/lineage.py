@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from hashlib import sha256
 from typing import NamedTuple
@@ -55,7 +56,10 @@ RUN_SIZE_TAG = "cinderbank.io/run-size"
 """The number of volumes that a policy or a command selected, including those that it had to skip."""
 RUN_NUMBER_TAG = "cinderbank.io/run-number"
 """Counts the runs of a policy, so that their distance is known after retention has deleted those in between."""
-RUN_TAGS = (RUN_SIZE_TAG, RUN_NUMBER_TAG)
+STAND_IN_TAG = "cinderbank.io/stands-in-for"
+"""Only on a backup that a default policy made for a member of a team's consistency group: POLICY/SIZE, the name of the
+team's policy and the number of members in this run."""
+RUN_TAGS = (RUN_SIZE_TAG, RUN_NUMBER_TAG, STAND_IN_TAG)
 """The tags that are copied from the VolumeBackup's annotations of the same names."""
 PROJECT_TAG = "cinderbank.io/project"
 """Only on a backup that was made without Kubernetes: the id of its OpenStack project."""
@@ -145,8 +149,27 @@ def read_count(tags: Mapping[str, str], name: str) -> int:
     return int(text) if text.isdecimal() and len(text) < 10 else 0
 
 
+@dataclass(frozen=True, slots=True)
+class StandIn:
+    """The value of `STAND_IN_TAG`."""
+
+    policy: str
+    size: int
+
+    def to_tag(self) -> str:
+        return f"{self.policy}/{self.size}"
+
+    @classmethod
+    def read(cls, tags: Mapping[str, str]) -> StandIn | None:
+        found = re.fullmatch("([a-z0-9.-]{1,63})/([1-9][0-9]{0,4})", tags.get(STAND_IN_TAG, ""))
+        return None if found is None else cls(found[1], int(found[2]))
+
+
 def run_tags(tags: Mapping[str, str]) -> dict[str, str]:
-    return {name: str(count) for name in RUN_TAGS if (count := read_count(tags, name))}
+    found = {name: str(count) for name in (RUN_SIZE_TAG, RUN_NUMBER_TAG) if (count := read_count(tags, name))}
+    if stand_in := StandIn.read(tags):
+        found[STAND_IN_TAG] = stand_in.to_tag()
+    return found
 
 
 def origin_volume_id(volume_id: str, volume_metadata: Mapping[str, str]) -> str:

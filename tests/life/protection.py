@@ -217,6 +217,46 @@ def the_default_policy_stands_in_for_a_whole_group_until_the_teams_policy_recove
     assert not _problems(site) and site.reason(POLICY, "team") == "NoRemainingPVCs", site.summary
 
 
+def _stand_in_for_a_broken_hook(site, change):
+    """Return when the default policy has made two runs for the team's policy, whose hook fails after its first run."""
+    spec = _with_hooks(site)
+    site.create(POLICY, "team", "db", spec)
+    _pass(site, 1)
+    site.edit(POLICY, "team", "db", template={"spec": {"hooks": [HOOK | {"before": "false"}]}})
+    site.volume("team", "data").content = "more orders"
+    change()
+    _pass(site, 3.2)
+    assert "TeamPolicyLate" in _problems(site) and "data" not in _listed(site), site.summary
+
+
+def _restored_data(site):
+    """Restore all PVCs as after the loss of the namespace, and return the content of `data`."""
+    for each in site.kube.stored(pvc_path("team")):
+        site.kube.remove(pvc_path("team", each["metadata"]["name"]))
+    site.run(MINUTE)
+    done = site.command("restore", "--all-pvcs", "-n", "team", "--same-run", "--yes", "--wait")
+    assert done.code == 0, done.text
+    site.add_pvc("team", "data")
+    site.run(30)
+    return site.volume("team", "data").content
+
+
+def a_failing_pvc_of_the_default_policy_does_not_hold_back_a_group(site):
+    def add_failing_pvc():
+        site.add_pvc("team", "files", "letters")
+        volume_id = site.volume("team", "files").id
+        broken = JobFailed("DataCorrupt", "broken", retryable=False)
+        site.jobs["transfer"].failure_of = lambda request: broken if volume_id in repr(request) else None
+
+    _stand_in_for_a_broken_hook(site, add_failing_pvc)
+    assert _restored_data(site) == "more orders"
+
+
+def a_pvc_that_was_removed_does_not_hold_back_its_group(site):
+    _stand_in_for_a_broken_hook(site, lambda: site.kube.remove(pvc_path("team", "log")))
+    assert _restored_data(site) == "more orders"
+
+
 def creating_a_policy_again_postpones_no_backup(site):
     for _ in range(4):
         uid = site.create(POLICY, "team", "db", YEARLY)["metadata"]["uid"]

@@ -46,6 +46,14 @@ def the_team_holds_its_deleted_bank(site):
     _the_other_team_gets_its_backup(site)
 
 
+def the_team_blocks_a_drill(site):
+    site.run(MINUTE)
+    site.create("VolumeRestore", "team", "drill", {"source": {"backupRef": {"name": "blocked"}}, "drill": True})
+    while len(site.cloud.volumes) < 3:
+        site.run(0.05)
+    the_team_replaces_its_bank(site)
+
+
 def a_bank_that_is_repaired_costs_no_backup(site):
     site.kube.remove(PATH)
     site.run(5 * MINUTE)

@@ -192,8 +192,8 @@ def _table_row(raw: Raw, arguments: argparse.Namespace) -> dict[str, object]:
     row: dict[str, object] = {"namespace": view_by_kind(raw).metadata.namespace if arguments.all_namespaces else ""}
     cells = cells_of(raw, wide=arguments.output == "wide")
     pvc = cells.pop("PVC", "")
-    claim = cells.pop("Claim", "")
-    row["claim"] = source_pvc_of(raw).partition("/")[2] if raw["kind"] == VOLUME_BACKUP else pvc or claim
+    pvc_of_point = cells.pop("Claim", "")
+    row["claim"] = source_pvc_of(raw).partition("/")[2] if raw["kind"] == VOLUME_BACKUP else pvc or pvc_of_point
     row |= {"name": title(raw)} | {name.lower(): cell for name, cell in cells.items()}
     if raw["kind"] in (VOLUME_BACKUP, RECOVERY_POINT):
         row["origin"] = describe_restore_origin(point.metadata) if (point := point_of(raw)) else ""

@@ -91,6 +91,7 @@ def _to_child(backup: BackupRow, run_at: datetime, now: datetime) -> Child:
         set_name=point.tags.get(lineage.SET_TAG, ""),
         set_size=lineage.read_count(point.tags, lineage.SET_SIZE_TAG) or 1,
         run_size=lineage.read_count(point.tags, lineage.RUN_SIZE_TAG),
+        stand_in=lineage.StandIn.read(point.tags),
         has_volume_group=lineage.GROUP_TAG in point.tags,
         has_hooks=CONSISTENT_TAG in point.tags,
         is_consistent=point.tags.get(CONSISTENT_TAG) == "true",

@@ -270,7 +270,7 @@ class RunQueue:
     """
 
     def __init__(self, slots: int, wake: Callable[[Key], None], has_teams: Callable[[], bool] = lambda: False) -> None:
-        """`has_teams` returns True while the cluster has a ClusterBackupBank. Namespaces then take turns for quota."""
+        """`has_teams` returns True while the cluster has a ClusterBackupBank. Namespaces then share the quota."""
         self.quota = Reservations(wake, team_of=lambda key: key.namespace if has_teams() else "")
         self._slots = slots
         self._wake = wake

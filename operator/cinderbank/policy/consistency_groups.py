@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import IntEnum, auto
 
@@ -85,6 +85,9 @@ def _restorable_runs(children: Iterable[Child]) -> Iterator[ConsistencyGroup]:
             group = "policy" if each.has_hooks or each.has_volume_group else ""
             member = Membership(each.volume_id, str(each.run_at), str(each.first_run_at), group, each.run_size)
             units[member.unit][member] = each
+            if each.stand_in is not None:  # it belongs to the whole run, and also to the group of the team's policy
+                member = replace(member, group=f"policy/{each.stand_in.policy}", group_size=each.stand_in.size)
+                units[member.unit][member] = each
     for unit in units.values():
         if next(iter(unit)).is_complete(unit):
             yield _make_group(GroupKind.RESTORE, [*{each.volume_id: each for each in unit.values()}.values()])

@@ -13,7 +13,8 @@ from datetime import datetime
 
 from cinderbank.errors import format_names
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
-from cinderbank.policy.consistency_groups import recovery_points
+from cinderbank.lineage import STAND_IN_TAG, StandIn
+from cinderbank.policy.consistency_groups import GroupKind, complete_groups, recovery_points
 from cinderbank.policy.objective import Objective
 from cinderbank.policy.schedule import Run, RunDecision
 from cinderbank.policy.volume_selection import Child, ChildState, Floor, newest_good_backups
@@ -35,6 +36,8 @@ class TeamPolicy:
     backups: Sequence[Child]
     """Its backups from the cluster's cloud."""
     uses_cluster_cloud: bool
+    is_one_group: bool
+    """True if its volumes form a consistency group, as with hooks, even if it has only one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +56,7 @@ def decide_floor(
     lapse_at = _lapse_times(default, policies, backups)
     on_time = {volume_id for volume_id, at in lapse_at.items() if now <= at}
     taken_over: set[VolumeId] = set()
+    groups: dict[str, list[VolumeId]] = {}
     late_policies: dict[str, list[str]] = {}
     for policy in policies:
         for group in policy.groups:
@@ -60,6 +64,9 @@ def decide_floor(
             if late := [each for each in members if each not in on_time]:
                 # A restore needs the whole group from one run, also the members that another policy has backed up.
                 taken_over.update(members)
+                if policy.is_one_group:
+                    grouped = set[VolumeId]().union(*groups.values())
+                    groups[policy.name] = [each for each in members if each not in grouped]
                 late_policies.setdefault(policy.name, []).extend(default.pvcs[each] for each in late)
     own_names = {each.name for each in default.backups}
     overdue_at = dict(lapse_at)
@@ -69,6 +76,7 @@ def decide_floor(
             overdue_at[volume_id] = default.objective.deadline(newest.point_at)
     return Floor(
         volumes=frozenset(taken_over),
+        groups=groups,
         late_policies=late_policies,
         next_lapse_at=min((lapse_at[each] for each in on_time), default=None),
         overdue_at=overdue_at,
@@ -93,7 +101,7 @@ def _lapse_times(
 def _covered_times(policy: TeamPolicy, backups: Sequence[Child], since: datetime) -> dict[VolumeId, datetime]:
     """Return for each volume of the policy the time from which the objective counts. `since` is when the default
     policy was created."""
-    complete = recovery_points(policy.backups, {each.id: each.id for each in policy.volumes})
+    complete = _last_complete_runs(policy)
     # A new policy has only the time that the PVC had left. So creating it again and again postpones no backup.
     inherited = newest_good_backups(each for each in backups if each.point_at <= policy.created_at)
     first_chance_at = min(policy.created_at, since)
@@ -102,6 +110,20 @@ def _covered_times(policy: TeamPolicy, backups: Sequence[Child], since: datetime
         times = [each[volume.id].point_at for each in (complete, inherited) if volume.id in each]
         found[volume.id] = max(times, default=max(first_chance_at, volume.created_at or first_chance_at))
     return found
+
+
+def _last_complete_runs(policy: TeamPolicy) -> dict[VolumeId, Child]:
+    """Return each volume's newest backup whose consistency group is complete."""
+    lineages = {each.id: each.id for each in policy.volumes}
+    if not policy.is_one_group:
+        return recovery_points(policy.backups, lineages)
+    # A restore also misses a member that never had a backup, such as a PVC whose volume is gone from Cinder.
+    restorable: set[str] = set()
+    for group in complete_groups(policy.backups, lineages):
+        if group.kind is GroupKind.RESTORE:
+            restorable.update(each.name for each in group.members)
+    # Backups of version 0.4.0 or earlier do not record the size of their run.
+    return recovery_points((it for it in policy.backups if it.name in restorable or not it.run_size), lineages)
 
 
 def with_due_catch_up(
@@ -129,6 +151,23 @@ def with_due_catch_up(
         return decision, due_at
     memory = replace(memory, run=Run(run_at), last_run_at=run_at, deleted_in_run=0, last_repeat_at=None)
     return replace(decision, memory=memory, began=True), None
+
+
+def with_floor_groups(units: Sequence[Sequence[VolumeId]], floor: Floor) -> list[Sequence[VolumeId]]:
+    """Return the selected volumes that are retried together, given their `units` without the floor."""
+    selected = set[VolumeId]().union(*units)
+    grouped = set[VolumeId]().union(*floor.groups.values())
+    groups = [sorted(selected.intersection(members)) for members in floor.groups.values()]
+    others = [unit for unit in units if grouped.isdisjoint(unit)]
+    return [*others, *filter(None, groups)]
+
+
+def stand_in_tags(floor: Floor, volume_id: VolumeId) -> dict[str, str]:
+    """Return the tag that keeps a volume's backup in the consistency group of the team's policy, if it has one."""
+    for policy, members in floor.groups.items():
+        if volume_id in members:
+            return {STAND_IN_TAG: StandIn(policy, len(members)).to_tag()}
+    return {}
 
 
 def team_policies_condition(floor: Floor) -> Condition | None:

@@ -12,7 +12,7 @@ from fnmatch import fnmatchcase
 from hashlib import blake2b
 
 from cinderbank.facts import BackupId, ServerFacts, VolumeFacts, VolumeId
-from cinderbank.lineage import origin_volume_id, source_pvc
+from cinderbank.lineage import StandIn, origin_volume_id, source_pvc
 from cinderbank.runs.intents import is_temporary
 
 MAX_SELECTED_PVCS = 5000
@@ -57,6 +57,8 @@ class Floor:
 
     volumes: frozenset[VolumeId] = frozenset()
     """The volumes that it backs up, although a working policy of the team selects them."""
+    groups: Mapping[str, Sequence[VolumeId]] = field(default_factory=dict)
+    """Those of `volumes` that form a consistency group, by the name of the team's policy. None is in two."""
     late_policies: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """The names of the PVCs for which each policy of the team misses the objective."""
     next_lapse_at: datetime | None = None
@@ -245,6 +247,8 @@ class Child:
     """True for a root disk that cannot be backed up. A retry would only copy it, and may suspend the guest."""
     has_volume_group: bool = field(default=False, kw_only=True)
     """True if its policy has spec.group."""
+    stand_in: StandIn | None = field(default=None, kw_only=True)
+    """Set if a default policy has made it for a member of a team's consistency group."""
     cluster_bank: str = field(default="", kw_only=True)
     """The ClusterBackupBank whose cloud it uses, and so its bank is the cluster's too. Empty for a cloud Secret."""
 

@@ -2,7 +2,7 @@
 
 1. Runs that have begun come first, because they free quota. Restores are next, and then all others.
 2. Within each of these groups, a run that was overtaken `MAX_OVERTAKES` times comes first.
-3. Then comes the team that holds the smallest share of the quota. Teams with equal shares take turns.
+3. Then comes the team that holds the smallest share of the quota. Teams with equal shares alternate.
 4. Within a team, the oldest run comes first.
 
 Without a ClusterBackupBank all runs belong to one team, so only the first and the last rule apply.
@@ -37,53 +37,53 @@ class Candidate(Generic[K]):
 
 
 @dataclass(slots=True)
-class _Turn:
-    """A run gets its turn when it becomes the first of its team. So a backlog does not give a team earlier turns."""
+class _Ticket:
+    """A run gets its ticket when it becomes the first of its team. So a backlog does not give a team earlier tickets."""
 
     number: int
     overtakes: int = 0
 
 
 class QuotaOrder(Generic[K]):
-    """Sorts the waiting runs of one project, and remembers their turns."""
+    """Sorts the waiting runs of one project, and remembers their tickets."""
 
     def __init__(self) -> None:
-        self._turns: dict[K, _Turn] = {}
+        self._tickets: dict[K, _Ticket] = {}
         self._numbers = itertools.count()
 
     def sort(self, candidates: Sequence[Candidate[K]], shares: Mapping[str, float]) -> list[K]:
         """Return the candidates in order. `shares` has the share of each team that holds something."""
         by_age = sorted(candidates, key=lambda each: each.age)
-        turns = self._current_turns(by_age)
+        tickets = self._current_tickets(by_age)
 
         def rank(candidate: Candidate[K]) -> tuple[tuple[bool, bool], float, float]:
-            turn = turns.get(candidate.key)
+            ticket = tickets.get(candidate.key)
             share = shares.get(candidate.team, 0.0)
-            if turn is None:
+            if ticket is None:
                 return candidate.group, share, math.inf
-            if turn.overtakes >= MAX_OVERTAKES:
-                return candidate.group, -math.inf, turn.number
-            return candidate.group, share, turn.number
+            if ticket.overtakes >= MAX_OVERTAKES:
+                return candidate.group, -math.inf, ticket.number
+            return candidate.group, share, ticket.number
 
         return [each.key for each in sorted(by_age, key=rank)]
 
     def record_grant(self, key: K, rivals: Collection[K]) -> None:
-        """End the turn of a run that got its quota. It has overtaken those of its `rivals` whose turn is earlier."""
-        own = self._turns.pop(key, None)
-        for rival, turn in self._turns.items():
-            if rival in rivals and (own is None or turn.number < own.number):
-                turn.overtakes += 1
+        """Take back the ticket of a run that got its quota. It has overtaken those of its `rivals` whose ticket is earlier."""
+        own = self._tickets.pop(key, None)
+        for rival, ticket in self._tickets.items():
+            if rival in rivals and (own is None or ticket.number < own.number):
+                ticket.overtakes += 1
 
-    def _current_turns(self, by_age: Sequence[Candidate[K]]) -> dict[K, _Turn]:
-        """Return the turn of the first run of each team in each group. Forget the runs that wait no more."""
-        self._turns = {each.key: self._turns[each.key] for each in by_age if each.key in self._turns}
+    def _current_tickets(self, by_age: Sequence[Candidate[K]]) -> dict[K, _Ticket]:
+        """Return the ticket of the first run of each team in each group. Forget the runs that wait no more."""
+        self._tickets = {each.key: self._tickets[each.key] for each in by_age if each.key in self._tickets}
         firsts: dict[tuple[str, tuple[bool, bool]], K] = {}
         for each in by_age:
             firsts.setdefault((each.team, each.group), each.key)
         for key in firsts.values():
-            if key not in self._turns:
-                self._turns[key] = _Turn(next(self._numbers))
-        return {key: self._turns[key] for key in firsts.values()}
+            if key not in self._tickets:
+                self._tickets[key] = _Ticket(next(self._numbers))
+        return {key: self._tickets[key] for key in firsts.values()}
 
 
 def team_shares(needs: Mapping[str, Sequence[QuotaNeed]], quota: FreeQuota) -> dict[str, float]:

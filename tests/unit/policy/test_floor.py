@@ -1,11 +1,21 @@
 """The default policy of a ClusterBackupBank as a floor. It runs daily, and its objective is a day and a half."""
 
 from dataclasses import replace
+from datetime import UTC
 
 import pytest
 
-from cinderbank.policy.floor import DefaultPolicy, TeamPolicy, decide_floor, with_due_catch_up
+from cinderbank.lineage import STAND_IN_TAG, StandIn
+from cinderbank.policy.floor import (
+    DefaultPolicy,
+    TeamPolicy,
+    decide_floor,
+    stand_in_tags,
+    with_due_catch_up,
+    with_floor_groups,
+)
 from cinderbank.policy.objective import ClusterCloud, Objective
+from cinderbank.policy.retention import RetentionReason, RetentionRules, backups_in_kept_groups
 from cinderbank.policy.schedule import Run, RunDecision, RunMemory, RunRules, parse_schedule
 from cinderbank.policy.volume_selection import ChildState, Floor
 from tests.fakes.clock import START
@@ -24,7 +34,7 @@ def team(backups=(), numbers=(1, 2), *, hooks=False, name="db", created=0, volum
     if hooks:
         backups = [replace(it, has_hooks=True, set_name=str(it.run_at), set_size=len(ids)) for it in backups]
     volumes = [volume(each, created_at=at(volumes_created)) for each in numbers]
-    return TeamPolicy(name, at(created), volumes, [ids] if hooks else [[each] for each in ids], backups, is_ours)
+    return TeamPolicy(name, at(created), volumes, [ids] if hooks else [[each] for each in ids], backups, is_ours, hooks)
 
 
 def both(days, policy="db"):
@@ -51,6 +61,8 @@ CASES = {
         floor_of(team([*SECOND_FAILS, child(9.5, FAILED, of=1), child(9.5, of=2)], hooks=True)),
         [1, 2],
     ),
+    "a run that recorded its size": (floor_of(team([replace(it, run_size=2) for it in both(9)], hooks=True)), []),
+    "a member is gone from Cinder": (floor_of(team([replace(child(9), run_size=2)], [1], hooks=True)), [1]),
     "still running": (floor_of(team([*both(8), child(9, of=1), child(9, WORKING, of=2)])), [2]),
     "lost from the bank": (floor_of(team([*both(8), child(9, of=1), child(9, LOST, of=2)])), [2]),
     "an excluded PVC": (floor_of(team(SECOND_FAILS), pvcs=[1]), []),
@@ -77,11 +89,29 @@ def test_which_volumes_the_default_policy_takes_over(floor, expected):
     assert bool(floor.late_policies) == bool(expected)
 
 
+def test_a_group_keeps_its_policy_and_is_retried_as_a_whole():
+    late = team(both(2), hooks=True), team(numbers=(2, 3), hooks=True, name="logs"), team(numbers=[4], name="files")
+    floor = floor_of(*late, pvcs=(1, 2, 3, 4))
+    ids = [volume_id(each) for each in (1, 2, 3, 4, 5)]
+    assert [stand_in_tags(floor, each).get(STAND_IN_TAG) for each in ids] == ["db/2", "db/2", "logs/1", None, None]
+    assert with_floor_groups([[each] for each in ids], floor) == [[ids[3]], [ids[4]], ids[:2], [ids[2]]]
+
+
 def test_only_volumes_that_were_left_to_a_team_become_overdue():
     own = [child(9, of=each, policy="cluster") for each in (1, 2)] + [child(7, of=3, policy="cluster")]
     floor = floor_of(team([child(9.5, of=1)], [1]), own=own, others=[child(9.25, of=3)], pvcs=(1, 2, 3))
     assert floor.overdue_at == {volume_id(1): at(11), volume_id(3): at(10.75)}
     assert floor.next_lapse_at == at(11)
+
+
+def test_retention_keeps_the_newest_complete_run_of_a_group():
+    """The third volume of the default policy always fails, and the group's last run is incomplete."""
+    members = [*both(8, "cluster"), child(9, of=1, policy="cluster"), child(9, FAILED, of=2, policy="cluster")]
+    backups = [replace(each, run_size=3, stand_in=StandIn("db", 2)) for each in members]
+    backups += [replace(child(day, FAILED, of=3, policy="cluster"), run_size=3) for day in (8, 9)]
+    lineages = {each.volume_id: each.volume_id for each in backups}
+    kept = backups_in_kept_groups(RetentionRules({RetentionReason.LAST: 1}), backups, UTC, lineages)
+    assert kept.keys() == {each.name for each in members[:2]}
 
 
 CATCH_UPS = {

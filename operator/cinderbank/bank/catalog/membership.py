@@ -1,5 +1,6 @@
 """Defines runs, consistency groups and completeness, for restores and for retention. Pure functions. A group is formed
-by hooks, spec.group, one server, or a set that no policy made; a policy's automatic set is no group."""
+by hooks, spec.group, one server, or a set that no policy made; a policy's automatic set is no group. A default policy that
+stands in for a team's policy with hooks continues that policy's group."""
 
 from __future__ import annotations
 
@@ -31,6 +32,8 @@ class Membership:
     number: int = 0
     set_name: str = ""
     set_size: int = 0
+    group_size: int = 0
+    """The number of volumes in the group, if the run has others too. It then applies instead of `size`."""
 
     @property
     def unit(self) -> tuple[str, str, str]:
@@ -49,7 +52,7 @@ class Membership:
         own = [each for each in members if self.is_completed_by(each)]
         sets = {each.set_name: each.set_size for each in own if self.group or each.run == each.original_run}
         size = min((each.size for each in own if each.size), default=max(assumed_size, sum(sets.values()), 1))
-        return len({each.volume_id for each in own}) >= (len(set(self.server_volumes)) or size)
+        return len({each.volume_id for each in own}) >= (len(set(self.server_volumes)) or self.group_size or size)
 
 
 def membership_of(backup: BackupDescription) -> Membership:
@@ -62,10 +65,16 @@ def membership_of(backup: BackupDescription) -> Membership:
     server_id, server_set, server_volumes = _read_server(backup)
     run = original = policy_run or lineage.run_id_from_tags(tags, "") or server_set or backup.backup_id
     size, policy, group = lineage.read_count(tags, lineage.RUN_SIZE_TAG), "", ""
+    group_size = 0
     if policy_run:
         name, _, time = policy_run.partition("/")
         policy, original = f"{namespace}/{name}", f"{name}/{tags.get(lineage.RUN_TAG, time)[:14]}"
         group = f"policy/{policy}" if tags.keys() & {lineage.CONSISTENT_TAG, lineage.GROUP_TAG} else ""
+        if stand_in := lineage.StandIn.read(tags):
+            # So the group's newest run can be complete although another PVC of the default policy has failed, and a
+            # PVC that the team has removed since its own last run leaves the group.
+            group = f"policy/{namespace}/{stand_in.policy}"
+            group_size = stand_in.size
         # Up to 0.4.0 only the size of the set is recorded. It omits skipped volumes, but the set is then not "together".
         if not size and tags.get(lineage.TOGETHER_TAG) != "false":
             size = set_size or int(bool(group) and not set_name and lineage.RUN_TAG in tags)
@@ -80,7 +89,9 @@ def membership_of(backup: BackupDescription) -> Membership:
         "/".join((backup.site, *lineage.creator_from_tags(tags))),
         lineage.read_count(tags, lineage.RUN_NUMBER_TAG),
     )
-    return Membership(backup.volume_id, run, original, group, size, volumes, policy, owner, number, set_name, set_size)
+    return Membership(
+        backup.volume_id, run, original, group, size, volumes, policy, owner, number, set_name, set_size, group_size
+    )
 
 
 def _read_server(backup: BackupDescription) -> tuple[str, str, tuple[str, ...]]:

@@ -38,7 +38,7 @@ from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_PO
 from cinderbank.kube.status_writer import add_finalizer, remove_finalizer
 from cinderbank.metrics import Gauges
 from cinderbank.model import FINALIZER, truncate_text
-from cinderbank.policy.floor import TEAM_POLICIES_ON_TIME, TEAM_POLICY_LATE
+from cinderbank.policy.floor import TEAM_POLICIES_ON_TIME
 from cinderbank.policy.objective import ClusterCloud
 from cinderbank.runs.conditions import error_conditions, ready_conditions
 from cinderbank.runs.retry import as_cinderbank_error
@@ -224,10 +224,12 @@ class ClusterBankReconciler:
                     # The policy of a read-only bank only populates PVCs, and is never Ready.
                     _require_working(bank, AnyKind(None if is_read_only(spec.bank) else state.policies.get(name)))
             except CinderbankError as error:
-                message = truncate_text(error.message, 500)
-                problems.append(NamespaceProblem(namespace=namespace, reason=error.reason, message=message))
-        # The default policy makes up for a late policy of a team, so that must not displace another problem.
-        problems.sort(key=lambda each: each.reason == TEAM_POLICY_LATE)
+                problems.append(_problem(namespace, error.reason, error.message))
+        # These come last, because the default policy makes up for them, and the list may be cut.
+        for namespace, state in sorted(namespaces.items()):
+            on_time = AnyKind(state.policies.get(name)).condition(TEAM_POLICIES_ON_TIME)
+            if state.is_selected and on_time.status == "False":
+                problems.append(_problem(namespace, on_time.reason, on_time.message))
         return banks, problems
 
     def _makes_backups(self, name: str, spec: ClusterBackupBankSpec) -> bool:
@@ -341,11 +343,15 @@ def _valid_default_policy(key: Key, spec: ClusterBackupBankSpec) -> VolumeBackup
     return policy
 
 
+def _problem(namespace: str, reason: str, message: str) -> NamespaceProblem:
+    return NamespaceProblem(namespace=namespace, reason=reason, message=truncate_text(message, 500))
+
+
 def _headline(status: ClusterBackupBankStatus, problems: Sequence[NamespaceProblem]) -> str:
     headline = f"the object store and the cloud work; namespaces with a bank: {status.namespaces}"
     if not problems:
         return headline
-    return f"{headline}; with a problem: {format_names([each.namespace for each in problems], most=5)}"
+    return f"{headline}; with a problem: {format_names(sorted({each.namespace for each in problems}), most=5)}"
 
 
 def _accepted(raw: Raw, error: CinderbankError | None) -> Condition:
@@ -367,8 +373,6 @@ def _require_working(*children: AnyKind) -> None:
         if (copies := BackupBank(child.raw).status.copies) and copies.reason:
             message = f"the ClusterBackupBank of spec.bank.copyTo gets no copies: {child.condition(COPIED).message}"
             raise Unavailable(message, reason=copies.reason)
-        if (on_time := child.condition(TEAM_POLICIES_ON_TIME)).status == "False":
-            raise Unavailable(on_time.message, reason=on_time.reason)
 
 
 def _banks_error(banks: Collection[AnyKind], *, is_new: bool) -> CinderbankError | None:

@@ -40,6 +40,7 @@ def read_floor(
                 groups=group_dependent_volumes(volume_ids, selection.servers, has_hooks=policy.spec.is_one_unit),
                 backups=[*filter(counts, inventory.children(namespace, policy.key.name))],
                 uses_cluster_cloud=_uses_cloud(context, policy.project, cloud),
+                is_one_group=policy.spec.is_one_unit,
             )
         )
     backups = [*filter(counts, inventory.policy_backups(namespace))]

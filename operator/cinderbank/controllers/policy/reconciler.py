@@ -65,7 +65,7 @@ from cinderbank.model import parse_duration
 from cinderbank.policy.coverage import Coverage, evaluate_coverage
 from cinderbank.policy.deleted_volumes import has_observation_gap
 from cinderbank.policy.drills import RunInterval, drilled_condition, plan_drills
-from cinderbank.policy.floor import with_due_catch_up
+from cinderbank.policy.floor import stand_in_tags, with_due_catch_up, with_floor_groups
 from cinderbank.policy.retention import (
     RetentionReason,
     RetentionRules,
@@ -211,11 +211,12 @@ class PolicyReconciler:
             decision, selection.floor, chosen if can_run else (), children, state.since, now
         )
         units = group_dependent_volumes(chosen, selection.servers, has_hooks=state.spec.is_one_unit)
+        units_to_retry = with_floor_groups(units, selection.floor)
         # Exclude the backups of the current run, so that an interrupted repeat finds the same volumes again.
         earlier = [
             c for c in children if c.run_at <= now and not (decision.memory.run and c.run_at == decision.memory.run.at)
         ]
-        repeats = pending_retries((state.spec.repeat or PolicyRepeat()).limit, repeat_delay, units, earlier)
+        repeats = pending_retries((state.spec.repeat or PolicyRepeat()).limit, repeat_delay, units_to_retry, earlier)
         decision, repeat_at = with_due_retry(decision, rules, repeats if can_run else (), children, now)
         if (warning := format_root_disks_left_out(selection)) and (
             decision.began or root_disks_status(selection) != state.before.root_disks_left_out
@@ -385,6 +386,7 @@ class PolicyReconciler:
                 name, attempt = names.get(volume_id, ""), chosen[volume_id]
                 number = number_of(attempt.run_at if attempt else memory.run.at)
                 tags = {RUN_SIZE_TAG: str(size), RUN_NUMBER_TAG: str(number)}
+                tags |= stand_in_tags(selection.floor, volume_id)
                 self.objects.create_child(
                     state.key, state.spec, volume_id, memory.run, server, sets[volume_id], attempt, name, tags
                 )

@@ -219,8 +219,9 @@ class RunReconciler(ABC):
             self._had_bank.pop(key.uid, None)
             offline = OfflineContext(records, self._context.clock)
             record = Record(identity, replace(request(), **extra), memory)
-            is_begun_backup = key.kind == VOLUME_BACKUP and memory.outcome is None and intents.has_created(memory)
-            is_taken = is_begun_backup and is_bank_taken(self._context, key.namespace, spec)
+            has_begun = memory.outcome is None and intents.has_created(memory)
+            credentials = spec.cloud_credentials_ref
+            is_taken = has_begun and is_bank_taken(self._context, key.namespace, credentials, source.bank_name)
             limit_seconds = TAKEN_BANK_LIMIT_SECONDS if is_taken else MAX_DELAY_SECONDS
             result = reconcile_blocked(self.kind, record, offline, error, max_delay_seconds=limit_seconds)
             self._reserve_quota(key, raw, record.request, result.memory)
