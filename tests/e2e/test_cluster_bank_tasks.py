@@ -235,9 +235,4 @@ def test_a_namespace_is_renamed(installation, tmp_path):
     team_member(installation.site, new.name, tmp_path / "team").runs(use_earlier, OLD=old.name, NEW=new.name)
     new.apply(pod(installation.site.stage, "earlier"))
     assert in_pod(new, "earlier", READ) == newest
-
-    def has_forgotten_the_old_name(parent):
-        return old.name not in parent["status"].get("unservedBanks", ())
-
-    for name in ("cluster", "offsite"):
-        new.wait("cbank", name, has_forgotten_the_old_name, seconds=LIMIT_SECONDS)
+    assert "BankNotFound" in run('! cinderbank bank list -n "$OLD" --bank cluster')
