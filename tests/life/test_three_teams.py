@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+from datetime import date
 
 import pytest
 
@@ -27,6 +28,20 @@ def test_the_tour_applies_every_invariant():
     counts = run_to_the_end(1, "tour")
     assert counts
     assert not [name for name, count in counts.items() if not count], "add an event to TOUR in three_teams/life.py"
+
+
+@pytest.mark.sweep
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_a_dozen_random_events_keep_every_invariant(seed):
+    run_to_the_end(seed, "12")
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("number", range(2))
+@pytest.mark.parametrize("day", ["20270102", "today"])
+def test_all_events_in_any_order_keep_every_invariant(day, number):
+    prefix = f"{date.today():%Y%m%d}" if day == "today" else day
+    run_to_the_end(f"{prefix}{number}", "40")
 
 
 MUTANTS = {
@@ -60,6 +75,13 @@ MUTANTS = {
         "None",
         "others",
         "removes_our_finalizers the_team_rests",
+    ),
+    "a backup without its bank keeps the quota": (
+        "controllers/runs/taken_bank.py",
+        "is_bank_taken",
+        "False",
+        "others",
+        "takes_the_bank_from_running_backups",
     ),
     "a team owns its copies": ("controllers/ownership.py", "_is_cluster_copy", "False", "copy", "deletes_copies"),
     "a deselected team deletes": (
