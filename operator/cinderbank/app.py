@@ -206,7 +206,7 @@ class Operator:
             self._queue, self._process_key, settings.max_concurrent_ticks, context.metrics.error
         )
         self._periodic_tasks = {
-            ORPHANS_TASK.name: VanishedRuns(context).clean,
+            ORPHANS_TASK.name: VanishedRuns(context, backups.ledger).clean,
             "running": ActiveRunPublisher(
                 api, own_namespace(), context.inventory, context.claim_restores.count_swapping
             ).publish,

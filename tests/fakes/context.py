@@ -8,6 +8,7 @@ from typing import Any
 from cinderbank.cache import Cache
 from cinderbank.controllers.context.clients import Context, DeviceSettings
 from cinderbank.controllers.context.owner_cache import OwnerCache
+from cinderbank.controllers.context.protection_reports import ProtectionReports
 from cinderbank.controllers.context.restore_index import RestoreIndex
 from cinderbank.kube.inventory import ResourceInventory
 from cinderbank.kube.objects import Raw
@@ -40,7 +41,7 @@ class FakeContext(Context):
             "devices": DeviceSettings(),
             "surveys": OwnerCache(),
             "origins": Cache(1000),
-            "protection_reports": {},
+            "protection_reports": ProtectionReports(),
             "claim_restores": RestoreIndex(),
         }
         super().__init__(**usual | {name: given[name] for name in given.keys() & names})

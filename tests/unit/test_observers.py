@@ -13,7 +13,15 @@ from cinderbank.kube.objects import BACKUP_BANK, BANK_CHECK, VOLUME_BACKUP, VOLU
 from tests.unit.test_one_backup import VOLUME, Cluster
 
 NOT_OBSERVERS = {
-    *("BackupPresence", "Cache", "KubeEvents", "OwnerCache", "TtlCache", "VolumeHandles"),  # limited by size or age
+    *(
+        "BackupPresence",
+        "Cache",
+        "KubeEvents",
+        "OrphanCleaner",
+        "OwnerCache",
+        "TtlCache",
+        "VolumeHandles",
+    ),  # limited by size or age
     *("PvcWatches", "Metrics", "ServedNamespaces", "Operator", "Workers"),  # nothing per object
     *("RunQueue", "Slots"),  # their owners call `leave`
     "KubeSecrets",  # drops a Secret when no object waits for it

@@ -247,6 +247,8 @@ def _to_child(run: RunView) -> Child | None:
     consistent = run.condition("Consistent")
     # A policy's backup never starts before its run. If this one has, its label must not make its data look newer.
     began_at = min(run_at, status.started_at or run_at)
+    if isinstance(run, VolumeBackup) and run.spec.source.snapshot_id:
+        began_at = min(began_at, status.snapshot_taken_at or began_at)  # an existing snapshot may be of any age
     return Child(
         name=metadata.name,
         uid=metadata.uid,
@@ -287,15 +289,14 @@ def _to_child(run: RunView) -> Child | None:
 
 
 def _is_backup_of(backup: VolumeBackup, volume_id: str) -> bool:
-    """Return True if the backup has the current data of this volume. Only its status and its immutable source tell."""
+    """Return True if the backup is of this volume. Only its status and its immutable source tell."""
     source = backup.spec.source
-    if source.snapshot_id:
-        return False  # an existing snapshot may be of any age
     if backup.status.source is not None and backup.status.source.id:
         return backup.status.source.id.lower() == volume_id.lower()
     if source.persistent_volume_claim or source.volume_name:
         return False  # it has not found its volume yet, which may turn out to be any
     named = lineage.root_disk_id(source.root_disk_of) if source.root_disk_of else source.volume_id
+    # Without either it names a snapshot, as version 0.1.0 did for the volumes of a Cinder group.
     return named is None or named.lower() == volume_id.lower()
 
 

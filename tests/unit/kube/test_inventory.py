@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from cinderbank.facts import VolumeId
 from cinderbank.kube.inventory import ResourceInventory
 from cinderbank.kube.objects import BACKUP_BANK, BANK_CHECK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, key_of
-from cinderbank.kube.summaries import summarize
+from cinderbank.kube.summaries import child_of, summarize
 from cinderbank.policy.volume_selection import child_labels, child_name
 from tests.fakes.clock import START
 
@@ -136,6 +138,35 @@ def test_who_needs_another_object_now_is_woken_by_that_one_only() -> None:
     assert known.see(raw(BACKUP_BANK, "second", "b-2")).wakes == (waiting,)
     known.forget(waiting)
     assert known.forget(key_of(raw(BACKUP_BANK, "second", "b-2"))) == ()
+
+
+OTHER = "99999999-0000-4000-8000-000000000000"
+
+
+@pytest.mark.parametrize(
+    ("source", "found", "counts"),
+    [
+        ({"volumeID": VOLUME}, None, True),
+        ({"volumeID": OTHER}, None, False),
+        ({"rootDiskOf": OTHER}, None, False),
+        ({"persistentVolumeClaim": {"name": "data"}}, None, False),
+        ({"persistentVolumeClaim": {"name": "data"}}, VOLUME, True),
+        ({"volumeName": "data"}, OTHER, False),
+        ({"snapshotID": OTHER}, OTHER, False),
+    ],
+)
+def test_a_backup_counts_only_for_its_own_volume(source, found, counts):
+    labels = child_labels("daily", VOLUME, START)
+    backup = raw(name=child_name("daily", VOLUME, START), labels=labels, spec={"source": source})
+    backup["status"] = {"source": {"volumeID": found}} if found else {}
+    assert (child_of(backup) is not None) is counts
+
+
+def test_an_existing_snapshot_keeps_its_age():
+    labels = child_labels("daily", VOLUME, START)
+    backup = raw(name=child_name("daily", VOLUME, START), labels=labels, spec={"source": {"snapshotID": OTHER}})
+    backup["status"] = {"source": {"volumeID": VOLUME}, "snapshotTime": "2020-01-01T00:00:00Z"}
+    assert child_of(backup).point_at.year == 2020
 
 
 def test_what_a_policy_has_made_is_known_until_it_goes_or_loses_its_labels() -> None:

@@ -549,8 +549,8 @@ class BackupSearch:
             return self._too_wide_result(f"none of them matches; {self._describe_closest()}")
         return SelectionFailure(
             "NoBackupFits",
-            f"no backup matches spec.source.bank.selector: {self._describe_reads()}; {self._describe_closest()}. Make a new"
-            " VolumeRestore with another selector, or with the bank that has the backup",
+            f"no backup matches spec.source.bank.selector: {self._describe_reads()}; {self._describe_closest()}. Check the bank's"
+            " location and the selector, and make a new VolumeRestore",
         )
 
     def _describe_closest(self) -> str:

@@ -59,16 +59,16 @@ class BankReconciler:
 
     def forget(self, key: Key) -> None:
         self._synced.discard(key.uid)
-        self._context.protection_reports.pop(key.uid, None)
+        self._context.protection_reports.forget(key)
         self._catalog.forget(key)
         self._counter.forget(key)
         self._losses.forget(key)
 
     def _show_protection(self, key: Key, raw: Raw) -> Raw:
         """Write the latest report of the ClusterBackupBank into the status, and return the object."""
-        if key.uid not in self._context.protection_reports:
+        if not self._context.protection_reports.knows(key):
             return raw
-        report = self._context.protection_reports[key.uid]
+        report = self._context.protection_reports.get(key)
         status = BackupBankStatus.read(raw.get("status"), "status")
         if report == status.protection:
             return raw

@@ -248,7 +248,7 @@ class ClusterBankReconciler:
                 continue
             report = verdicts[namespace].to_status() if namespace in verdicts else None
             key = key_of(bank)
-            self._context.protection_reports[key.uid] = report
+            self._context.protection_reports.put(key, report)
             if (bank.get("status") or {}).get("protection") != (report and report.dump()):
                 self._wake(key, 0.0)
 

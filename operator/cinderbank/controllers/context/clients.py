@@ -12,7 +12,6 @@ from cinderbank.address_filter import list_denied_networks
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_conditions import bank_not_ready_error
 from cinderbank.api.bank_status import BackupBankStatus
-from cinderbank.api.protection_status import NamespaceProtection
 from cinderbank.cache import Cache
 from cinderbank.config import CephCluster
 from cinderbank.controllers.context.banks import BankClients, OpenBank
@@ -20,6 +19,7 @@ from cinderbank.controllers.context.clouds import CloudCache, CloudClients
 from cinderbank.controllers.context.cluster_access import ClusterAccess, NamespaceCloud, require_same_owner
 from cinderbank.controllers.context.orphans import OrphanCleaner
 from cinderbank.controllers.context.owner_cache import OwnerCache
+from cinderbank.controllers.context.protection_reports import ProtectionReports
 from cinderbank.controllers.context.restore_index import RestoreIndex
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.jobs.credential_renewal import RENEWAL_WAIT_SECONDS
@@ -94,9 +94,7 @@ class Context:
     """Which namespace created each backup, according to its manifest; see `controllers.ownership`."""
     started_at: datetime | None = None
     """When this operator began to work."""
-    protection_reports: dict[str, NamespaceProtection | None] = field(default_factory=dict, kw_only=True)
-    """status.protection for each BackupBank of a ClusterBackupBank, by uid. The parent's reconciler decides it, and the
-    bank's writes it, so that each status has one writer."""
+    protection_reports: ProtectionReports = field(default_factory=ProtectionReports, kw_only=True)
 
     @cached_property
     def cluster_access(self) -> ClusterAccess:

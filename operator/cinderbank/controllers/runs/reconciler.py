@@ -96,7 +96,7 @@ class RunReconciler(ABC):
     def __init__(self, context: Context) -> None:
         self._context = context
         self._handles = VolumeHandles()
-        self._ledger = RunLedger(context)
+        self.ledger = RunLedger(context)
         # A key is never worked on by two threads at once, so what is kept by uid needs no lock.
         self._processed_bytes: dict[str, int] = {}
         self._had_bank: dict[str, bool] = {}
@@ -106,7 +106,7 @@ class RunReconciler(ABC):
         self._opened_nodes: dict[str, CloudClients] = {}
 
     def forget(self, key: Key) -> None:
-        self._ledger.forget(key)
+        self.ledger.forget(key)
         self._opened.pop(key.uid, None)
         self._opened_nodes.pop(key.uid, None)
         self._processed_bytes.pop(key.uid, None)
@@ -290,7 +290,7 @@ class RunReconciler(ABC):
             status=self.status,
             now=context.clock.now,
         )
-        return self._ledger.track(key, raw, records)
+        return self.ledger.track(key, raw, records)
 
     def _open_context(
         self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory

@@ -24,9 +24,9 @@ log = logging.getLogger(__name__)
 
 
 class VanishedRuns:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, ledger: RunLedger) -> None:
         self._context = context
-        self._ledger = RunLedger(context)
+        self._ledger = ledger
 
     def clean(self) -> float:
         """Hand the vanished runs to the OrphanCleaner, and run it. Return the seconds until the next call. Raises the
