@@ -341,3 +341,11 @@ def a_selector_that_cannot_match_is_reported_and_the_rest_is_served(site):
     site.back_up_all()
     assert site.reason(PARENT, "") == site.reason(PARENT, "", condition="Protected") == "InvalidSelector"
     assert "team-*" in str(site.summary["conditions"]) and len(_runs(site)) == 2
+
+
+def a_bank_that_a_finalizer_holds_shows_no_outdated_verdict(site):
+    path = object_path(BANK, "team", "cluster")
+    site.kube.merge_patch(path, {"metadata": {"finalizers": ["example.org/hold"]}})
+    site.kube.remove(path)
+    site.run(MINUTE)
+    assert [each["reason"] for each in site.get(BANK, "team")["status"]["protection"]["pvcs"]] == ["BankNotReady"] * 2
