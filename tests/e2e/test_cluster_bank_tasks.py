@@ -6,6 +6,7 @@ They share one installation, whose bank is encrypted, locked and copied to a sec
 from __future__ import annotations
 
 import json
+import shutil
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
@@ -13,7 +14,7 @@ import pytest
 
 from tests.e2e.test_cluster_bank import LIMIT_SECONDS, READ, WRITE, deploy, first_backup, in_each, unique
 from tests.e2e.test_pods import in_pod, pod
-from tests.rig import s3
+from tests.rig import apt, s3
 from tests.stage.cloud import until
 from tests.stage.cluster_bank import CHECK, CREATE, User, administrator, limited_to, team_member
 from tests.stage.docs import blocks
@@ -25,6 +26,7 @@ pytestmark = [pytest.mark.nightly, pytest.mark.timeout(3600), pytest.mark.alone,
 
 ROLES = ("production", "staging", "old", "new", "attacked")
 WIPE = f"echo ransom > /data/table; sync -f /data; {READ}"
+PACKAGES = {"jq": "jq", "aws": "awscli"}
 HELD_FOR_EVER = "example.org/never"
 
 
@@ -64,6 +66,7 @@ class Installation:
 
 @pytest.fixture(scope="module")
 def installation(stage, shared_nodes, tmp_path_factory):
+    apt.ensure(stage.rig, [package for program, package in PACKAGES.items() if not shutil.which(program)])
     site, server = stage.site("b"), s3.ready_store(stage.rig, s3.MINIO)
     names = dict(zip(ROLES, unique(*ROLES), strict=True))
     selected = list(names.values())

@@ -154,9 +154,11 @@ def a_later_run_label_does_not_make_a_snapshot_younger(site):
 def a_backup_in_the_teams_own_bank_does_not_count_for_the_default_policy(site):
     _add_own_bank(site)
     site.edit(PARENT, "", policy={"retention": {"keepLast": 1}})
+    before = site.get(POLICY, "team")["status"]["volumes"]
     name = _imitate(site, _of_pvc("data", **IN_OWN_BANK["template"]["spec"]), site.clock.now())
     site.run(2 * MINUTE)
     assert site.get(BACKUP, "team", name)["status"]["phase"] == "Completed"
+    assert site.get(POLICY, "team")["status"]["volumes"] == before, "the recovery points are the same"
     assert len(site.all(BACKUP)) == 3, "retention has kept the backup in the cluster's bank"
 
 
