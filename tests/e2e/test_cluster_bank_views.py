@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.conftest import Running
-from tests.e2e.test_monitoring import CLUSTER_QUERY, Alert, Monitored
+from tests.e2e.test_monitoring import CLUSTER_QUERY, NAME, Alert, Monitored, policy
 from tests.e2e.test_ui import browser as browser
 from tests.rig.up import up
 from tests.stage.cloud import Content
@@ -110,3 +110,22 @@ def test_the_alert_fires_until_the_pvc_has_a_policy(b: Running, team: Namespace,
         assert ({"name": "cluster", "state": "unprotected"}, 1) in prometheus.query(CLUSTER_QUERY["expr"])
         team.patch("cbank", "cluster", {"spec": {"policy": {"schedule": "0 0 29 2 *"}}})
         alert.clears()
+
+
+def test_a_teams_own_bank_and_policy_cause_only_warnings(b: Running, team: Namespace, tmp_path: Path) -> None:
+    if shutil.which("prometheus") is None:
+        up(only=("promtool",))
+    with closing(Prometheus(tmp_path, b.operator.port)) as prometheus:
+        prometheus.wait_for_operator()
+        monitored = Monitored(b.site, b.operator, prometheus, "", [])
+        volume_id = team.get("pv", team.name)["spec"]["csi"]["volumeHandle"]
+        team.apply(b.site.bank(NAME, prefix=team.name), policy(volume_id, rpo="1s"))  # neither has its Secret
+        for kind, warning, critical, cause in (
+            ("vbp", "CinderbankTeamRPONotMet", "CinderbankRPONotMet", "TooOld"),
+            ("bank", "CinderbankTeamBankFailing", "CinderbankBankNotReady", "SecretNotFound"),
+        ):
+            alert = Alert(warning, monitored, team)
+            alert.fires(showing=cause)
+            assert "firing" not in Alert(critical, monitored, team).states()
+            team.delete(kind, NAME)
+            alert.clears()

@@ -130,7 +130,7 @@ def alert(request: pytest.FixtureRequest, monitored: Monitored, home: Namespace)
 
 
 # These need an operator for all namespaces, so test_cluster_bank_views.py tests them alone.
-WITH_SCENARIO = {"CinderbankClusterUnprotected"}
+WITH_SCENARIO = {"CinderbankClusterUnprotected", "CinderbankTeamBankFailing", "CinderbankTeamRPONotMet"}
 [CLUSTER_QUERY] = [each for each in QUERIES if "cinderbank_cluster_bank" in each["expr"]]
 
 
@@ -395,6 +395,8 @@ def test_every_query_of_the_dashboard_has_data(monitored: Monitored, home: Names
     wait_for(home, "vsb", "Ready")
     add_second_bank(monitored.site, home)
     wait_for(home, "bank", "Copied")
+    patch(home, "bank", maintenance={"suspend": False})  # the garbage collection measures the size
+    home.wait("bank", NAME, lambda o: "size" in o["status"], seconds=LIMIT_SECONDS)
     check(home, "all")
     until(lambda: prometheus.query(f'cinderbank_bank_intact{{namespace="{home.name}"}}'), 240, "a scrape of the check")
     until(lambda: not prometheus.alerts(namespace=home.name, name=NAME), 240, "no alert")

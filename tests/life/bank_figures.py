@@ -180,10 +180,12 @@ def _team_owned(site):
 
 
 def only_what_the_administrator_controls_is_not_a_teams_own(site):
+    site.edit(PARENT, "", namespaceSelector={"matchLabels": None})
     site.install("offsite", bank={"s3": {"bucket": "offsite"}}, policy=None, namespaceSelector=_selector(site))
     site.add_namespace("other")
     site.create(BANK, "team", "mine", SPEC["bank"])
     site.create(BANK, "other", "cluster", site.get(BANK, "team")["spec"], finalizers=["example.org/hold"])
+    site.kube.remove(object_path(BANK, "other", "cluster"))
     site.create(BANK, "other", "offsite", SPEC["bank"])
     site.create(BANK, site.operator_namespace, "servers", SPEC["bank"] | {"site": "servers"})
     template = {"spec": {"bankRef": {"name": "cluster"}}}

@@ -221,4 +221,6 @@ def test_a_check_tells_what_is_damaged(near: S3Server) -> None:
 
 
 def test_a_collection_tells_what_it_freed(near: S3Server) -> None:
-    assert done(GcRequest(50), JobAccess(bank(near, "near"))) == GcEnded(0, 0, 0, True)
+    ended = done(GcRequest(50), JobAccess(bank(near, "near")))
+    assert ended == GcEnded(0, 0, 0, True, current_bytes=ended.current_bytes, live_backups=1)
+    assert ended.current_bytes > 0
