@@ -51,7 +51,8 @@ def show_cluster_banks(names: set[str], arguments: argparse.Namespace, *, descri
         print_json({"items": described if describes else found})
     elif found:
         print_cluster_banks(found, describes=describes or arguments.output == "wide")
-        for status in (ClusterBackupBank(raw).status for raw in found):
+        for raw in found:
+            status = ClusterBackupBank(raw).status
             print_retained([*map(Retained.of, status.retained_volumes or ())], status.retained_volume_count or 0)
     else:
         say("Nothing was found.")

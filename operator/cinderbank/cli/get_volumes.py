@@ -61,9 +61,9 @@ def get_volumes(names: set[str], arguments: argparse.Namespace) -> int:
         return OK
     if project:
         say(f"Cloud: {project.whereabouts}")
-    unused = [
-        name for name in ("claim", "status", "protection", "policies", "origin") if not any(row[name] for row in rows)
-    ]
+    unused = {"claim", "status", "protection", "policies", "origin"}
+    for row in rows:
+        unused = {name for name in unused if not row[name]}
     if not print_table(" ".join(name for name in COLUMNS.split() if name not in unused), rows):
         say("Nothing was found.")
     shown = {row["volumeID"] for row in rows}

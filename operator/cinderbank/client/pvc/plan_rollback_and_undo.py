@@ -191,7 +191,8 @@ def _propose_rollback(backend: ClusterBackend, request: RollbackRequest, state: 
         plans = _choose_run(backend, request, plans, [each for each in idle if not each.problem], planner)
     # Also if some PVC has a problem: the advice may be to go on with --pvc, which knows no template.
     require_template_size(found, {each.label: each.row["sizeBytes"] // GIB for each in plans if not each.problem})
-    skipped = [each.label for each in idle if each.label not in {it.label for it in plans}]
+    planned = {each.label for each in plans}
+    skipped = [each.label for each in idle if each.label not in planned]
     if skipped and not any(each.problem for each in plans):
         notes.append(
             f"these PVCs of scaled-down replicas have no matching backup, and are not changed: {format_names(skipped)}"

@@ -36,7 +36,8 @@ class NamespaceState:
 
 def read_namespaces(context: Context, spec: ClusterBackupBankSpec) -> dict[str, NamespaceState]:
     """Return all namespaces, except the operator's and those that are being deleted. Raises API errors."""
-    api, access = context.api, context.cluster_access
+    api = context.api
+    access = context.cluster_access
     found: dict[str, NamespaceState] = {}
     for raw in api.list_all(NAMESPACES_PATH):
         name = raw["metadata"]["name"]

@@ -304,7 +304,8 @@ class ClusterBankReconciler:
 
     def _check_cloud(self, spec: ClusterBackupBankSpec) -> tuple[ClusterCloud, CinderbankError | None]:
         """Return the cluster's cloud as far as it is known, and why it cannot be used."""
-        context, reference = self._context, spec.cloud_credentials_ref
+        context = self._context
+        reference = spec.cloud_credentials_ref
         found = ClusterCloud("", context.csi_auth_urls)
         try:
             cloud = context.clouds.open(self._secrets_namespace, reference.secret_name, reference.cloud_name)

@@ -188,7 +188,8 @@ class OrphanCleaner:
         self._next_looks = {uid: due_at for uid, due_at in self._next_looks.items() if due_at > now}
         seconds = INTERVAL_SECONDS
         for record in records:
-            data, uid = record["data"], record["metadata"]["uid"]
+            data = record["data"]
+            uid = record["metadata"]["uid"]
             if uid in self._next_looks:
                 continue
             try:
@@ -217,7 +218,9 @@ class OrphanCleaner:
 
     def _delete_orphans(self, record: Raw, project: OrphanProject) -> bool:
         """Begin to delete the orphans of a record, and return True if it had any."""
-        data, cinder, glance = record["data"], project.cinder, project.glance
+        data = record["data"]
+        cinder = project.cinder
+        glance = project.glance
         key, _, value = data["tag"].partition("=")
         volumes = [each for each in (cinder.volumes_tagged(key, value) if key else ()) if _is_orphan(each, data)]
         snapshots = cinder.snapshots_tagged(key, value) if key else ()

@@ -23,7 +23,8 @@ def read_floor(
     pvcs: Mapping[VolumeId, str],
 ) -> Floor:
     """Return the floor under the `working` policies. Raises CinderbankError if the cluster's cloud cannot be opened."""
-    inventory, namespace = context.inventory, default.key.namespace
+    inventory = context.inventory
+    namespace = default.key.namespace
     cloud = ClusterCloud(context.open_cloud(default.project).project, context.csi_auth_urls)
 
     def counts(backup: Child) -> bool:
