@@ -175,7 +175,8 @@ class Slots(Generic[K]):
         return RunningJob(self._namespace_of(key), access.places, self._is_limited_to_half(key))
 
     def _eligible_keys(self, running: Sequence[RunningJob]) -> list[K]:
-        counts, ranks = Counter(each.namespace for each in running), {}
+        counts = Counter(each.namespace for each in running)
+        ranks = {}
         for key in self.waiting:
             namespace = self._namespace_of(key)
             counts[namespace] += 1

@@ -20,7 +20,8 @@ class Objective:
     def deadline(self, backup_at: datetime) -> datetime:
         if self.rpo is not None:
             return backup_at + self.rpo
-        timetable, jitter = self.rules.timetable, self.rules.jitter
+        timetable = self.rules.timetable
+        jitter = self.rules.jitter
         return timetable.next_after(timetable.next_after(backup_at - jitter)) + jitter
 
 

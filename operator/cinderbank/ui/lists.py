@@ -334,7 +334,8 @@ def _add_policy(volumes: Mapping[Name, VolumeSummary], policy: CachedObject, now
         volume.known_by = volume.known_by or (policy.kind, policy.name)
         volume.cinder_name = each.name or ""
     coverage = _policy_coverage(policy, now)
-    for volume_id in status.selected_volume_ids or {each.volume_id for each in status.volumes}:
+    listed_ids = {each.volume_id for each in status.volumes}
+    for volume_id in status.selected_volume_ids or listed_ids:
         volume = volumes[policy.namespace, volume_id]
         volume.policies.append(coverage)
         volume.known_by = policy.kind, volume.policies[0].name

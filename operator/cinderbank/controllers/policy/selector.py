@@ -102,7 +102,8 @@ class PolicySelector:
     def _working_policies(self, state: ValidPolicy, is_fresh: bool) -> list[tuple[ValidPolicy, Selection]]:
         """Return the working policies that take precedence, and what they select. In doubt, a policy is left out, and
         its volumes are backed up twice."""
-        context, namespace = self._context, state.key.namespace
+        context = self._context
+        namespace = state.key.namespace
         found = []
         for raw in context.api.list_all(kind_path(VOLUME_BACKUP_POLICY, namespace)):
             policy, key = VolumeBackupPolicy(raw), key_of(raw)

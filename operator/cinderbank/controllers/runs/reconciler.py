@@ -522,7 +522,8 @@ class BackupReconciler(RunReconciler):
     def _report_refusal(self, raw: Raw, memory: BackupMemory, reason: str) -> None:
         """Say in an Event why a backup is not deleted. After `cinderbank delete`, first raise InvalidSpec for
         `REFUSAL_DURATION`, so that the command can report it."""
-        backup, context = VolumeBackup(raw), self._context
+        backup = VolumeBackup(raw)
+        context = self._context
         message = f"backup {memory.backup_id} stays in the bank: {reason}"
         if intents.find(memory, intents.DELETE_BACKUP):
             message = f"backup {memory.backup_id} stays in the bank, unless its deletion had already begun: {reason}"

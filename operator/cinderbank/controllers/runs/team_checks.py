@@ -55,7 +55,8 @@ def _may_lack_pvc(seen: BackupObserved) -> bool:
 def _may_be_given_away(seen: RestoreObserved) -> bool:
     """Return True if the restore is about to delete its volume, but somebody else has deleted its PersistentVolume.
     An administrator does that to give the volume to another team, whose own PersistentVolume may be gone by now."""
-    memory, request = seen.memory, seen.request
+    memory = seen.memory
+    request = seen.request
     is_completed = memory.outcome is not None and memory.outcome.phase is Phase.COMPLETED
     if not (is_completed and seen.identity.deleting and request.on_delete is OnDelete.DELETE):
         return False

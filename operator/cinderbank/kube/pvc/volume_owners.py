@@ -73,7 +73,8 @@ class VolumeOwners:
 
 
 def _owner_of(persistent_volume: Raw) -> VolumeOwner:
-    metadata, spec = persistent_volume["metadata"], persistent_volume["spec"]
+    metadata = persistent_volume["metadata"]
+    spec = persistent_volume["spec"]
     reference = spec.get("claimRef") or {}
     annotations = metadata.get("annotations") or {}
     return VolumeOwner(
