@@ -19,12 +19,19 @@ _SUITE_OF_FILE = {
     f"tests/life/{it.name}": "extended" for it in sorted(Path(__file__).parent.glob("life/test_*.py"))
 } | {row["file"]: row["suite"] for row in csv.DictReader(MEASUREMENTS.read_text().splitlines())}
 EXTENDED_FILES = tuple(name for name, suite in _SUITE_OF_FILE.items() if suite == "extended")
+_RULE_TABLES = (
+    "tests/unit/backup/test_root_disk.py",
+    *(f"tests/unit/controllers/cluster_bank/test_{it}.py" for it in ("children", "overview", "protection", "rules")),
+    *(f"tests/unit/standby/test_{it}.py" for it in ("cleanup", "holds", "progress", "rules", "status", "timing")),
+)
+"""Scenes reach the same lines, but only these tables notice each wrong decision."""
 REQUIRED_CORE_FILES = (
     "tests/life/test_smoke.py",
     "tests/unit/test_suites.py",
     "tests/unit/test_docs.py",
     "tests/unit/test_purity.py",
     "tests/unit/compat/test_released_names.py",
+    *_RULE_TABLES,
 )
 """In `core` whatever they cost. The first has a whole backup and restore, a policy run and a failover.
 The others check rules of the project, whose value does not show in coverage."""

@@ -30,6 +30,8 @@ def judge(pvc, policies):
 
 CASES = {
     "recent": (PVC, [policy(child(9))], None),
+    "at the deadline": (PVC, [policy(child(8.5))], None),
+    "a new PVC with an old backup": (replace(PVC, bound_at=START + 9 * DAY), [policy(child(8))], "TooOld"),
     "too old": (PVC, [policy(child(8))], "TooOld"),
     "without an RPO, one run is missed": (PVC, [policy(child(9), objective=Objective(None, DAILY))], None),
     "without an RPO, two are": (PVC, [policy(child(7), objective=Objective(None, DAILY))], "TooOld"),
