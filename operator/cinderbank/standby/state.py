@@ -96,14 +96,36 @@ def is_same(one: StandbyBackup | None, other: StandbyBackup | None) -> bool:
     return one is not None and other is not None and one.backup_id == other.backup_id
 
 
+def named_volume_id(entry: StandbyVolume) -> str | None:
+    """Return the ID of the entry's volume, also after a failover has taken that."""
+    return entry.handover.volume_id if entry.handover else entry.volume_id
+
+
+def has_content(entry: StandbyVolume, backup_id: str) -> bool:
+    """True if this backup was the last one to be written completely. Somebody else may have written since."""
+    return entry.content is not None and entry.content.backup_id == backup_id
+
+
+def has_data(entry: StandbyVolume) -> bool:
+    return entry.content is not None or entry.recovery_point is not None
+
+
+def is_leaving_its_run(entry: StandbyVolume) -> bool:
+    """True if a failover has written another backup than the recovery point, and has yet to take the volume."""
+    return state_of(entry) in AWAITING_HANDOVER and not is_same(entry.content, entry.recovery_point)
+
+
 def copy_with(model: _M, **changes: Any) -> _M:
     return model.model_copy(update=changes)
 
 
 def with_failure(entry: StandbyVolume, reason: str, message: str, now: datetime, seconds: float = 0.0) -> StandbyVolume:
     """Record a failure that is retried after `seconds`. By default, the delay grows with each failure."""
-    failures = entry.failures + (not seconds)
-    retry_at = (now + timedelta(seconds=seconds or RETRY_BACKOFF.seconds(failures))).replace(microsecond=0)
+    failures = entry.failures
+    if not seconds:
+        failures += 1
+        seconds = RETRY_BACKOFF.seconds(failures)
+    retry_at = (now + timedelta(seconds=seconds)).replace(microsecond=0)
     return copy_with(
         entry, failure=StandbyFailure(reason=reason, message=message, nextTryTime=retry_at), failures=failures
     )
@@ -112,6 +134,8 @@ def with_failure(entry: StandbyVolume, reason: str, message: str, now: datetime,
 def without_volume(entry: StandbyVolume, *, deletes: bool = False) -> StandbyVolume:
     """Reset the entry to MISSING. With `deletes`, the cleanup deletes its volume."""
     kept = ("source", "source_volume_id", "origin_id", "name", "properties", "target", "failure", "failures", "refusal")
-    obsolete = (*entry.obsolete_volume_ids, *([entry.volume_id] if deletes and entry.volume_id else []))
+    obsolete = entry.obsolete_volume_ids
+    if deletes and entry.volume_id:
+        obsolete = (*obsolete, entry.volume_id)
     values = {name: getattr(entry, name) for name in kept}
     return StandbyVolume(**values, sequence=entry.sequence + 1, obsoleteVolumeIDs=obsolete[-64:])

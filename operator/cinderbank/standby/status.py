@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 
 from cinderbank.api.volume_standby import StandbySelector, StandbyVolume, VolumeState
-from cinderbank.errors import format_names
+from cinderbank.errors import CinderbankError, format_names
 from cinderbank.facts import Condition
 from cinderbank.model import kubernetes_time, parse_duration, truncate_text
 from cinderbank.restore.standby_state import MODIFIED
@@ -14,7 +14,7 @@ from cinderbank.runs.conditions import error_conditions, ready_conditions, recon
 from cinderbank.runs.state import required
 from cinderbank.runs.transport.device import ATTACHED
 from cinderbank.standby.observed import StandbyObserved, selects
-from cinderbank.standby.state import AWAITING_HANDOVER, LEASED_TO_FAILOVER, EntryState, copy_with, is_same, state_of
+from cinderbank.standby.state import LEASED_TO_FAILOVER, EntryState, copy_with, is_leaving_its_run, is_same, state_of
 
 _STALLED = (VolumeState.USED_UP, VolumeState.FAILED, VolumeState.IN_USE)
 _TRANSIENT_REASONS = ("Conflict", "KubernetesUnavailable", "OutcomeUnknown", "Unavailable")
@@ -46,7 +46,9 @@ def _summarize(entry: StandbyVolume, o: StandbyObserved) -> _Summary:
 def _skipped_runs_message(entries: Sequence[StandbyVolume], o: StandbyObserved) -> str:
     """Name the volumes that the newer runs in the bank lack. Empty if no run is skipped."""
     held_back = o.scan.held_back if o.scan else {}
-    return "; ".join([*dict.fromkeys(held_back[it.source] for it in entries if it.source in held_back)][:3])
+    messages = [held_back[each.source] for each in entries if each.source in held_back]
+    distinct = list(dict.fromkeys(messages))
+    return "; ".join(distinct[:3])
 
 
 def _modified_message(entry: StandbyVolume) -> str:
@@ -56,7 +58,7 @@ def _modified_message(entry: StandbyVolume) -> str:
 def _handover_message(entry: StandbyVolume, o: StandbyObserved) -> str:
     if state_of(entry) is EntryState.UPDATING:
         return f"its update, VolumeRestore {required(entry.lease).restore}, has to end first"
-    if state_of(entry) in AWAITING_HANDOVER and not is_same(entry.content, entry.recovery_point):
+    if is_leaving_its_run(entry):
         remedy = "If the bank is lost, cancel the restores, and repeat them with --standby as-is"
         return f"the other volumes of its run are not written yet. {remedy}"
     causes = (o.overdue_request(entry) or o.pending_request(entry), entry.failure)
@@ -64,7 +66,9 @@ def _handover_message(entry: StandbyVolume, o: StandbyObserved) -> str:
 
 
 def _problems(entry: StandbyVolume, o: StandbyObserved) -> Iterator[_Summary]:
-    volume, update = None if entry.lease else o.volume(entry), o.updates.get(entry.update or "")
+    """Yield the problems of a volume, the most important first."""
+    volume = None if entry.lease else o.volume(entry)  # the restore that has the lease may attach and change it
+    update = o.updates.get(entry.update or "")
     if volume and volume.status in ATTACHED:
         message = f"volume {volume.id} is {volume.status}; detach it, and it is repaired"
         yield VolumeState.IN_USE, "StandbyInUse", message
@@ -107,11 +111,14 @@ def conditions(entries: Sequence[StandbyVolume], o: StandbyObserved, garbage: Se
         synced = Condition("Synced", "False", "Updating", f"in progress: {format_names([*behind, *garbage])}")
     else:
         synced = Condition("Synced", "True", "Synced", f"every volume has the newest complete run{note}")
-    clean = ("False", "CleaningUp", f"remaining: {format_names(garbage)}") if garbage else ("True", "CleanedUp", "")
+    if garbage:
+        cleaned_up = Condition("CleanedUp", "False", "CleaningUp", f"remaining: {format_names(garbage)}")
+    else:
+        cleaned_up = Condition("CleanedUp", "True", "CleanedUp", "")
     kstatus = found or ready_conditions(
         "StandbyReady", f"{len(entries)} of {len(entries)} volumes are ready for a failover{note}"
     )
-    return [*kstatus, synced, Condition("CleanedUp", *clean), Condition("Accepted", "True", "Accepted", "")]
+    return [*kstatus, synced, cleaned_up, Condition("Accepted", "True", "Accepted", "")]
 
 
 def _why_not_ready(
@@ -122,22 +129,11 @@ def _why_not_ready(
         yield reconciling_conditions(
             "Deleting", f"waiting for {format_names([*garbage, *(each.source for each in entries)])}"
         )
-    if (error := o.bank_error) and not (entries and all(each.handover for each in entries)):
-        hints = [error.message]
-        if count := sum(map(o.can_fail_over, entries)):
-            hints += [f"If the bank is lost, `cinderbank restore --standby as-is` can take {count} volumes"]
-        if count := sum(_is_unverified(each, o) for each in entries):
-            hints += [f"{count} volumes have changed in Cinder, and need `--standby as-is --set allowUnverified=true`"]
-        yield error_conditions(type(error)(". ".join(hints), reason=error.reason))
-    healthy = (VolumeState.CURRENT, VolumeState.UPDATING)
-    unready = [each for each in entries if each.state not in healthy or not o.can_fail_over(each)]
-    for entry in sorted(unready, key=lambda each: (not _needs_person(each, o), each.state not in _STALLED)):
-        _, reason, message = _summarize(entry, o)
-        more = f" ({len(unready)} of {len(entries)} volumes are not ready)" if len(unready) > 1 else ""
-        label = entry.source if "/" in entry.source else entry.name or entry.source
-        yield (stalled_conditions if _needs_person(entry, o) else reconciling_conditions)(
-            reason or "Updating", f"{label}: {message}{more}"
-        )
+    is_used_up = bool(entries) and all(each.handover for each in entries)
+    if o.bank_error and not is_used_up:
+        yield error_conditions(_with_as_is_advice(o.bank_error, entries, o))
+    if unready := [each for each in entries if not _is_ready(each, o)]:
+        yield _conditions_of_worst(unready, len(entries), o)
     if o.scan and o.scan.unreadable:
         yield stalled_conditions(o.scan.unreadable.reason, o.scan.unreadable.message)
     if (missing := [*_unmatched_names(entries, o)]) or not entries:
@@ -145,11 +141,38 @@ def _why_not_ready(
         yield stalled_conditions(
             "NoBackupFits", f"site {o.spec.site} has no readable backup of {what}; see `cinderbank get points`"
         )
-    oldest, limit = oldest_snapshot_at(entries), o.spec.max_lag
+    oldest = oldest_snapshot_at(entries)
+    limit = o.spec.max_lag
     if oldest and limit and o.now - oldest > parse_duration(limit, "spec.maxLag"):
         message = f"the oldest recovery point, of {kubernetes_time(oldest)}, is older than spec.maxLag ({limit})"
         parts = message, _skipped_runs_message(entries, o), f"check the backups at site {o.spec.site}"
         yield stalled_conditions("StandbyLagging", "; ".join(filter(None, parts)))
+
+
+def _is_ready(entry: StandbyVolume, o: StandbyObserved) -> bool:
+    return entry.state in (VolumeState.CURRENT, VolumeState.UPDATING) and o.can_fail_over(entry)
+
+
+def _conditions_of_worst(unready: Sequence[StandbyVolume], total: int, o: StandbyObserved) -> tuple[Condition, ...]:
+    """Describe the first volume that needs a person, or else the first that has failed, or else the first."""
+    entry = max(unready, key=lambda each: (_needs_person(each, o), each.state in _STALLED))
+    _, reason, summary = _summarize(entry, o)
+    is_pvc = "/" in entry.source
+    label = entry.source if is_pvc or not entry.name else entry.name
+    message = f"{label}: {summary}"
+    if len(unready) > 1:
+        message += f" ({len(unready)} of {total} volumes are not ready)"
+    build = stalled_conditions if _needs_person(entry, o) else reconciling_conditions
+    return build(reason or "Updating", message)
+
+
+def _with_as_is_advice(error: CinderbankError, entries: Sequence[StandbyVolume], o: StandbyObserved) -> CinderbankError:
+    hints = [error.message]
+    if count := sum(map(o.can_fail_over, entries)):
+        hints += [f"If the bank is lost, `cinderbank restore --standby as-is` can take {count} volumes"]
+    if count := sum(_is_unverified(each, o) for each in entries):
+        hints += [f"{count} volumes have changed in Cinder, and need `--standby as-is --set allowUnverified=true`"]
+    return type(error)(". ".join(hints), reason=error.reason)
 
 
 def _is_unverified(entry: StandbyVolume, o: StandbyObserved) -> bool:
@@ -158,14 +181,18 @@ def _is_unverified(entry: StandbyVolume, o: StandbyObserved) -> bool:
 
 
 def _needs_person(entry: StandbyVolume, o: StandbyObserved) -> bool:
-    state, reason, _ = _summarize(entry, o)
     update = o.updates.get(entry.update or "")
-    return update.is_stalled if update and update.problem else state in _STALLED and reason not in _TRANSIENT_REASONS
+    if update and update.problem:
+        return update.is_stalled
+    state, reason, _ = _summarize(entry, o)
+    return state in _STALLED and reason not in _TRANSIENT_REASONS
 
 
 def _unmatched_names(entries: Sequence[StandbyVolume], o: StandbyObserved) -> Iterator[str]:
     for field in ("volumes", "pvcs", "namespaces"):
-        for name in (each for each in getattr(o.spec.selector, field) if each not in o.spec.selector.exclude):
+        for name in getattr(o.spec.selector, field):
+            if name in o.spec.selector.exclude:
+                continue
             only = copy_with(StandbySelector(), **{field: (name,)})
             if not any(selects(only, o.key.namespace, it.source, it.source_volume_id, it.name) for it in entries):
                 yield name

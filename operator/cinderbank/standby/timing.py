@@ -20,8 +20,8 @@ from cinderbank.runs.intents import SETTLE_SECONDS
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.standby.observed import StandbyObserved
 from cinderbank.standby.progress import with_targets
-from cinderbank.standby.rules import RECHECK_SECONDS
-from cinderbank.standby.state import AWAITING_HANDOVER, is_same, state_of
+from cinderbank.standby.requests import RECHECK_SECONDS
+from cinderbank.standby.state import AWAITING_HANDOVER, is_leaving_its_run, state_of
 from cinderbank.standby.status import conditions
 from cinderbank.standby.steps import StandbyStep
 
@@ -56,14 +56,15 @@ class StandbyTimers:
         modes = {each.mode for each in map(o.failover, entries) if each}
         if StandbyMode.AS_IS in modes:
             return False
-        if any(state_of(it) in AWAITING_HANDOVER and not is_same(it.content, it.recovery_point) for it in entries):
+        if any(map(is_leaving_its_run, entries)):
             return _age_seconds(self.scanned_at, o) >= _MIN_SCAN_SECONDS  # `releasable_sources` needs a new scan
-        is_handing_over = modes and _age_seconds(self.changed_at, o) < _scan_seconds(o)
-        return not is_handing_over and _age_seconds(self.scanned_at, o) >= _scan_seconds(o)
+        if modes and _age_seconds(self.changed_at, o) < _scan_seconds(o):
+            return False  # a handover is making progress
+        return _age_seconds(self.scanned_at, o) >= _scan_seconds(o)
 
     def assign_targets(self, entries: Sequence[StandbyVolume], o: StandbyObserved) -> list[StandbyVolume]:
         """Give the entries new targets. A large standby does so in rounds, whose updates share the status writes."""
-        seconds = _ROUND_SECONDS * len(entries) / MAX_STANDBY_VOLUMES if len(entries) // _BATCHES > 1 else 0.0
+        seconds = _scaled(_ROUND_SECONDS, entries) if _batch_size(entries) > 1 else 0.0
         is_due = _age_seconds(self.round_started_at, o) >= seconds or any(map(o.failover, entries))
         after = with_targets(entries, o, starts_round=is_due)
         if sum(map(o.has_next_target, after)) < sum(map(o.has_next_target, entries)):
@@ -74,17 +75,20 @@ class StandbyTimers:
         self, standby: VolumeStandby, old: Sequence[StandbyVolume], new: Sequence[StandbyVolume], o: StandbyObserved
     ) -> float:
         """Return the seconds for which the write of the new entries may wait. Only routine progress of updates waits."""
-        before, after = ([(it.source, it.target, it.hold, it.extension) for it in each] for each in (old, new))
-        if before != after or o.is_deleting or any(map(o.failover, old)) or standby.holds("Synced"):
+        if o.is_deleting or any(map(o.failover, old)):
+            return 0.0  # somebody is waiting
+        if _urgent_fields(old) != _urgent_fields(new):
             return 0.0
-        changes = [each for stored, each in zip(old, new, strict=True) if stored != each]
-        is_small = 0 < len(changes) < len(new) // _BATCHES
-        if not is_small or conditions(new, o, ())[0].reason != standby.condition("Ready").reason:
+        changed = [each for stored, each in zip(old, new, strict=True) if stored != each]
+        if not changed or len(changed) >= _batch_size(new):
             return 0.0
-        is_working = any(((it := o.leased_to(each)) and not it.problem) or o.has_next_target(each) for each in new)
-        limit_seconds = _ROUND_SECONDS if is_working and all(map(o.has_target, changes)) else _NEXT_STEP_SECONDS
+        if standby.holds("Synced") or conditions(new, o, ())[0].reason != standby.condition("Ready").reason:
+            return 0.0  # the stored conditions would be wrong meanwhile
+        are_results = all(map(o.has_target, changed))
+        expects_more = any(_expects_result(each, o) for each in new)
+        limit_seconds = _ROUND_SECONDS if are_results and expects_more else _NEXT_STEP_SECONDS
         self.unwritten_since = self.unwritten_since or o.now
-        seconds = limit_seconds * len(new) / MAX_STANDBY_VOLUMES - _age_seconds(self.unwritten_since, o)
+        seconds = _scaled(limit_seconds, new) - _age_seconds(self.unwritten_since, o)
         return seconds if seconds > 0.1 else 0.0
 
     def due_steps(self, steps: Sequence[StandbyStep], o: StandbyObserved) -> list[StandbyStep]:
@@ -106,7 +110,29 @@ class StandbyTimers:
 
 
 def waiting_failovers(entries: Sequence[StandbyVolume], o: StandbyObserved) -> set[Key]:
-    return {it.key for each in entries if not each.lease and (it := o.failover(each)) and it.mode is StandbyMode.AUTO}
+    """Return the failovers that would write to a volume, and may get its lease next."""
+    failovers = [o.failover(each) for each in entries if not each.lease]
+    return {each.key for each in failovers if each and each.mode is StandbyMode.AUTO}
+
+
+def _urgent_fields(entries: Sequence[StandbyVolume]) -> list[object]:
+    """Return the fields whose change is never routine progress."""
+    return [(each.source, each.target, each.hold, each.extension) for each in entries]
+
+
+def _expects_result(entry: StandbyVolume, o: StandbyObserved) -> bool:
+    """True if the volume has a healthy update, or gets one in the next round."""
+    update = o.leased_to(entry)
+    return (update is not None and update.problem is None) or o.has_next_target(entry)
+
+
+def _batch_size(entries: Sequence[StandbyVolume]) -> int:
+    return len(entries) // _BATCHES
+
+
+def _scaled(seconds: float, entries: Sequence[StandbyVolume]) -> float:
+    """Shrink a limit for the largest standby to the size of this one."""
+    return seconds * len(entries) / MAX_STANDBY_VOLUMES
 
 
 def _age_seconds(at: datetime | None, o: StandbyObserved) -> float:

@@ -14,7 +14,9 @@ from cinderbank.restore.steps import CreateVolume
 from cinderbank.runs.intents import STANDBY_TAG
 from cinderbank.standby.cleanup import HEARTBEAT_TAG, RETAINED_TAG
 from cinderbank.standby.observed import TOKEN_TAG
-from cinderbank.standby.rules import DATA_ORIGIN_TAG, DATA_TIME_TAG, adoptable_volume, decide, with_error
+from cinderbank.standby.provisioning import DATA_ORIGIN_TAG, DATA_TIME_TAG, adoptable_volume
+from cinderbank.standby.requests import with_error
+from cinderbank.standby.rules import decide
 from cinderbank.standby.state import copy_with, with_failure
 from cinderbank.standby.steps import CreateUpdate, ExtendVolume, TagVolume
 from tests.fakes.backups import NOW, VOLUME

@@ -28,7 +28,7 @@ from cinderbank.runs.quota_steps import quota_too_small_error
 from cinderbank.runs.state import RunIdentity, required
 from cinderbank.runs.transport.ceph import ENCRYPTED_OBSTACLE
 from cinderbank.standby.observed import StandbyObserved
-from cinderbank.standby.rules import adoptable_volume
+from cinderbank.standby.provisioning import adoptable_volume
 
 
 def with_placements(
@@ -40,7 +40,8 @@ def with_placements(
         return o
     found: dict[str, VolumePlacement | CinderbankError] = {}
     try:
-        placer, quota = _VolumePlacer(o, context, cloud), cloud.cinder.quota_left()
+        placer = _VolumePlacer(o, context, cloud)
+        quota = cloud.cinder.quota_left()
     except CinderbankError as error:
         return replace(o, placements={each.source: error for each in missing})
     new: dict[str, QuotaNeed] = {}
@@ -68,13 +69,18 @@ class _VolumePlacer:
     """Places a volume as a restore with the same fields would."""
 
     def __init__(self, o: StandbyObserved, context: Context, cloud: CloudClients) -> None:
-        self._o, self._context, self._cloud = o, context, cloud
+        self._o = o
+        self._context = context
+        self._cloud = cloud
         self._offered = PlacementOptions(cloud.cinder.volume_types(), cloud.cinder.availability_zones())
-        self._class_and_zones, self._no_transport = cache(self._read_class_and_zones), cache(self._why_no_transport)
+        self._class_and_zones = cache(self._read_class_and_zones)
+        self._no_transport = cache(self._why_no_transport)
         self._volumes = cache(cloud.cinder.volumes)
 
     def place(self, backup: BackupDescription, *, is_pvc: bool) -> VolumePlacement:
-        spec, key, is_encrypted = self._o.spec, self._o.key, ENCRYPTION_TAG in backup.tags
+        spec = self._o.spec
+        key = self._o.key
+        is_encrypted = ENCRYPTION_TAG in backup.tags
         if backup.encryption is not None:
             message = "its backup is the ciphertext of an encrypted volume; back it up with the Device transport"
             raise Unsupported(message, reason=NEEDS_TRANSPORT)
@@ -89,7 +95,8 @@ class _VolumePlacer:
         if is_pvc:
             name = pvc.storage_class if (pvc := pvc_from_tags(backup.tags)) else ""
             cluster = self._class_and_zones((spec.mappings.storage_class or {}).get(name, name))
-            identity, request = RunIdentity(key.namespace, key.name, key.uid, 0), RestoreRequest(backup.backup_id, "")
+            identity = RunIdentity(key.namespace, key.name, key.uid, 0)
+            request = RestoreRequest(backup.backup_id, "")
             restore = RestoreObserved(identity, request, RestoreMemory(), self._o.now, offered=self._offered)
             placement = placement_for_cluster(replace(restore, around=cluster), placement)
         if cause := self._no_transport(placement.availability_zone, is_encrypted):
@@ -104,7 +111,9 @@ class _VolumePlacer:
         return choose_source(candidates, backup, placement, self._offered, size_gib(backup.size_bytes))
 
     def _read_class_and_zones(self, class_name: str) -> ClusterFacts:
-        context, zones, found = self._context, self._offered.availability_zones, ClusterFacts()
+        context = self._context
+        zones = self._offered.availability_zones
+        found = ClusterFacts()
         pvcs = KubePvcs(context.api, self._o.key.namespace, None, cross_az_attach=context.devices.cross_az_attach)
         with suppress(Forbidden):  # these permissions are optional
             if zones and pvcs.zones_matter():
@@ -113,8 +122,11 @@ class _VolumePlacer:
         return found
 
     def _why_no_transport(self, zone: str | None, is_encrypted: bool) -> str:
-        context, key, credentials = self._context, self._o.key, self._o.spec.cloud_credentials_ref
-        no_ceph, nodes = ENCRYPTED_OBSTACLE, credentials.nodes_cloud_name
+        context = self._context
+        key = self._o.key
+        credentials = self._o.spec.cloud_credentials_ref
+        no_ceph = ENCRYPTED_OBSTACLE
+        nodes = credentials.nodes_cloud_name
         try:
             if not is_encrypted and allowed_ceph_keys(
                 context.ceph_clusters, self._cloud.secret.namespace, self._cloud, writes=True

@@ -19,13 +19,14 @@ from cinderbank.controllers.standby.bank_scan import BankScanner, check_volume_l
 from cinderbank.controllers.standby.placement import with_placements
 from cinderbank.controllers.standby.restores import StandbyRestores
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, OutcomeUnknown, Retryable, needs_human
-from cinderbank.facts import Condition, VolumeId
+from cinderbank.facts import Condition, VolumeFacts, VolumeId
 from cinderbank.kube.client import KubeApi, create_object, is_torn_down
 from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import VOLUME_RESTORE, VOLUME_STANDBY, Key, Raw
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.status_writer import add_finalizer, remove_finalizer
 from cinderbank.model import API_VERSION, FINALIZER
+from cinderbank.ports.cloud import Cinder
 from cinderbank.restore.standby_state import MODIFIED, StandbyMode
 from cinderbank.runs.conditions import error_conditions
 from cinderbank.runs.intents import STANDBY_TAG
@@ -33,12 +34,15 @@ from cinderbank.runs.reconcile import AFTER_EFFECT_SECONDS
 from cinderbank.standby import cleanup, progress, rules, status
 from cinderbank.standby.observed import BankScan, StandbyObserved, tag_of
 from cinderbank.standby.offers import is_same_project
-from cinderbank.standby.state import BEING_WRITTEN, copy_with, state_of
+from cinderbank.standby.requests import EntryAndStep, with_error
+from cinderbank.standby.state import BEING_WRITTEN, copy_with, named_volume_id, state_of
 from cinderbank.standby.steps import CreateUpdate, DeleteUpdate, ExtendVolume, StandbyStep, TagVolume
 from cinderbank.standby.timing import StandbyTimers, waiting_failovers
 
 log = logging.getLogger(__name__)
 
+_MAX_SINGLE_READS = 3
+"""For more volumes than this, the whole project is listed."""
 _MAX_STEPS = 16
 """Limit for one reconciliation, so that a handover does not wait for hundreds of requests."""
 
@@ -56,7 +60,8 @@ class _StandbyCache:
 
 class StandbyReconciler:
     def __init__(self, context: Context, restores: StandbyRestores) -> None:
-        self._context, self._restores = context, restores
+        self._context = context
+        self._restores = restores
         self._caches: dict[Key, _StandbyCache] = {}
 
     def forget(self, key: Key) -> None:
@@ -64,12 +69,14 @@ class StandbyReconciler:
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
         """Reconcile once, and return the seconds until the next time. Raises InvalidSpec for a bad spec or status."""
-        context, standby = self._context, VolumeStandby(raw)
+        context = self._context
+        standby = VolumeStandby(raw)
         has_finalizer = FINALIZER in raw["metadata"].get("finalizers", ())
         if standby.is_deleting and not has_finalizer:
             return None
         spec = VolumeStandbySpec.read(raw.get("spec"), "spec")
-        before, credentials = VolumeStandbyStatus.read(raw.get("status"), "status"), spec.cloud_credentials_ref
+        before = VolumeStandbyStatus.read(raw.get("status"), "status")
+        credentials = spec.cloud_credentials_ref
         if standby.is_deleting:
             waited = context.clock.now() - datetime.fromisoformat(raw["metadata"]["deletionTimestamp"])
             # Deleting a namespace or the CRD is no request to delete volumes, and must not wait for long.
@@ -87,7 +94,9 @@ class StandbyReconciler:
             o = self._observe(key, spec, before, cloud, is_deleting=standby.is_deleting)
         except CinderbankError as error:
             is_lasting = needs_human(error.reason, retryable=isinstance(error, Retryable))
-            if standby.is_deleting and (not before.volumes or (is_lasting and spec.deletion_policy == "Retain")):
+            # Volumes that are to stay anyway do not keep the object waiting for credentials that may never return.
+            may_leave_volumes = is_lasting and spec.deletion_policy == "Retain"
+            if standby.is_deleting and (not before.volumes or may_leave_volumes):
                 return self._remove_finalizer(raw)
             context.metrics.error(error.reason)
             accepted = Condition("Accepted", "False" if is_lasting else "Unknown", error.reason, error.message)
@@ -102,25 +111,23 @@ class StandbyReconciler:
     def _observe(
         self, key: Key, spec: VolumeStandbySpec, before: VolumeStandbyStatus, cloud: CloudClients, *, is_deleting: bool
     ) -> StandbyObserved:
-        entries, cinder = before.volumes, cloud.cinder
+        entries = before.volumes
+        cinder = cloud.cinder
         if any(each.volume_id for each in entries) and not is_same_project(before.project, cloud.project):
             raise InvalidSpec(
                 f"spec.cloudCredentialsRef opens project {cloud.project}, but the volumes are in {before.project};"
                 " restore the credentials, or create another VolumeStandby"
             )
         restores = self._restores.restores_of(key, {each.lease.uid for each in entries if each.lease})
-        volumes = {str(each.id): each for each in cinder.volumes_tagged(STANDBY_TAG, tag_of(key))}
-        named = {each.handover.volume_id if each.handover else each.volume_id or "" for each in entries} - {""}
-        if len(unlisted := named - volumes.keys()) > 3:
-            volumes |= {each.id: each for each in cinder.volumes() if each.id in unlisted}
-        volumes |= {it: found for it in sorted(named - volumes.keys()) if (found := cinder.find_volume(VolumeId(it)))}
+        volumes = _read_volumes(cinder, key, entries)
         snapshots = cinder.snapshots_tagged(STANDBY_TAG, tag_of(key))
         return StandbyObserved(key, spec, is_deleting, self._context.clock.now(), restores, volumes, snapshots)
 
     def _advance(self, raw: Raw, before: VolumeStandbyStatus, o: StandbyObserved, cloud: CloudClients) -> float | None:
         """Apply the rules, store the entries, and send their steps. Return the seconds until the next reconciliation."""
         cache = self._cache_for(o)
-        timers, entries = cache.timers, [progress.with_facts(each, o) for each in before.volumes]
+        timers = cache.timers
+        entries = [progress.with_facts(each, o) for each in before.volumes]
         if is_spec_new := before.observed_generation != raw["metadata"].get("generation"):
             entries = [copy_with(each, failure=None) for each in entries]
         o = self._with_scan(entries, o, cache)
@@ -133,22 +140,26 @@ class StandbyReconciler:
         if delay_seconds:
             entries = [*before.volumes]
         else:
-            raw, timers.unwritten_since = self._publish(raw, entries, o, cloud), None
+            raw = self._publish(raw, entries, o, cloud)
+            timers.unwritten_since = None
 
-        # A step is sent only if the entry that it follows from is stored. Failovers go first.
-        positions = {step: at for at, (entry, step) in enumerate(decisions) if step and entry == entries[at]}
-        steps = sorted(positions, key=lambda step: o.failover(entries[positions[step]]) is None)
+        positions = _steps_of_stored(decisions, entries)
+        steps = sorted(positions, key=lambda step: o.failover(entries[positions[step]]) is None)  # failovers first
         steps += cleanup.cleanup_steps(entries, o)
-        due, after = timers.due_steps(steps, o)[:_MAX_STEPS], [*entries]
+        due = timers.due_steps(steps, o)[:_MAX_STEPS]
         has_new_step = any(step not in timers.sent_at for step in due)
+        after = [*entries]
         for step in due:
             timers.sent_at[step] = self._context.clock.now()
-            if (error := self._send(step, o, cloud)) and step in positions:
-                after[positions[step]] = rules.with_error(entries[positions[step]], step, error, o)
+            error = self._send(step, o, cloud)
+            if error and step in positions:  # a step of the cleanup has no entry, and is simply repeated
+                position = positions[step]
+                after[position] = with_error(entries[position], step, error, o)
             if isinstance(error, OutcomeUnknown):
                 timers.unanswered_at = self._context.clock.now()
         if after != entries:
-            raw, timers.unwritten_since = self._publish(raw, after, o, cloud), None
+            raw = self._publish(raw, after, o, cloud)
+            timers.unwritten_since = None
 
         is_busy = bool(steps) or any(cleanup.find_garbage(after, o)) or timers.has_unanswered_step(o)
         if o.is_deleting and not (after or is_busy):
@@ -163,8 +174,11 @@ class StandbyReconciler:
         version = o.spec, self._context.inventory.bank_version(o.key.namespace, o.spec.bank_ref.name)
         cache = self._caches.setdefault(o.key, _StandbyCache(version, StandbyTimers(o.now)))
         if cache.version != version:
-            cache.version, cache.scanner, cache.scan = version, BankScanner(), None
-            cache.timers.scanned_at, cache.timers.scanned_for = None, set()
+            cache.version = version
+            cache.scanner = BankScanner()
+            cache.scan = None
+            cache.timers.scanned_at = None
+            cache.timers.scanned_for = set()
         return cache
 
     def _with_scan(self, entries: Sequence[StandbyVolume], o: StandbyObserved, cache: _StandbyCache) -> StandbyObserved:
@@ -176,12 +190,15 @@ class StandbyReconciler:
         try:
             bank = self._context.open_bank(o.key.namespace, o.spec.bank_ref.name)
             require_same_owner(bank, bool(o.spec.cloud_credentials_ref.cluster_bank))
-            cache.scan, cache.bank_error = cache.scanner.scan(bank.bank, o.spec, o.key.namespace, o.now), None
+            cache.scan = cache.scanner.scan(bank.bank, o.spec, o.key.namespace, o.now)
+            cache.bank_error = None
             check_volume_limit(len({*cache.scan.newest, *(each.source for each in entries)}))
         except CinderbankError as error:
             self._context.metrics.error(error.reason)
-            cache.scan, cache.bank_error = None, error
-        cache.timers.scanned_at, cache.timers.scanned_for = self._context.clock.now(), waiting_failovers(entries, o)
+            cache.scan = None
+            cache.bank_error = error
+        cache.timers.scanned_at = self._context.clock.now()
+        cache.timers.scanned_for = waiting_failovers(entries, o)
         return replace(o, scan=cache.scan, bank_error=cache.bank_error, is_scan_new=cache.scan is not None)
 
     def _send(self, step: StandbyStep, o: StandbyObserved, cloud: CloudClients) -> CinderbankError | None:
@@ -232,17 +249,43 @@ class StandbyReconciler:
         return raw
 
     def _write(self, raw: Raw, found: VolumeStandbyStatus, conditions: Sequence[Condition]) -> Raw:
-        context, (is_ready, _, is_stalled, *_) = self._context, conditions
-        if VolumeStandby(raw).condition("Ready").reason != is_ready.reason:
-            is_warning = is_stalled.status == "True" or is_ready.reason == MODIFIED
-            context.events.say(raw, is_ready.reason, is_ready.message, warning=is_warning)
-        generation, now = raw["metadata"].get("generation", 0), context.clock.now()
+        context = self._context
+        ready, _, stalled, *_ = conditions
+        if VolumeStandby(raw).condition("Ready").reason != ready.reason:
+            is_warning = stalled.status == "True" or ready.reason == MODIFIED
+            context.events.say(raw, ready.reason, ready.message, warning=is_warning)
+        generation = raw["metadata"].get("generation", 0)
+        now = context.clock.now()
         found = copy_with(found, observed_generation=generation, conditions=status_conditions(raw, conditions, now))
         return context.writer.write_if_worth_it(raw, found.dump()) or raw
 
 
+def _read_volumes(cinder: Cinder, key: Key, entries: Sequence[StandbyVolume]) -> dict[str, VolumeFacts]:
+    """Return the volumes with the standby's tag, and those that an entry names. A handover removes the tag."""
+    volumes = {str(each.id): each for each in cinder.volumes_tagged(STANDBY_TAG, tag_of(key))}
+    named_ids = {each for each in map(named_volume_id, entries) if each}
+    untagged_ids = named_ids - volumes.keys()
+    if len(untagged_ids) > _MAX_SINGLE_READS:
+        volumes |= {each.id: each for each in cinder.volumes() if each.id in untagged_ids}
+    # An entry forgets a volume that is missing here, so a listing alone does not prove that it is gone.
+    for volume_id in sorted(named_ids - volumes.keys()):
+        if found := cinder.find_volume(VolumeId(volume_id)):
+            volumes[volume_id] = found
+    return volumes
+
+
+def _steps_of_stored(decisions: Sequence[EntryAndStep], stored: Sequence[StandbyVolume]) -> dict[StandbyStep, int]:
+    """Return the steps that may be sent, because the entry that they follow from is stored, with that entry's position."""
+    positions = {}
+    for position, (entry, step) in enumerate(decisions):
+        if step is not None and entry == stored[position]:
+            positions[step] = position
+    return positions
+
+
 def _create_update(step: CreateUpdate, o: StandbyObserved, api: KubeApi) -> None:
-    key, own = o.key, o.spec
+    key = o.key
+    own = o.spec
     target = {"volumeType": step.volume_type, "availabilityZone": step.availability_zone}
     spec = {
         "source": {"bank": {"bankRef": own.bank_ref.dump(), "backupID": step.backup_id, "site": own.site}},

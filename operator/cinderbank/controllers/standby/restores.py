@@ -35,7 +35,9 @@ class StandbyRestores:
             self._standbys[key.namespace, key.name] = key
         if key.kind != VOLUME_RESTORE or (found := _read_restore(key, raw)) is None:
             return
-        name, restore, version = (key.namespace, found[0]), found[1], int(raw["metadata"]["resourceVersion"])
+        standby_name, restore = found
+        name = key.namespace, standby_name
+        version = int(raw["metadata"]["resourceVersion"])
         with self._lock:
             before, known_version = self._by_standby[name].get(key, (None, -1))
             if version > known_version:
@@ -64,17 +66,15 @@ class StandbyRestores:
 
 def _read_restore(key: Key, raw: Raw) -> tuple[str, WatchedRestore] | None:
     """Return the name of the restore's VolumeStandby and its progress, or None if it uses no standby."""
-    restore, owners = VolumeRestore(raw), raw["metadata"].get("ownerReferences") or ()
+    restore = VolumeRestore(raw)
+    owners = raw["metadata"].get("ownerReferences") or ()
     owner: Raw = next((each for each in owners if each.get("kind") == VOLUME_STANDBY), {})
-    status, use = restore.status, or_empty(restore.status.standby, StandbyUseStatus)
+    status = restore.status
+    use = or_empty(restore.status.standby, StandbyUseStatus)
     if restore.spec.dry_run or not (name := use.name or owner.get("name")):
         return None
-    outcome, delay, result = status.outcome, status.delay, or_empty(use.result, StandbyResult)
-    is_held_up = delay is not None and (delay.state in ("Failing", "Unobserved") or restore.holds("Stalled"))
-    trouble = outcome or (delay if is_held_up else None)
-    is_trouble = (
-        trouble is not None and trouble.reason not in QUEUE_REASONS and not (outcome and outcome.phase == "Completed")
-    )
+    outcome = status.outcome
+    result = or_empty(use.result, StandbyResult)
     return name, WatchedRestore(
         key=key,
         mode=restore.spec.standby or StandbyMode.AUTO,
@@ -86,7 +86,7 @@ def _read_restore(key: Key, raw: Raw) -> tuple[str, WatchedRestore] | None:
         has_base=use.has_base,
         outcome=outcome.phase if outcome else "",
         is_deleting=restore.is_deleting,
-        problem=RunWarning(trouble.reason, trouble.message) if trouble and is_trouble else None,
+        problem=_problem_of(restore),
         is_stalled=restore.holds("Stalled") is True,
         backup_id=status.backup_id or "",
         snapshot_at=status.snapshot_taken_at,
@@ -98,3 +98,18 @@ def _read_restore(key: Key, raw: Raw) -> tuple[str, WatchedRestore] | None:
         size_gib=status.target_gib or restore.spec.target.size_gib or size_gib(status.size_bytes or 0),
         allows_unverified=bool(restore.spec.allow_unverified),
     )
+
+
+def _problem_of(restore: VolumeRestore) -> RunWarning | None:
+    """Return why the restore has failed or is failing. A wait in a queue is no problem."""
+    outcome = restore.status.outcome
+    delay = restore.status.delay
+    if outcome:
+        if outcome.phase == "Completed":
+            return None
+        problem = RunWarning(outcome.reason, outcome.message)
+    elif delay and (delay.state in ("Failing", "Unobserved") or restore.holds("Stalled")):
+        problem = RunWarning(delay.reason, delay.message)
+    else:
+        return None
+    return None if problem.reason in QUEUE_REASONS else problem
