@@ -44,9 +44,11 @@ from cinderbank.jobs.job import CHECK, GC, TRANSFER, JobKind
 from cinderbank.jobs.processes import JobProcesses
 from cinderbank.kube.active_runs import ActiveRunPublisher
 from cinderbank.kube.client import KubeApi, KubeSecrets, connect, is_in_pod, own_namespace
+from cinderbank.kube.event_order import EventOrder
 from cinderbank.kube.inventory import QueueUpdate, ResourceInventory
 from cinderbank.kube.jobs import KubeJobs, Runner
 from cinderbank.kube.leader_election import REQUEST_TIMEOUT_SECONDS, LeaderLease
+from cinderbank.kube.list_watch import ListWatch
 from cinderbank.kube.namespaces import NAMESPACE, ServedNamespaces
 from cinderbank.kube.objects import (
     BACKUP_BANK,
@@ -161,6 +163,7 @@ class Operator:
         self._stop = stop
         self._lease = lease
         self._staggered_count = 0
+        self._event_order = EventOrder()
         self._queue: WorkQueue[Key] = WorkQueue(settings.max_concurrent_ticks, lambda key: key.namespace)
         self._context = context = self._make_context(api)
         backups, restores, banks = BackupReconciler(context), RestoreReconciler(context), BankReconciler(context)
@@ -248,17 +251,8 @@ class Operator:
             return 0
         self._context.events.start()
         self._informer.start()
-        self._pvc_watches.start(self._stop)
-        for namespace in self._settings.namespaces or (None,):
-            watch = StandbyWatch(self._context.api, namespace, self._on_event, self._namespaces.is_lost)
-            threading.Thread(target=watch.run, args=(self._stop,), name="standbys", daemon=True).start()
-        cluster_watches: dict[str, Callable[[bool, Raw], None]] = {
-            kind_path(CLUSTER_BACKUP_BANK, None): self._on_event,
-            NAMESPACES_PATH: self._cluster_banks.wake_all,
-        }
-        for path, on_event in () if self._settings.namespaces else cluster_watches.items():
-            run = OptionalWatch(self._context.api, path, on_event).run
-            threading.Thread(target=run, args=(self._stop,), name="cluster-banks", daemon=True).start()
+        for watch in self._list_watches():
+            threading.Thread(target=watch.run, args=(self._stop,), name=type(watch).__name__, daemon=True).start()
         self._workers.start()
         self._resync.start()
         while not self._stop.wait(1.0):
@@ -267,6 +261,17 @@ class Operator:
                 return 1
         log.info("stopping")
         return 0
+
+    def _list_watches(self) -> list[ListWatch]:
+        """Return the watches that kopf does not run."""
+        api = self._context.api
+        watches: list[ListWatch] = [*self._pvc_watches]
+        for namespace in self._settings.namespaces or (None,):
+            watches.append(StandbyWatch(api, namespace, self._on_event, self._namespaces.is_lost))
+        if not self._settings.namespaces:
+            watches.append(OptionalWatch(api, kind_path(CLUSTER_BACKUP_BANK, None), self._on_event))
+            watches.append(OptionalWatch(api, NAMESPACES_PATH, self._cluster_banks.wake_all))
+        return watches
 
     def _shut_down(self) -> None:
         """Stop the watches first, then the workers, then the jobs, so that nothing new starts during the shutdown."""
@@ -326,10 +331,10 @@ class Operator:
         elif raw["kind"] == CLUSTER_BACKUP_BANK:
             self._cluster_banks.on_event(is_deleted, raw)
         elif is_deleted:
-            self._populator.see(raw)
+            self._event_order.deliver(raw, self._populator.see)
             self._queue.add(key_of(raw))  # a worker handles the deletion, outside the event loop
         else:
-            self._observe(raw)
+            self._event_order.deliver(raw, self._observe)
 
     def _on_pvc(self, raw: Raw) -> None:
         pvc = key_of(raw)
@@ -341,11 +346,12 @@ class Operator:
                 self._queue.wake(key, SET_WAKE_SECONDS)  # the application may be down until the restore continues
 
     def _on_listed(self, raw: Raw) -> None:
-        key = self._observe(raw)
+        self._event_order.deliver(raw, self._observe)
+        key = key_of(raw)
         if not self._context.inventory.is_finished(key):
             self._queue.remind(key)  # in case an earlier request was lost
 
-    def _observe(self, raw: Raw) -> Key:
+    def _observe(self, raw: Raw) -> None:
         seen = self._context.inventory.see(raw)
         for observer in self._observers:
             if observer.accepts(seen, raw):
@@ -364,7 +370,6 @@ class Operator:
             self._queue.wake(key)
         if seen.policy is not None:
             self._queue.wake(seen.policy, POLICY_WAKE_SECONDS)
-        return seen.key
 
     def _staggered_delay_seconds(self, next_try_at: datetime | None) -> float:
         """Return how long to delay an object that is in error back-off until `next_try_at`. A restart often corrects

@@ -16,6 +16,7 @@ NOT_OBSERVERS = {
     *(
         "BackupPresence",
         "Cache",
+        "EventOrder",
         "KubeEvents",
         "OrphanCleaner",
         "OwnerCache",

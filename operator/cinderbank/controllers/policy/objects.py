@@ -36,6 +36,7 @@ from cinderbank.policy.volume_selection import (
     MAX_SELECTED_PVCS,
     POLICY_LABEL,
     REPEAT_LABEL,
+    RUN_LABEL,
     SELECTOR_LABEL,
     TRIGGER_LABEL,
     VOLUME_LABEL,
@@ -63,6 +64,8 @@ MAX_BANK_LOOKUPS = 200
 """Maximum number of backups that one reconciliation looks up in the bank for the status."""
 LATE_CREATION_DELAY = timedelta(minutes=5)
 """A VolumeBackup that is created later than this after the time of its run gets `CREATED_ANNOTATION`."""
+_MAX_SELECTOR_VALUES = 50
+"""Keeps the URL of a list short."""
 MAX_SPEC_TAGS = 32
 COPIES_MISSING = "CopiesMissing"
 
@@ -218,6 +221,24 @@ class PolicyObjects:
             for child in self._context.inventory.children(key.namespace, key.name)
             if self._counts_for(key, child)
         )
+
+    def with_current_states(self, key: Key, children: Sequence[Child], volumes: Sequence[VolumeId]) -> list[Child]:
+        """Return `children`, with the running backups of `volumes` as the API server has them now, if it still does."""
+        wanted = set(volumes)
+        running = [each for each in children if each.state is ChildState.WORKING and each.volume_id in wanted]
+        by_name = {each.name: each for each in children}
+        for each in running:
+            del by_name[each.name]
+        for first in range(0, len(running), _MAX_SELECTOR_VALUES):
+            batch = running[first : first + _MAX_SELECTOR_VALUES]
+            ids = ",".join(sorted({each.volume_id for each in batch}))
+            runs = ",".join(sorted({run_label(each.run_at) for each in batch}))
+            labels = f"{POLICY_LABEL}={key.name},{VOLUME_LABEL} in ({ids}),{RUN_LABEL} in ({runs})"
+            for raw in self._api.list_all(kind_path(VOLUME_BACKUP, key.namespace), labels):
+                child = child_of(raw)
+                if child is not None and self._counts_for(key, child):
+                    by_name[child.name] = child
+        return list(by_name.values())
 
     def _counts_for(self, key: Key, child: Child) -> bool:
         """Return True if a backup with the policy's name and labels counts for its runs, its RPO and its retention."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -416,9 +416,13 @@ class PolicyReconciler:
         )
 
     def _plan_run(
-        self, state: ValidPolicy, run: Run, selection: Selection, chosen: Iterable[VolumeId], concurrency: Concurrency
+        self, state: ValidPolicy, run: Run, selection: Selection, chosen: Collection[VolumeId], concurrency: Concurrency
     ) -> RunPlan:
         plan = plan_run(run, chosen, state.children, concurrency)
+        if plan.left_out:
+            # The watch may not have reported the end of an earlier backup yet, and a skipped volume misses this run.
+            current = self.objects.with_current_states(state.key, state.children, plan.left_out)
+            plan = plan_run(run, chosen, current, concurrency)
         leftovers = leftovers_by_volume(selection.volumes, state.children)
         if leftovers.keys().isdisjoint(plan.create):
             return plan

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from cinderbank.errors import CinderbankError, Forbidden, SourceGone
 from cinderbank.kube.client import KubeApi
@@ -69,8 +69,11 @@ class PvcWatches:
     def __init__(self, api: KubeApi, namespaces: Sequence[str], on_event: Callable[[bool, Raw], None]) -> None:
         self._watches = {each: PvcWatch(api, each, on_event) for each in namespaces or ("",)}
 
+    def __iter__(self) -> Iterator[PvcWatch]:
+        return iter(self._watches.values())
+
     def start(self, stop: threading.Event) -> None:
-        for watch in self._watches.values():
+        for watch in self:
             threading.Thread(target=watch.run, args=(stop,), name="claims", daemon=True).start()
 
     def is_watched(self, namespace: str) -> bool:

@@ -393,6 +393,22 @@ def test_a_trigger_runs_at_once_and_once() -> None:
     assert house.status["lastTrigger"] == "before the upgrade"
 
 
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_no_volume_is_left_out_for_a_backup_whose_end_the_watch_has_not_reported(is_deleted: bool) -> None:
+    house = House()
+    house.clock.advance(24 * HOUR)
+    house.settle()
+    house.tick()
+    earlier = house.kube.names(BACKUPS)
+    house.end()
+    if is_deleted:
+        del house.kube.objects[f"{BACKUPS}/{earlier[0]}"]
+    house.clock.advance(24 * HOUR)
+    house.runs.reconcile(key_of(house.policy()), house.policy())
+    assert len(set(house.kube.names(BACKUPS)) - set(earlier)) == 3
+    assert "VolumesLeftOut" not in house.said
+
+
 def test_a_volume_whose_earlier_backup_is_at_work_is_left_out() -> None:
     house = House()
     for _ in range(2):
