@@ -1,7 +1,8 @@
 """Lives one life and prints its events: `python -m tests.life SEED DAYS [EVENT ...]`.
 
-With the names of acts or disasters, only those happen, after DAYS days without events.
+With the names of events, only those happen, after DAYS days without events.
 `python -m tests.life SEED tour` runs the events of tour.py. The last line counts the situations and the invariants.
+With `--current-views` at the end, the watches never lag, which shows whether a failure needs a stale view.
 """
 
 import gc
@@ -13,26 +14,34 @@ from pathlib import Path
 from tests.life.assertions import COUNTS, count_assertions
 from tests.life.clock import ProcessClock
 
-seed, days, events = int(sys.argv[1]), sys.argv[2], sys.argv[3:]
+seed = int(sys.argv[1])
+days = sys.argv[2]
+events = [word for word in sys.argv[3:] if word != "--current-views"]
+has_current_views = "--current-views" in sys.argv
 gc.set_threshold(200_000)  # by default, the collector takes a tenth of the time
 clock = ProcessClock(seed)
 count_assertions()
 
 from tests.life.life import Life  # noqa: E402
 from tests.life.memo import remember_results  # noqa: E402
-from tests.life.tour import tour  # noqa: E402
+from tests.life.tour import STEPS, tour  # noqa: E402
+from tests.life.watches import Staleness  # noqa: E402
 
 remember_results()
 with tempfile.TemporaryDirectory() as folder:
-    life = Life(clock, seed, Path(folder))
+    life = Life(clock, seed, Path(folder), None if has_current_views else Staleness(seed))
     try:
         if days == "tour":
             tour(life)
         elif events:
-            life.play(int(days), events)
+            life.play(int(days), events, STEPS)
         else:
             life.live(int(days))
     except AssertionError:
         print(life.site.command("get", "--problems").text)
         raise
-    print(json.dumps({**life.promises.seen, "ticks": life.site.ticks, "invariants": COUNTS}))
+    print(
+        json.dumps(
+            {**life.promises.seen, "ticks": life.site.ticks, "watches": life.site.staleness.seen, "invariants": COUNTS}
+        )
+    )

@@ -6,7 +6,7 @@ A stored object is never changed, only replaced. So readers share it: copies too
 import io
 import json
 import math
-from collections import defaultdict, deque
+from collections import defaultdict
 from urllib.parse import parse_qsl, urlsplit
 from uuid import UUID
 
@@ -31,7 +31,6 @@ ADMITTED = {
 }
 """The kinds that the control plane acts on, and what the API server adds to a new object."""
 SPECS = {each.kind: structural_schema(each.spec) for each in ALL_RESOURCES}
-WATCHED = {each.kind for each in ALL_RESOURCES if each.watched} | {CLAIM, "VolumeStandby", "ClusterBackupBank"}
 LISTS = {*PLURALS, "persistentvolumeclaims", "pods", "events", "clusterbackupbanks", "namespaces"}
 
 
@@ -60,7 +59,8 @@ def with_defaults(value, schema):
 class Objects(dict):
     """Objects by path, with an index by plural."""
 
-    def __init__(self):
+    def __init__(self, on_delete):
+        self.on_delete = on_delete
         self.by_plural = defaultdict(dict)
         """The JSON of each path, once it was asked for."""
 
@@ -69,7 +69,7 @@ class Objects(dict):
         self.by_plural[plural_of(path)][path] = None
 
     def __delitem__(self, path):
-        super().__delitem__(path)
+        self.on_delete(path, super().pop(path))
         del self.by_plural[plural_of(path)][path]
 
     def pop(self, path, default=None):
@@ -92,10 +92,9 @@ class Objects(dict):
 class Cluster(FakeKube):
     def __init__(self, clock, rng, containers):
         super().__init__()
-        self.objects = Objects()
+        self.objects = Objects(self._deleted)
         self.clock, self.rng, self.execute = clock, rng, containers.execute
-        self.changed = deque()
-        """Path and content of our objects and of claims, for the watch."""
+        self.on_event = lambda plural, change, path, raw: None
         self.is_stirred = False
         """True if the control plane has something to look at."""
         self.has_guard = True
@@ -164,7 +163,7 @@ class Cluster(FakeKube):
 
     def drop(self, path):
         """Removes an object whatever holds it."""
-        self._tell(path, self.objects.pop(path))
+        del self.objects[path]
 
     def remove(self, path):
         self.delete(path, self.objects[path]["metadata"]["uid"])
@@ -172,17 +171,22 @@ class Cluster(FakeKube):
     def _changed(self, path, found):
         self._version += 1
         found["metadata"]["resourceVersion"] = str(self._version)
+        change = "MODIFIED" if path in self.objects else "ADDED"
         self.objects[path] = found
-        self._tell(path, found)
+        self._tell(change, path, found)
         return found
+
+    def _deleted(self, path, found):
+        """The event has the last content of the object, and the resourceVersion of its deletion."""
+        self._version += 1
+        self._tell("DELETED", path, found | {"metadata": found["metadata"] | {"resourceVersion": str(self._version)}})
 
     def _changeable(self, path, metadata):
         return copied(self._current(path, metadata))
 
-    def _tell(self, path, found):
+    def _tell(self, change, path, found):
         self.is_stirred |= plural_of(path) in ADMITTED
-        if found.get("kind") in WATCHED:
-            self.changed.append((path, found))
+        self.on_event(plural_of(path), change, path, found)
 
     def answer(self, verb, path, query, body):
         """Returns JSON."""

@@ -296,10 +296,10 @@ class TwoTeams(SharedCluster):
             return super().store_at(location)
         return Prefix(RecordingClient(self.stores[OWN_ENDPOINT], self.received.append), location)
 
-    def _record_write(self, tell, path, raw):
+    def _record_write(self, tell, change, path, raw):
         if raw["metadata"].get("namespace") in TEAMS:
             self.received.append(json.dumps(raw))
-        tell(path, raw)
+        tell(change, path, raw)
 
     def _record_events(self, key):
         events = self.operator._context.events._queue

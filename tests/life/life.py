@@ -2,6 +2,7 @@
 
 import logging
 import random
+from functools import partial
 from itertools import cycle
 
 from tests.life.clock import DAY, HOUR, MINUTE
@@ -10,6 +11,7 @@ from tests.life.events import ACTS, TROUBLES, the_cluster_is_copied
 from tests.life.promises import Promises
 from tests.life.restore_invariants import RestoreInvariants
 from tests.life.site import Site
+from tests.life.stale_events import STALE_EVENTS
 from tests.life.team import Team
 
 NOTICE_SECONDS = 16 * MINUTE
@@ -21,13 +23,13 @@ REQUIRED_ACTS = ("fail_over_and_back", "fail_over_to_a_standby", "undo_a_rollbac
 
 
 class Life(logging.Handler):
-    def __init__(self, clock, seed, folder):
+    def __init__(self, clock, seed, folder, staleness=None):
         super().__init__(logging.ERROR)
         logging.getLogger().addHandler(self)
         self.bugs = []
         self.rng = random.Random(seed)
         # With their own numbers, so that a change of the operator seldom changes the events of a seed.
-        self.site = Site(clock, random.Random(f"ids {seed}"), folder)
+        self.site = Site(clock, random.Random(f"ids {seed}"), folder, staleness=staleness)
         self.team = Team(self.site, random.Random(f"team {seed}"))
         self.troubles = {}
         self.promises = Promises(self.team, self.troubles)
@@ -37,6 +39,7 @@ class Life(logging.Handler):
         self.drawn = set()
         self.disaster_rng = random.Random(f"disasters {seed}")
         self.disasters = cycle(self.disaster_rng.sample(DISASTERS, len(DISASTERS)))
+        self.stale_events = cycle(random.Random(f"stale {seed}").sample(STALE_EVENTS, len(STALE_EVENTS)))
         self.next_disaster_day = self.skipped_seconds = 0
 
     def emit(self, record):
@@ -63,9 +66,10 @@ class Life(logging.Handler):
         self.promises.can_clean_since = self.site.clock.now()
         self.site.restart()
 
-    def play(self, days, names):
-        """Runs only these acts and disasters, after some days without events."""
-        events = {each.__name__: each for each in (*ACTS, *DISASTERS)}
+    def play(self, days, names, steps=()):
+        """Runs only these events or `steps`, after some days without events. A trouble begins, and goes on."""
+        events = {each.__name__: each for each in (*ACTS, *DISASTERS, *STALE_EVENTS, *steps)}
+        events |= {each.__name__: partial(Life.begin, trouble=each) for each in TROUBLES}
         for _ in range(days):
             self.day(acts=0)
         for name in names:
@@ -85,7 +89,7 @@ class Life(logging.Handler):
             while self.next_disaster_day < min(self.days_lived(), days):
                 self.next_disaster_day += DAYS_PER_DISASTER
                 self.team.reset_quota()
-                self.play(0, [next(self.disasters).__name__])
+                self.play(0, [next(self.stale_events).__name__, next(self.disasters).__name__])
         if days >= LONG_DAYS:
             self.play(0, [name for name in REQUIRED_ACTS if name not in self.drawn])
 

@@ -31,7 +31,10 @@ class OtherSite(Site):
     """A cloud and a cluster of its own, with the team's Secrets. The first site stands still while this one runs."""
 
     def __init__(self, team, rng):
-        super().__init__(team.site.clock, random.Random(rng.random()), team.site.folder, is_served=False)
+        first = team.site
+        super().__init__(
+            first.clock, random.Random(rng.random()), first.folder, is_served=False, staleness=first.staleness
+        )
         self.first, self.stores, self.team = team.site, team.site.stores, copy(team)
         self.team.site, self.team.kube, self.team.cloud = self, self.kube, self.cloud
         self.team._prepare_cluster()

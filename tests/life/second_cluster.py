@@ -8,6 +8,7 @@ from copy import deepcopy
 from uuid import UUID
 
 from cinderbank.bank import layout
+from cinderbank.kube.objects import key_of
 from cinderbank.kube.paths import object_path
 from tests.life.site import Site
 from tests.life.team import DISKS, SITE
@@ -30,7 +31,9 @@ class SecondCluster(Site):
     """It has the bank and the site name of the first one, and a cloud of its own with clones of the volumes."""
 
     def __init__(self, first, rng):
-        super().__init__(first.clock, random.Random(rng.random()), first.folder, is_served=False)
+        super().__init__(
+            first.clock, random.Random(rng.random()), first.folder, is_served=False, staleness=first.staleness
+        )
         self.stores = first.stores
         self.cloud.volumes.update(deepcopy(first.cloud.volumes))
         self.cloud.servers = deepcopy(first.cloud.servers)
@@ -67,5 +70,6 @@ class SecondCluster(Site):
 
     def delete_with_data(self, name):
         self.change("VolumeBackup", name, deletionPolicy="Delete")
+        self.operator._queue.add(key_of(self.kube.get(object_path("VolumeBackup", "team", name))))
         self.operator.work(False)  # it gets the finalizer
         self.kube.remove(object_path("VolumeBackup", "team", name))

@@ -65,8 +65,8 @@ class Prefix:
 class SharedCluster(Site):
     operator_namespace = "cinderbank-system"
 
-    def __init__(self, clock, folder, seed=1):
-        super().__init__(clock, random.Random(seed), folder)
+    def __init__(self, clock, folder, seed=1, staleness=None):
+        super().__init__(clock, random.Random(seed), folder, staleness=staleness)
         self.plane.pvcs_path, self.triggers = "/api/v1/persistentvolumeclaims", 0
 
     def new_cluster(self):

@@ -34,9 +34,10 @@ from tests.fakes.nova import FakeNova
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.pods import FakeContainers
 from tests.life.clock import HOUR, MINUTE
-from tests.life.cluster import CLAIM, Cluster, Killed, serve
+from tests.life.cluster import Cluster, Killed, serve
 from tests.life.control_plane import ControlPlane
 from tests.life.jobs import Jobs
+from tests.life.watches import NoStaleness, Watches
 
 KEYSTONE = "https://keystone.example.org/v3"
 SETTINGS = {
@@ -151,6 +152,12 @@ class Mortal:
         self.site.kube.guard(path, body)
         return self.__getattr__("create")(path, body)
 
+    def pages(self, path):
+        return self.site.watches.pages(path)
+
+    def watch(self, path, version, seconds):
+        return self.site.watches.watch(path, version, seconds)
+
     def __getattr__(self, verb):
         request = getattr(self.site.kube, verb)
         if not self.site.kill_chance or verb not in ("create", "merge_patch", "delete", "apply"):
@@ -180,10 +187,9 @@ class OnFakes(Operator):
     def __init__(self, site):
         self.site, self.dozing, self.stages = site, {}, {}
         super().__init__(load_settings(site.settings), Mortal(site), site.folder, threading.Event())
-        site.kube.changed.clear()
         self._resync.run_once()
-        for raw in site.all("VolumeStandby", "ClusterBackupBank"):
-            self._on_event(False, raw)
+        site.watches = Watches(site, self)
+        site.kube.on_event = site.watches.send
 
     def _make_runner(self, api, kind, *slots, **spare):
         return self.site.jobs[kind.name]
@@ -205,18 +211,16 @@ class OnFakes(Operator):
                 jobs.finish(key)
                 self._on_job_end(key)
         for _ in range(10_000):
-            while site.kube.changed:
-                path, raw = site.kube.changed.popleft()
-                if raw["kind"] != CLAIM or site.may_watch_claims:
-                    self._on_event(path not in site.kube.objects, raw)
+            site.watches.work()
             if (key := self._queue.take_due()) is None:
                 ends = (at for jobs in site.jobs.values() for at in jobs.ends().values())
-                return min([self._queue._next_due_at(), *ends])
+                return min([self._queue._next_due_at(), site.watches.due_at(), *ends])
             self._tick(key, may_doze)
         raise AssertionError(f"the operator never rests: {key}")
 
     def _tick(self, key, may_doze):
         self.site.ticks[key.kind] += 1
+        self.site.watches.count_lag()
         try:
             seconds = self._process_key(key)
         except CinderbankError:
@@ -241,8 +245,9 @@ class Site:
     exact_seconds = 2 * MINUTE
     """A run that stays longer in one stage is polled less often than it asks for."""
 
-    def __init__(self, clock, rng, folder, is_served=True):
-        """With `is_served`, commands reach this cluster."""
+    def __init__(self, clock, rng, folder, is_served=True, staleness=None):
+        """With `is_served`, commands reach this cluster. Without `staleness`, the operator's view is always current."""
+        self.staleness = staleness or NoStaleness()
         self.clock, self.folder, self.faults = clock, folder, LastingFaults()
         self.cloud = Cloud(clock, self.faults, 0.5, 0, 0, 0, 0)
         self.cloud.rng = rng
@@ -289,7 +294,7 @@ class Site:
             try:
                 next_at = min(self.operator.work(may_doze), self.plane.work())
                 next_at = min([next_at, *(each.work(may_doze) for each in self.beside)])
-                next_at = self.clock.seconds if self.kube.changed else next_at
+                next_at = min(next_at, self.watches.due_at())
             except Crash:
                 self.restart()
                 next_at = self.clock.seconds + 5

@@ -20,6 +20,7 @@ def prepare(clock, folder):
             site.stores["backups"].put(path.relative_to(FOLDER / "bucket").as_posix(), path.read_bytes())
     for path, raw in json.loads((FOLDER / "objects.json").read_text()).items():
         site.kube.objects[path] = raw
+        site.kube._version = max(site.kube._version, int(raw["metadata"]["resourceVersion"]))
     site.restart()
     site.run(90)
     return site

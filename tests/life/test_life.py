@@ -5,10 +5,11 @@ import re
 import subprocess
 import sys
 from datetime import date
+from functools import cache
 
 import pytest
 
-from tests.life.mutants import source_with
+from tests.life.mutants import Replace, source_with
 from tests.life.processes import ROOT, environment
 
 SITUATIONS = {
@@ -37,6 +38,22 @@ SITUATIONS = {
     "run lost",
 }
 """What every long life must have seen; see `Promises.seen`."""
+STALE_VIEWS = {
+    "repeat",
+    "relist",
+    "skipped version",
+    "missed deletion",
+    "missed replacement",
+    "overtaken list",
+    "lag of backupbanks",
+    "lag of bankchecks",
+    "lag of persistentvolumeclaims",
+    "lag of volumebackuppolicies",
+    "lag of volumebackups",
+    "lag of volumerestores",
+    "lag of volumestandbys",
+}
+"""What the operator must have got from its watches; see `Staleness.seen`."""
 
 
 def live(seed, days, source=ROOT / "operator", events=()):
@@ -44,15 +61,18 @@ def live(seed, days, source=ROOT / "operator", events=()):
     return subprocess.run(command, cwd=ROOT, env=environment(source), capture_output=True, text=True)
 
 
-def run_to_the_end(seed, days):
+@cache
+def run_to_the_end(seed, days, *events):
     """Returns what the life has counted."""
-    done = live(seed, days)
-    assert done.returncode == 0, f"PYTHONHASHSEED=0 python -m tests.life {seed} {days}\n{done.stdout}{done.stderr}"
+    done = live(seed, days, events=events)
+    assert done.returncode == 0, f"PYTHONHASHSEED=0 python {' '.join(done.args[1:])}\n{done.stdout}{done.stderr}"
     return json.loads(done.stdout.splitlines()[-1])
 
 
-def test_a_short_life_applies_every_invariant():
-    counts = run_to_the_end(1, TOUR)["invariants"]
+def test_a_short_life_applies_every_invariant_with_stale_views():
+    result = run_to_the_end(1, "tour")
+    assert not STALE_VIEWS - result["watches"].keys()
+    counts = result["invariants"]
     assert counts
     assert not [name for name, count in counts.items() if not count], "add an event to tests/life/tour.py"
 
@@ -72,7 +92,8 @@ def test_four_months_keep_every_promise(day, number):
     assert not SITUATIONS - run_to_the_end(f"{prefix}{number}", 120).keys()
 
 
-TOUR = "tour"
+NIGHT = "a_quiet_night"
+EXPIRE = "let_deleted_volumes_expire"
 DIES = "the_site_dies_during_a_run"
 WEEKS = "a_volume_fails_for_weeks"
 REHEARSAL = "a_rehearsal_is_left_behind"
@@ -84,31 +105,74 @@ MUTANTS = {
         "describe_source",
         "SourceDetails()",
         "green|identity|recovery",
+        "roll_back",
+        NIGHT,
     ),
-    "a name is not followed across restores": ("bank/catalog/name_resolution.py", "replaces", "False", "green"),
-    "two sites count as one": ("bank/catalog/name_resolution.py", "are_apart", "False", "failback"),
-    "newer backups are not named": ("bank/catalog/selector.py", "skip_warnings", "[]", "older in silence"),
-    "a missing key does not stop a restore": ("bank/catalog/selector.py", "is_locked", "False", "older in silence"),
-    "retention judges each volume alone": ("policy/retention.py", "backups_in_kept_groups", "{}", "retention"),
-    "an old volume is not kept": ("restore/pvc/reservation.py", "retain_old_volume", "None", "kept|swap"),
-    "a set does not wait for its members": ("restore/pvc/rollback_set.py", "wait_for_set", "None", "swap"),
-    "a backup's owner is not asked for": ("controllers/ownership.py", "refusal", "''", "owner"),
-    "quota is not reserved": ("runs/quota_reservations.py", "ask", "None", "quota"),
+    "a name is not followed across restores": (
+        "bank/catalog/name_resolution.py",
+        "replaces",
+        "False",
+        "green",
+        "restore_the_server",
+        NIGHT,
+    ),
+    "two sites count as one": ("bank/catalog/name_resolution.py", "are_apart", "False", "failback", FAILBACK),
+    "newer backups are not named": (
+        "bank/catalog/selector.py",
+        "skip_warnings",
+        "[]",
+        "older in silence",
+        NIGHT,
+        "damage_the_newest_backup",
+    ),
+    "a missing key does not stop a restore": (
+        "bank/catalog/selector.py",
+        "is_locked",
+        "False",
+        "older in silence",
+        "change_the_key",
+        NIGHT,
+    ),
+    "retention judges each volume alone": ("policy/retention.py", "backups_in_kept_groups", "{}", "retention", WEEKS),
+    "an old volume is not kept": ("restore/pvc/reservation.py", "retain_old_volume", "None", "kept|swap", "roll_back"),
+    "a set does not wait for its members": (
+        "restore/pvc/rollback_set.py",
+        "wait_for_set",
+        "None",
+        "swap",
+        "fail_a_rollback",
+    ),
+    "a backup's owner is not asked for": (
+        "controllers/ownership.py",
+        "refusal",
+        "''",
+        "owner",
+        "the_cluster_is_copied",
+    ),
+    "quota is not reserved": ("runs/quota_reservations.py", "ask", "None", "quota", "change_the_quota", NIGHT),
     # The policy's status then lists no deleted volume, or gives a reason to keep the backups.
-    "a deleted volume is not noticed": ("policy/deleted_volumes.py", "expiry_candidates", "[]", "expiry", TOUR),
+    "a deleted volume is not noticed": (
+        "policy/deleted_volumes.py",
+        "expiry_candidates",
+        "[]",
+        "expiry",
+        EXPIRE,
+        "restore_the_server",
+        *[NIGHT] * 4,
+    ),
     "a concurrent writer is invented": (
         "controllers/bank/reconciler.py",
         "_merge_writers",
         "('other',)",
         "owner",
-        TOUR,
+        EXPIRE,
     ),
     "an existing volume counts as deleted": (
         "controllers/policy/adoption.py",
         "find_gone_volumes",
         "{volumes[0].id: tick.now}",
         "expiry",
-        TOUR,
+        EXPIRE,
     ),
     "every run counts as complete": ("bank/catalog/membership.py", "is_complete", "True", "one run", DIES),
     "a group gets its newest backups": ("bank/catalog/run_choice.py", "_choose_for_group", "None", "one run", DIES),
@@ -125,19 +189,39 @@ MUTANTS = {
     # The plan and the standby each protect the run. For both, an empty message means that there is no objection.
     "the only copy is overwritten": ("standby/holds.py", "only_copy_message", "''", "only copy", LOSS),
 }
-"""File, function, what it returns instead, the promises of which one must break, and optionally the event that shows it."""
+"""File, function, what it returns instead, the promises of which one must break, and the events that show it."""
+
+CACHED_ACCESS_MODE = (
+    "controllers/context/clients.py",
+    "open_bank",
+    Replace(
+        "raw.get('spec')",
+        "raw['spec'] | {'accessMode': 'ReadOnly' if self.inventory.is_bank_read_only(namespace, name) else 'ReadWrite'}",
+    ),
+)
+STALE_MUTANTS = {
+    "a new Job trusts the watch": (*CACHED_ACCESS_MODE, "fresh", "the_bank_turns_read_only_before_a_job"),
+    "a commit trusts the watch": (*CACHED_ACCESS_MODE, "fresh", "the_bank_turns_read_only_before_a_commit"),
+    "a deletion trusts the watch": (*CACHED_ACCESS_MODE, "fresh", "the_bank_turns_read_only_before_a_deletion"),
+    "retention trusts the watch": (
+        "controllers/policy/objects.py",
+        "verified_children",
+        "tuple(others)",
+        "fresh",
+        "the_newest_run_is_deleted_unseen",
+    ),
+}
+"""Like MUTANTS, but they do no harm while the operator's view is current."""
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("name", MUTANTS)
+@pytest.mark.parametrize("name", MUTANTS | STALE_MUTANTS)
 def test_a_life_notices_that(name, tmp_path):
-    file, function, result, promises, *events = MUTANTS[name]
+    file, function, result, promises, *events = (MUTANTS | STALE_MUTANTS)[name]
     source = source_with(file, function, result, tmp_path)
-    if events == [TOUR]:
-        lives = [live(1, TOUR, source)]
-    else:
-        lives = [live(1, 1, source, events)] if events else (live(seed, 21, source) for seed in range(1, 9))
-    failed = next((each for each in lives if each.returncode), None)
-    assert failed, "no life has noticed it"
-    print(name, failed.args[3:], re.findall(r"^AssertionError: .{0,120}", failed.stderr, re.MULTILINE))
-    assert any(f"AssertionError: {each}:" in failed.stderr for each in promises.split("|")), failed.stderr
+    done = live(1, 1, source, events)
+    assert re.search(f"^AssertionError: ({promises}):", done.stderr, re.MULTILINE), done.stderr or "it has survived"
+    run_to_the_end(1, 1, *events)
+    if name in STALE_MUTANTS:
+        done = live(1, 1, source, [*events, "--current-views"])
+        assert done.returncode == 0, done.stderr

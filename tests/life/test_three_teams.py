@@ -17,15 +17,17 @@ def simulate(seed, words, source=ROOT / "operator"):
 
 
 def run_to_the_end(seed, words):
-    """Returns how often each invariant was evaluated."""
+    """Returns what the simulation has counted."""
     done = simulate(seed, words)
     command = f"PYTHONHASHSEED=0 python -m tests.life.three_teams {seed} {words}"
     assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
-    return json.loads(done.stdout.splitlines()[-1])["invariants"]
+    return json.loads(done.stdout.splitlines()[-1])
 
 
-def test_the_tour_applies_every_invariant():
-    counts = run_to_the_end(1, "tour")
+def test_the_tour_applies_every_invariant_with_stale_views():
+    result = run_to_the_end(1, "tour")
+    assert {"lag of clusterbackupbanks", "lag of volumebackups", "repeat", "relist"} <= result["watches"].keys()
+    counts = result["invariants"]
     assert counts
     assert not [name for name, count in counts.items() if not count], "add an event to TOUR in three_teams/life.py"
 

@@ -5,23 +5,45 @@ from tests.life import claim_events, events
 from tests.life.clock import HOUR
 from tests.life.disasters import DISASTERS
 from tests.life.other_site import protect
+from tests.life.stale_events import STALE_EVENTS
 from tests.life.team import DISKS, MAX_RUNS_BACK
 
 
 def tour(life):
     [hook] = life.team.policy("db")["spec"]["template"]["spec"]["hooks"]
     _change_policy(life, "db", template={"spec": {"hooks": [hook | {"onError": "Fail"}]}})
-    _change_policy(life, "web", retention={"adopt": "Prune", "expireGoneAfter": "12h", "includeReplaced": None})
+    let_deleted_volumes_expire(life)
     events.change_the_quota(life)
     life.day(acts=0)
     life.team.reset_quota()
     _replace_volumes(life)
     _lose_the_cluster(life)
+    life.play(0, [each.__name__ for each in STALE_EVENTS])
     _have_troubles(life)
     life.play(0, ["fail_over_and_back", "fail_over_to_a_standby", *(each.__name__ for each in DISASTERS)])
+    damage_the_newest_backup(life)
+    life.play(0, ["rebuild_with_reserved_volumes", "rebuild_with_claims_that_name_the_policy"])
+
+
+def let_deleted_volumes_expire(life):
+    _change_policy(life, "web", retention={"adopt": "Prune", "expireGoneAfter": "12h", "includeReplaced": None})
+
+
+def damage_the_newest_backup(life):
     events.damage_a_backup_and_check(life, life.team.disks["files"])
     life.check("the newest backup of a volume is damaged")
-    life.play(0, ["rebuild_with_reserved_volumes", "rebuild_with_claims_that_name_the_policy"])
+
+
+def fail_a_rollback(life):
+    claim_events.fail_to_roll_back(life, protect(life)[0], (*claim_events.BY_LABEL, "--replace"))
+
+
+def a_quiet_night(life):
+    life.recover()
+
+
+STEPS = (let_deleted_volumes_expire, damage_the_newest_backup, fail_a_rollback, a_quiet_night)
+"""They can be named on the command line, like events."""
 
 
 def _change_policy(life, app, **spec):
@@ -32,7 +54,7 @@ def _replace_volumes(life):
     for _ in range(MAX_RUNS_BACK + 1):
         life.succeeds("backup", f"--pvc={DISKS['db'][0]}", "--wait")
     life.check("one PVC gets manual backups")
-    claim_events.fail_to_roll_back(life, protect(life)[0], (*claim_events.BY_LABEL, "--replace"))
+    fail_a_rollback(life)
     life.play(0, ["undo_a_rollback", "restore_the_server"])
 
 

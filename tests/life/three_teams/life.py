@@ -31,6 +31,13 @@ def the_operator_restarts(life):
     life.site.restart()
 
 
+def the_watches_stall(life):
+    """For the first minutes of the next event. Some then catch up, and the others start from a list."""
+    watches = life.site.watches
+    for plural in watches.connections:
+        watches.stall(life.rng.uniform(0, 5 * MINUTE), plural, expires=life.rng.random() < 0.5)
+
+
 def the_operator_is_away_for_a_week(life):
     """Not quite a week: the copies of the backups that were deleted last must stay, and the others may go."""
     life.site.clock.advance(7 * DAY - 2 * HOUR)
@@ -83,6 +90,7 @@ def the_team_rests(life):
 OTHER_EVENTS = (
     time_passes,
     the_operator_restarts,
+    the_watches_stall,
     the_operator_is_away_for_a_week,
     the_administrator_deselects_the_team,
     the_team_rests,
@@ -91,6 +99,7 @@ EVENTS = {each.__name__: each for each in (*acts.ACTS, *OTHER_EVENTS)}
 TOUR = (
     acts.deletes_copies,
     acts.passes_off_another_pvc,
+    the_watches_stall,
     the_administrator_deselects_the_team,
     the_operator_is_away_for_a_week,
     the_team_rests,

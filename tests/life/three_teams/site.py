@@ -16,6 +16,7 @@ from tests.life.clock import HOUR, MINUTE
 from tests.life.jobs import Jobs
 from tests.life.shared_cluster import SECRETS, Prefix, SharedCluster
 from tests.life.site import Cloud, FakeClouds, OnFakes, Store
+from tests.life.watches import Staleness
 
 PARENT = "ClusterBackupBank"
 BANK = "BackupBank"
@@ -126,7 +127,7 @@ class ThreeTeams(SharedCluster):
     def __init__(self, clock, folder, seed):
         self.own_cloud = Cloud(clock, Faults(), 0.5, 0, 0, 0, 0)
         self.own_cloud.rng = random.Random(f"own cloud {seed}")
-        super().__init__(clock, folder, f"ids {seed}")
+        super().__init__(clock, folder, f"ids {seed}", Staleness(seed))
         self.kube.execute = self._execute_hook
         for name in (MAIN_BUCKET, OFFSITE_BUCKET, OWN_BUCKET):
             self.stores[name] = Bucket(clock, self.faults)
