@@ -38,6 +38,11 @@ def _program(expression: str) -> celpy.Runner:
     return environment.program(environment.compile(expression))
 
 
+def holds(expression: str, variables: Mapping[str, Any]) -> bool:
+    """Evaluate a CEL expression on JSON values."""
+    return bool(_program(expression).evaluate({name: celpy.json_to_cel(part) for name, part in variables.items()}))
+
+
 def verdict(found: Mapping[str, Any]) -> str:
     """CURRENT, IN_PROGRESS or FAILED; what is being deleted is judged like any other."""
     generation = found["metadata"].get("generation")
@@ -45,8 +50,7 @@ def verdict(found: Mapping[str, Any]) -> str:
     if None not in (generation, observed) and generation != observed:
         return IN_PROGRESS
     asked = expressions()[found["apiVersion"], found["kind"]]
-    variables = {name: celpy.json_to_cel(part) for name, part in found.items()}
     for field, told in ORDER:
-        if bool(_program(asked[field]).evaluate(variables)):
+        if holds(asked[field], found):
             return told
     return IN_PROGRESS

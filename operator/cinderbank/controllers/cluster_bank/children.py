@@ -40,8 +40,11 @@ def ensure_policy(
 ) -> Raw:
     """Keep the team's trigger and spec.restore. A namespace that returns to a bank which `is_stored` does not get an
     old trigger, because its PVCs may still be empty."""
-    policy, trigger = VolumeBackupPolicy(raw), spec.trigger or ""
-    if policy.metadata.annotations.get(TRIGGER_ANNOTATION) == trigger or (raw is None and is_stored):
+    policy = VolumeBackupPolicy(raw)
+    trigger = spec.trigger or ""
+    is_passed_on = policy.metadata.annotations.get(TRIGGER_ANNOTATION) == trigger
+    is_returning = raw is None and is_stored
+    if is_passed_on or is_returning:
         spec = spec.model_copy(update={"trigger": policy.spec.trigger})
     with suppress(InvalidSpec):
         spec = spec.read(spec.dump() | {"restore": raw_json(policy.spec).get("restore")}, "spec")
@@ -67,10 +70,28 @@ def ensure_child(api: KubeApi, key: Key, spec: ApiModel, raw: Raw | None, annota
     try:
         return api.merge_patch(object_path(key.kind, key.namespace, key.name), patch)
     except InvalidSpec as error:
-        if "cannot be changed" not in error.message and "removed; create" not in error.message:
+        if key.kind != BACKUP_BANK or not changed_immutable_fields(raw["spec"], spec.dump()):
             raise
-        delete_child(api, raw)  # an immutable field differs; the next reconciliation creates the object again
+        # A team has created this BackupBank, or an earlier parent of the same name has left it. No patch can repair it.
+        # Its deletion removes no backup, and the next reconciliation creates it again.
+        delete_child(api, raw)
         raise Conflict(error.message) from error
+
+
+def changed_immutable_fields(old: Raw, new: Raw) -> list[str]:
+    """Return the fields that the CRD does not let change from one spec of a BackupBank to the other.
+
+    A test compares this with the CRD's rules. None of these fields has a default, and a policy has no such field.
+    """
+    is_changed = {
+        "site": old.get("site") != new.get("site"),
+        "clusterBank": old.get("clusterBank") != new.get("clusterBank"),
+        "s3.bucket": old["s3"].get("bucket") != new["s3"].get("bucket"),
+        "s3.prefix": old["s3"].get("prefix") != new["s3"].get("prefix"),
+        "encryption": "encryption" in old and "encryption" not in new,  # it can be added or changed
+        "at": ("at" in old) != ("at" in new),  # its value can be changed
+    }
+    return [name for name in is_changed if is_changed[name]]
 
 
 def _replacement_patch(old: object, new: object) -> object:

@@ -6,8 +6,10 @@ no existing object.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import reduce
 
+from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.view import BackupBank
 from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.kube.client import KubeApi
@@ -45,12 +47,11 @@ def set_default_references(api: KubeApi, key: Key, raw: Raw) -> float | None:
     """Complete the spec, and return the seconds until it is reconciled. Raises InvalidSpec without a single choice."""
     if "deletionTimestamp" in raw["metadata"]:
         return None
-    missing, paths = missing_references(raw), _PATHS[key.kind]
+    missing = missing_references(raw)
+    paths = _PATHS[key.kind]
     banks = {it.metadata.name: it.spec for it in map(BackupBank, api.list_all(kind_path(BACKUP_BANK, key.namespace)))}
-    copies = {each.copy_to.name for each in banks.values() if each.copy_to}
-    choices = [name for name, each in banks.items() if each.at is None and name not in copies] or [*banks]
-    if named := _value_at(raw, paths[0]).get("name") or _value_at(raw, paths[-1]).get("clusterBank"):
-        choices = [name for name in banks if name == named]
+    named = _value_at(raw, paths[0]).get("name") or _value_at(raw, paths[-1]).get("clusterBank")
+    choices = _candidate_banks(banks, named)
     if len(choices) != 1 or not banks[choices[0]].cluster_bank:
         raise InvalidSpec(
             f"set {' and '.join(missing)}: there is a default only if a ClusterBackupBank provides the namespace's only"
@@ -62,6 +63,15 @@ def set_default_references(api: KubeApi, key: Key, raw: Raw) -> float | None:
         reference["name" if path == paths[0] else "clusterBank"] = choices[0]
     api.merge_patch(object_path(key.kind, key.namespace, key.name), patch)
     return CONFLICT_SECONDS
+
+
+def _candidate_banks(banks: Mapping[str, BackupBankSpec], named: str | None) -> list[str]:
+    if named:
+        return [name for name in banks if name == named]  # the other reference of the object has chosen
+    # A bank that receives copies, or shows a past state, counts only if there is no other.
+    copy_targets = {each.copy_to.name for each in banks.values() if each.copy_to}
+    primary = [name for name, each in banks.items() if each.at is None and name not in copy_targets]
+    return primary or [*banks]
 
 
 def _value_at(raw: Raw, path: str) -> Raw:

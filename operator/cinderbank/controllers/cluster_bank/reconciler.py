@@ -10,14 +10,13 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import timedelta
 
 from cinderbank.api.backup_bank import is_read_only
-from cinderbank.api.bank_status import COPIED
 from cinderbank.api.cluster_backup_bank import (
     ClusterBackupBankSpec,
     ClusterBackupBankStatus,
     NamespaceProblem,
     PvcCounts,
 )
-from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank
+from cinderbank.api.view import AnyKind, ClusterBackupBank
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.controllers.cluster_bank.children import delete_child, ensure_child, ensure_policy, is_child
 from cinderbank.controllers.cluster_bank.namespaces import NamespaceState, read_namespaces
@@ -27,6 +26,13 @@ from cinderbank.controllers.cluster_bank.overview import (
     judge_namespace,
     objective_of,
     with_overview,
+)
+from cinderbank.controllers.cluster_bank.rules import (
+    accepted_condition,
+    banks_error,
+    needs_children,
+    require_working,
+    with_selector_error,
 )
 from cinderbank.controllers.cluster_bank.selector_check import selector_error
 from cinderbank.controllers.context.clients import Context, status_conditions
@@ -42,7 +48,7 @@ from cinderbank.policy.floor import TEAM_POLICIES_ON_TIME
 from cinderbank.policy.objective import ClusterCloud
 from cinderbank.runs.conditions import error_conditions, ready_conditions
 from cinderbank.runs.retry import as_cinderbank_error
-from cinderbank.stores.namespace_banks import PREFIX_IS_BANK, list_namespace_banks
+from cinderbank.stores.namespace_banks import list_namespace_banks
 
 log = logging.getLogger(__name__)
 
@@ -58,7 +64,8 @@ BOUND_STATES = ("protected", "pending", "unprotected", "skipped")
 
 class ClusterBankReconciler:
     def __init__(self, context: Context, wake: Callable[[Key, float], None]) -> None:
-        self._context, self._wake = context, wake
+        self._context = context
+        self._wake = wake
         self._parents: dict[Key, ClusterBackupBank] = {}
         self._failing: set[Key] = set()
         self._selected: dict[Key, set[str]] = {}
@@ -69,8 +76,10 @@ class ClusterBankReconciler:
 
     def on_event(self, is_deleted: bool, raw: Raw) -> None:
         """Queue a ClusterBackupBank from its watch, unless only its status has changed."""
-        key, after = key_of(raw), ClusterBackupBank(raw)
-        before, self._parents[key] = self._parents.get(key), after
+        key = key_of(raw)
+        after = ClusterBackupBank(raw)
+        before = self._parents.get(key)
+        self._parents[key] = after
         if is_deleted or after.is_deleting or before is None or before.metadata.generation != after.metadata.generation:
             self._wake(key, 0.0)
 
@@ -90,7 +99,8 @@ class ClusterBankReconciler:
 
     def see(self, key: Key, raw: Raw) -> None:
         if self._parents and key.kind in (BACKUP_BANK, VOLUME_BACKUP_POLICY):
-            found, status = AnyKind(raw), raw.get("status") or {}
+            found = AnyKind(raw)
+            status = raw.get("status") or {}
             version = found.metadata.generation, found.condition("Ready").reason, status.get("volumesCovered")
             if self._versions.get(key) != version:
                 self._versions[key] = version
@@ -123,7 +133,8 @@ class ClusterBankReconciler:
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
         """Reconcile once, and return the seconds until the next call. The status shows every error."""
-        context, is_deleting = self._context, AnyKind(raw).is_deleting
+        context = self._context
+        is_deleting = AnyKind(raw).is_deleting
         if FINALIZER not in raw["metadata"].get("finalizers", ()):
             if is_deleting:
                 return None
@@ -141,7 +152,9 @@ class ClusterBankReconciler:
             error = as_cinderbank_error(raised)
             log.warning("%s: %s", error.reason, error.message, exc_info=error is not raised)
             unknown = Condition("Protected", "Unknown", "NotConfirmed", "the Ready condition explains why")
-            self._write(raw, ClusterBackupBankStatus(), [*error_conditions(error), _accepted(raw, error), unknown])
+            self._write(
+                raw, ClusterBackupBankStatus(), [*error_conditions(error), accepted_condition(raw, error), unknown]
+            )
             return min(context.retry_seconds, 5 * self._wake_seconds) if is_deleting else context.retry_seconds
         self._failing.discard(key)
         return 0.0 if is_repeated_soon else context.retry_seconds
@@ -150,40 +163,45 @@ class ClusterBankReconciler:
         """Update all namespaces and the status. Return True if the prefix has only just been accepted."""
         policy = _valid_default_policy(key, spec)
         stored, store_error = self._list_stored_banks(spec)
-        accepted = _accepted(raw, store_error)
+        accepted = accepted_condition(raw, store_error)
         namespaces = self._read_namespaces(spec, stored)
-        # A new BackupBank is refused until the stored status has the condition Accepted.
-        is_newly_accepted = accepted.status == "True" and not AnyKind(raw).holds("Accepted")
-        may_create = accepted.status == "True" and not is_newly_accepted
-        banks, problems = self._update_namespaces(key.name, spec, policy, namespaces, may_create=may_create)
+
+        # A new BackupBank is refused until the stored status has the condition Accepted. So the first reconciliation
+        # only stores that condition, and the next one creates the children.
+        was_accepted = bool(AnyKind(raw).holds("Accepted"))
+        is_newly_accepted = accepted.status == "True" and not was_accepted
+        banks, problems = self._update_namespaces(key.name, spec, policy, namespaces, may_create=was_accepted)
         selected = {name for name, state in namespaces.items() if state.is_selected}
         self._selected[key] = selected
-        unserved = [name for name in stored if name not in selected]
-        status = ClusterBackupBankStatus(
-            namespaces=len([each for each in banks if each.holds("Ready")]),
-            problems=tuple(problems[:MAX_PROBLEMS]) or None,
-            unserved_banks=tuple(unserved[:MAX_UNSERVED_BANKS]) or None,
-        )
+        status = _status_of_banks(banks, problems, unserved=[name for name in stored if name not in selected])
+
+        # Ready names the most basic failure. None of them stops the report on the PVCs, which matters most then.
         cloud, cloud_error = self._check_cloud(spec)
         invalid_selector = selector_error(spec)
-        failure = store_error or cloud_error or invalid_selector or _banks_error(banks, is_new=is_newly_accepted)
-        if failure is None:
-            conditions = [*ready_conditions("Validated", _headline(status, problems)), accepted]
-        else:
-            conditions = [*error_conditions(failure), accepted]
+        failure = store_error or cloud_error or invalid_selector or banks_error(banks, is_new=is_newly_accepted)
+        ready = error_conditions(failure) if failure else ready_conditions("Validated", _headline(status, problems))
+        conditions = [*ready, accepted]
+
         verdicts: dict[str, NamespaceVerdicts] = {}
         if self._makes_backups(key.name, spec):
-            since = AnyKind(raw).metadata.creation_timestamp or self._context.clock.now()
-            required = Requirements(key.name, policy, cloud, since)
-            verdicts = {name: judge_namespace(self._context, required, state) for name, state in namespaces.items()}
+            verdicts = self._judge_namespaces(raw, policy, cloud, namespaces)
             status, protected = with_overview(status, verdicts)
-            if invalid_selector is not None and protected.status == "True":
-                # The PVCs that the selector was meant for count as skipped.
-                protected = Condition("Protected", "Unknown", invalid_selector.reason, invalid_selector.message)
-            conditions.append(protected)
+            conditions.append(with_selector_error(protected, invalid_selector))
         self._report_to_namespaces(key.name, namespaces, verdicts)
         self._write(raw, status, conditions)
         return is_newly_accepted
+
+    def _judge_namespaces(
+        self,
+        raw: Raw,
+        policy: VolumeBackupPolicySpec | None,
+        cloud: ClusterCloud,
+        namespaces: Mapping[str, NamespaceState],
+    ) -> dict[str, NamespaceVerdicts]:
+        metadata = AnyKind(raw).metadata
+        since = metadata.creation_timestamp or self._context.clock.now()
+        required = Requirements(metadata.name, policy, cloud, since)
+        return {name: judge_namespace(self._context, required, state) for name, state in namespaces.items()}
 
     def _list_stored_banks(self, spec: ClusterBackupBankSpec) -> tuple[list[str], CinderbankError | None]:
         """Return the names of the banks under the prefix, or none and the error."""
@@ -218,11 +236,12 @@ class ClusterBankReconciler:
             try:
                 if not state.is_selected:
                     self._release(namespace, name, state)
-                elif may_create and _needs_children(name, spec, state):
+                elif may_create and needs_children(name, spec, state):
                     self._update_children(namespace, name, spec, policy, state)
-                    banks.append(bank := AnyKind(state.banks.get(name)))
+                    bank = AnyKind(state.banks.get(name))
+                    banks.append(bank)
                     # The policy of a read-only bank only populates PVCs, and is never Ready.
-                    _require_working(bank, AnyKind(None if is_read_only(spec.bank) else state.policies.get(name)))
+                    require_working(bank, AnyKind(None if is_read_only(spec.bank) else state.policies.get(name)))
             except CinderbankError as error:
                 problems.append(_problem(namespace, error.reason, error.message))
         # These come last, because the default policy makes up for them, and the list may be cut.
@@ -260,7 +279,8 @@ class ClusterBankReconciler:
         policy: VolumeBackupPolicySpec | None,
         state: NamespaceState,
     ) -> None:
-        api, key = self._context.api, Key(BACKUP_BANK, namespace, name, "")
+        api = self._context.api
+        key = Key(BACKUP_BANK, namespace, name, "")
         try:
             state.banks[name] = ensure_child(api, key, spec.bank_for(name, namespace), state.banks.get(name), {})
             if policy is None:
@@ -274,22 +294,30 @@ class ClusterBankReconciler:
 
     def _release(self, namespace: str, name: str, state: NamespaceState) -> None:
         """Delete the policy of a namespace that leaves, and then its BackupBank. Raises while runs need the bank."""
-        context, bank = self._context, state.banks.get(name)
+        context = self._context
+        bank = state.banks.get(name)
         delete_child(context.api, state.policies.get(name))
         if bank is None or not is_child(bank):
             return
         if "selection" in (bank.get("status") or {}):
             self._wake(key_of(bank), 0.0)  # its own reconciliation ends its garbage collection
         keys = context.inventory.keys()
-        for key in (
-            each for each in keys if each.namespace == namespace and each.kind in (VOLUME_BACKUP, VOLUME_RESTORE)
-        ):
-            run = {} if context.inventory.is_finished(key) else find_object(context.api, key) or {}
-            status, credentials = run.get("status") or {}, run.get("spec", {}).get("cloudCredentialsRef", {})
-            if credentials.get("clusterBank") and (status.get("intents") or status.get("swap")):
+        for key in keys:
+            if key.namespace == namespace and self._needs_bank_to_clean_up(key):
                 message = f"waiting until {key.kind} {namespace}/{key.name} has cleaned up; spec.cancel ends it"
                 raise Unavailable(message, reason="CleaningUp")
+        # Only the object goes. Its backups stay under the prefix, where the namespace finds them if it returns.
         delete_child(context.api, bank)
+
+    def _needs_bank_to_clean_up(self, key: Key) -> bool:
+        """Return True for an unfinished run that has begun a step or a rollback with the cluster's credentials."""
+        if key.kind not in (VOLUME_BACKUP, VOLUME_RESTORE) or self._context.inventory.is_finished(key):
+            return False
+        run = find_object(self._context.api, key) or {}
+        credentials = run.get("spec", {}).get("cloudCredentialsRef", {})
+        status = run.get("status") or {}
+        has_begun = status.get("intents") or status.get("swap")
+        return bool(credentials.get("clusterBank") and has_begun)
 
     def _finalize(self, key: Key, raw: Raw, spec: ClusterBackupBankSpec) -> None:
         waits = []
@@ -348,40 +376,18 @@ def _problem(namespace: str, reason: str, message: str) -> NamespaceProblem:
     return NamespaceProblem(namespace=namespace, reason=reason, message=truncate_text(message, 500))
 
 
+def _status_of_banks(
+    banks: Collection[AnyKind], problems: Sequence[NamespaceProblem], unserved: Sequence[str]
+) -> ClusterBackupBankStatus:
+    return ClusterBackupBankStatus(
+        namespaces=len([each for each in banks if each.holds("Ready")]),
+        problems=tuple(problems[:MAX_PROBLEMS]) or None,
+        unserved_banks=tuple(unserved[:MAX_UNSERVED_BANKS]) or None,
+    )
+
+
 def _headline(status: ClusterBackupBankStatus, problems: Sequence[NamespaceProblem]) -> str:
     headline = f"the object store and the cloud work; namespaces with a bank: {status.namespaces}"
     if not problems:
         return headline
     return f"{headline}; with a problem: {format_names(sorted({each.namespace for each in problems}), most=5)}"
-
-
-def _accepted(raw: Raw, error: CinderbankError | None) -> Condition:
-    """Return the condition Accepted. Once it is True it stays so, because the prefix cannot be changed."""
-    if error is None or AnyKind(raw).holds("Accepted"):
-        return Condition("Accepted", "True", "Validated", "each namespace gets its own bank under the prefix")
-    return Condition("Accepted", "False" if error.reason == PREFIX_IS_BANK else "Unknown", error.reason, error.message)
-
-
-def _needs_children(name: str, spec: ClusterBackupBankSpec, state: NamespaceState) -> bool:
-    has_child = name in state.banks and is_child(state.banks[name])
-    return has_child or state.is_stored or (state.needs_bank and not is_read_only(spec.bank))
-
-
-def _require_working(*children: AnyKind) -> None:
-    for child in children:
-        if (ready := child.condition("Ready")).status == "False":
-            raise Unavailable(f"{child.raw['kind']}: {ready.message}", reason=ready.reason)
-        if (copies := BackupBank(child.raw).status.copies) and copies.reason:
-            message = f"the ClusterBackupBank of spec.bank.copyTo gets no copies: {child.condition(COPIED).message}"
-            raise Unavailable(message, reason=copies.reason)
-
-
-def _banks_error(banks: Collection[AnyKind], *, is_new: bool) -> CinderbankError | None:
-    """Return why none of the banks works. Only their validation tests writes, the key and Object Lock."""
-    if any(each.holds("Ready") for each in banks) or not (banks or is_new):
-        return None
-    for bank in banks:
-        if (ready := bank.condition("Ready")).status == "False":
-            error_type = InvalidSpec if bank.holds("Stalled") else Unavailable
-            return error_type(f"namespace {bank.metadata.namespace}: {ready.message}", reason=ready.reason)
-    return Unavailable("the banks of the namespaces are being validated", reason="BankNotReady")

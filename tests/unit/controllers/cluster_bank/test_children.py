@@ -1,10 +1,24 @@
 """Tests when the BackupBank and the policy of a namespace are created, repaired, recreated and left alone."""
 
-from cinderbank.controllers.cluster_bank.children import TRIGGER_ANNOTATION, delete_child, ensure_child, ensure_policy
-from cinderbank.errors import CinderbankError
+from functools import cache
+from itertools import product
+
+import pytest
+import yaml
+
+from cinderbank.controllers.cluster_bank.children import (
+    TRIGGER_ANNOTATION,
+    changed_immutable_fields,
+    delete_child,
+    ensure_child,
+    ensure_policy,
+)
+from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
 from cinderbank.kube.objects import key_of
 from cinderbank.kube.paths import object_path
 from tests.fakes.kube import FakeKube
+from tests.gitops.flux import holds
+from tests.rig.paths import CLONE
 from tests.tables import for_each_row
 from tests.unit.controllers.cluster_bank.objects import DELETING, NAME, bank, parent, policy
 
@@ -39,6 +53,72 @@ BANKS = {
 @for_each_row(BANKS)
 def test_a_bank_gets_the_spec_of_its_parent(raw, expected):
     assert ensure_bank(FakeKube(), raw) == expected
+
+
+REFUSED_PATCHES = {
+    "an immutable field, in any words": (bank(site="other"), InvalidSpec("no"), ["delete", "Conflict"]),
+    "an admission policy with our words": (
+        bank(chunkSizeMiB=8),
+        InvalidSpec("cannot be changed"),
+        ["InvalidConfiguration"],
+    ),
+    "an outage": (bank(site="other"), Unavailable("down"), ["Unavailable"]),
+}
+
+
+@for_each_row(REFUSED_PATCHES)
+def test_a_bank_is_recreated_only_for_an_immutable_field(raw, error, expected):
+    api = FakeKube()
+    api.failing["patch"] = error
+    assert ensure_bank(api, raw) == expected
+
+
+def test_a_policy_is_never_recreated():
+    assert [*transition_rules(spec_schema("volumebackuppolicies"))] == []
+    api = FakeKube()
+    api.failing["patch"] = InvalidSpec("schedule cannot be changed")
+    with pytest.raises(InvalidSpec):
+        ensure_policy(api, "shop", NAME, parent().policy_for(NAME), store(api, policy()), is_stored=True)
+    assert api.writes == []
+
+
+@cache
+def spec_schema(plural):
+    crd = yaml.safe_load((CLONE / f"crds/{plural}.cinderbank.io.yaml").read_text())
+    return crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
+
+
+def transition_rules(schema, path=()):
+    """Yield each rule that compares with the stored object, with the path and the schema that it is attached to."""
+    for rule in schema.get("x-kubernetes-validations", ()):
+        if "oldSelf" in rule["rule"]:
+            yield rule, path, schema
+    for name, part in schema.get("properties", {}).items():
+        yield from transition_rules(part, (*path, name))
+
+
+def spec_with(path, part):
+    for name in reversed(path):
+        part = {name: part}
+    return {"s3": {}} | part
+
+
+def test_the_immutable_fields_are_those_of_the_crd():
+    immutable = set()
+    for rule, path, schema in transition_rules(spec_schema("backupbanks")):
+        name = rule["fieldPath"].removeprefix(".")
+        assert "default" not in schema["properties"][name], "the API server would add it to only one side"
+        field = ".".join((*path, name))
+        immutable.add(field)
+        variants = [{name: "value"}, {name: ""}]
+        if name not in schema["required"]:
+            variants.append({})
+        for old, new in product(variants, repeat=2):
+            expected = [] if holds(rule["rule"], {"oldSelf": old, "self": new}) else [field]
+            assert changed_immutable_fields(spec_with(path, old), spec_with(path, new)) == expected
+    properties = spec_schema("backupbanks")["properties"]
+    every_field = dict.fromkeys(properties, "value") | {"s3": dict.fromkeys(properties["s3"]["properties"], "value")}
+    assert set(changed_immutable_fields(every_field, {"s3": {}})) == immutable
 
 
 DELETIONS = {

@@ -4,8 +4,15 @@ import pytest
 
 from cinderbank.api.view import AnyKind
 from cinderbank.controllers.cluster_bank.namespaces import NamespaceState
-from cinderbank.controllers.cluster_bank.reconciler import _accepted, _banks_error, _needs_children, _require_working
+from cinderbank.controllers.cluster_bank.rules import (
+    accepted_condition,
+    banks_error,
+    needs_children,
+    require_working,
+    with_selector_error,
+)
 from cinderbank.errors import InvalidSpec, Unavailable
+from cinderbank.facts import Condition
 from cinderbank.stores.namespace_banks import PREFIX_IS_BANK
 from tests.tables import for_each_row
 from tests.unit.controllers.cluster_bank.objects import NAME, bank, parent, policy, with_conditions
@@ -20,7 +27,7 @@ PREFIXES = {
 
 @for_each_row(PREFIXES)
 def test_whether_the_prefix_is_accepted(before, error, after):
-    assert _accepted(with_conditions({}, Accepted=before), error).status == after
+    assert accepted_condition(with_conditions({}, Accepted=before), error).status == after
 
 
 NAMESPACES = {
@@ -35,7 +42,7 @@ NAMESPACES = {
 
 @for_each_row(NAMESPACES)
 def test_whether_a_namespace_gets_children(facts, mode, expected):
-    assert _needs_children(NAME, parent(accessMode=mode), NamespaceState("shop", True, **facts)) == expected
+    assert needs_children(NAME, parent(accessMode=mode), NamespaceState("shop", True, **facts)) == expected
 
 
 WORKING = with_conditions(bank(), Ready="True")
@@ -52,7 +59,7 @@ BANKS = {
 
 @for_each_row(BANKS)
 def test_whether_the_banks_prevent_ready(banks, is_new, expected):
-    error = _banks_error([*map(AnyKind, banks)], is_new=is_new)
+    error = banks_error([*map(AnyKind, banks)], is_new=is_new)
     assert (error and (type(error), error.reason)) == expected
 
 
@@ -66,5 +73,17 @@ PROBLEMS = {
 @for_each_row(PROBLEMS)
 def test_the_problem_of_a_namespace(child, named):
     with pytest.raises(Unavailable, match=named) as raised:
-        _require_working(AnyKind(WORKING), AnyKind(policy()), AnyKind(child))
+        require_working(AnyKind(WORKING), AnyKind(policy()), AnyKind(child))
     assert raised.value.reason == "Cause"
+
+
+SELECTORS = {
+    "valid": ("True", None, "True"),
+    "invalid": ("True", InvalidSpec("team-*"), "Unknown"),
+    "it hides no unprotected PVC": ("False", InvalidSpec("team-*"), "False"),
+}
+
+
+@for_each_row(SELECTORS)
+def test_protected_needs_a_valid_selector(counted, error, shown):
+    assert with_selector_error(Condition("Protected", counted, "Counted", ""), error).status == shown
