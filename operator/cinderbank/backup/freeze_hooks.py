@@ -4,7 +4,7 @@
 
 The long waits come first, while nothing is frozen and `SetMemory.targets` is empty. Once any container may be frozen,
 the leader waits only seconds for an unresponsive one. A back-off of the leader's own backup must not delay a thaw, so
-only FindPods is an Effect.
+only FindPods is an Effect. Freeze and Thaw narrow the types of `Wait.perform`, because only a set takes these steps.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Protocol
 
 from cinderbank.backup.sets import (
     REQUEUED,
@@ -29,6 +29,7 @@ from cinderbank.backup.sets import (
 )
 from cinderbank.backup.steps import BackupMemory, BackupObserved
 from cinderbank.errors import CinderbankError, Permanent
+from cinderbank.ports.clock import Clock
 from cinderbank.runs import intents
 from cinderbank.runs.state import Memory, required
 from cinderbank.runs.steps import Effect, Step, Wait
@@ -52,6 +53,13 @@ _COMMAND_TIMED_OUT = SnapshotProblem("HookTimeout", "its command did not finish;
 _POD_NOT_FROZEN = SnapshotProblem(
     "HookInterrupted", "the hook did not run there, and the Pod may have written during the snapshots"
 )
+
+
+class _HookContext(Protocol):
+    """What these steps use of `set_rules.SetContext`."""
+
+    hooks: Hooks
+    clock: Clock
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +86,7 @@ class FindPods(Effect):
 
     state: SetMemory
 
-    def perform(self, o: BackupObserved, context: Any, memory: BackupMemory) -> BackupMemory:
+    def perform(self, o: BackupObserved, context: _HookContext, memory: BackupMemory) -> BackupMemory:
         return replace(memory, set=_check_pods(o, context.hooks, _begin_check(o, self.state)))
 
 
@@ -92,28 +100,11 @@ class Freeze(Wait):
             return cls(POD_POLL_SECONDS, "WaitingForHookPods", f"nothing is frozen yet{format_awaited_hook(state)}")
         return cls(HOOK_POLL_SECONDS, "Freezing", f"running `before` of the hooks{format_awaited_hook(state)}")
 
-    def perform(self, o: Any, context: Any, memory: Any) -> Any:
-        state = memory.set
+    def perform(self, o: BackupObserved, context: _HookContext, memory: BackupMemory) -> BackupMemory:  # type: ignore[override]
+        state = required(memory.set)
         if state.is_checking:
             return replace(memory, set=_check_pods(o, context.hooks, state))
-        hook = o.request.set.hooks[state.hooks_done]
-        targets = _targets_of(state, hook)
-        replies = _zip_replies(hook, targets, context.hooks.freeze(_freeze_token(memory, state), hook, targets))
-        if not state.hooks_done and not state.waiting_for and {each.response for each in replies} == {POD_BUSY}:
-            return replace(memory, set=_with_pending(_begin_check(o, state), replies))  # another set was faster
-        state = _with_silence(state, any(each.is_silent for each in replies), o.now)
-        silence = _silence_duration(state, context.clock.now())  # a request that gets no response takes seconds
-        pending = [
-            each
-            for each in _pending_replies(o, state, replies)
-            if not each.is_silent or silence <= (BUSY_POD_TIMEOUT if each.response == POD_BUSY else SILENT_POD_TIMEOUT)
-        ]
-        state = _with_problems(state, [each for each in replies if each not in pending])
-        if pending and not _has_failed(state):
-            return replace(memory, set=_with_pending(state, pending))
-        if _has_failed(state):
-            return replace(memory, set=begin_thaw(o, state))
-        return replace(memory, set=_advance_freeze(o, replace(state, hooks_done=state.hooks_done + 1)))
+        return replace(memory, set=_run_next_hook(o, context, state, _freeze_token(memory, state)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,20 +117,12 @@ class EndSnapshots(Step):
     def of(cls, state: SetMemory) -> EndSnapshots:
         return cls(state)
 
-    def perform(self, o: Any, context: Any, memory: Any) -> Any:
-        state, replies = self.state, []
-        for hook in o.request.set.hooks:
-            if state.problem is not None and hook.on_error is OnError.CONTINUE:
-                continue  # another non-fatal problem would not change the result
-            try:
-                new = [each for each in context.hooks.targets(hook) if each not in state.targets]
-                replies += [_PodReply(hook, each, HookState(True, _POD_NOT_FROZEN)) for each in new]
-            except CinderbankError as error:
-                replies.append(_lookup_failure(hook, error))
-                break
-        if any(each.is_silent for each in replies) and state.silent_since is None:
-            return replace(memory, set=replace(memory.set, silent_since=o.now))  # one more try, at once
-        return replace(memory, set=begin_thaw(o, _with_problems(state, replies)))
+    def perform(self, o: BackupObserved, context: _HookContext, memory: BackupMemory) -> BackupMemory:
+        replies = _find_unfrozen_pods(o, context.hooks, self.state)
+        if any(each.is_silent for each in replies) and self.state.silent_since is None:
+            # The Pods could not be listed. The application is frozen, so there is only one more try, at once.
+            return replace(memory, set=replace(required(memory.set), silent_since=o.now))
+        return replace(memory, set=begin_thaw(o, _with_problems(self.state, replies)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,10 +133,10 @@ class Thaw(Wait):
     def of(cls, state: SetMemory) -> Thaw:
         return cls(HOOK_POLL_SECONDS, "Thawing", f"running `after` of the hooks{format_awaited_hook(state)}")
 
-    def perform(self, o: Any, context: Any, memory: Any) -> Any:
-        state = memory.set
+    def perform(self, o: BackupObserved, context: _HookContext, memory: BackupMemory) -> BackupMemory:  # type: ignore[override]
+        state = required(memory.set)
         pending: list[_PodReply] = []
-        for hook in reversed(o.request.set.hooks):
+        for hook in reversed(required(o.request.set).hooks):
             targets = _targets_of(state, hook)
             replies = _zip_replies(hook, targets, _request_thaw(context.hooks, memory, hook, targets))
             pending += _pending_replies(o, state, replies)
@@ -161,8 +144,10 @@ class Thaw(Wait):
             state = _with_problems(state, [*finished.values()])
             state = replace(state, targets=tuple(each for each in state.targets if each not in finished))
             if not all(each.is_silent for each in pending):
-                break
-        return replace(memory, set=_with_pending(state, pending) if state.targets else begin_thaw(o, state))
+                break  # a command is still running, and the earlier hooks have to thaw after it
+        if state.targets:
+            return replace(memory, set=_with_pending(state, pending))
+        return replace(memory, set=begin_thaw(o, state))  # nothing is left, so this ends the stage
 
 
 def holds_freeze(memory: Memory) -> bool:
@@ -184,7 +169,10 @@ def format_awaited_hook(state: SetMemory | None) -> str:
 def begin_thaw(o: BackupObserved, state: SetMemory) -> SetMemory:
     """Return the state that thaws every hook that may have started, or WaitingForRun if nothing is left to thaw."""
     begun = required(o.request.set).hooks[: state.hooks_done + 1]
-    state = replace(state, targets=tuple(each for hook in begun for each in _targets_of(state, hook)))
+    targets: list[HookContainer] = []
+    for hook in begun:
+        targets += _targets_of(state, hook)
+    state = replace(state, targets=tuple(targets))
     if not state.targets:
         return _with_stage(state, SetStage.WAITING_FOR_RUN, o.now + o.request.timeouts.snapshot)
     # `before` may have to end, and `after` is tried three times.
@@ -241,6 +229,47 @@ def _check_pods(o: BackupObserved, pods: Hooks, state: SetMemory) -> SetMemory:
         return _with_pending(state, pending)
     ready_targets = tuple(required(each.target) for each in replies if each.response.problem is None)
     return _advance_freeze(o, replace(decided, targets=ready_targets))
+
+
+def _run_next_hook(o: BackupObserved, context: _HookContext, state: SetMemory, token: str) -> SetMemory:
+    """Start or poll `before` of one hook, and return the next state: wait, go on, or thaw after a fatal problem."""
+    hook = required(o.request.set).hooks[state.hooks_done]
+    targets = _targets_of(state, hook)
+    replies = _zip_replies(hook, targets, context.hooks.freeze(token, hook, targets))
+    is_first_request = state.hooks_done == 0 and not state.waiting_for
+    if is_first_request and {each.response for each in replies} == {POD_BUSY}:
+        # Another set was faster. This one has frozen nothing, so it can afford the long wait of the check.
+        return _with_pending(_begin_check(o, state), replies)
+    state = _with_silence(state, any(each.is_silent for each in replies), o.now)
+    silence = _silence_duration(state, context.clock.now())  # a request that gets no response takes seconds
+    pending = [each for each in _pending_replies(o, state, replies) if _may_keep_others_frozen(each, silence)]
+    state = _with_problems(state, [each for each in replies if each not in pending])
+    if _has_failed(state):
+        return begin_thaw(o, state)
+    if pending:
+        return _with_pending(state, pending)
+    return _advance_freeze(o, replace(state, hooks_done=state.hooks_done + 1))
+
+
+def _may_keep_others_frozen(reply: _PodReply, silence: timedelta) -> bool:
+    if not reply.is_silent:
+        return True  # its command is running, and the container enforces the hook's timeout
+    limit = BUSY_POD_TIMEOUT if reply.response == POD_BUSY else SILENT_POD_TIMEOUT
+    return silence <= limit
+
+
+def _find_unfrozen_pods(o: BackupObserved, pods: Hooks, state: SetMemory) -> list[_PodReply]:
+    """Return a problem for each container that a hook selects now but has not frozen, or for a failed lookup."""
+    replies: list[_PodReply] = []
+    for hook in required(o.request.set).hooks:
+        if state.problem is not None and hook.on_error is OnError.CONTINUE:
+            continue  # another non-fatal problem would not change the result
+        try:
+            unfrozen = [each for each in pods.targets(hook) if each not in state.targets]
+        except CinderbankError as error:
+            return [*replies, _lookup_failure(hook, error)]
+        replies += [_PodReply(hook, each, HookState(True, _POD_NOT_FROZEN)) for each in unfrozen]
+    return replies
 
 
 def _advance_freeze(o: BackupObserved, state: SetMemory) -> SetMemory:

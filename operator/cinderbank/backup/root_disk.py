@@ -12,7 +12,7 @@ and it deletes its first image to free quota for that of the Glance transport.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -78,11 +78,16 @@ class RootImage(SnapshotFacts):
 
 def root_disk_of(server: ServerFacts) -> VolumeFacts:
     """Present a root disk as a volume. Its status is `in-use` if Nova would create an image now."""
-    is_ready = server.status in _READY_STATUSES and not server.task_state
+    if _accepts_image_request(server):
+        status = "in-use"
+    elif server.status == "BUILD":
+        status = "creating"
+    else:
+        status = "busy"
     return VolumeFacts(
         VolumeId(root_disk_id(server.id)),
         f"{server.name[:250]}-root",
-        "in-use" if is_ready else "creating" if server.status == "BUILD" else "busy",
+        status,
         max(1, server.disk_gib),
         bootable=True,
         created_at=server.created_at,
@@ -90,9 +95,14 @@ def root_disk_of(server: ServerFacts) -> VolumeFacts:
     )
 
 
+def _accepts_image_request(server: ServerFacts) -> bool:
+    return server.status in _READY_STATUSES and not server.task_state
+
+
 def with_root_disk(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     """Add the server and its root disk. Raise if it is gone or boots from a volume, and on every error of Nova."""
-    nova, server_id = required(context.nova)(), required(o.request.root_disk_of)
+    nova = required(context.nova)()
+    server_id = required(o.request.root_disk_of)
     server = nova.find_own_server(server_id)
     if server is None:
         raise _server_gone_error(o)
@@ -106,18 +116,34 @@ def with_root_images(o: BackupObserved, context: ReconcileContext) -> BackupObse
     """Add the images as `snapshots`, and the server while one is unfinished. A clean-up does not need Nova."""
     name = intents.root_image_name(required(o.memory.backup_id))
     images = existing_images(context.glance.images_named(name))
-    if images and not o.is_ending and all(each.status != "active" for each in images):
-        # Nova ends its task after the image has become active, so the image must be read last.
-        o = replace(o, server=required(context.nova)().find_own_server(required(o.request.root_disk_of)))
-        images = existing_images(context.glance.images_named(name))
-    last = o.memory.last_error
-    has_failed = intents.has_created(o.memory) or (last is not None and last.reason == OverQuota.default_reason)
-    if has_failed and not images and not o.is_ending:
-        o = replace(o, shares_image_quota=_has_temporary_images(o, context))
-    images.sort(key=lambda each: each.status != "active")
-    # If the server boots from a volume after all, Nova has taken a snapshot of each of its volumes.
-    snapshots = context.cinder.snapshots_named(f"snapshot for {name}") if o.is_ending else ()
-    return replace(o, snapshots=[*(_as_snapshot(each, required(o.memory.source)) for each in images), *snapshots])
+    volume_snapshots: Sequence[SnapshotFacts] = ()
+    if o.is_ending:
+        # If the server boots from a volume after all, Nova has taken a snapshot of each of its volumes. Their name
+        # contains this backup's ID, so the clean-up may delete them.
+        volume_snapshots = context.cinder.snapshots_named(f"snapshot for {name}")
+    else:
+        if images and not any(map(_is_active, images)):
+            # Nova ends its task after the image has become active, so the image must be read last. Otherwise, an
+            # image that has just been finished would look abandoned, and be deleted.
+            nova = required(context.nova)()
+            o = replace(o, server=nova.find_own_server(required(o.request.root_disk_of)))
+            images = existing_images(context.glance.images_named(name))
+        if not images and _may_have_lacked_quota(o.memory):
+            o = replace(o, shares_image_quota=_has_temporary_images(o, context))
+    # A repeated request may have left several images. The rules use the first, and the clean-up deletes all.
+    images.sort(key=_is_active, reverse=True)
+    root_images = [_as_snapshot(each, required(o.memory.source)) for each in images]
+    return replace(o, snapshots=[*root_images, *volume_snapshots])
+
+
+def _is_active(image: ImageFacts) -> bool:
+    return image.status == "active"
+
+
+def _may_have_lacked_quota(memory: BackupMemory) -> bool:
+    """For a backup without an image: True if Glance has refused one, or Nova may have deleted one after its upload."""
+    was_refused = memory.last_error is not None and memory.last_error.reason == OverQuota.default_reason
+    return was_refused or intents.has_created(memory)
 
 
 def _has_temporary_images(o: BackupObserved, context: ReconcileContext) -> bool:
@@ -126,21 +152,36 @@ def _has_temporary_images(o: BackupObserved, context: ReconcileContext) -> bool:
 
 
 def _as_snapshot(image: ImageFacts, disk: VolumeFacts) -> RootImage:
-    obstacle, disk_bytes = "", max(image.virtual_size_bytes or 0, image.size_bytes or 0)
-    if image.properties.get("kernel_id", "") not in ("", "nokernel", "None"):
-        obstacle = "boots a separate kernel image (kernel_id), so its disk cannot boot alone; back it up from inside"
-    elif image.status == "active" and not image.size_bytes:
-        obstacle = "boots from a volume; set that volume's bootable flag, and back it up as a volume"
-    properties = {
-        key: value
-        for key, value in image.properties.items()
-        if is_restored_property(key) and not _PROPERTIES_OF_THIS_IMAGE.match(key)
-    }
-    status, gib = (
-        image.status.replace("active", "available"),
-        max(disk.size_gib, image.min_disk_gib, size_gib(disk_bytes)),
+    return RootImage(
+        id=SnapshotId(image.id),
+        name=image.name,
+        status="available" if _is_active(image) else image.status,
+        volume_id=disk.id,
+        size_gib=_volume_gib_for(image, disk),
+        created_at=image.created_at,
+        properties={key: value for key, value in image.properties.items() if _describes_guest(key)},
+        obstacle=_why_unusable(image),
     )
-    return RootImage(SnapshotId(image.id), image.name, status, disk.id, gib, image.created_at, properties, obstacle)
+
+
+def _volume_gib_for(image: ImageFacts, disk: VolumeFacts) -> int:
+    """Return the largest known size, because the flavor may give none, and Glance may not know the virtual size."""
+    image_bytes = max(image.virtual_size_bytes or 0, image.size_bytes or 0)
+    return max(disk.size_gib, image.min_disk_gib, size_gib(image_bytes))
+
+
+def _describes_guest(key: str) -> bool:
+    return is_restored_property(key) and not _PROPERTIES_OF_THIS_IMAGE.match(key)
+
+
+def _why_unusable(image: ImageFacts) -> str:
+    """Return why a backup of this image would not restore the server, or ""."""
+    if image.properties.get("kernel_id", "") not in ("", "nokernel", "None"):
+        return "boots a separate kernel image (kernel_id), so its disk cannot boot alone; back it up from inside"
+    if _is_active(image) and not image.size_bytes:
+        # Such an image has no data. It only refers to snapshots of the server's volumes.
+        return "boots from a volume; set that volume's bootable flag, and back it up as a volume"
+    return ""
 
 
 def ensure_root_image(o: BackupObserved) -> SnapshotFacts | Step:
@@ -159,10 +200,10 @@ def ensure_root_image(o: BackupObserved) -> SnapshotFacts | Step:
 
 
 def _await_image(o: BackupObserved, server: ServerFacts, image: RootImage) -> Step:
-    age, limit = age_seconds(o, intents.SNAPSHOT), o.request.timeouts.image
-    # Nova creates the image before it sets the task. A cloud may hide the task (None).
-    is_idle = server.task_state is not None and not server.task_state.startswith("image_")
-    if image.status in UNUSABLE_IMAGE or (is_idle and age > intents.SETTLE_SECONDS):
+    age = age_seconds(o, intents.SNAPSHOT)
+    limit = o.request.timeouts.image
+    if _is_abandoned(image, server, age):
+        # No volume was made from it yet, so its deletion loses nothing, and frees the quota for another try.
         error = ResourceFailed(
             f"Nova has abandoned image {image.id} of server {server.id}, which is still {image.status}; its compute"
             " service may have been restarted. Try again, and tell the cloud's administrator if it recurs",
@@ -179,8 +220,24 @@ def _await_image(o: BackupObserved, server: ServerFacts, image: RootImage) -> St
     return Wait(poll_seconds(age), "Snapshotting", f"Nova is copying the root disk into image {image.id}")
 
 
+def _is_abandoned(image: RootImage, server: ServerFacts, requested_seconds_ago: float) -> bool:
+    """True if an unfinished image will never become active. Its age alone proves nothing: a copy can take hours."""
+    if image.status in UNUSABLE_IMAGE:
+        return True
+    if server.task_state is None:
+        return False  # the cloud hides the task, so only spec.timeouts.image ends the wait
+    if _is_being_imaged(server):
+        return False
+    return requested_seconds_ago > intents.SETTLE_SECONDS  # Nova creates the image before it sets the task
+
+
+def _is_being_imaged(server: ServerFacts) -> bool:
+    return (server.task_state or "").startswith("image_")
+
+
 def _request_image(o: BackupObserved, server: ServerFacts) -> Step:
-    memory, last = o.memory, o.memory.last_error
+    memory = o.memory
+    last = o.memory.last_error
     if wait := wait_for_create(o, intents.SNAPSHOT):
         return wait
     error = ResourceFailed(
@@ -202,7 +259,7 @@ def _request_image(o: BackupObserved, server: ServerFacts) -> Step:
 
 
 def _wait_for_server(o: BackupObserved, server: ServerFacts) -> Wait | None:
-    if server.status in _READY_STATUSES and not server.task_state:
+    if _accepts_image_request(server):
         return None
     subject = f'server {server.id} ("{server.name}")'
     if not server.task_state and server.status in _REMEDIES:
@@ -211,8 +268,9 @@ def _wait_for_server(o: BackupObserved, server: ServerFacts) -> Wait | None:
             f" {_REMEDIES[server.status]} {server.id}` and try again, or exclude the server",
             reason="ServerNotReady",
         )
-    timeout = "image" if (server.task_state or "").startswith("image_") else "snapshot"
-    age, limit = age_seconds(o, intents.BUSY), getattr(o.request.timeouts, timeout)
+    timeout = "image" if _is_being_imaged(server) else "snapshot"
+    age = age_seconds(o, intents.BUSY)
+    limit = getattr(o.request.timeouts, timeout)
     message = f"{subject} is busy ({server.task_state or server.status})"
     if age > limit.total_seconds():
         raise ResourceFailed(
@@ -256,7 +314,8 @@ class CreateRootImage(Effect):
 @dataclass(frozen=True, slots=True)
 class CreateVolumeFromImage(CreateVolume):
     def send(self, cinder: Cinder, **labels: Any) -> VolumeFacts:
-        image_id, gib = ImageId(self.snapshot.id), self.snapshot.size_gib
+        image_id = ImageId(self.snapshot.id)
+        gib = self.snapshot.size_gib
         return cinder.create_volume(image_id, size_gib=gib, volume_type=None, availability_zone=None, **labels)
 
 

@@ -169,23 +169,45 @@ def next_member_step(o: BackupObserved, snapshot_step: Callable[[BackupObserved]
 
 def _gather_members(o: BackupObserved) -> Step | None:
     """Return the step that follows a leader or waits for other members. Return None if this member is to lead now."""
-    members, size = required(o.set).members, required(o.request.set).size
-    for each in members:
+    for each in required(o.set).members:
         if each.set is not None and o.memory.backup_id in each.set.members:
+            # That member has become the leader, and has counted this one in.
             return MoveOn(SetMemory(SetStage.FOLLOWING, each.set.deadline, each.backup_id))
     candidates = _leaderless_members(o)
-    waited, limit = o.now - required(o.memory.started_at), o.request.timeouts.snapshot
-    is_slow = any(not each.backup_id and each.is_active for each in candidates)
-    is_missing = len(members) < size or any(not each.backup_id for each in candidates)
-    if (is_slow and waited < limit) or (is_missing and waited < MEMBER_TIMEOUT):
+    if _expects_more_members(o, candidates):
+        size = required(o.request.set).size
         return _set_wait(f"waiting until all {size} VolumeBackups of the set exist and have found their volumes")
-    first = min((each for each in candidates if each.backup_id), key=lambda each: (each.is_stuck, each.name))
-    return None if first.name == o.identity.name else _wait_for_leader(first)
+    # Whoever is still missing is left out. The others are backed up, and their condition Together says so.
+    leader = _elect_leader(candidates)
+    return None if leader.name == o.identity.name else _wait_for_leader(leader)
+
+
+def _expects_more_members(o: BackupObserved, candidates: Sequence[SetMember]) -> bool:
+    """Return True while it is worth waiting for a member. One has a backup ID once it has found its volume."""
+    waited = o.now - required(o.memory.started_at)
+    not_begun = [each for each in candidates if not each.backup_id]
+    if any(each.is_active for each in not_begun) and waited < o.request.timeouts.snapshot:
+        return True  # it is only slow
+    # A member that is stuck or does not exist may never come, so it has its own limit.
+    all_exist = len(required(o.set).members) >= required(o.request.set).size
+    if all_exist and not not_begun:
+        return False
+    return waited < MEMBER_TIMEOUT
+
+
+def _elect_leader(candidates: Sequence[SetMember]) -> SetMember:
+    """Return the first by name that has found its volume. A stuck member leads only if all are stuck."""
+    begun = [each for each in candidates if each.backup_id]
+    healthy = [each for each in begun if not each.is_stuck]
+    return min(healthy or begun, key=lambda each: each.name)
 
 
 def _leaderless_members(o: BackupObserved) -> list[SetMember]:
     members = required(o.set).members
-    led_ids = {backup_id for each in members if each.set is not None for backup_id in each.set.members}
+    led_ids: set[str] = set()
+    for each in members:
+        if each.set is not None:
+            led_ids.update(each.set.members)
 
     def is_leaderless(member: SetMember) -> bool:
         if member.is_ending or member.backup_id in led_ids:
@@ -204,7 +226,8 @@ def _has_stopped_leading(o: BackupObserved, leader: str) -> bool:
 
 def _begin_set(o: BackupObserved) -> Step:
     """Return the leader's first step: find the Pods, wait for quota, or give up a set that exceeds the quota."""
-    shortage, limit = o.shortage, o.request.timeouts.snapshot
+    shortage = o.shortage
+    limit = o.request.timeouts.snapshot
     members = [each for each in _leaderless_members(o) if each.backup_id]
     state = SetMemory(SetStage.FREEZING, o.now, required(o.memory.backup_id), tuple(each.backup_id for each in members))
     if shortage is None:
@@ -233,20 +256,13 @@ def _leader_step(o: BackupObserved, state: SetMemory, snapshot: Callable[[], Ste
     members = [each for each in members if each.leader in ("", state.leader)]
     has_own = o.memory.snapshot_taken_at is not None  # may be newer than the status that `members` shows
     members = [replace(each, has_snapshot=has_own) if each.backup_id == state.leader else each for each in members]
-    is_late, is_unwanted = o.now > state.deadline, o.is_bank_read_only or all(each.is_ending for each in members)
+    is_late = o.now > state.deadline
+    is_unwanted = o.is_bank_read_only or all(each.is_ending for each in members)
     match state.stage:
         case SetStage.FREEZING:
             return MoveOn(begin_thaw(o, state)) if is_unwanted else _freezing_step(o, state)
         case SetStage.SNAPSHOTTING:
-            awaited = [each.name for each in members if each.is_active and not (each.has_snapshot or each.is_root_disk)]
-            if awaited and not is_late:
-                step = snapshot() or _set_wait(f"waiting for the snapshot of VolumeBackup {awaited[0]}")
-                seconds = (state.deadline - o.now).total_seconds()
-                return replace(step, seconds=min(step.seconds, seconds)) if isinstance(step, Wait) else step
-            taken = tuple(each.backup_id for each in members if each.has_snapshot)
-            root_disks = sum(each.is_root_disk for each in required(o.set).members)
-            together = len(taken) + root_disks >= max(required(o.request.set).size, len(state.members))
-            return EndSnapshots.of(replace(state, taken=taken, together=together))
+            return _snapshotting_step(o, state, members, snapshot)
         case SetStage.THAWING:
             if has_delayed_others(o, MAX_THAW_DELAY) and o.now < state.deadline:
                 return StopWaitingForThaw()
@@ -271,6 +287,22 @@ def _freezing_step(o: BackupObserved, state: SetMemory) -> Step:
     if has_delayed_others(o, MAX_FREEZE_DELAY):
         return Yield()
     return Freeze.of(state)
+
+
+def _snapshotting_step(
+    o: BackupObserved, state: SetMemory, members: Sequence[SetMember], snapshot: Callable[[], Step | None]
+) -> Step:
+    """Take the leader's snapshot, and wait for the others until the deadline. The application may be frozen."""
+    awaited = [each.name for each in members if each.is_active and not (each.has_snapshot or each.is_root_disk)]
+    if awaited and o.now <= state.deadline:
+        step = snapshot() or _set_wait(f"waiting for the snapshot of VolumeBackup {awaited[0]}")
+        seconds = (state.deadline - o.now).total_seconds()
+        return replace(step, seconds=min(step.seconds, seconds)) if isinstance(step, Wait) else step
+    # Only the snapshots that are available before the thaw count. Root disks are copied later, and are not missed.
+    taken = tuple(each.backup_id for each in members if each.has_snapshot)
+    root_disks = [each for each in required(o.set).members if each.is_root_disk]
+    expected_count = max(required(o.request.set).size, len(state.members)) - len(root_disks)
+    return EndSnapshots.of(replace(state, taken=taken, together=len(taken) >= expected_count))
 
 
 def _step_after_yield(o: BackupObserved, state: SetMemory) -> Step:
@@ -344,7 +376,8 @@ class GiveUpSet(MoveOn):
 
 def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condition, ...]:
     """Return the condition Together for a backup with spec.set, and Consistent for one with hooks."""
-    set_request, state = required(request.set), memory.set
+    set_request = required(request.set)
+    state = memory.set
     if state is None or state.stage is not SetStage.DONE:
         together = consistent = Condition("", "Unknown", "Pending", "the snapshots of the set are not complete")
     else:
@@ -372,9 +405,10 @@ def snapshot_problem(request: BackupRequest, memory: BackupMemory) -> SnapshotPr
     if request.root_disk_of:
         return None
     state = required(memory.set)
-    if memory.backup_id in state.taken or (
-        state.problem is not None and (state.problem.fatal or not _needs_consistency(request))
-    ):
+    if memory.backup_id in state.taken:
+        return state.problem
+    # This snapshot was not in time. A problem of the set explains that best, unless it would hide that this is fatal.
+    if state.problem is not None and (state.problem.fatal or not _needs_consistency(request)):
         return state.problem
     message = "the snapshot was not available within spec.timeouts.snapshot, or within 80 % of a hook's maxFreeze"
     return SnapshotProblem(TOO_LATE, message, _needs_consistency(request))

@@ -466,55 +466,88 @@ def _choose_s3_keys(cluster: Cluster, arguments: argparse.Namespace, name: str, 
 
 def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupBankSpec, old: Raw | None) -> SecretData:
     """Return the entries of the bank's Secrets, after testing the S3 credentials against the object store."""
-    found: SecretData = {}
-    ca, access = spec.s3.ca_secret_ref, None
-    if secret := spec.s3.credentials_secret_ref:
-        access = _choose_s3_keys(cluster, arguments, secret.name, old)
-        keys = {ACCESS_KEY_ID: access.access_key, SECRET_ACCESS_KEY: access.secret_key}
-        found[secret.name] = {key: value.encode() for key, value in keys.items()}
-        found[secret.name][SESSION_TOKEN] = (access.session_token or "").encode()
-    authorities = ca and (cluster.secret(ca.name) or {}).get(ca.key)
-    if ca and arguments.ca_file:
-        authorities = found.setdefault(ca.name, {})[ca.key] = read_text(arguments.ca_file, MAX_CA_BYTES).encode()
-    if spec.encryption and arguments.key_file:
-        kek = read_key_file(arguments.key_file)  # stored under its id, so that it never replaces another key
-        found.setdefault(spec.encryption.key_secret_ref.name, {})[kek.id] = encode_kek(kek)
+    credentials = spec.s3.credentials_secret_ref
+    access = _choose_s3_keys(cluster, arguments, credentials.name, old) if credentials else None
+    authorities = _read_authorities(cluster, arguments, spec)
+    entries = _new_entries(arguments, spec, access, authorities)
     if access is None:
         say("The object store is not tested from here, because only the operator can assume the role.")
-        return found
-    with secret_files({"ca": authorities or b""}) as folder, _tolerate_unreachable():
+        return entries
+    with secret_files({"ca": authorities}) as folder, _tolerate_unreachable():
         location = s3_location_of(spec, str(folder / "ca") if authorities else None)
         with closing(S3Store(location, access)) as store:
-            now = datetime.now(UTC)
-            view = PointInTimeStore(store, spec.at, now) if spec.at else store
+            view = _view_of(store, spec)
+            is_first_init = not BackupBank(old).status.bank_id
             if not vars(arguments).get("cluster"):
                 _print_consequences(view, spec)
-            elif names := list_namespace_banks(view):
-                is_repeated = bool(BackupBank(old).status.bank_id)
-                if not is_repeated:  # otherwise they are this cluster's own
-                    say(f"The prefix has the banks of these namespaces: {format_names(names)}.")
-                prefix = f"{(spec.s3.prefix or '').strip('/')}/{names[0]}".lstrip("/")
-                with closing(S3Store(replace(location, prefix=prefix), access)) as first:
-                    if not (spec.at or is_repeated):
-                        _require_key(cluster, first, spec, found)
-                    _print_consequences(PointInTimeStore(first, spec.at, now) if spec.at else first, spec)
-            elif not BackupBank(old).status.bank_id:
-                say(
-                    new_bank_warning(
-                        f"{store.where().rstrip('/')}/NAMESPACE", spec.site, is_encrypted=bool(spec.encryption)
-                    )
-                )
+            elif prefix := _find_namespace_bank(view, store.where(), spec, is_first_init=is_first_init):
+                # One spec serves all namespaces, so one of their banks stands for the others.
+                with closing(S3Store(replace(location, prefix=prefix), access)) as sample:
+                    if is_first_init and not spec.at:
+                        _require_key(cluster, sample, spec, entries)
+                    _print_consequences(_view_of(sample, spec), spec)
             if spec.lock and not is_read_only(spec):
                 with suppress(Forbidden):  # the operator tests locking later
                     require_enabled(store)
-    return found
+    return entries
+
+
+def _read_authorities(cluster: Cluster, arguments: argparse.Namespace, spec: BackupBankSpec) -> bytes:
+    """Return the CA certificates of the object store: those of --ca-file, or else the stored ones, if any."""
+    reference = spec.s3.ca_secret_ref
+    if reference is None:
+        return b""
+    stored = cluster.secret(reference.name) or {}
+    if arguments.ca_file:
+        return read_text(arguments.ca_file, MAX_CA_BYTES).encode()
+    return stored.get(reference.key, b"")
+
+
+def _new_entries(
+    arguments: argparse.Namespace, spec: BackupBankSpec, access: S3Credentials | None, authorities: bytes
+) -> SecretData:
+    """Return what is to be stored in each Secret. Several references of the spec may name the same one."""
+    entries: SecretData = {}
+    if access and spec.s3.credentials_secret_ref:
+        entries[spec.s3.credentials_secret_ref.name] = {
+            ACCESS_KEY_ID: access.access_key.encode(),
+            SECRET_ACCESS_KEY: access.secret_key.encode(),
+            SESSION_TOKEN: (access.session_token or "").encode(),  # the token of earlier keys must not stay
+        }
+    ca = spec.s3.ca_secret_ref
+    if ca and arguments.ca_file:
+        entries.setdefault(ca.name, {})[ca.key] = authorities
+    if spec.encryption and arguments.key_file:
+        kek = read_key_file(arguments.key_file)  # stored under its id, so that it never replaces another key
+        entries.setdefault(spec.encryption.key_secret_ref.name, {})[kek.id] = encode_kek(kek)
+    return entries
+
+
+def _view_of(store: S3Store, spec: BackupBankSpec) -> ObjectStore:
+    return PointInTimeStore(store, spec.at, datetime.now(UTC)) if spec.at else store
+
+
+def _find_namespace_bank(store: ObjectStore, where: str, spec: BackupBankSpec, *, is_first_init: bool) -> str | None:
+    """Return the prefix of the first namespace's bank, if there is one. The first `init` also prints what it has found;
+    later, the banks are this cluster's own."""
+    names = list_namespace_banks(store)
+    if not names:
+        if is_first_init:
+            say(new_bank_warning(f"{where.rstrip('/')}/NAMESPACE", spec.site, is_encrypted=bool(spec.encryption)))
+        return None
+    if is_first_init:
+        say(f"The prefix has the banks of these namespaces: {format_names(names)}.")
+    parent_prefix = (spec.s3.prefix or "").strip("/")
+    return f"{parent_prefix}/{names[0]}".lstrip("/")
 
 
 def _require_key(cluster: Cluster, store: ObjectStore, spec: BackupBankSpec, new: SecretData) -> None:
     """Raise InvalidSpec if no key opens this bank. The operator would notice only once its namespace exists."""
-    name = spec.encryption.key_secret_ref.name if spec.encryption else ""
-    keys = (cluster.secret(name) or {}) | new.get(name, {}) if name else {}
-    needed = {kek_id for each in list_keys(store).wrapped.values() for kek_id in each}
+    keys: dict[str, bytes] = {}
+    if spec.encryption:
+        name = spec.encryption.key_secret_ref.name
+        keys = (cluster.secret(name) or {}) | new.get(name, {})
+    needed = set(chain.from_iterable(list_keys(store).wrapped.values()))
     if needed and needed.isdisjoint(parse_kek(key, entry).id for entry, key in keys.items()):
         raise InvalidSpec(f"{store.where()} is encrypted; give the key {' or '.join(sorted(needed))} with --key-file")
 

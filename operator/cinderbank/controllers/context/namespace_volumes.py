@@ -66,22 +66,30 @@ class NamespaceVolumes:
     def _select_own(self, volumes: Iterable[VolumeFacts], *, is_fresh: bool = False) -> list[VolumeFacts]:
         """Return the volumes of this namespace. With `is_fresh`, no cached PersistentVolume is used."""
         volumes = list(volumes)
-        own = {each.id for each in volumes if self._is_tagged(each) and BACKUP_TAG in each.metadata}
-        if len(own) < len(volumes):
-            own.update(self.pvcs.bound_volumes())
-        if unbound := [each for each in volumes if each.id not in own]:
+        # A volume is foreign until one of three proofs applies. The API server is asked only while some are left.
+        foreign = [each for each in volumes if not self._is_own_temporary(each)]
+        if foreign:
+            # A bound PVC overrides every tag, because an administrator may have given the volume to this namespace.
+            bound = self.pvcs.bound_volumes()
+            foreign = [each for each in foreign if each.id not in bound]
+        if foreign:
             owners = self.owners.by_volume(is_fresh=is_fresh)
-            own.update(each.id for each in unbound if self._owns_unbound(each, owners.get(each.id, ())))
-        found = [each for each in volumes if each.id in own]
-        self._shown.update((each.id, each) for each in found)
-        return found
+            foreign = [each for each in foreign if not self._owns_unbound(each, owners.get(each.id, ()))]
+        foreign_ids = {each.id for each in foreign}
+        own = [each for each in volumes if each.id not in foreign_ids]
+        self._shown.update((each.id, each) for each in own)
+        return own
+
+    def _is_own_temporary(self, volume: VolumeFacts) -> bool:
+        """Return True for the temporary volume of one of this namespace's backups. No team's PVC ever gets it."""
+        return self._is_tagged(volume) and BACKUP_TAG in volume.metadata
 
     def _owns_unbound(self, volume: VolumeFacts, owners: Sequence[VolumeOwner]) -> bool:
         if volume.metadata.get(GIVEN_TO_TAG, self.namespace) != self.namespace:
             return False  # it has another team's data, whatever has become of that team's PersistentVolume
         if namespaces := self._namespaces_of(owners):
-            return namespaces == {self.namespace}
-        return self._is_tagged(volume)
+            return namespaces == {self.namespace}  # a PersistentVolume keeps it, for example after a rollback
+        return self._is_tagged(volume)  # a restore or a standby has created it, and nobody else has claimed it
 
     def _namespaces_of(self, owners: Sequence[VolumeOwner]) -> set[str]:
         # The Device transport binds a volume to a PVC in the operator's namespace.
