@@ -46,5 +46,6 @@ def format_spec_duration(duration: timedelta, units: str = "d h m s") -> str:
     remaining, parts = int(duration.total_seconds()), []
     for unit in units.split():
         count, remaining = divmod(remaining, UNIT_SECONDS[unit])
-        parts += [f"{count}{unit}"] * bool(count)
+        if count:
+            parts.append(f"{count}{unit}")
     return "".join(parts)

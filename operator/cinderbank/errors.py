@@ -141,3 +141,8 @@ def needs_human(reason: str, *, retryable: bool) -> bool:
 
 def format_names(names: Collection[str], between: str = ", ", most: int = 10) -> str:
     return between.join([*names][:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
+
+
+def format_count(count: int, noun: str) -> str:
+    """Return "1 volume" or "2 volumes"."""
+    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"

@@ -339,7 +339,8 @@ def plan_catalog_sync(
     for each in present:
         wanted_key = wanted.get(each.name)
         if not each.ours:
-            taken += create.pop(each.name, None) is not None
+            if create.pop(each.name, None) is not None:
+                taken += 1  # another object has the name, and is left alone
         elif each.deleting:
             create.pop(each.name, None)  # created again once it is gone
         elif wanted_key is None or each.key != wanted_key:

@@ -172,7 +172,7 @@ def _print_plan(
 ) -> int:
     rows = [_plan_row(label, lookup.volumes.get(label), spec) for label, spec in specs.items() if label not in problems]
     clouds = [lookup.project.whereabouts] if lookup.project else []
-    print_plan(PlanTable(_plan_columns(rows), rows * arguments.dry_run, [], problems, clouds), arguments)
+    print_plan(PlanTable(_plan_columns(rows), rows if arguments.dry_run else [], [], problems, clouds), arguments)
     if not arguments.dry_run:
         say("Nothing was backed up.")
         if arguments.output == "json":

@@ -105,7 +105,8 @@ def get(arguments: argparse.Namespace) -> int:
     if kinds == [RECOVERY_POINT]:
         with suppress(Forbidden):
             for bank in cluster.all(BACKUP_BANK, everywhere=arguments.all_namespaces):
-                say(f"{view_by_kind(bank).metadata.namespace}: " * arguments.all_namespaces + describe_catalog(bank))
+                prefix = f"{view_by_kind(bank).metadata.namespace}: " if arguments.all_namespaces else ""
+                say(prefix + describe_catalog(bank))
     if missing := names.difference(*map(names_of, found)):
         raise SourceGone(f"no {KIND_WORDS[kinds[0]]} matches {', '.join(sorted(missing))}")
     banks = [raw for raw in listed if raw["kind"] == BACKUP_BANK]

@@ -107,8 +107,9 @@ def report_results(objects: Sequence[Raw], output: str, skipped: Mapping[str, Ob
     else:
         shows_namespace = len({run_of(raw).metadata.namespace for raw in objects}) > 1
         rows = list(map(_result_row, objects))
-        locks = "locked-until" * any(row["locked-until"] for row in rows)
-        print_table(f"{'namespace' * shows_namespace} name phase snapshotAt backupID volumeID {locks}", rows)
+        locks = "locked-until" if any(row["locked-until"] for row in rows) else ""
+        namespace = "namespace" if shows_namespace else ""
+        print_table(f"{namespace} name phase snapshotAt backupID volumeID {locks}", rows)
     sys.stdout.flush()
     for raw in objects:
         _warn_about_fallbacks(raw)

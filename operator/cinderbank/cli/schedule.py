@@ -328,7 +328,7 @@ def _print_policy(body: Raw, runs: list[datetime], lookup: VolumeLookup) -> None
         ("Schedule:", schedule_in_words(spec.schedule)),
         ("Next runs:", "none, as it is suspended" if spec.suspend else ", ".join(f"{it:%a %Y-%m-%d %H:%M %Z}" for it in runs)),
         ("Time zone:", spec.time_zone),
-        ("Keeps:", retention_in_words(spec.retention) + "; --keep-daily and others limit them" * (not spec.retention.has_rules)),
+        ("Keeps:", retention_in_words(spec.retention) + ("" if spec.retention.has_rules else "; --keep-daily and others limit them")),
         ("RPO:", spec.rpo),
     ], width=WIDTH)  # fmt: skip
 

@@ -50,7 +50,8 @@ class ServerPlan:
         set_id = f"{run_label(datetime.now(UTC))}-{secrets.token_hex(4)}"
         for volume_id, server in owners.items():
             is_root = volume_id == root_disk_id(server.id)
-            self.backups[f"{server.name}{' root' * is_root} {len(self.backups) + 1}"] = {
+            label = f"{server.name} root" if is_root else server.name
+            self.backups[f"{label} {len(self.backups) + 1}"] = {
                 "source": {"rootDiskOf": server.id} if is_root else {"volumeID": volume_id},
                 "server": server.model_copy(update={"set_id": set_id}).dump(),
                 "set": {"name": set_id, "size": len(owners)},

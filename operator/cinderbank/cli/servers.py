@@ -100,7 +100,8 @@ class ServerRestore(ServerPlanner):
                     with suppress(Unavailable):
                         status = creator.status(server_id)
         except CinderbankError as error:
-            say(error.message + "; `openstack server list` shows whether it exists" * isinstance(error, OutcomeUnknown))
+            hint = "; `openstack server list` shows whether it exists" if isinstance(error, OutcomeUnknown) else ""
+            say(error.message + hint)
             return False
         say(f"Server {server.name} is {status}.")
         return status == "ACTIVE"

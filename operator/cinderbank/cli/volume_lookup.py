@@ -70,6 +70,7 @@ def _lookup_problem(name: str, found: Sequence[VolumeFacts], all_names: Sequence
         message = f"{len(found)} volumes have the name {name!r}: {', '.join(ids)}"
         return ObjectProblem("VolumeNameAmbiguous", message, "", "Specify the ID of the volume.")
     hint = "".join(f" Did you mean {each!r}?" for each in difflib.get_close_matches(name[:255], all_names, 1))
-    hint += " For the root disk of a server, use --server SERVER --root-disk." * name.endswith("-root")
+    if name.endswith("-root"):
+        hint += " For the root disk of a server, use --server SERVER --root-disk."
     action = f"Check the name, and that this is the project of the volume.{hint}"
     return ObjectProblem("VolumeNotFound", f"the project has no volume {name!r}", "", action)

@@ -28,7 +28,9 @@ def cluster_bank_problems(raw: Raw) -> list[ObjectProblem]:
     if not parent.status.observed_generation:
         is_new = datetime.now(UTC) - (parent.metadata.creation_timestamp or EPOCH) <= FIRST_STATUS_TIMEOUT
         return [ObjectProblem("NotSeen", "no operator has written a status", "", f"{ENABLE_ADVICE}.", is_new)]
-    failed = ["Ready"] * (not parent.holds("Ready")) + ["Protected"] * (parent.holds("Protected") is False)
+    failed = [] if parent.holds("Ready") else ["Ready"]
+    if parent.holds("Protected") is False:
+        failed.append("Protected")
     stale = why_cluster_bank_is_stale(parent, datetime.now(UTC))
     found = [explain_reason("NotSeen", stale)] if stale else []
     found += [explain_reason(it.reason, it.message) for it in map(parent.condition, failed)]

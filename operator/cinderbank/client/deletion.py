@@ -126,12 +126,11 @@ def _plan_for_point(cluster: Cluster, point: RecoveryPoint, *, keeps_data: bool)
         )
     _refuse_cluster_copy(cluster, bank.metadata.name, bank.spec)
     creator = namespace_of(point)
-    foreign = f" It was made in namespace {creator}, and stays while that namespace exists." * (
-        creator not in ("", cluster.namespace)
-    )
     until, now = point.status.locked_until, datetime.now(UTC)
     effect = _describe_erasure(spec.backup_id, point.status.volume_name or spec.volume_id, until, now)
-    effect += foreign + locked_data_note("The backup", until, now)
+    if creator not in ("", cluster.namespace):
+        effect += f" It was made in namespace {creator}, and stays while that namespace exists."
+    effect += locked_data_note("The backup", until, now)
     return DeletionPlan(raw, effect + _copy_effect(cluster, bank.spec, spec.backup_id, now), True)
 
 
@@ -217,7 +216,7 @@ def _plan_for_restore(restore: VolumeRestore, *, keeps_data: bool) -> DeletionPl
         return DeletionPlan(
             raw, f"Volume {status.created_volume_id} is deleted, as spec.onDelete specifies.", erases=True
         )
-    undo = " `rollback --undo` will no longer be possible." * pvc_restore.is_swap
+    undo = " `rollback --undo` will no longer be possible." if pvc_restore.is_swap else ""
     return DeletionPlan(raw, f"The restored volume stays.{undo}")
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.errors import format_count
 
 
 def format_utc(moment: datetime) -> str:
@@ -26,7 +27,7 @@ def format_lock_setting(spec: BackupBankSpec) -> str:
     """Describe the lock that new backups of a bank get, or return "". With `at` there are no new backups."""
     if spec.lock is None or spec.at is not None:
         return ""
-    return f"{spec.lock.mode}, {spec.lock.days} day{'s' * (spec.lock.days != 1)}"
+    return f"{spec.lock.mode}, {format_count(spec.lock.days, 'day')}"
 
 
 def locked_data_note(whose: str, until: datetime | None, now: datetime) -> str:

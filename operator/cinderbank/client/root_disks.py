@@ -29,7 +29,9 @@ def left_out_warning(policy: VolumeBackupPolicy) -> str:
     if not (found := policy.status.root_disks_left_out):
         return ""
     name, shown = policy.metadata.name, found.servers[:10]
-    servers = ", ".join(shown) + f" and {found.count - len(shown)} more" * (found.count > len(shown))
+    servers = ", ".join(shown)
+    if found.count > len(shown):
+        servers += f" and {found.count - len(shown)} more"
     return (
         f"Policy {name} does not back up the root disks of these servers: {servers}. `cinderbank schedule --name {name}"
         f" -n {policy.metadata.namespace} --root-disk` includes them, and `--no-root-disk` ends this warning."

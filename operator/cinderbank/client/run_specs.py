@@ -68,7 +68,9 @@ class UserRestoreRequest(RunRequest):
         }
         given |= {"name": self.name, "to-pvc": self.to_claim, "size-gib": str(self.size_gib or "")}
         pairs = {"tag": self.tag, "map-class": self.map_class, "map-type": self.map_type, "map-zone": self.map_zone}
-        args = [f"--{name}={value}" for name, value in given.items() if value] + ["--delta"] * self.delta
+        args = [f"--{name}={value}" for name, value in given.items() if value]
+        if self.delta:
+            args.append("--delta")
         args += [f"--{name}={key}={value}" for name, own in (pairs | {"set": self.set}).items() for key, value in own]
         return [*args, option] if option else args
 

@@ -179,7 +179,10 @@ def _parse_clock(text: str, half: str) -> time:
     found = time.fromisoformat(f"{hour:0>2}{colon}{rest}")
     if half and not 1 <= found.hour <= 12:
         raise ValueError(text)
-    return found.replace(hour=found.hour % 12 + 12 * (half == "pm")) if half else found
+    if not half:
+        return found
+    first_hour = 12 if half == "pm" else 0
+    return found.replace(hour=first_hour + found.hour % 12)
 
 
 def parse_time_of_day(given: str) -> time:

@@ -134,7 +134,7 @@ class NbdSession:
         try:
             match option:
                 case NbdOption.EXPORT_NAME:
-                    self._send(export + bytes(124 * wants_zeros))
+                    self._send(export + bytes(124 if wants_zeros else 0))
                     return True
                 case NbdOption.ABORT:
                     reply(OptionReply.ACK)
@@ -153,7 +153,7 @@ class NbdSession:
                     if self._negotiate_context(option, body):
                         reply(
                             OptionReply.META_CONTEXT,
-                            struct.pack(">I", ALLOCATION_ID * self._reports_holes) + ALLOCATION,
+                            struct.pack(">I", ALLOCATION_ID if self._reports_holes else 0) + ALLOCATION,
                         )
                 case _:
                     reply(OptionReply.UNSUPPORTED)
@@ -227,7 +227,7 @@ class NbdSession:
             self._send(reply)
 
     def _send_extents(self, cookie: int, extents: Sequence[NbdExtent]) -> None:
-        rows = b"".join(struct.pack(">II", each.length_bytes, HOLE_OF_ZEROS * each.is_hole) for each in extents)
+        rows = b"".join(struct.pack(">II", each.length_bytes, HOLE_OF_ZEROS if each.is_hole else 0) for each in extents)
         self._send_chunk(cookie, ReplyChunk.BLOCK_STATUS, struct.pack(">I", ALLOCATION_ID) + rows)
 
     def _send_error(self, cookie: int, code: int) -> None:

@@ -170,7 +170,8 @@ def recognized_keys(keys: Iterable[str], known: Iterable[str]) -> list[str]:
 
 def _found_keys_hint(auth: Mapping[str, object]) -> str:
     names = recognized_keys(islice(auth, 50), auth_keys())
-    return f"; found: {', '.join(f'auth.{name}' + ' (empty)' * (not auth[name]) for name in names)}" if names else ""
+    fields = [f"auth.{name}" if auth[name] else f"auth.{name} (empty)" for name in names]
+    return f"; found: {', '.join(fields)}" if fields else ""
 
 
 def _parse_entry(name: str, entry: Mapping[str, object], where: str) -> CloudEntry:

@@ -112,7 +112,8 @@ def _load_entry(path: Path, name: str | None, secure_file: str | None, *, search
     clouds = (content := _read_config_file(path)).get("clouds")
     if not isinstance(clouds, dict) or not clouds:
         found = recognized_keys(islice(content, 50), ("clouds", "auth", "apiVersion", "public-clouds", "endpoint"))
-        raise InvalidSpec(f"{path}: there is no entry under `clouds`" + f"; found: {', '.join(found)}" * bool(found))
+        hint = f"; found: {', '.join(found)}" if found else ""
+        raise InvalidSpec(f"{path}: there is no entry under `clouds`{hint}")
     name = name or (next(iter(clouds)) if len(clouds) == 1 else None)
     if name is None or not isinstance(clouds.get(name), dict):
         problem = f"{path} has no cloud {name!r}" if name else f"{path} has {len(clouds)} clouds"

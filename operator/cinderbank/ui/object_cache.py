@@ -263,7 +263,8 @@ class KindCache(ListWatch):
             if is_forbidden:
                 self.items = {}
                 self.changes += 1
-        time.sleep(RETRY_SECONDS + FORBIDDEN_RETRY_SECONDS * is_forbidden)  # however long the round has taken
+        extra_seconds = FORBIDDEN_RETRY_SECONDS if is_forbidden else 0
+        time.sleep(RETRY_SECONDS + extra_seconds)  # however long the round has taken
         return 0.0
 
 

@@ -81,7 +81,8 @@ class RunNow(_PolicyMutation):
         if policy.spec.trigger and policy.spec.trigger != policy.status.last_trigger:
             warnings.append("The previously requested run has not created its backups yet.")
         effect = "The policy backs up its volumes now, and then applies its retention rules."
-        effect += " It stays suspended." * policy.spec.suspend
+        if policy.spec.suspend:
+            effect += " It stays suspended."
         return _plan_change(cluster, raw, spec, lines, effect, "Requested a run of", warnings)
 
 

@@ -211,11 +211,13 @@ class Protect(_VolumeMutation):
         lines = {"Policy": name, **lines} | {
             "Selects": f"each volume named {volume_name}" if "volumeNames" in selector else by_id,
             "Schedule": schedule_in_words(self.schedule),
-            "Next runs": ["now"] * self.at_once + runs,
+            "Next runs": ["now", *runs] if self.at_once else runs,
             "Keeps": kept or "all backups",
             "RPO": rpo,
         }
-        effect = "The policy creates backups and keeps those listed above." + " It deletes the others." * bool(kept)
+        effect = "The policy creates backups and keeps those listed above."
+        if kept:
+            effect += " It deletes the others."
         if self.uses_cluster_bank:
             lines |= {"Volume": "", "Selects": selection_in_words(VolumeBackupPolicySpec.read(spec, "spec"))}
             if self.labels:

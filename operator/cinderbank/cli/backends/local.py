@@ -318,7 +318,7 @@ def _run_and_report(
     for run in runs:
         if (started := run.memory.started_at) and not (run.is_canceled and run in begun.outdated):
             is_repeated = run in begun.outdated and any(each.server_id == run.server_id for each in begun.own)
-            suffix = " A new backup of the current data follows." * is_repeated
+            suffix = " A new backup of the current data follows." if is_repeated else ""
             say(f"Continuing {title(run.raw)}, which began at {started:%Y-%m-%d %H:%M:%S}Z.{suffix}")
     try:
         is_interrupted = _run_with_progress(site, runs, arguments.timeout or math.inf)

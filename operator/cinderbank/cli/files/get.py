@@ -17,7 +17,7 @@ from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.files.arguments import SOURCE, mount, open_volume, source_and_paths
 from cinderbank.cli.output import formats
 from cinderbank.cli.output.destination import Destination, is_stdout
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import InvalidSpec, format_count
 from cinderbank.file_restore.archive import TarMember, escape_name, stream_tar
 from cinderbank.file_restore.extract import require_unused_path, target_exists_error, write_tree
 from cinderbank.file_restore.filesystems import top_name
@@ -91,7 +91,8 @@ def get(arguments: argparse.Namespace) -> int:
         counts = {"files": tally.files, "sizeBytes": tally.size_bytes, "leftOut": len(skipped)}
         print(formats.json_text({"backupID": backup_id, "written": names, **counts}), file=out)
     else:
-        print(f"{', '.join(names) or 'stdout'}: {tally}" + f", {len(skipped)} skipped" * bool(skipped), file=out)
+        note = f", {len(skipped)} skipped" if skipped else ""
+        print(f"{', '.join(names) or 'stdout'}: {tally}{note}", file=out)
     return OK
 
 
@@ -123,11 +124,12 @@ class _Tally:
         self.files = self.size_bytes = 0
 
     def __str__(self) -> str:
-        return f"{self.files} file{'s' * (self.files != 1)}, {format_binary_size(self.size_bytes)}"
+        return f"{format_count(self.files, 'file')}, {format_binary_size(self.size_bytes)}"
 
     def count_members(self, members: Iterable[TarMember]) -> Iterator[TarMember]:
         for info, content in members:
-            self.files += not info.isdir()
+            if not info.isdir():
+                self.files += 1
             yield TarMember(info, map(self._count_bytes, content))
 
     def _count_bytes(self, piece: bytes) -> bytes:

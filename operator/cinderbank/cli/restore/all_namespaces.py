@@ -37,7 +37,7 @@ from cinderbank.client.pvc.plan_reservations import COLUMNS, assess_readiness, p
 from cinderbank.client.restore.dry_run import PlannedRestore, quota_warning, with_excluded_warnings
 from cinderbank.client.restore.plan import RestorePlan, start_plan
 from cinderbank.client.restore.requests import AllPvcsRequest
-from cinderbank.errors import CinderbankError, InvalidSpec, format_names
+from cinderbank.errors import CinderbankError, InvalidSpec, format_count, format_names
 from cinderbank.facts import BackupSelector, RunWarning, SelectionFailure, size_gib
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.runs.retry import as_cinderbank_error
@@ -137,7 +137,8 @@ class ClusterRestore:
             return FAILED if plan.problems else OK
         if plan.objects:
             counts = (len(new), "namespace"), (len(plan.objects), "new volume")
-            if not confirm(f"Create {' and '.join(f'{n} {it}' + 's' * (n > 1) for n, it in counts if n)}?", arguments):
+            what = " and ".join(format_count(count, noun) for count, noun in counts if count)
+            if not confirm(f"Create {what}?", arguments):
                 say("Nothing was restored.")
                 return FAILED
             deadline = time.monotonic() + (arguments.timeout or BANKS_TIMEOUT_SECONDS)
@@ -212,7 +213,9 @@ class ClusterRestore:
             bank.open()
             found = {it.key: it for until in {None, request.as_of} for it in history_in_bank(bank, until)}.values()
             points = self._points[name] = [each for each in found if _is_own(each, name)]
-            notes = [f"namespace {name}: backups that name another namespace are ignored"] * (len(points) < len(found))
+            notes = []
+            if len(points) < len(found):
+                notes.append(f"namespace {name}: backups that name another namespace are ignored")
             wanted = [it for it in points if request.site in (None, it.key.site) and (it.last_claim or it.unreadable)]
             if not wanted and (sites := sorted({it.key.site for it in points if it.last_claim or it.unreadable})):
                 raise InvalidSpec(

@@ -17,6 +17,7 @@ from cinderbank.cli.output.streams import flush_error
 from cinderbank.client.restore.choice import NO_COMMON_RUN
 from cinderbank.client.restore.plan import PlanTable, RestorePlan
 from cinderbank.client.times import format_local_and_utc
+from cinderbank.errors import format_count
 
 FIRST_BACKUP_IS_FULL = "the first backup of a restored volume is a full backup"
 
@@ -89,11 +90,11 @@ def confirm_restores(
 ) -> bool:
     """Return True if the user agrees to start `count` restores. They are a rollback unless `pods` is None."""
     if pods is None and standbys:
-        return confirm(f"Restore {count} volume{'s' * (count > 1)}, and take {standbys} from the standby?", arguments)
+        return confirm(f"Restore {format_count(count, 'volume')}, and take {standbys} from the standby?", arguments)
     if pods is None:
-        return confirm(f"Create {count} new volume{'s' * (count > 1)}?", arguments)
-    restart = f"{len(pods)} Pod{'s' * (len(pods) != 1)}" if pods else "the Pods that use them at that time"
-    question = f"Replace the volumes of {count} PVC{'s' * (count > 1)}, and restart {restart}?"
+        return confirm(f"Create {format_count(count, 'new volume')}?", arguments)
+    restart = format_count(len(pods), "Pod") if pods else "the Pods that use them at that time"
+    question = f"Replace the volumes of {format_count(count, 'PVC')}, and restart {restart}?"
     return confirm(f"{question} The current volumes are retained.", arguments)
 
 

@@ -89,9 +89,9 @@ def find_volumes_named(bank: StoredBank, name: str, site: str | None) -> list[Vo
     names = ((each, (each.name, "/".join(each.claim or ()), (each.claim or ("", ""))[1])) for each in points)
     if found := sorted({each.key.volume_id for each, aliases in names if name in aliases}):
         return found
-    locked = " Without an encryption key, names in encrypted backups cannot be read." * any(
-        each.is_locked for each in points
-    )
+    locked = ""
+    if any(each.is_locked for each in points):
+        locked = " Without an encryption key, names in encrypted backups cannot be read."
     raise SourceGone(
         f"there is no backup of a volume or PVC named {name!r}; `cinderbank bank list` shows the names.{locked}",
         reason="BackupNotFound",

@@ -62,7 +62,7 @@ def _describe_times(minutes: list[int], hours: list[int]) -> str:
         return f"every {hours[1]} hours {at_minutes}"
     if hours != list(range(hours[0], hours[-1] + 1)):
         raise ValueError(hours)
-    span = f" from {hours[0]:02}:{minutes[0]:02} to {hours[-1]:02}:{minutes[-1]:02}" * (len(hours) < 24)
+    span = f" from {hours[0]:02}:{minutes[0]:02} to {hours[-1]:02}:{minutes[-1]:02}" if len(hours) < 24 else ""
     if len(minutes) > 1 and not 60 % len(minutes) and minutes == list(range(0, 60, 60 // len(minutes))):
         return ("every minute" if len(minutes) == 60 else f"every {minutes[1]} minutes") + span
     return f"every hour {at_minutes}{span}"
@@ -108,12 +108,14 @@ def _describe_pattern(pattern: VolumePattern) -> Iterator[str]:
     if names := pattern.volume_names:
         yield "all volumes" if "*" in names else f"volumes named {format_names(names)}"
     if ids := pattern.volume_ids:
-        yield f"volume{'s' * (len(ids) > 1)} {format_names(ids, most=3)}"
+        noun = "volumes" if len(ids) > 1 else "volume"
+        yield f"{noun} {format_names(ids, most=3)}"
     if pattern.metadata:
         yield f"volumes with the metadata {format_labels(pattern.metadata)}"
     if servers := pattern.servers:
         if named := (*servers.names, *servers.ids):
-            yield f"the volumes of server{'s' * (len(named) > 1)} {format_names(named)}"
+            noun = "servers" if len(named) > 1 else "server"
+            yield f"the volumes of {noun} {format_names(named)}"
         if servers.metadata:
             yield f"the volumes of servers with the metadata {format_labels(servers.metadata)}"
 
@@ -134,4 +136,4 @@ def retention_in_words(retention: RetentionSpec) -> str:
     text = ", ".join(rules) or "all backups"
     if retention.expire_gone_after:
         text += f"; backups of a deleted volume expire after {retention.expire_gone_after}"
-    return text + " (dry run: nothing is deleted)" * retention.dry_run
+    return f"{text} (dry run: nothing is deleted)" if retention.dry_run else text

@@ -87,7 +87,8 @@ class _NamespacePlan:
         for namespace, name in (self.sources[each] for each in pvcs):
             args += ["--pvc", name if namespace == self.backend.namespace else f"{namespace}/{name}"]
         bank = self.other_banks.get(pvcs[0]) or request.bank
-        return self.backend.suggest(*args, *request.options(option), *[f"--bank={bank}"] * bool(bank))
+        bank_option = [f"--bank={bank}"] if bank else []
+        return self.backend.suggest(*args, *request.options(option), *bank_option)
 
     def with_advice_for_missing(self, request: ReserveRequest, plans: list[PlannedRestore]) -> list[PlannedRestore]:
         """If only some PVCs lack a matching backup, as after a scale-up, say how to go on without them."""
@@ -264,9 +265,8 @@ class _ReservationPlanner:
         def command(labels: Sequence[str], option: str) -> str:
             if any(it in part.existing and part.existing[it].volume for it in labels):
                 return part.command(request, ["rollback"], labels, option)
-            return part.command(
-                request, ["restore", *["--reserve"] * managed.isdisjoint(labels), "--wait"], labels, option
-            )
+            reserve = ["--reserve"] if managed.isdisjoint(labels) else []
+            return part.command(request, ["restore", *reserve, "--wait"], labels, option)
 
         choice = choose_backups(histories_of(plans), choice_mode_of(request))
         plans, part.choice = with_refusals(plans, choice, command), choice
@@ -292,7 +292,7 @@ class _ReservationPlanner:
         bound = {label: it for label, it in part.lookups.items() if label in conflicts and part.existing[label].volume}
         rollbacks = dict(existing_data.rollback_commands(bound, part.choice.backups, rollback))
         times = [it.snapshot_at for each in self.parts for it in each.existing.values()] if conflicts else []
-        mixed = " --mixed-runs" * existing_data.has_mixed_runs(part.existing, part.lookups, part.choice)
+        mixed = " --mixed-runs" if existing_data.has_mixed_runs(part.existing, part.lookups, part.choice) else ""
         for label, problem in conflicts.items():
             data, command = part.existing[label], rollbacks.get(label) or rollback([label], "")
             options = existing_data.options_to_keep(data, self.request, part.choice.backups.get(label), times)

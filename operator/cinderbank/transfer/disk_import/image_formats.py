@@ -71,7 +71,8 @@ def require_format(
     if stated == RAW:
         return
     found = [each for each, signature in _CONTAINERS.items() if re.match(signature, head, re.DOTALL)]
-    found += ["vhd"] * tail.startswith(b"conectix")
+    if tail.startswith(b"conectix"):
+        found.append("vhd")
     if stated in found:
         return
     save_first = "save it as a file, and " if is_stream else ""
