@@ -60,6 +60,14 @@ def observed(state, server, *images, retry_limit=3, **changes):
 
 STEPS = {
     "an idle server": (observed(NEW, IDLE), "CreateRootImage"),
+    "a cloud that hides tasks is migrating it": (
+        observed(NEW, replace(IDLE, status="MIGRATING", task_state=None)),
+        "wait VolumeBusy",
+    ),
+    "a request without effect is no try": (
+        observed(memory(intent(intents.SNAPSHOT, tries=2)), IDLE),
+        "CreateRootImage",
+    ),
     "a stopped server": (observed(NEW, replace(IDLE, status="SHUTOFF")), "CreateRootImage"),
     "no server": (observed(NEW, None), "fail ServerNotFound"),
     "a shelved server": (observed(NEW, SHELVED), "fail ServerNotReady"),

@@ -64,6 +64,7 @@ STEPS = {
     "it is attached": ([REPLACING], seen(ALIVE, replace(OLD, status="in-use")), []),
     "it has another owner": ([REPLACING], seen(ALIVE, volume(tags={OWNER_TAG: "other"}, volume_id="old")), []),
     "a volume that has lost its entry": ([], seen(IDLE, SNAPSHOT), []),
+    "also without a snapshot": ([], seen(IDLE), []),
     "an awaited volume": ([MISSING], seen(new_volume()), []),
     "a late duplicate": ([copy_with(MISSING, sequence=1)], seen(new_volume()), [DeleteVolume("new")]),
     "a renamed duplicate": ([], seen(new_volume(name="mine")), []),

@@ -1,5 +1,7 @@
 """Tests when a standby volume may have the only copy of its data, and which restores it is then denied to."""
 
+from dataclasses import replace
+
 from cinderbank import lineage
 from cinderbank.restore.standby_state import AHEAD_OF_BANK, SOURCE_REPLACED
 from cinderbank.standby.holds import why_protected, with_holds
@@ -58,6 +60,23 @@ HOLDS = {
     "the rest has a newer run": (BOTH, scan_of(None, backup(2)), [AHEAD_OF_BANK, None]),
     "a volume of another run": ([CURRENT, peer(BEHIND)], scan_of(None, backup(2)), [AHEAD_OF_BANK, None]),
     "the rest of an unrelated run": (BOTH, scan_of(RECREATED, backup(2)), [SOURCE_REPLACED, SOURCE_REPLACED]),
+    "recreated, in an incomplete run": (
+        [copy_with(CURRENT, recovery_point=None)],
+        replace(scan_of(RECREATED), targets={}, runs={}),
+        [SOURCE_REPLACED],
+    ),
+    "the complete run is still related": ([CURRENT], scan(1, newest={SOURCE: RECREATED}), [None]),
+    "its own cause goes before that of its run": (
+        BOTH,
+        scan_of(None, backup(1, "recreated")),
+        [AHEAD_OF_BANK, SOURCE_REPLACED],
+    ),
+    "the rest is in its first fill": (
+        [CURRENT, peer(CURRENT, recovery_point=None)],
+        replace(scan_of(None, backup(1)), targets={}),
+        [AHEAD_OF_BANK, AHEAD_OF_BANK],
+    ),
+    "no targets": ([copy_with(each, target=None) for each in BOTH], scan_of(None, backup(1)), [AHEAD_OF_BANK, None]),
     "the rest has no data": ([CURRENT, peer(EMPTY)], scan_of(RECREATED, backup(2)), [SOURCE_REPLACED, None]),
 }
 

@@ -5,7 +5,7 @@ from cinderbank.errors import Unavailable
 from cinderbank.ports.bank import UnreadableBackup
 from cinderbank.restore.standby_state import AHEAD_OF_BANK
 from cinderbank.standby.state import copy_with, with_failure
-from cinderbank.standby.status import conditions, with_summary
+from cinderbank.standby.status import conditions, oldest_snapshot_at, with_summary
 from tests.fakes.backups import NOW
 from tests.tables import for_each_row
 from tests.unit.standby.situations import (
@@ -25,12 +25,14 @@ from tests.unit.standby.situations import (
     SOURCE,
     UPDATED,
     UPDATING,
+    content,
     failover,
     peer,
     scan,
     seen,
     snapshot,
     spec,
+    time_of,
     update,
     volume,
 )
@@ -69,6 +71,28 @@ ROWS = {
     "broken": (CURRENT, quiet(volume("error")), "Failed", "VolumeFailed", "Stalled"),
     "no backups": (CURRENT, seen(IDLE, scan=scan(1, ())), "Failed", "BackupNotFound", "Stalled"),
     "held": (copy_with(CURRENT, hold=AHEAD), quiet(IDLE), "Failed", AHEAD_OF_BANK, "Stalled"),
+    "compared again": (
+        with_failure(BEHIND, "StandbyModified", "", NOW),
+        seen(IDLE),
+        "Modified",
+        "StandbyModified",
+        "Reconciling",
+    ),
+    "other data than its recovery point": (
+        copy_with(CURRENT, content=content(2)),
+        quiet(IDLE),
+        "Updating",
+        "Updating",
+        "Reconciling",
+    ),
+    "held during an update": (
+        copy_with(UPDATING, hold=AHEAD),
+        seen(IDLE, update()),
+        "Failed",
+        AHEAD_OF_BANK,
+        "Stalled",
+    ),
+    "without a scan": (CURRENT, seen(IDLE, scan=None), "Current", "StandbyReady", "Ready Synced"),
     "a lasting failure": (with_failure(BEHIND, "Forbidden", "", NOW), seen(IDLE), "Failed", "Forbidden", "Stalled"),
     "a passing failure": (with_failure(BEHIND, "Conflict", "", NOW), seen(IDLE), "Failed", "Conflict", "Reconciling"),
     "Cinder is stuck": (
@@ -138,3 +162,32 @@ def test_ready_names_the_volume_that_needs_a_person():
     entries = [with_failure(BEHIND, "Conflict", "", NOW), peer(BEHIND, hold=AHEAD)]
     ready = conditions([with_summary(each, observed) for each in entries], observed, ())[0]
     assert ready.message.startswith("shop/log") and "2 of 2" in ready.message
+
+
+def test_only_the_recovery_points_that_it_still_has_count_for_the_lag():
+    assert oldest_snapshot_at([EMPTY, copy_with(HANDED_OVER, recovery_point=content(0)), UPDATED]) == time_of(1)
+
+
+def test_cleaned_up_is_true_without_garbage():
+    assert [each.status for each in conditions([], seen(), ()) if each.type == "CleanedUp"] == ["True"]
+
+
+ADVICE = {
+    "verified": ([CURRENT], IDLE, ["can take"]),
+    "changed": ([CURRENT], CHANGED, ["allowUnverified"]),
+    "an unverified snapshot": (
+        [copy_with(UPDATED, recovery_point=content(1, updated_at=""))],
+        IDLE,
+        ["allowUnverified"],
+    ),
+    "a lost snapshot": ([copy_with(UPDATED, snapshot_id=None)], IDLE, []),
+    "a snapshot of unknown data": ([copy_with(UPDATED, recovery_point=None)], IDLE, []),
+    "no volumes": ([], IDLE, []),
+}
+
+
+@for_each_row(ADVICE)
+def test_the_advice_when_the_bank_is_lost(entries, facts, expected):
+    ready = conditions(entries, seen(facts, scan=None, bank_error=LOST_BANK), ())[0]
+    assert ready.reason == LOST_BANK.reason
+    assert [each for each in ("can take", "allowUnverified") if each in ready.message] == expected

@@ -116,6 +116,7 @@ def test_when_the_next_backup_becomes_the_target(count, minutes, restores, day):
     entries = large_standby([CURRENT] * COUNT)[:count]
     sources = [each.source for each in entries]
     entries = last.assign_targets(entries, seen(scan=scan(2, sources)))
+    entries = last.assign_targets(entries, seen(scan=scan(2, sources), now=NOW + minutes * MINUTE))  # begins no round
     entries = last.assign_targets(entries, seen(*restores, scan=scan(3, sources), now=NOW + minutes * MINUTE))
     assert {each.target.backup_id for each in entries} == {backup_id(day)}
 

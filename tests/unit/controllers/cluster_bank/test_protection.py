@@ -74,3 +74,9 @@ def test_only_a_recent_backup_in_the_clusters_bank_ends_own_bank_only(cluster_da
 def test_the_condition_protected(reasons, status):
     entries = [PvcEntry(namespace="shop", name=f"pvc-{number}", reason=it) for number, it in enumerate(reasons)]
     assert summarize_protection(entries)[2].status == status
+
+
+def test_the_worst_pvcs_are_listed_first_and_protected_ones_not_at_all():
+    reasons = ["Excluded", "", "NoBackupYet", "TooOld", "PVCLost"]
+    _, listed, _ = summarize_protection([PvcEntry(namespace="shop", name="data", reason=it) for it in reasons])
+    assert [each.reason for each in listed] == ["PVCLost", "TooOld", "NoBackupYet", "Excluded"]

@@ -72,8 +72,9 @@ PROBLEMS = {
 
 @for_each_row(PROBLEMS)
 def test_the_problem_of_a_namespace(child, named):
+    copying = bank() | {"status": {"copies": {}}}
     with pytest.raises(Unavailable, match=named) as raised:
-        require_working(AnyKind(WORKING), AnyKind(policy()), AnyKind(child))
+        require_working(AnyKind(WORKING), AnyKind(copying), AnyKind(child))
     assert raised.value.reason == "Cause"
 
 
