@@ -1,0 +1,111 @@
+"""Prints what a release restores and deletes in the histories of run_histories.py, one line for each seed.
+
+    git archive RELEASE | tar x -C TREE
+    PYTHONPATH=TREE/operator python -m tests.golden.make_run_decisions 300 > tests/golden/RELEASE/run_decisions.jsonl
+
+tests/unit/compat/test_run_decisions.py compares today's code with that.
+"""
+
+import hashlib
+import json
+import sys
+from dataclasses import asdict, replace
+from datetime import timedelta
+from zoneinfo import ZoneInfo
+
+from cinderbank.bank.catalog.run_choice import RunChoiceMode, choose_backups, describe_mixed_runs
+from cinderbank.bank.catalog.run_history import HistoryReader, RunMember
+from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.catalog.volume_listing import SiteListing
+from cinderbank.client.catalog.from_bank import BackupRow
+from cinderbank.client.pruning import retention_verdicts
+from cinderbank.client.restore.servers import choose_server_set, members_of
+from cinderbank.errors import CinderbankError
+from cinderbank.facts import BackupSelector
+from cinderbank.policy.consistency_groups import newest_group_members, recovery_points
+from cinderbank.policy.retention import backups_in_kept_groups, evaluate_retention
+from cinderbank.policy.volume_selection import ChildState
+from tests.golden.run_histories import History
+
+ZONE = ZoneInfo("UTC")
+
+
+def read_histories(backups):
+    """The history of each volume name, as a restore and a standby read it from the bank."""
+    members = [RunMember.of(each.about) for each in backups if each.state is ChildState.GOOD]
+    by_key = {each.key: each for each in members}
+    sites = {key.site: SiteListing(key.site) for key in by_key}
+    for site, backup_id, volume_id in by_key:
+        sites[site].volumes[volume_id] = sites[site].shelf(volume_id).with_backup(backup_id, None)
+    reader = HistoryReader(sites.get, lambda keys: map(by_key.get, keys))
+    names = sorted({each.name for each in members})
+    return {name: reader.history(each.key for each in reversed(members) if each.name == name) for name in names}
+
+
+def rows_of(backups):
+    faults = {ChildState.GOOD: "", ChildState.LOST: "damaged"}
+    return [BackupRow(Point.of(it.about, faults[it.state]), it.server) for it in backups if it.state in faults]
+
+
+def restores(history):
+    everything = read_histories(history.backups)
+    for name, backups in everything.items():
+        yield name, [(it.backup_id, it.run_key, it.original_run, it.group, it.number) for it in backups]
+        yield name, [(it.is_complete, it.members, it.missing, it.is_restored) for it in backups]
+    for names in (history.names, history.requested):
+        for mode in RunChoiceMode:
+            choice = choose_backups({name: everything[name] for name in names if name in everything}, mode)
+            yield [(name, each.backup_id) for name, each in choice.backups.items()]
+            yield choice.groups, choice.related, [*map(asdict, choice.held_back)], describe_mixed_runs(choice.backups)
+
+
+def server_restores(history):
+    rows = rows_of(history.backups)
+    points = [each.point for each in rows]
+    during_a_run = history.now - timedelta(days=1) + timedelta(seconds=90)
+    for name in history.servers:
+        for as_of, incomplete in ((None, False), (None, True), (during_a_run, False)):
+            wanted = BackupSelector(as_of=as_of)
+            try:
+                found, warnings = choose_server_set(members_of(rows), name, wanted, incomplete=incomplete, among=points)
+                yield [each.backup_id for each in found.members], warnings
+            except CinderbankError as error:
+                yield error.reason, error.message
+
+
+def policy_verdicts(history, children):
+    needed = backups_in_kept_groups(history.rules, children, ZONE, history.lineages)
+    covered = [each for each in children if each.volume_id in {*history.lineages, *history.rules.expired}]
+    return evaluate_retention(history.rules, covered, ZONE, 0, needed, history.lineages)
+
+
+def retention(history):
+    for policy in ("nightly", "extra"):
+        children = [each.child for each in history.backups if each.policy == policy]
+        yield [(each.child.name, each.kept, each.why) for each in policy_verdicts(history, children)]
+        yield sorted(backups_in_kept_groups(history.rules, children, ZONE, history.lineages).items())
+        yield sorted(each.name for each in recovery_points(children, history.lineages).values())
+        yield sorted(each.name for each in newest_group_members(children, history.lineages, [history.volume_id("a")]))
+
+
+def at_last_site(history):
+    return [each for each in history.backups if each.about.site == history.site]
+
+
+def prune(history):
+    """The reasons for which `bank prune` keeps or deletes each backup, by its ID and oldest first."""
+    rules = replace(history.rules, max_deletes_per_run=1000, expired=frozenset())
+    verdicts = retention_verdicts(rows_of(at_last_site(history)), rules, ZONE, history.now + timedelta(days=1))
+    return dict(sorted((each.child.name, "+".join(each.why)) for each in verdicts))
+
+
+def decisions(history):
+    found = {"prune": " ".join(prune(history).values())}
+    for decide in (restores, server_restores, retention):
+        found[decide.__name__] = hashlib.sha256(json.dumps([*decide(history)]).encode()).hexdigest()[:12]
+    return found
+
+
+if __name__ == "__main__":
+    for seed in range(int(sys.argv[1])):
+        print(json.dumps(decisions(History(seed))))
