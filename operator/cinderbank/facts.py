@@ -473,6 +473,10 @@ class RunBackup:
     def run_key(self) -> tuple[str, str, str]:
         return self.site, self.policy, self.run
 
+    @property
+    def is_made_alone(self) -> bool:
+        return self.run == self.backup_id
+
 
 @dataclass(frozen=True, slots=True)
 class SelectedBackup:

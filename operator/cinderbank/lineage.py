@@ -133,15 +133,64 @@ def source_pvc(tags: Mapping[str, str], volume_metadata: Mapping[str, str]) -> t
     return (namespace, name) if namespace and name else None
 
 
-def run_id_from_tags(tags: Mapping[str, str], backup_name: str) -> str | None:
-    """Return the ID that the backups of one run share at a site: POLICY/TIME, set/NAME or batch/ID. Return None for a
-    backup that was made alone. The repeat of a failed backup is a separate run, as its snapshot is later."""
+MADE_AS_SET = "set"
+MADE_AS_BATCH = "batch"
+
+
+@dataclass(frozen=True, slots=True)
+class TaggedRun:
+    """The run that a backup's tags name. The repeat of a failed backup is a separate run, as its snapshot is later."""
+
+    maker: str
+    """The name of a policy, `MADE_AS_SET` or `MADE_AS_BATCH`."""
+    label: str
+    """The time of the policy's run, the name of the set, or the ID of the command."""
+    is_of_policy: bool = False
+    first_attempt: str = ""
+    """The time of the policy's run, or of the run that it repeats. Empty without `RUN_TAG`."""
+    leader: str = ""
+    """See `SET_LEADER_TAG`."""
+
+    @property
+    def id(self) -> str:
+        """What the backups of this run share at a site: POLICY/TIME, set/NAME or batch/ID."""
+        return f"{self.maker}/{self.label}"
+
+    @property
+    def original_id(self) -> str:
+        """What a policy's run shares with its repeats."""
+        return f"{self.maker}/{self.first_attempt or self.label}"
+
+    @property
+    def id_with_leader(self) -> str:
+        return f"{self.id}#{self.leader}" if self.leader else self.id
+
+
+def without_leader(run_id: str) -> str:
+    """Turn a `TaggedRun.id_with_leader` into the `id`."""
+    return run_id.partition("#")[0]
+
+
+def run_from_tags(tags: Mapping[str, str], *names: str) -> TaggedRun | None:
+    """Return the run of a backup, or None if it was made alone. A policy's run shows in the name of the set or, without
+    a set, in one of the backup's own `names`."""
     set_name = tags.get(SET_TAG, "")
-    if found := _POLICY_RUN_NAME.fullmatch(set_name or backup_name):
-        return f"{found[1][:63]}/{found[2]}"
+    first_attempt = tags.get(RUN_TAG, "")[:14]
+    for name in [set_name] if set_name else names:
+        if found := _POLICY_RUN_NAME.fullmatch(name):
+            return TaggedRun(found[1][:63], found[2], is_of_policy=True, first_attempt=first_attempt)
     if set_name:
-        return f"set/{set_name[:63]}"
-    return f"batch/{tags[BATCH_TAG][:63]}" if tags.get(BATCH_TAG) else None
+        leader = tags.get(SET_LEADER_TAG, "")[:26]
+        return TaggedRun(MADE_AS_SET, set_name[:63], first_attempt=first_attempt, leader=leader)
+    if batch := tags.get(BATCH_TAG):
+        return TaggedRun(MADE_AS_BATCH, batch[:63], first_attempt=first_attempt)
+    return None
+
+
+def run_id_from_tags(tags: Mapping[str, str], backup_name: str) -> str | None:
+    """Return only the ID of `run_from_tags`, as a status shows it."""
+    run = run_from_tags(tags, backup_name)
+    return run.id if run else None
 
 
 def read_count(tags: Mapping[str, str], name: str) -> int:

@@ -95,6 +95,11 @@ class ServerDescription(ApiModel):
     ports: Annotated[tuple[Port, ...], Field(max_length=MAX_SERVER_PORTS)] = ()
     """The network interfaces."""
 
+    @property
+    def needed_volume_ids(self) -> tuple[str, ...]:
+        """The volumes that a complete set of this server has."""
+        return tuple(each.volume_id for each in self.volumes if not each.excluded)
+
     def excluding(self, volume_ids: Collection[str]) -> Self:
         volumes = (it.model_copy(update={"excluded": it.excluded or it.volume_id in volume_ids}) for it in self.volumes)
         return self.model_copy(update={"volumes": tuple(volumes)})

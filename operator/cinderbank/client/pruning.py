@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -10,6 +11,7 @@ from zoneinfo import ZoneInfo
 from cinderbank import lineage
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.catalog.listing import MAX_ID_CLOCK_SKEW, begun_at
+from cinderbank.bank.catalog.membership import RecordedServer, run_id_of
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.facts import VolumeId
 from cinderbank.policy.retention import (
@@ -28,19 +30,23 @@ def retention_verdicts(
 ) -> tuple[RetentionVerdict, ...]:
     """Decide which backups of one site the retention rules keep. The name of a verdict's child is the backup ID. A
     damaged or unreadable backup never counts as good, and is never deleted."""
-    begun: dict[str, datetime] = {}
-    for each in sorted(backups, key=lambda it: it.point.at):
-        begun.setdefault(_run_of(each), each.point.at)
-    children = [_to_child(each, begun[_run_of(each)], now) for each in backups]
+    children = _to_children(backups, now)
     lineages = {each.volume_id: each.volume_id for each in children}
     rules = replace(retention, now=now)
-    needed = backups_in_kept_groups(rules, children, zone, lineages)
-    # The disks of one set may fall into different days. A rule that keeps one of them keeps the server's others too.
-    unlimited = evaluate_retention(replace(rules, max_deletes_per_run=len(children)), children, zone)
-    kept = (each.child for each in unlimited if each.kept and each.child.state is ChildState.GOOD)
-    disks = {(each.run_at, volume_id) for each in kept for volume_id in each.server_volumes}
-    whole = {each.name: RetentionReason.WHOLE_SERVER for each in children if (each.run_at, each.volume_id) in disks}
-    return evaluate_retention(rules, children, zone, needed=whole | needed)
+    needed = dict.fromkeys(_other_disks_of_kept_backups(rules, children, zone), RetentionReason.WHOLE_SERVER)
+    needed |= backups_in_kept_groups(rules, children, zone, lineages)
+    return evaluate_retention(rules, children, zone, needed=needed)
+
+
+def _other_disks_of_kept_backups(rules: RetentionRules, children: Sequence[Child], zone: ZoneInfo) -> list[str]:
+    """Return the backups that share a server's set, complete or not, with one that the rules keep. A root disk is
+    copied hours after the snapshots of its set, so keepDaily alone could keep each disk from another set."""
+    unlimited = replace(rules, max_deletes_per_run=len(children))
+    kept_disks: dict[datetime, set[VolumeId]] = defaultdict(set)
+    for verdict in evaluate_retention(unlimited, children, zone):
+        if verdict.kept and verdict.child.state is ChildState.GOOD:
+            kept_disks[verdict.child.run_at].update(verdict.child.server_volumes)
+    return [each.name for each in children if each.volume_id in kept_disks[each.run_at]]
 
 
 def default_delete_limit(backups: Sequence[BackupRow], last_deleted_at: datetime | None) -> int:
@@ -50,44 +56,59 @@ def default_delete_limit(backups: Sequence[BackupRow], last_deleted_at: datetime
     if not times:
         return MIN_DELETES_PER_RUN
     newest = max(times)
-    since = min(max(last_deleted_at or newest, newest - timedelta(days=8)), newest - timedelta(days=1))
+    quiet_for = newest - (last_deleted_at or newest)
+    period = min(max(quiet_for, timedelta(days=1)), timedelta(days=8))
+    new_backups = [at for at in times if at > newest - period]
     volumes = {each.point.key.volume_id for each in backups}
-    return max(MIN_DELETES_PER_RUN, 2 * len(volumes), 2 * sum(at > since for at in times))
+    return max(MIN_DELETES_PER_RUN, 2 * len(volumes), 2 * len(new_backups))
 
 
 def is_operator_backup(backup: BackupRow) -> bool:
     """Return True if an operator made the backup. Its VolumeBackup may have a hold, which the bank does not record."""
     point = backup.point
-    return lineage.OBJECT_TAG in point.tags or "/" in (lineage.run_id_from_tags({}, point.backup_name) or "")
+    is_named_by_policy = lineage.run_from_tags({}, point.backup_name) is not None
+    return lineage.OBJECT_TAG in point.tags or is_named_by_policy
 
 
-def _run_of(backup: BackupRow) -> str:
+def _to_children(backups: Sequence[BackupRow], now: datetime) -> list[Child]:
+    """Describe the backups as if one policy had made them. The time of a run is that of its first snapshot."""
+    run_times: dict[str, datetime] = {}
+    for each in sorted(backups, key=lambda it: it.point.at):
+        run_times.setdefault(_run_id(each), each.point.at)
+    return [_to_child(each, run_times[_run_id(each)], now) for each in backups]
+
+
+def _run_id(backup: BackupRow) -> str:
     point = backup.point
-    return (
-        lineage.run_id_from_tags(point.tags, point.backup_name)
-        or (backup.server and backup.server.set_id)
-        or point.key.backup_id
-    )
+    return run_id_of(lineage.run_from_tags(point.tags, point.backup_name), _server_of(backup), point.key.backup_id)
+
+
+def _server_of(backup: BackupRow) -> RecordedServer | None:
+    server = backup.server
+    return RecordedServer(server.id, server.set_id, server.needed_volume_ids) if server else None
+
+
+def _state_of(backup: BackupRow, now: datetime) -> ChildState:
+    if backup.point.problem:
+        return ChildState.LOST
+    if backup.point.at > now + MAX_ID_CLOCK_SKEW:
+        # A clock was wrong. The backup stays, but must not count as the newest and displace the real ones.
+        return ChildState.WORKING
+    return ChildState.GOOD
 
 
 def _to_child(backup: BackupRow, run_at: datetime, now: datetime) -> Child:
-    point, server = backup.point, backup.server
-    state = (
-        ChildState.LOST
-        if point.problem
-        else ChildState.WORKING
-        if point.at > now + MAX_ID_CLOCK_SKEW
-        else ChildState.GOOD
-    )
+    point = backup.point
+    server = backup.server
     return Child(
-        point.key.backup_id,
-        point.key.backup_id,
-        point.key.volume_id,
-        run_at,
-        state,
-        point.at,
+        name=point.key.backup_id,
+        uid=point.key.backup_id,
+        volume_id=point.key.volume_id,
+        run_at=run_at,
+        state=_state_of(backup, now),
+        point_at=point.at,
         server_id=server.id if server else "",
-        server_volumes=tuple(VolumeId(it.volume_id) for it in server.volumes if not it.excluded) if server else (),
+        server_volumes=tuple(map(VolumeId, server.needed_volume_ids)) if server else (),
         set_name=point.tags.get(lineage.SET_TAG, ""),
         set_size=lineage.read_count(point.tags, lineage.SET_SIZE_TAG) or 1,
         run_size=lineage.read_count(point.tags, lineage.RUN_SIZE_TAG),

@@ -1,15 +1,20 @@
 """Finds the backups of a policy that are restored together, and which of these groups are complete. Pure functions.
 
-| kind | group | a backup that is in no such group |
-|---|---|---|
-| `SERVER` | the volumes of one server in one run | is complete alone |
-| `HOOKS` | a run with hooks, even if it is split into several sets | is complete alone |
-| `SET` | the backups with one spec.set | is complete alone |
-| `RUN` | all backups of a run | |
-| `CONSISTENT` | one backup whose hooks held | counts if it has no hooks |
-| `FROZEN` | a run whose hooks held for all its backups at once | counts if it has no hooks |
-| `RESTORE` | the backups that a restore treats as a complete run (`bank.catalog.membership`) | |
+`membership.is_complete` decides about every group: each expected volume must have a good backup in it. The kinds differ
+only in the part of a run that they cover, because each serves another restore. An *attempt* is the backups with one
+`run_at`: a scheduled run, or one repeat of its failed backups.
 
+| kind | covers | expected volumes | any other good backup |
+|---|---|---|---|
+| `SERVER` | one server in one attempt | `server_volumes` | is a group alone if it has no server |
+| `SET` | one spec.set | `set_size` | is a group alone if it has no set |
+| `RESTORE` | a run as a restore sees it in the bank | `run_size` | |
+| `RUN` | one attempt, as the policy's objects show it | see `_is_whole_attempt` | |
+| `HOOKS` | a `RUN` with hooks | the same | is a group alone if it has no hooks |
+| `FROZEN` | a `RUN` whose hooks held for all backups at once | the same | is a group alone if it has no hooks |
+| `CONSISTENT` | one backup whose hooks held | its own | is a group alone if it has no hooks |
+
+The last column lets a volume's new backups replace its old groups after it has left its server, or the hooks were removed.
 Groups are ranked for each volume, not by their members. So a group is replaced as soon as each of its volumes has a newer
 one, also after the selection, the server or the hooks have changed.
 """
@@ -17,12 +22,13 @@ one, also after the selection, the server or the hooks have changed.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import IntEnum, auto
+from itertools import groupby
 
-from cinderbank.bank.catalog.membership import Membership
+from cinderbank.bank.catalog.membership import ExpectedVolumes, Membership, is_complete
 from cinderbank.facts import VolumeId
 from cinderbank.policy.volume_selection import Child, ChildState, newest_good_backups
 
@@ -57,43 +63,28 @@ class ConsistencyGroup:
 
 def complete_groups(children: Iterable[Child], lines: Lineages) -> list[ConsistencyGroup]:
     """Return the complete groups of every kind that occurs, the newest run first."""
-    runs: dict[datetime, list[Child]] = defaultdict(list)
-    for child in children:
-        runs[child.run_at].append(child)
+    backups = sorted(children, key=lambda each: each.run_at)
+    kinds = _applicable_kinds(backups)
     groups: list[ConsistencyGroup] = []
-    kinds = _applicable_kinds([child for run in runs.values() for child in run])
-    expected: set[VolumeId] = set()  # only an earlier run shows that a run has skipped a volume
-    for _, run in sorted(runs.items()):
-        present = {lines[each.volume_id] for each in run if each.volume_id in lines}
-        expected |= present
-        for kind, members in _groups_of_run(run, has_skipped=len(present) < len(expected)):
-            if kind in kinds:
-                groups.append(_make_group(kind, members))
-    groups += _restorable_runs(child for _, run in sorted(runs.items()) for child in run)
-    return sorted(groups, key=lambda each: each.head.run_at)[::-1]
-
-
-def _make_group(kind: GroupKind, members: Sequence[Child]) -> ConsistencyGroup:
-    return ConsistencyGroup(kind, members, max(members, key=lambda each: (each.hold, each.point_at, each.name)))
-
-
-def _restorable_runs(children: Iterable[Child]) -> Iterator[ConsistencyGroup]:
-    """Yield the runs that a restore treats as complete. Other kinds cover servers and runs without a recorded size."""
-    units: dict[object, dict[Membership, Child]] = defaultdict(dict)
-    for each in children:
-        if each.state is ChildState.GOOD and each.run_size:
-            group = "policy" if each.has_hooks or each.has_volume_group else ""
-            member = Membership(each.volume_id, str(each.run_at), str(each.first_run_at), group, each.run_size)
-            units[member.unit][member] = each
-            if each.stand_in is not None:  # it belongs to the whole run, and also to the group of the team's policy
-                member = replace(member, group=f"policy/{each.stand_in.policy}", group_size=each.stand_in.size)
-                units[member.unit][member] = each
-    for unit in units.values():
-        if next(iter(unit)).is_complete(unit):
-            yield _make_group(GroupKind.RESTORE, [*{each.volume_id: each for each in unit.values()}.values()])
+    lineages_so_far: set[VolumeId] = set()
+    for _, with_same_time in groupby(backups, key=lambda each: each.run_at):
+        attempt = list(with_same_time)
+        lineages_so_far |= _lineages_of(attempt, lines)
+        good = {each.volume_id: each for each in attempt if each.state is ChildState.GOOD}
+        sets = _complete_sets(good.values())
+        groups += _groups_of_one_backup(good.values(), kinds)
+        groups += _complete_servers(good)
+        groups += sets
+        if _is_whole_attempt(attempt, sets, lineages_so_far, lines):
+            groups += _groups_of_whole_attempt(attempt, kinds)
+    groups += _restorable_runs(backups)
+    groups.sort(key=lambda each: each.head.run_at)
+    groups.reverse()
+    return groups
 
 
 def _applicable_kinds(children: Sequence[Child]) -> set[GroupKind]:
+    """Leave out the kinds in which every backup would be a group alone."""
     found = {GroupKind.SET, GroupKind.RUN}
     if any(each.server_volumes for each in children):
         found.add(GroupKind.SERVER)
@@ -102,28 +93,97 @@ def _applicable_kinds(children: Sequence[Child]) -> set[GroupKind]:
     return found
 
 
-def _groups_of_run(run: Sequence[Child], *, has_skipped: bool) -> Iterator[tuple[GroupKind, Sequence[Child]]]:
-    good = {each.volume_id: each for each in run if each.state is ChildState.GOOD}
-    sets: dict[str, list[Child]] = defaultdict(list)
-    for child in good.values():
-        sets[child.set_name or child.name].append(child)
+def _groups_of_one_backup(good: Iterable[Child], applicable: Collection[GroupKind]) -> Iterator[ConsistencyGroup]:
+    for child in good:
+        kinds = []
         if not child.server_volumes:
-            yield GroupKind.SERVER, (child,)
+            kinds.append(GroupKind.SERVER)
         if not child.has_hooks:
-            yield from ((kind, (child,)) for kind in (GroupKind.HOOKS, GroupKind.FROZEN))
+            kinds += [GroupKind.HOOKS, GroupKind.FROZEN]
         if child.is_consistent or not child.has_hooks:
-            yield GroupKind.CONSISTENT, (child,)
-    for volumes in dict.fromkeys(each.server_volumes for each in good.values()):
-        if volumes and all(each in good for each in volumes):
-            yield GroupKind.SERVER, [good[each] for each in volumes]
-    full_sets = [members for members in sets.values() if len(members) >= max(each.set_size for each in members)]
-    yield from ((GroupKind.SET, members) for members in full_sets)
-    if not has_skipped and sum(map(len, full_sets)) == len(run):
-        yield GroupKind.RUN, run
-        if any(each.has_hooks for each in run):
-            yield GroupKind.HOOKS, run
-        if all(each.is_consistent and not each.is_apart for each in run):
-            yield GroupKind.FROZEN, run
+            kinds.append(GroupKind.CONSISTENT)
+        yield from (_make_group(kind, (child,)) for kind in kinds if kind in applicable)
+
+
+def _complete_servers(good: Mapping[VolumeId, Child]) -> Iterator[ConsistencyGroup]:
+    servers = dict.fromkeys(each.server_volumes for each in good.values() if each.server_volumes)
+    for volumes in servers:
+        members = [good[each] for each in volumes if each in good]
+        if is_complete(ExpectedVolumes(ids=volumes), _volumes_of(members)):
+            yield _make_group(GroupKind.SERVER, members)
+
+
+def _complete_sets(good: Iterable[Child]) -> list[ConsistencyGroup]:
+    sets: dict[str, list[Child]] = defaultdict(list)
+    for child in good:
+        sets[child.set_name or child.name].append(child)
+    complete = []
+    for members in sets.values():
+        expected = ExpectedVolumes(count=max(each.set_size for each in members))
+        if is_complete(expected, _volumes_of(members)):
+            complete.append(_make_group(GroupKind.SET, members))
+    return complete
+
+
+def _is_whole_attempt(
+    attempt: Sequence[Child], sets: Iterable[ConsistencyGroup], lineages_so_far: Collection[VolumeId], lines: Lineages
+) -> bool:
+    """Return True if each backup of the attempt is in a complete set, and so is good, and no volume was skipped.
+    This does not use `run_size`, so it also covers the backups of version 0.4.0 and earlier."""
+    usable: list[Child] = []
+    for each in sets:
+        usable += each.members
+    has_all_it_began = is_complete(ExpectedVolumes(count=len(attempt)), _volumes_of(usable))
+    # A skipped volume has no object. Only its backup in an earlier attempt, in any state, shows that it is missing.
+    has_skipped_none = is_complete(ExpectedVolumes(ids=lineages_so_far), _lineages_of(usable, lines))
+    return has_all_it_began and has_skipped_none
+
+
+def _groups_of_whole_attempt(attempt: Sequence[Child], applicable: Collection[GroupKind]) -> list[ConsistencyGroup]:
+    kinds = [GroupKind.RUN]
+    if any(each.has_hooks for each in attempt):
+        kinds.append(GroupKind.HOOKS)
+    if all(each.is_consistent and not each.is_apart for each in attempt):
+        kinds.append(GroupKind.FROZEN)
+    return [_make_group(kind, attempt) for kind in kinds if kind in applicable]
+
+
+def _restorable_runs(oldest_first: Iterable[Child]) -> Iterator[ConsistencyGroup]:
+    """Yield the runs that have good backups of `run_size` volumes. Repeats count towards their run, unless the policy
+    has hooks or spec.group: then one attempt must have all. Without a recorded size, only the other kinds apply."""
+    units: dict[Hashable, dict[Membership, Child]] = defaultdict(dict)
+    for child in oldest_first:
+        if child.state is ChildState.GOOD and child.run_size:
+            for membership in _memberships_of(child):
+                units[membership.unit][membership] = child
+    for unit in units.values():
+        first = next(iter(unit))
+        if first.is_complete_with(unit):
+            newest_of_volume = {each.volume_id: each for each in unit.values()}
+            members = list(newest_of_volume.values())
+            yield _make_group(GroupKind.RESTORE, members)
+
+
+def _memberships_of(child: Child) -> Iterator[Membership]:
+    group = "policy" if child.has_hooks or child.has_volume_group else ""
+    in_run = Membership(child.volume_id, str(child.run_at), str(child.first_run_at), group, child.run_size)
+    yield in_run
+    if child.stand_in is not None:
+        # It is also in the group of the team's policy, which needs `stand_in.size` such backups in one attempt.
+        yield replace(in_run, group=f"policy/{child.stand_in.policy}", group_size=child.stand_in.size)
+
+
+def _make_group(kind: GroupKind, members: Sequence[Child]) -> ConsistencyGroup:
+    head = max(members, key=lambda each: (each.hold, each.point_at, each.name))
+    return ConsistencyGroup(kind, members, head)
+
+
+def _volumes_of(backups: Iterable[Child]) -> list[VolumeId]:
+    return [each.volume_id for each in backups]
+
+
+def _lineages_of(backups: Iterable[Child], lines: Lineages) -> set[VolumeId]:
+    return {lines[each.volume_id] for each in backups if each.volume_id in lines}
 
 
 def group_histories(
@@ -133,40 +193,56 @@ def group_histories(
     found: dict[tuple[GroupKind, VolumeId], list[ConsistencyGroup]] = defaultdict(list)
     for group in groups:
         for member in group.members:
-            if member.volume_id in lines:
-                history = found[group.kind, lines[member.volume_id]]
-                if not history or history[-1].head.run_at != member.run_at:
-                    history.append(group)
+            if member.volume_id not in lines:
+                continue
+            history = found[group.kind, lines[member.volume_id]]
+            # A multi-attach volume is in two groups of one run, which must count once for the keep rules.
+            has_this_run = bool(history) and history[-1].head.run_at == member.run_at
+            if not has_this_run:
+                history.append(group)
     return found
 
 
 def server_histories(groups: Iterable[ConsistencyGroup], lines: Lineages) -> list[list[ConsistencyGroup]]:
     """Return the groups of each server, one per run, in the given order. A group is omitted only when restored volumes
     have replaced all its volumes in their lineages (`lines`), not when another server has the volumes."""
+    replaced = {volume_id for volume_id, lineage in lines.items() if lineage != volume_id}
     found: dict[str, dict[datetime, ConsistencyGroup]] = defaultdict(dict)
     for group in groups:
-        is_replaced = all(lines.get(each.volume_id, each.volume_id) != each.volume_id for each in group.members)
-        if group.kind is GroupKind.SERVER and not is_replaced:
-            for server_id in {each.server_id for each in group.members} - {""}:
-                found[server_id].setdefault(group.head.run_at, group)
+        if group.kind is not GroupKind.SERVER or replaced.issuperset(_volumes_of(group.members)):
+            continue
+        for member in group.members:
+            if member.server_id:
+                found[member.server_id].setdefault(group.head.run_at, group)
     return [list(runs.values()) for runs in found.values()]
 
 
 def newest_group_members(children: Iterable[Child], lines: Lineages, volumes: Collection[VolumeId]) -> list[Child]:
     """Return the backups in the newest complete groups of `volumes`. Retention relies on them to delete older ones."""
     wanted = {lines.get(each) for each in volumes}
-    found = group_histories(complete_groups(children, lines), lines)
-    newest = dict.fromkeys(history[0] for (_, lineage), history in found.items() if lineage in wanted)
-    return list({each.name: each for group in newest for each in group.members}.values())
+    histories = group_histories(complete_groups(children, lines), lines)
+    newest = dict.fromkeys(history[0] for (_, lineage), history in histories.items() if lineage in wanted)
+    members: dict[str, Child] = {}
+    for group in newest:
+        members.update((each.name, each) for each in group.members)
+    return list(members.values())
 
 
 def recovery_points(children: Iterable[Child], lines: Lineages) -> dict[VolumeId, Child]:
     """Return each volume's newest good backup whose server group and hook group are complete."""
     backups = list(children)
-    complete: dict[GroupKind, set[str]] = {
-        kind: set() for kind in _applicable_kinds(backups) if kind in INTERDEPENDENT_KINDS
-    }
-    for group in complete_groups(backups, lines) if complete else ():
-        if group.kind in complete:
-            complete[group.kind].update(each.name for each in group.members)
-    return newest_good_backups(each for each in backups if all(each.name in names for names in complete.values()))
+    kinds = _applicable_kinds(backups).intersection(INTERDEPENDENT_KINDS)
+    groups = complete_groups(backups, lines) if kinds else []
+    for kind in kinds:
+        in_complete_group = names_in_groups(groups, kind)
+        backups = [each for each in backups if each.name in in_complete_group]
+    return newest_good_backups(backups)
+
+
+def names_in_groups(groups: Iterable[ConsistencyGroup], kind: GroupKind) -> set[str]:
+    """Return the names of the backups that are in a group of this kind."""
+    names: set[str] = set()
+    for group in groups:
+        if group.kind is kind:
+            names.update(each.name for each in group.members)
+    return names

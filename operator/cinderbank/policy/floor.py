@@ -14,7 +14,7 @@ from datetime import datetime
 from cinderbank.errors import format_names
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
 from cinderbank.lineage import STAND_IN_TAG, StandIn
-from cinderbank.policy.consistency_groups import GroupKind, complete_groups, recovery_points
+from cinderbank.policy.consistency_groups import GroupKind, complete_groups, names_in_groups, recovery_points
 from cinderbank.policy.objective import Objective
 from cinderbank.policy.schedule import Run, RunDecision
 from cinderbank.policy.volume_selection import Child, ChildState, Floor, newest_good_backups
@@ -118,10 +118,7 @@ def _last_complete_runs(policy: TeamPolicy) -> dict[VolumeId, Child]:
     if not policy.is_one_group:
         return recovery_points(policy.backups, lineages)
     # A restore also misses a member that never had a backup, such as a PVC whose volume is gone from Cinder.
-    restorable: set[str] = set()
-    for group in complete_groups(policy.backups, lineages):
-        if group.kind is GroupKind.RESTORE:
-            restorable.update(each.name for each in group.members)
+    restorable = names_in_groups(complete_groups(policy.backups, lineages), GroupKind.RESTORE)
     # Backups of version 0.4.0 or earlier do not record the size of their run.
     return recovery_points((it for it in policy.backups if it.name in restorable or not it.run_size), lineages)
 

@@ -1,8 +1,14 @@
 """Decides which backups are kept or deleted, and why. Pure functions.
 
-Each volume is evaluated separately, by the snapshot times of its backups. Only Completed backups that are neither lost
-nor damaged count as copies. Nothing is deleted just because time passes without a new backup, except by expireGoneAfter
-(`policy.deleted_volumes`). docs/reference/policies.md explains each `RetentionReason`.
+A backup is deleted only if none of these steps keeps it:
+
+1. The keep rules, for each volume separately and by snapshot time (`_evaluate_volume`, or `_evaluate_expired`).
+2. Adoption, ownership, and the complete groups that a restore needs (`_protection`, `backups_in_kept_groups`).
+3. The limit of deletions for one run (`_limit_deletions`).
+
+Only good backups count as copies: Completed, and neither lost nor damaged. Nothing is deleted just because time passes
+without a new backup, except by expireGoneAfter (`policy.deleted_volumes`). docs/reference/policies.md explains each
+`RetentionReason`.
 
 keepHourly, keepDaily and so on keep the newest backup of each period, and count only periods that have one. keepWithin
 counts back from the newest backup. An adopted backup is kept because it may have had a hold, or belong to another
@@ -13,16 +19,17 @@ Failed backups have no data in the bank, and are kept only for users to read.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
-from math import inf
+from functools import partial
 from zoneinfo import ZoneInfo
 
 from cinderbank.facts import VolumeId
 from cinderbank.policy.consistency_groups import (
     INTERDEPENDENT_KINDS,
+    ConsistencyGroup,
     GroupKind,
     Lineages,
     complete_groups,
@@ -79,7 +86,7 @@ GROUP_REASONS = {
 
 @dataclass(frozen=True, slots=True)
 class RetentionRules:
-    """The retention rules of a policy. If no keep rule is set, or all are 0, nothing is deleted."""
+    """The retention rules of a policy. If no keep rule is set, or all are 0, they keep every good backup."""
 
     keep: Mapping[RetentionReason, int]
     """The keep rules that are set, for LAST and the periods."""
@@ -103,6 +110,11 @@ class RetentionVerdict:
     kept: bool
     why: tuple[RetentionReason, ...]
 
+    @property
+    def is_due_for_deletion(self) -> bool:
+        """True if the backup is deleted now, or as soon as the limit of deletions allows it."""
+        return not self.kept or RetentionReason.DELETES_LIMITED in self.why
+
 
 def evaluate_retention(
     retention: RetentionRules,
@@ -118,58 +130,104 @@ def evaluate_retention(
     last run began. `needed` is the result of `backups_in_kept_groups`, or the names of the backups that servers need.
     `lines` are the lineages of the volumes.
     """
-    per_volume: dict[VolumeId, list[Child]] = defaultdict(list)
+    if not isinstance(needed, Mapping):
+        needed = dict.fromkeys(needed, RetentionReason.WHOLE_SERVER)
+    lines = lines or {}
+    by_lineage: dict[VolumeId, list[Child]] = defaultdict(list)
     for child in children:
-        per_volume[(lines or {}).get(child.volume_id, child.volume_id)].append(child)
-    verdicts = [
-        RetentionVerdict(v.child, True, (RetentionReason.ADOPTED,))
-        if not v.kept and v.child.is_adopted and not retention.prunes_adopted
-        else v
-        for lineage, backups in per_volume.items()
-        for v in (
-            _evaluate_expired(backups) if lineage in retention.expired else _evaluate_volume(retention, backups, zone)
-        )
-    ]
-    together = needed if isinstance(needed, Mapping) else dict.fromkeys(needed, RetentionReason.WHOLE_SERVER)
-    keep = {**dict.fromkeys(retention.not_owned, RetentionReason.NOT_OWNER), **together}
-    verdicts = [
-        RetentionVerdict(v.child, True, (keep[v.child.name],)) if not v.kept and v.child.name in keep else v
-        for v in verdicts
-    ]
-    max_deletes = with_delete_limit(retention, len(per_volume)).max_deletes_per_run or 0
-    deleted = sorted((v for v in verdicts if not v.kept), key=_deletion_order)
-    allowed = max(0, max_deletes - deleted_in_run)
-    deferred = [RetentionVerdict(v.child, True, (RetentionReason.DELETES_LIMITED,)) for v in deleted[allowed:]]
-    kept = sorted([v for v in verdicts if v.kept] + deferred, key=_age_order, reverse=True)
-    return (*deleted[:allowed], *kept)
+        by_lineage[lines.get(child.volume_id, child.volume_id)].append(child)
+    by_rules: list[RetentionVerdict] = []
+    for lineage, backups in by_lineage.items():
+        # A running backup may yet succeed, and a lost one may come back with a repair of the bank.
+        by_rules += [_keep(each, STATE_REASONS[each.state]) for each in backups if each.state in STATE_REASONS]
+        if lineage in retention.expired:
+            by_rules += _evaluate_expired(backups)
+        else:
+            by_rules += _evaluate_volume(retention, backups, zone)
+    verdicts = []
+    for verdict in by_rules:
+        if not verdict.kept and (reason := _protection(retention, verdict.child, needed)):
+            verdicts.append(_keep(verdict.child, reason))
+        else:
+            verdicts.append(verdict)
+    max_deletes = with_delete_limit(retention, len(by_lineage)).max_deletes_per_run or 0
+    return _limit_deletions(verdicts, allowed=max(0, max_deletes - deleted_in_run))
+
+
+def _protection(
+    retention: RetentionRules, child: Child, needed: Mapping[str, RetentionReason]
+) -> RetentionReason | None:
+    """Return why a backup stays although the rules of its own volume do not keep it."""
+    if child.is_adopted and not retention.prunes_adopted:
+        return RetentionReason.ADOPTED
+    if child.name in needed:
+        return needed[child.name]
+    if child.name in retention.not_owned:
+        return RetentionReason.NOT_OWNER
+    return None
+
+
+def _limit_deletions(verdicts: Collection[RetentionVerdict], allowed: int) -> tuple[RetentionVerdict, ...]:
+    """Defer the deletions beyond `allowed`, so that a mistake in the rules cannot delete a whole history at once."""
+    to_delete = sorted((each for each in verdicts if not each.kept), key=_deletion_order)
+    kept = [each for each in verdicts if each.kept]
+    kept += [_keep(each.child, RetentionReason.DELETES_LIMITED) for each in to_delete[allowed:]]
+    kept.sort(key=lambda each: _age_order(each.child), reverse=True)
+    return (*to_delete[:allowed], *kept)
 
 
 def backups_in_kept_groups(
     retention: RetentionRules, children: Iterable[Child], zone: ZoneInfo, lines: Lineages
 ) -> dict[str, RetentionReason]:
-    """Return the reason to keep each backup, by name, that a complete group needs. The kept groups are each volume's
-    newest of every kind, and the server and hook groups that the rules keep. Without this, the per-volume rules would
-    keep backups of different runs after a run in which one volume failed."""
-    groups = complete_groups(children, lines)
-    by_volume = group_histories(groups, lines)
-    bound = [
-        runs
-        for (kind, _), runs in by_volume.items()
-        if kind in INTERDEPENDENT_KINDS and any(len(it.members) > 1 for it in runs)
-    ]
-    kept = {history[0] for history in by_volume.values()}
-    unexpired = (each for each in groups if not all(it.volume_id in retention.expired for it in each.members))
-    for history in (*bound, *server_histories(unexpired, lines)):
-        reasons = _keep_reasons(retention, [each.head for each in history], zone)
-        kept.update(each for each in history if reasons[each.head.name])
-    return {
-        member.name: GROUP_REASONS.get(group.kind, RetentionReason.WHOLE_SET)
-        for group in sorted(kept, key=lambda each: each.kind, reverse=True)
-        for member in group.members
-        if len(group.members) > 1
-        or (group.kind is GroupKind.SERVER and member.server_id)
-        or (group.kind is GroupKind.CONSISTENT and member.is_consistent)
-    }
+    """Return the reason to keep each backup, by name, that a complete group needs. Without this, the per-volume rules
+    would keep backups of different runs after a run in which one volume failed."""
+    kept = _kept_groups(retention, complete_groups(children, lines), zone, lines)
+    reasons: dict[str, RetentionReason] = {}
+    for group in sorted(kept, key=lambda each: each.kind):  # the first kind gives the reason
+        if _protects_its_members(group):
+            for member in group.members:
+                reasons.setdefault(member.name, GROUP_REASONS.get(group.kind, RetentionReason.WHOLE_SET))
+    return reasons
+
+
+def _kept_groups(
+    retention: RetentionRules, groups: Collection[ConsistencyGroup], zone: ZoneInfo, lines: Lineages
+) -> set[ConsistencyGroup]:
+    kept: set[ConsistencyGroup] = set()
+    for (kind, _), history in group_histories(groups, lines).items():
+        # A restore falls back to the volume's newest complete group, however many incomplete runs have followed.
+        kept.add(history[0])
+        if kind in INTERDEPENDENT_KINDS and any(len(each.members) > 1 for each in history):
+            # An incomplete run is of little use here, so keepLast: 3 also means three complete runs.
+            kept.update(_groups_kept_by_rules(retention, history, zone))
+    # A deleted server stays restorable after its volumes have moved to another one, until all of them have expired.
+    unexpired = [each for each in groups if not _has_expired(each, retention)]
+    for history in server_histories(unexpired, lines):
+        kept.update(_groups_kept_by_rules(retention, history, zone))
+    return kept
+
+
+def _groups_kept_by_rules(
+    retention: RetentionRules, history: list[ConsistencyGroup], zone: ZoneInfo
+) -> list[ConsistencyGroup]:
+    """Apply the keep rules as if each group were one backup: its head."""
+    reasons = _keep_reasons(retention, [each.head for each in history], zone)
+    return [each for each in history if reasons[each.head.name]]
+
+
+def _has_expired(group: ConsistencyGroup, retention: RetentionRules) -> bool:
+    return all(each.volume_id in retention.expired for each in group.members)
+
+
+def _protects_its_members(group: ConsistencyGroup) -> bool:
+    """Return False for a group of one backup that offers nothing over a newer backup. It only replaces older groups."""
+    if len(group.members) > 1:
+        return True
+    if group.kind is GroupKind.SERVER:
+        return bool(group.head.server_id)  # a server with one volume
+    if group.kind is GroupKind.CONSISTENT:
+        return group.head.is_consistent  # the hooks of all newer backups have failed
+    return False
 
 
 def with_delete_limit(retention: RetentionRules, volumes: int) -> RetentionRules:
@@ -180,83 +238,106 @@ def with_delete_limit(retention: RetentionRules, volumes: int) -> RetentionRules
 
 def _deletion_order(verdict: RetentionVerdict) -> tuple[bool, datetime, str]:
     """Return a sort key that puts failed backups first, as they have no data in the bank, and then the oldest."""
-    return verdict.child.state is not ChildState.FAILED, *_age_order(verdict)
+    return verdict.child.state is not ChildState.FAILED, *_age_order(verdict.child)
 
 
-def _age_order(verdict: RetentionVerdict) -> tuple[datetime, str]:
-    return verdict.child.point_at, verdict.child.name
+def _age_order(child: Child) -> tuple[datetime, str]:
+    return child.point_at, child.name
 
 
-def _evaluate_expired(children: list[Child]) -> list[RetentionVerdict]:
-    ended = (each for each in children if each.state in (ChildState.GOOD, ChildState.FAILED))
-    return [
-        *(RetentionVerdict(c, True, (STATE_REASONS[c.state],)) for c in children if c.state in STATE_REASONS),
-        *(
-            RetentionVerdict(c, c.hold, (RetentionReason.HELD if c.hold else RetentionReason.VOLUME_GONE,))
-            for c in ended
-        ),
-    ]
+def _keep(child: Child, *reasons: RetentionReason) -> RetentionVerdict:
+    return RetentionVerdict(child, kept=True, why=reasons)
 
 
-def _evaluate_volume(retention: RetentionRules, children: list[Child], zone: ZoneInfo) -> list[RetentionVerdict]:
-    newest_first = sorted(children, key=lambda c: (c.point_at, c.name), reverse=True)
-    good = [c for c in newest_first if c.state is ChildState.GOOD]
-    failed = [c for c in newest_first if c.state is ChildState.FAILED]
-    bad = [c for c in newest_first if c.state in (ChildState.FAILED, ChildState.LOST)]
-    verdicts = [RetentionVerdict(c, True, (STATE_REASONS[c.state],)) for c in newest_first if c.state in STATE_REASONS]
-    newest_failed = bool(bad) and (not good or bad[0].point_at > good[0].point_at)
+def _delete(child: Child, reason: RetentionReason) -> RetentionVerdict:
+    return RetentionVerdict(child, kept=False, why=(reason,))
+
+
+def _evaluate_expired(children: list[Child]) -> Iterator[RetentionVerdict]:
+    """Decide about the good and the failed backups of a volume that has been gone for expireGoneAfter."""
+    for child in children:
+        if child.state not in (ChildState.GOOD, ChildState.FAILED):
+            continue
+        if child.hold:
+            yield _keep(child, RetentionReason.HELD)
+        else:
+            # With that field the user has asked to delete even the last backup.
+            yield _delete(child, RetentionReason.VOLUME_GONE)
+
+
+def _evaluate_volume(retention: RetentionRules, children: list[Child], zone: ZoneInfo) -> Iterator[RetentionVerdict]:
+    """Decide about the good and the failed backups of one lineage."""
+    newest_first = sorted(children, key=_age_order, reverse=True)
+    good = [each for each in newest_first if each.state is ChildState.GOOD]
+    failed = [each for each in newest_first if each.state is ChildState.FAILED]
+    bad = [each for each in newest_first if each.state in (ChildState.FAILED, ChildState.LOST)]
+    is_newest_bad = bool(bad) and (not good or bad[0].point_at > good[0].point_at)
     reasons = _keep_reasons(retention, good, zone)
     for child in good:
-        kept_for = reasons[child.name]
-        if not kept_for and newest_failed:
-            kept_for = [RetentionReason.NEWEST_FAILED]
-        verdicts.append(RetentionVerdict(child, bool(kept_for), tuple(kept_for) or (RetentionReason.NO_RULE_KEEPS_IT,)))
-    for number, child in enumerate(failed):
-        reason = RetentionReason.FAILED_LAST if number < retention.failed_last else RetentionReason.OLD_FAILURE
+        if reasons[child.name]:
+            yield _keep(child, *reasons[child.name])
+        elif is_newest_bad:
+            # Something is wrong with the volume or the bank, so every good backup stays until a new one succeeds.
+            yield _keep(child, RetentionReason.NEWEST_FAILED)
+        else:
+            # Newer good backups satisfy minGood and every keep rule.
+            yield _delete(child, RetentionReason.NO_RULE_KEEPS_IT)
+    for position, child in enumerate(failed):
         if child.hold:
-            reason = RetentionReason.HELD
-        elif reason is RetentionReason.OLD_FAILURE and number == 0 and newest_failed:
-            reason = RetentionReason.NEWEST_FAILED  # it shows why the older backups stay
-        verdicts.append(RetentionVerdict(child, reason is not RetentionReason.OLD_FAILURE, (reason,)))
-    return verdicts
+            yield _keep(child, RetentionReason.HELD)
+        elif position < retention.failed_last:
+            yield _keep(child, RetentionReason.FAILED_LAST)
+        elif position == 0 and is_newest_bad:
+            yield _keep(child, RetentionReason.NEWEST_FAILED)  # it shows why the older backups stay
+        else:
+            yield _delete(child, RetentionReason.OLD_FAILURE)  # it has no data
 
 
 def _keep_reasons(retention: RetentionRules, good: list[Child], zone: ZoneInfo) -> dict[str, list[RetentionReason]]:
     """Return the rules that keep each backup, by its name. `good` must be sorted newest first."""
-    reasons: dict[str, list[RetentionReason]] = {child.name: [] for child in good}
-    runs: set[tuple[VolumeId, datetime]] = set()
-    for child in good:
-        # A run counts once, however often it was retried.
-        rank = inf if (child.volume_id, child.first_run_at) in runs else len(runs)
-        runs.add((child.volume_id, child.first_run_at))
-        if child.hold:
-            reasons[child.name].append(RetentionReason.HELD)
-        if not any(retention.keep.values()) and retention.within is None:
-            reasons[child.name].append(RetentionReason.NO_RULE)
-        elif rank < retention.min_good:
-            reasons[child.name].append(RetentionReason.MIN_GOOD)
-        if rank < retention.keep.get(RetentionReason.LAST, 0):
-            reasons[child.name].append(RetentionReason.LAST)
-        newest_at = min(good[0].point_at, retention.now or good[0].point_at)
-        if retention.within is not None and newest_at - child.point_at <= retention.within:
-            reasons[child.name].append(RetentionReason.WITHIN)
+    # A run counts once, however often it was repeated.
+    one_per_run = _newest_of_each(good, _run_of)
+    kept_by = {RetentionReason.HELD: [each for each in good if each.hold]}
+    if any(retention.keep.values()) or retention.within is not None:
+        kept_by[RetentionReason.MIN_GOOD] = one_per_run[: retention.min_good]
+    else:
+        kept_by[RetentionReason.NO_RULE] = good
+    kept_by[RetentionReason.LAST] = one_per_run[: retention.keep.get(RetentionReason.LAST, 0)]
+    kept_by[RetentionReason.WITHIN] = _kept_within(retention, good)
     for period, time_format in PERIOD_FORMATS.items():
-        buckets: set[str] = set()
-        for child in good:
-            if len(buckets) >= retention.keep.get(period, 0):
-                break
-            bucket = child.point_at.astimezone(zone).strftime(time_format)
-            if bucket not in buckets:
-                buckets.add(bucket)
-                reasons[child.name].append(period)
-    _keep_consistent_attempts(good, reasons)
+        if count := retention.keep.get(period):
+            kept_by[period] = _newest_of_each(good, partial(_period_of, time_format, zone))[:count]
+    reasons: dict[str, list[RetentionReason]] = {child.name: [] for child in good}
+    for reason, backups in kept_by.items():
+        for child in backups:
+            reasons[child.name].append(reason)
+    # A repeat whose hooks have failed must not displace the consistent attempt of its run.
+    kept_runs = {_run_of(each) for each in good if reasons[each.name]}
+    consistent = [each for each in good if each.is_consistent]
+    for child in _newest_of_each(consistent, _run_of):
+        if _run_of(child) in kept_runs and not reasons[child.name]:
+            reasons[child.name].append(RetentionReason.CONSISTENT)
     return reasons
 
 
-def _keep_consistent_attempts(good: list[Child], reasons: dict[str, list[RetentionReason]]) -> None:
-    """Also keep the consistent attempt of each kept run, so that a retry with failed hooks cannot displace it."""
-    consistent = {(each.volume_id, each.first_run_at): each for each in reversed(good) if each.is_consistent}
-    for child in good:
-        best = consistent.get((child.volume_id, child.first_run_at))
-        if best and reasons[child.name] and not reasons[best.name]:
-            reasons[best.name].append(RetentionReason.CONSISTENT)
+def _kept_within(retention: RetentionRules, good: list[Child]) -> list[Child]:
+    if retention.within is None or not good:
+        return []
+    newest_at = min(good[0].point_at, retention.now or good[0].point_at)
+    return [each for each in good if newest_at - each.point_at <= retention.within]
+
+
+def _newest_of_each(newest_first: Iterable[Child], key: Callable[[Child], Hashable]) -> list[Child]:
+    newest: dict[Hashable, Child] = {}
+    for child in newest_first:
+        newest.setdefault(key(child), child)
+    return list(newest.values())
+
+
+def _run_of(child: Child) -> Hashable:
+    """Return what a backup shares with its repeats."""
+    return child.volume_id, child.first_run_at
+
+
+def _period_of(time_format: str, zone: ZoneInfo, child: Child) -> str:
+    return child.point_at.astimezone(zone).strftime(time_format)

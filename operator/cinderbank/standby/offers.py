@@ -7,10 +7,12 @@ from collections.abc import Iterator
 from cinderbank.api.view import VolumeStandby
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.api.volume_standby import StandbyContent, StandbyVolume, VolumeState
+from cinderbank.bank.catalog.run_choice import RUNS_DIFFER
 from cinderbank.facts import BackupId, RunWarning
 from cinderbank.kube.objects import Key
 from cinderbank.restore.standby_state import MODIFIED, StandbyMode, StandbyOffer, WrittenBackup
 from cinderbank.runs.state import Transport
+from cinderbank.standby.run_names import belong_together, is_same_run
 from cinderbank.standby.state import is_same
 
 
@@ -86,15 +88,25 @@ def _written_backup(it: StandbyContent) -> WrittenBackup:
 
 
 def _as_is_warnings(standby: VolumeStandby, entry: StandbyVolume, spec: VolumeRestoreSpec) -> Iterator[RunWarning]:
-    # The name of a run is POLICY/TIME, with a suffix for a volume that advances alone.
-    for other in standby.status.volumes:
-        own, theirs = entry.recovery_point, other.recovery_point
-        if entry.target and other.target and own and theirs and own.run.split("/")[:2] != theirs.run.split("/")[:2]:
-            policy = entry.target.run.partition("/")[0]
-            has_same_policy = other.target.run.startswith(f"{policy}/") and policy not in ("set", "batch")
-            if has_same_policy or other.target.run == entry.target.run:
-                message = f"{other.source} belongs with this volume, but has the backup of {theirs.snapshot_at:%FT%TZ}"
-                yield RunWarning("BackupsOfDifferentRuns", message)
-                break
+    """Warn of what a restore accepts by taking the volume without a last update."""
+    if warning := _different_runs_warning(standby, entry):
+        yield warning
     if spec.allow_unverified:
         yield RunWarning(MODIFIED, "the volume is taken even if somebody has written to it; check its data")
+
+
+def _different_runs_warning(standby: VolumeStandby, entry: StandbyVolume) -> RunWarning | None:
+    """Name the first volume that belongs with this one but has the data of another run, as after an update that has
+    reached only one of them. The restore continues, because without the bank there is no other data."""
+    if entry.target is None or entry.recovery_point is None:
+        return None
+    for other in standby.status.volumes:
+        theirs = other.recovery_point
+        if other.target is None or theirs is None:
+            continue
+        if belong_together(entry.target.run, other.target.run) and not is_same_run(
+            entry.recovery_point.run, theirs.run
+        ):
+            message = f"{other.source} belongs with this volume, but has the backup of {theirs.snapshot_at:%FT%TZ}"
+            return RunWarning(RUNS_DIFFER, message)
+    return None

@@ -1,16 +1,40 @@
-"""Defines runs, consistency groups and completeness, for restores and for retention. Pure functions. A group is formed
-by hooks, spec.group, one server, or a set that no policy made; a policy's automatic set is no group. A default policy that
-stands in for a team's policy with hooks continues that policy's group."""
+"""Defines when a run is complete, and reads from a backup which run it needs. Pure functions.
+
+`is_complete` is the one definition, for restores, standbys, servers, retention and `bank prune`. Each passes the
+volumes that it expects: those of a whole run, or of a part such as one server.
+
+A consistency group is formed by hooks, spec.group, one server, or a set that no policy made; a policy's automatic set is
+no group. A default policy that stands in for a team's policy with hooks continues that policy's group.
+"""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from cinderbank import lineage
+from cinderbank.facts import PointKey
 from cinderbank.ports.bank import BackupDescription
+
+
+@dataclass(frozen=True, slots=True)
+class ExpectedVolumes:
+    """The volumes that a run must have. A server records their IDs; a policy, a set or a command only their number."""
+
+    ids: Collection[str] = ()
+    count: int = 0
+
+    def missing_from(self, usable: Iterable[str]) -> set[str]:
+        return set(self.ids).difference(usable)
+
+
+def is_complete(expected: ExpectedVolumes, usable: Iterable[str]) -> bool:
+    """Return True if a run has a usable backup of each expected volume. `usable` are the IDs of the volumes whose
+    backup in this run is committed, and not known to be damaged. A volume with two such backups counts once."""
+    volumes = set(usable)
+    return len(volumes) >= expected.count and not expected.missing_from(volumes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +50,7 @@ class Membership:
     size: int = 0
     """The number of volumes in the run."""
     server_volumes: tuple[str, ...] = ()
-    """The server's volumes, if the group is a server. Their number then applies instead of `size`."""
+    """The server's volumes, if the group is a server. They then apply instead of `size`."""
     policy: str = ""
     owner: str = ""
     number: int = 0
@@ -37,68 +61,142 @@ class Membership:
 
     @property
     def unit(self) -> tuple[str, str, str]:
-        """A key shared by backups that complete each other. A repeat completes a run, but not a consistency group."""
-        return self.owner, self.group, self.run if self.group else self.original_run
+        """A key shared by backups that complete each other."""
+        if self.group:
+            # The snapshots of a repeat are later, so they are not consistent with those of the first attempt.
+            return self.owner, self.group, self.run
+        return self.owner, "", self.original_run
+
+    @property
+    def knows_its_size(self) -> bool:
+        """False only for some backups of version 0.4.0 or earlier."""
+        return bool(self.size or self.server_volumes)
 
     def is_completed_by(self, other: Membership) -> bool:
-        if self.server_volumes:  # the backup of a multi-attach volume names only one of its servers
-            return (self.owner, self.run) == (other.owner, other.run) and other.volume_id in self.server_volumes
-        if self.number and not self.group:  # the size of a numbered run includes the volumes of its servers
-            return (self.owner, self.original_run) == (other.owner, other.original_run)
+        """Return True if the other backup counts towards the volumes that this one expects."""
+        if self.owner != other.owner:
+            return False
+        if self.server_volumes:
+            # The groups may differ: the backup of a multi-attach volume names only one of its servers.
+            return self.run == other.run and other.volume_id in self.server_volumes
+        if self.number and not self.group:
+            # The size of a numbered run includes the volumes that are in groups, such as those of its servers.
+            return self.original_run == other.original_run
         return self.unit == other.unit
 
-    def is_complete(self, members: Iterable[Membership], assumed_size: int = 0) -> bool:
-        """Return True if `members` cover all volumes of the run. `assumed_size` applies if none records the size."""
-        own = [each for each in members if self.is_completed_by(each)]
-        sets = {each.set_name: each.set_size for each in own if self.group or each.run == each.original_run}
-        size = min((each.size for each in own if each.size), default=max(assumed_size, sum(sets.values()), 1))
-        return len({each.volume_id for each in own}) >= (len(set(self.server_volumes)) or self.group_size or size)
+    def is_complete_with(self, usable: Iterable[Membership], assumed_size: int = 0) -> bool:
+        """Return True if these backups complete this one's consistency group or, if it has none, its run.
+        `assumed_size` applies if none of them records the size."""
+        members = [each for each in usable if self.is_completed_by(each)]
+        return is_complete(self._expected_volumes(members, assumed_size), (each.volume_id for each in members))
+
+    def _expected_volumes(self, members: Sequence[Membership], assumed_size: int) -> ExpectedVolumes:
+        if self.server_volumes:
+            return ExpectedVolumes(ids=self.server_volumes)
+        if self.group_size:
+            return ExpectedVolumes(count=self.group_size)
+        if recorded_sizes := [each.size for each in members if each.size]:
+            # They differ if the selection has changed during the run. A volume that came or went is not missing.
+            return ExpectedVolumes(count=min(recorded_sizes))
+        # The run has at least the volumes of its sets. The sets of a repeat have the same volumes again.
+        one_attempt = [each for each in members if self.group or each.run == each.original_run]
+        set_sizes = {each.set_name: each.set_size for each in one_attempt}
+        return ExpectedVolumes(count=max(assumed_size, sum(set_sizes.values()), 1))
+
+
+@dataclass(frozen=True, slots=True)
+class RecordedServer:
+    """The server as a part of which a volume was backed up."""
+
+    id: str
+    set_id: str
+    volumes: tuple[str, ...]
+    """Without those that were excluded on purpose."""
 
 
 def membership_of(backup: BackupDescription) -> Membership:
-    tags = backup.tags
+    key = PointKey(backup.site, backup.backup_id, backup.volume_id)
+    return read_membership(key, backup.backup_name, backup.tags, _read_server(backup.server))
+
+
+def read_membership(
+    key: PointKey, backup_name: str, tags: Mapping[str, str], server: RecordedServer | None
+) -> Membership:
+    """Return the run, the consistency group and the sizes that a backup records. Tags are untrusted, and are cut."""
+    if lineage.SERVER_ID_TAG in tags:
+        server = None  # the volume was selected on its own, so the server's other volumes are not expected
     namespace, _, object_name = tags.get(lineage.OBJECT_TAG, "")[:320].partition("/")
-    set_name, set_size = tags.get(lineage.SET_TAG, "")[:63], lineage.read_count(tags, lineage.SET_SIZE_TAG)
-    policy_run = lineage.run_id_from_tags({}, set_name or object_name) or lineage.run_id_from_tags(
-        {}, set_name or backup.backup_name
+    run = lineage.run_from_tags(tags, object_name, backup_name)
+    run_id = run_id_of(run, server, key.backup_id)
+    member = Membership(
+        key.volume_id,
+        run=run_id,
+        original_run=run_id,
+        size=1,
+        owner="/".join((key.site, *lineage.creator_from_tags(tags))),
+        number=lineage.read_count(tags, lineage.RUN_NUMBER_TAG),
+        set_name=tags.get(lineage.SET_TAG, "")[:63],
+        set_size=lineage.read_count(tags, lineage.SET_SIZE_TAG),
     )
-    server_id, server_set, server_volumes = _read_server(backup)
-    run = original = policy_run or lineage.run_id_from_tags(tags, "") or server_set or backup.backup_id
-    size, policy, group = lineage.read_count(tags, lineage.RUN_SIZE_TAG), "", ""
-    group_size = 0
-    if policy_run:
-        name, _, time = policy_run.partition("/")
-        policy, original = f"{namespace}/{name}", f"{name}/{tags.get(lineage.RUN_TAG, time)[:14]}"
-        group = f"policy/{policy}" if tags.keys() & {lineage.CONSISTENT_TAG, lineage.GROUP_TAG} else ""
-        if stand_in := lineage.StandIn.read(tags):
-            # So the group's newest run can be complete although another PVC of the default policy has failed, and a
-            # PVC that the team has removed since its own last run leaves the group.
-            group = f"policy/{namespace}/{stand_in.policy}"
-            group_size = stand_in.size
-        # Up to 0.4.0 only the size of the set is recorded. It omits skipped volumes, but the set is then not "together".
-        if not size and tags.get(lineage.TOGETHER_TAG) != "false":
-            size = set_size or int(bool(group) and not set_name and lineage.RUN_TAG in tags)
-    elif set_name and (set_size or not server_id):
-        size, group = set_size, "" if set_size == 1 else f"{run}/{namespace}"
-        if leader := tags.get(lineage.SET_LEADER_TAG):
-            run = original = f"{run}#{leader[:26]}"
-    else:
-        size = (size or 1) if lineage.BATCH_TAG in tags else 1
-    group, volumes = (group, ()) if group or not server_id else (f"server/{server_id}", server_volumes)
-    owner, number = (
-        "/".join((backup.site, *lineage.creator_from_tags(tags))),
-        lineage.read_count(tags, lineage.RUN_NUMBER_TAG),
-    )
-    return Membership(
-        backup.volume_id, run, original, group, size, volumes, policy, owner, number, set_name, set_size, group_size
-    )
+    # If a server's set does not record its size, the server's list of volumes says more.
+    counts_as_set = bool(member.set_name) and (member.set_size > 0 or server is None)
+    if run and run.is_of_policy:
+        member = _in_policy_run(member, run, namespace, tags)
+    elif run and counts_as_set:
+        member = _in_manual_set(member, run, namespace)
+    elif lineage.BATCH_TAG in tags:
+        member = replace(member, size=lineage.read_count(tags, lineage.RUN_SIZE_TAG) or 1)
+    if server and not member.group:  # any other group includes the whole server
+        member = replace(member, group=f"server/{server.id}", server_volumes=server.volumes)
+    return member
 
 
-def _read_server(backup: BackupDescription) -> tuple[str, str, tuple[str, ...]]:
-    """Return the server's ID, its set and its volumes, if the volume was backed up as a part of a server."""
-    if backup.server and lineage.SERVER_ID_TAG not in backup.tags:
+def run_id_of(run: lineage.TaggedRun | None, server: RecordedServer | None, backup_id: str) -> str:
+    """Return the ID of a backup's run. If its tags name none, that is its server's set, or else the backup alone."""
+    if run:
+        return run.id
+    if server:
+        return lineage.TaggedRun(lineage.MADE_AS_SET, server.set_id).id
+    return backup_id
+
+
+def _in_policy_run(member: Membership, run: lineage.TaggedRun, namespace: str, tags: Mapping[str, str]) -> Membership:
+    policy = f"{namespace}/{run.maker}"
+    if stand_in := lineage.StandIn.read(tags):
+        # So the group's newest run can be complete although another PVC of the default policy has failed, and a
+        # PVC that the team has removed since its own last run leaves the group.
+        member = replace(member, group=f"policy/{namespace}/{stand_in.policy}", group_size=stand_in.size)
+    elif lineage.CONSISTENT_TAG in tags or lineage.GROUP_TAG in tags:
+        # The policy has hooks or spec.group. Its volumes need each other even if a hook has failed.
+        member = replace(member, group=f"policy/{policy}")
+    size = lineage.read_count(tags, lineage.RUN_SIZE_TAG) or _size_of_old_run(member, tags)
+    return replace(member, policy=policy, original_run=run.original_id, size=size)
+
+
+def _size_of_old_run(member: Membership, tags: Mapping[str, str]) -> int:
+    """Return the size of a policy's run of version 0.4.0 or earlier, or 0 if its set does not show it."""
+    if tags.get(lineage.TOGETHER_TAG) == "false":
+        return 0  # the run may have skipped a volume, or have more sets
+    if member.set_size:
+        return member.set_size
+    if member.group and not member.set_name and lineage.RUN_TAG in tags:
+        return 1  # the versions that write this tag give a set to every group of several volumes
+    return 0
+
+
+def _in_manual_set(member: Membership, run: lineage.TaggedRun, namespace: str) -> Membership:
+    """A set that a user makes again under the same name is a new run of the same group. One volume is no group."""
+    group = "" if member.set_size == 1 else f"{run.id}/{namespace}"
+    return replace(member, run=run.id_with_leader, original_run=run.id_with_leader, group=group, size=member.set_size)
+
+
+def _read_server(text: str | None) -> RecordedServer | None:
+    """Parse a manifest's description of a server. If it is invalid, the volume can still be restored alone."""
+    if text:
         with suppress(ValueError, LookupError, TypeError, AttributeError, RecursionError):
-            server = json.loads(backup.server)
-            volumes = (str(each["volumeID"])[:64] for each in server["volumes"][:128] if not each.get("excluded"))
-            return str(server["id"])[:64], f"set/{server['setID']}"[:68], tuple(volumes)
-    return "", "", ()
+            server = json.loads(text)
+            included = [each for each in server["volumes"][:128] if not each.get("excluded")]
+            volumes = tuple(str(each["volumeID"])[:64] for each in included)
+            if server_id := str(server["id"])[:64]:
+                return RecordedServer(server_id, str(server["setID"])[:64], volumes)
+    return None

@@ -44,7 +44,8 @@ class DataState(NamedTuple):
 
 def data_differs(one: DataState, other: DataState) -> bool | None:
     """Return whether two backups have different data, or None if their fingerprints cannot be compared."""
-    method, other_method = (each.fingerprint.partition(":")[0] for each in (one, other))
+    method = one.fingerprint.partition(":")[0]
+    other_method = other.fingerprint.partition(":")[0]
     return one.fingerprint != other.fingerprint if method and method == other_method else None
 
 
@@ -113,8 +114,10 @@ def build_namesake(
     is_restored = any(each.keys() & {lineage.RESTORE_UID, lineage.RESTORED_FROM} for each in volumes.values())
     restored_at = max(filter(None, map(_restored_at, volumes.values())), default=None)
     sources = frozenset(filter(None, (each.get(lineage.RESTORED_FROM) for each in volumes.values())))
-    first, last, own = min(times), max(times), frozenset(volumes)
-    return Namesake(site, own_id, first, last, origins, is_restored, restored_at, volumes=own, sources=sources)
+    own = frozenset(volumes)
+    return Namesake(
+        site, own_id, min(times), max(times), origins, is_restored, restored_at, volumes=own, sources=sources
+    )
 
 
 def _restored_at(metadata: Mapping[str, str]) -> datetime | None:
@@ -147,15 +150,25 @@ def current_namesake(namesakes: Sequence[Namesake]) -> Namesake | None:
     for one in namesakes:
         if all(one is other or replaces(one, other) for other in namesakes):
             return one
-    if len(reached := without_replaced(namesakes)) != 1:
-        return None
-    remaining = [each for each in namesakes if each is not reached[0]]
-    for one in reached:
-        replaced = [each for each in remaining if replaces(one, each)]
+    candidates = without_replaced(namesakes)
+    if len(candidates) == 1 and _replaces_all_in_steps(candidates[0], namesakes):
+        return candidates[0]
+    return None
+
+
+def _replaces_all_in_steps(current: Namesake, namesakes: Sequence[Namesake]) -> bool:
+    """Return True if the name has passed from each other namesake to `current`, as in a series of restores."""
+    remaining = [each for each in namesakes if each is not current]
+    holders = [current]
+    while holders:
+        holder = holders.pop(0)
+        replaced = [each for each in remaining if replaces(holder, each)]
         remaining = [each for each in remaining if each not in replaced]
-        # A copy whose backups have ended never had the name, so it passes nothing on.
-        reached += [it for it in replaced if are_related(one, it) and (is_younger(one, it) or share_pvc(one, it))]
-    return None if remaining else reached[0]
+        for each in replaced:
+            # A copy whose backups have ended never had the name, so it passes nothing on.
+            if are_related(holder, each) and (is_younger(holder, each) or share_pvc(holder, each)):
+                holders.append(each)
+    return not remaining
 
 
 def without_replaced(namesakes: Sequence[Namesake]) -> list[Namesake]:
@@ -166,8 +179,10 @@ def without_replaced(namesakes: Sequence[Namesake]) -> list[Namesake]:
             groups.setdefault(shared, []).append(each)
 
     def is_replaced(one: Namesake) -> bool:
-        near = (other for shared in (*one.origins, one.claim) for other in groups.get(shared, ()))
-        return any(other is not one and replaces(other, one) for other in near)
+        for shared in (*one.origins, one.claim):
+            if any(other is not one and replaces(other, one) for other in groups.get(shared, ())):
+                return True
+        return False
 
     return [each for each in namesakes if not is_replaced(each)]
 
@@ -189,21 +204,33 @@ def is_younger(one: Namesake, other: Namesake) -> bool:
 def replaces(one: Namesake, other: Namesake) -> bool:
     """Return True if the name that both have means `one`. The module's docstring has the rules."""
     if not are_related(one, other):
+        # Only a restore into the PVC shows that a user wants other data there. A new, empty volume never takes the name.
         return share_pvc(one, other) and one.is_restored and _had_pvc_at(one) > (other.bound_at or other.last_at)
     is_order_unknown = all(it.has_unknown_source and not it.bound_at for it in (one, other))
-    is_one_place = not are_apart(one, other)
-    if share_pvc(one, other) and is_one_place and not is_order_unknown:
+    if share_pvc(one, other) and not are_apart(one, other) and not is_order_unknown:
+        # A rollback or its undo. The application writes to the volume that had the PVC last.
         return (_had_pvc_at(one), _creation_order(one)) > (_had_pvc_at(other), _creation_order(other))
-    older, younger = (other, one) if is_younger(one, other) else (one, other)
-    first = _first_copy_elsewhere(younger, older)
-    base = older.state_at(first.born_at)
-    if not _has_coexisted(older, first) or (_is_failback(first) and older.differs_from(base) is False):
+    older, younger = sorted((one, other), key=_creation_order)
+    first_copy = _first_copy_elsewhere(younger, older)
+    common_state = older.state_at(first_copy.born_at)
+    is_idle_since_failback = _is_failback(first_copy) and older.differs_from(common_state) is False
+    if not _has_coexisted(older, first_copy) or is_idle_since_failback:
+        # The older has no new data since the restore, so following the restore loses nothing.
         return one is younger and not _bypasses(younger, older)
-    # Once the common backup has expired, each is compared with its own oldest one.
-    has_changed, other_has_changed = (it.differs_from(base or min(it.states, default=None)) for it in (one, other))
-    if not is_one_place or (has_changed is False and other_has_changed):
+    if are_apart(one, other):
+        # Both places went on, as after a rehearsal. The one whose backups have ended may be the lost production site.
         return False
-    return one.last_at - other.last_at > (MAX_ORIGINAL_LAG if one is younger else MAX_COPY_LAG)
+    if _has_changed(one, common_state) is False and _has_changed(other, common_state):
+        # An idle copy must not take the name from the volume that was in use, even if that is gone.
+        return False
+    # A copy beside its original. The name passes only when the backups of the other have ended.
+    max_lag = MAX_ORIGINAL_LAG if one is younger else MAX_COPY_LAG
+    return one.last_at - other.last_at > max_lag
+
+
+def _has_changed(namesake: Namesake, common_state: DataState | None) -> bool | None:
+    """Compare with the common backup or, once that has expired, with the namesake's own oldest. None if unknown."""
+    return namesake.differs_from(common_state or min(namesake.states, default=None))
 
 
 def have_diverged(one: Namesake, other: Namesake) -> bool:
@@ -214,8 +241,14 @@ def have_diverged(one: Namesake, other: Namesake) -> bool:
 def are_apart(one: Namesake, other: Namesake) -> bool:
     """Return True if the sites, namespaces or projects are known to differ. A namespace cannot be compared with a
     project."""
-    kinds, other_kinds = ({owner.partition("=")[0] for owner in each.owners} for each in (one, other))
-    return one.site != other.site or (bool(kinds & other_kinds) and set(one.owners).isdisjoint(other.owners))
+    if one.site != other.site:
+        return True
+    are_comparable = not _owner_kinds(one).isdisjoint(_owner_kinds(other))
+    return are_comparable and set(one.owners).isdisjoint(other.owners)
+
+
+def _owner_kinds(namesake: Namesake) -> set[str]:
+    return {owner.partition("=")[0] for owner in namesake.owners}
 
 
 def _first_copy_elsewhere(younger: Namesake, older: Namesake) -> Namesake:
@@ -236,13 +269,27 @@ def _bypasses(younger: Namesake, older: Namesake) -> bool:
     Within a site it must have stayed in its own place: a cluster that is rebuilt again may start from any backup."""
     if not older.is_restored or not are_apart(older, younger):
         return False
-    last, is_other_site = younger, older.site != younger.site
-    for last in younger.ancestors():
-        if last.site == older.site if is_other_site else not are_apart(last, older):
-            return False
-        if is_younger(older, last):
-            return is_other_site or not are_apart(last, younger)
-    return is_other_site and bool(last.sources & ((older.sources | older.origins) - older.volumes))
+    if older.site != younger.site:
+        return _bypasses_site(younger, older)
+    for ancestor in younger.ancestors():
+        if not are_apart(ancestor, older):
+            return False  # the data has passed through the older's place
+        if is_younger(older, ancestor):
+            return not are_apart(ancestor, younger)
+    return False
+
+
+def _bypasses_site(younger: Namesake, older: Namesake) -> bool:
+    earliest = younger
+    for ancestor in younger.ancestors():
+        if ancestor.site == older.site:
+            return False  # the data has passed through the older's site
+        if is_younger(older, ancestor):
+            return True  # it comes from a volume that existed before the older
+        earliest = ancestor
+    # The source has no backups any more, but its ID shows whether it came before the older.
+    predecessors = (older.sources | older.origins) - older.volumes
+    return not earliest.sources.isdisjoint(predecessors)
 
 
 def is_successor(one: Namesake, other: Namesake) -> bool:

@@ -1,9 +1,26 @@
-"""Chooses the backups to restore together, or for a standby, by the rules in docs/reference/runs.md. Pure functions."""
+"""Chooses the backups to restore together, or for a standby. Pure functions. docs/reference/runs.md is the manual.
+
+Every volume starts with its newest backup. `_decide` then moves some volumes back to an older run, or leaves them without
+a backup. Whether a run is complete is an input, which `run_history` has read from the bank:
+
+| field of `RunBackup` | meaning |
+|---|---|
+| `policy` | the policy that made the backup; empty for a manual one |
+| `run`, `run_key` | one attempt of a policy, one set or one command. The key is site, policy and run. |
+| `original_run` | the same as `run`, except that a repeat of failed backups has the run that it repeats |
+| `number` | counts the runs of the policy; 0 if it is not recorded |
+| `is_made_alone` | the backup is a run of its own |
+| `group` | its consistency group: a policy with hooks, a server or a manual set; empty if it has none |
+| `is_complete` | the bank has all volumes of its group, or else of its run, also those that are not requested |
+| `members` | the volume IDs of a complete group |
+| `missing` | what an incomplete run lacks. A run with neither this nor `is_complete` was not checked. |
+| `is_restored` | a restore has created the volume. Older backups in the history may then have another volume ID. |
+"""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum, auto
@@ -18,6 +35,8 @@ GROUP_LIFETIME = timedelta(hours=36)
 
 Histories = Mapping[str, Sequence[RunBackup]]
 """The usable backups of each requested volume, newest first. The key is the name that messages use."""
+_Run = Mapping[str, RunBackup]
+"""The backups of one run, by the same names."""
 
 
 class RunChoiceMode(Enum):
@@ -38,6 +57,7 @@ class HeldBackVolumes:
     names: Sequence[str]
     message: str
     needs_consent: bool
+    """True if a restore leaves these volumes out until the user has chosen between old data and mixed runs."""
 
 
 @dataclass(slots=True)
@@ -50,166 +70,313 @@ class RunChoice:
     """The volumes that share a policy, a run or a group. A plan mixes runs if their backups are of different ones."""
 
 
+@dataclass(frozen=True, slots=True)
+class _Decision:
+    """These volumes get their backups of `run`, or none at all if that is empty."""
+
+    volumes: Histories
+    run: _Run
+    is_group: bool = False
+    joined_group: Histories | None = None
+    """For volumes that are new in a group: the whole group, so that the message can say what its newest run lacks."""
+
+
 def choose_backups(histories: Histories, mode: RunChoiceMode = RunChoiceMode.GROUPS) -> RunChoice:
     """Choose a backup for each volume according to `mode`. Every history must have at least one backup."""
     choice = RunChoice({name: history[0] for name, history in histories.items()})
     groups = _current_groups(histories)
-    if mode is RunChoiceMode.ONE_RUN:
-        _fall_back_to_run(choice, histories, _common_run(histories, lambda _: True), is_limited=False)
-    elif mode is not RunChoiceMode.MIXED:
-        for names in _connected_names(groups):
-            _choose_for_group(choice, {name: histories[name] for name in names})
-    if mode is RunChoiceMode.SAME_RUN:
-        _choose_same_run(choice, {name: history for name, history in histories.items() if not groups[name]})
-    runs = {each.run_key for each in choice.backups.values()}
-    links: dict[str, set[Hashable]] = {
-        name: {*groups[name], backup.policy or backup.run_key, *runs.intersection(it.run_key for it in histories[name])}
-        for name, backup in choice.backups.items()
-    }
-    choice.related = [*_connected_names(links)]
+    for decision in _decide(histories, groups, mode):
+        for name in decision.volumes:
+            if decision.run:
+                choice.backups[name] = decision.run[name]
+            else:
+                # No run has all of them. Their newest backups may not fit together, so only the user may pick those.
+                del choice.backups[name]
+        if decision.is_group:
+            choice.groups.append(list(decision.volumes))
+        if _skipped_backups(decision):
+            names = list(decision.volumes)
+            choice.held_back.append(HeldBackVolumes(names, _explain(decision), _needs_consent(decision, mode)))
+    choice.related.extend(_related_names(histories, groups, choice.backups))
     return choice
 
 
+def _decide(histories: Histories, groups: Mapping[str, set[Hashable]], mode: RunChoiceMode) -> list[_Decision]:
+    """Return at most one decision about each volume. A volume without one keeps its newest backup."""
+    if mode is RunChoiceMode.MIXED:
+        return []
+    if mode is RunChoiceMode.ONE_RUN:
+        # In a rollback the user has said which volumes belong together. The run may lack others.
+        return [_Decision(histories, _newest_common_run(histories))]
+    decisions = []
+    # Groups that share a volume are decided as one, because that volume can get only one backup.
+    for names in _connected_names(groups):
+        decisions += _choose_for_group(_only(names, histories))
+    if mode is RunChoiceMode.SAME_RUN:
+        ungrouped = [name for name in histories if not groups[name]]
+        decisions += _choose_same_run(_only(ungrouped, histories))
+    return decisions
+
+
+def _needs_consent(decision: _Decision, mode: RunChoiceMode) -> bool:
+    if not decision.run:
+        return True
+    if mode is RunChoiceMode.ONE_RUN:
+        return False  # a rollback is meant to go back in time
+    # One volume has been failing for a while. Going back would silently lose much data of the others.
+    return _count_runs_back(decision.volumes, decision.run) > MAX_RUNS_BACK
+
+
+# Which volumes are in a consistency group
+
+
 def _current_groups(histories: Histories) -> dict[str, set[Hashable]]:
-    last_complete = {(each.site, each.group): each for each in _complete_backups(histories)}
-    found: dict[str, set[Hashable]] = {name: set() for name in histories}
+    """Return the site and name of each volume's groups: those that any of its backups names, unless it has left."""
+    last_complete = {(each.site, each.group): each for each in _complete_oldest_first(histories)}
+    groups: dict[str, set[Hashable]] = {name: set() for name in histories}
     for name, history in histories.items():
         for position, backup in enumerate(history):
-            last = last_complete.get((backup.site, backup.group), backup)
-            is_removed = last.snapshot_at > backup.snapshot_at and backup.volume_id not in last.members
-            if backup.group and not is_removed and not any(_ends_group(each, backup) for each in history[:position]):
-                found[name].add((backup.site, backup.group))
-    return found
+            if not backup.group:
+                continue
+            if _was_removed_from_group(backup, last_complete.get((backup.site, backup.group))):
+                continue
+            if any(_ends_group(newer, backup) for newer in history[:position]):
+                continue
+            groups[name].add((backup.site, backup.group))
+    return groups
+
+
+def _was_removed_from_group(backup: RunBackup, last_complete: RunBackup | None) -> bool:
+    """Return True if the group has since been complete without this volume, which was deselected or detached."""
+    if last_complete is None:
+        return False
+    return last_complete.snapshot_at > backup.snapshot_at and backup.volume_id not in last_complete.members
 
 
 def _ends_group(newer: RunBackup, older: RunBackup) -> bool:
     """Return True if the newer backup of a volume shows that the group of the older one no longer applies."""
     if newer.group and not newer.is_complete:
+        # The volume may have to go back to the older backup, and then needs the members of that time.
         return False
     if not newer.policy:
+        # A manual backup says nothing about a policy. But a complete manual group replaces an earlier manual one.
         return bool(newer.group) and not older.policy
-    is_outdated = newer.snapshot_at - older.snapshot_at > GROUP_LIFETIME or newer.volume_id != older.volume_id
-    return is_outdated or newer.policy == older.policy
+    if newer.policy == older.policy:
+        # The policy's later run shows its current group, or that its hooks were removed.
+        return True
+    if newer.volume_id != older.volume_id:
+        # The volume was restored, and another policy has taken over.
+        return True
+    # A second policy may run beside the group's own. Only time shows that it has replaced that.
+    return newer.snapshot_at - older.snapshot_at > GROUP_LIFETIME
 
 
-def _choose_for_group(choice: RunChoice, group: Histories) -> None:
-    complete = {(each.run_key, each.group): each for each in _complete_backups(group) if each.group}
-    formed_at = min(each.snapshot_at for history in group.values() for each in history if each.group)
+# Which run a consistency group gets
 
-    def is_usable(backup: RunBackup) -> bool:
+
+def _choose_for_group(group: Histories) -> list[_Decision]:
+    """Give all volumes the newest run in which each has a backup that is safe for the group, however old it is."""
+    safe = _safe_backups(group)
+    if run := _newest_common_run(safe):
+        return [_Decision(group, run, is_group=True)]
+    # A volume that has joined since the last complete run must not take that run from the others. It gets no backup,
+    # because none of its own fits theirs. If the others have no common run either, they get none too.
+    joined = _joined_since_last_complete_run(group, safe)
+    others = [name for name in group if name not in joined]
+    return [
+        _Decision(_only(joined, group), run={}, joined_group=group),
+        _Decision(_only(others, group), _newest_common_run(_only(others, safe)), is_group=True),
+    ]
+
+
+def _safe_backups(group: Histories) -> Histories:
+    """Return the histories without the backups whose run may lack a member of the group."""
+    grouped = [each for each in _all_backups(group) if each.group]
+    complete_runs = {(each.run_key, each.group) for each in grouped if each.is_complete}
+    formed_at = min(each.snapshot_at for each in grouped)
+
+    def is_safe(backup: RunBackup) -> bool:
         if backup.group:
-            return (backup.run_key, backup.group) in complete
+            # The check of one member counts for all. That of another may have stopped at a newer run.
+            return (backup.run_key, backup.group) in complete_runs
         if backup.snapshot_at > formed_at:
+            # A manual run or a second policy, such as the last backup before a planned move. It has newer data.
             return not backup.missing
-        # If the group's first run is incomplete, some members are unknown. Only a complete run can have them all.
-        return backup.is_complete and backup.run != backup.backup_id
+        # The run is from before the hooks were added. If the group has never been complete, some members are unknown,
+        # and only a complete run can have them all. A backup that was made alone is complete, but has no others.
+        return backup.is_complete and not backup.is_made_alone
 
-    if complete and not _common_run(group, is_usable):
-        # A volume that has joined since the last complete run does not take that run from the others. A restored one may
-        # instead have replaced a member, as after a failback, and the run is then outdated.
-        last = max(complete.values(), key=lambda each: each.snapshot_at)
-        has_all = {each.volume_id for history in group.values() for each in history}.issuperset(last.members)
-        joined = {
-            name: history
-            for name, history in group.items()
-            if has_all or not history[0].is_restored
-            if not any(each.group and (is_usable(each) or each.volume_id in last.members) for each in history)
-        }
-        _fall_back_to_run(choice, joined, {}, group=group)
-        group = {name: history for name, history in group.items() if name not in joined}
-    _fall_back_to_run(choice, group, _common_run(group, is_usable))
-    choice.groups.append([*group])
+    return {name: list(filter(is_safe, history)) for name, history in group.items()}
 
 
-def _choose_same_run(choice: RunChoice, histories: Histories) -> None:
-    last_complete = {(each.site, each.policy): each for each in _complete_backups(histories) if each.policy}
+def _joined_since_last_complete_run(group: Histories, safe: Histories) -> list[str]:
+    """Return the volumes that were added to the group after its last complete run. Without such a run, return none."""
+    complete_runs = {(each.run_key, each.group): each for each in _complete_oldest_first(group) if each.group}
+    if not complete_runs:
+        return []
+    members = max(complete_runs.values(), key=_snapshot_time).members
+    requested_ids = {each.volume_id for each in _all_backups(group)}
+    is_member_absent = not requested_ids.issuperset(members)
+    joined = []
+    for name, history in group.items():
+        was_in_complete_group = any(each.group for each in safe[name])
+        is_listed_as_member = any(each.group and each.volume_id in members for each in history)
+        # After a failback, a restored volume may be the absent member under a new ID. The run is then outdated.
+        may_replace_member = history[0].is_restored and is_member_absent
+        if not (was_in_complete_group or is_listed_as_member or may_replace_member):
+            joined.append(name)
+    return joined
+
+
+# Which run the other volumes get with SAME_RUN
+
+
+def _choose_same_run(ungrouped: Histories) -> list[_Decision]:
+    """Move each volume back to its newest complete run. These volumes do not need each other, so wherever that run is
+    of no use, they keep their newest backups."""
+    last_of_policy = {(each.site, each.policy): each for each in _complete_oldest_first(ungrouped) if each.policy}
     runs: dict[Hashable, dict[str, RunBackup]] = defaultdict(dict)
-    for name, history in histories.items():
+    for name, history in ungrouped.items():
         backup = next((each for each in history if each.is_complete), None)
-        # If the policy has a later complete run, it no longer selects this volume.
-        if backup and last_complete.get((backup.site, backup.policy), backup).original_run == backup.original_run:
-            runs[backup.site, backup.policy, backup.original_run][name] = backup
-    for run in runs.values():
-        if _count_runs_back(histories, run) <= MAX_RUNS_BACK:
-            _fall_back_to_run(choice, {name: histories[name] for name in run}, run)
+        if backup is None:
+            continue
+        last = last_of_policy.get((backup.site, backup.policy))
+        if last is not None and last.original_run != backup.original_run:
+            continue  # the policy has a later complete run, so it no longer selects this volume
+        runs[_run_with_repeats(backup)][name] = backup
+    recent = [run for run in runs.values() if _count_runs_back(ungrouped, run) <= MAX_RUNS_BACK]
+    return [_Decision(_only(run, ungrouped), run) for run in recent]
 
 
-def _common_run(histories: Histories, is_usable: Callable[[RunBackup], bool]) -> dict[str, RunBackup]:
+# Runs and histories
+
+
+def _newest_common_run(histories: Histories) -> _Run:
+    """Return the newest run that has a backup in each of these histories, or an empty one."""
     runs: dict[Hashable, dict[str, RunBackup]] = defaultdict(dict)
     for name, history in histories.items():
-        for backup in filter(is_usable, history):
+        for backup in history:
             runs[backup.run_key].setdefault(name, backup)
-    return next((run for run in runs.values() if len(run) == len(histories)), {})
+    # A common run is in the first history, so these are ordered newest first.
+    common = [run for run in runs.values() if len(run) == len(histories)]
+    return common[0] if common else {}
 
 
-def _fall_back_to_run(
-    choice: RunChoice,
-    histories: Histories,
-    run: Mapping[str, RunBackup],
-    *,
-    is_limited: bool = True,
-    group: Histories | None = None,
-) -> None:
-    """Assign the backups of `run` to these volumes in `choice`, or none if `run` is empty, and record why."""
-    if not (skipped := [history[0] for name, history in histories.items() if history[0] != run.get(name)]):
-        return
-    newest, names = max(skipped, key=lambda each: each.snapshot_at), [*histories]
-    absent = [name for name, own in (group or histories).items() if all(it.run_key != newest.run_key for it in own)]
-    missing = newest.missing if newest.missing and not absent else format_names(absent) or "at least one volume"
-    cause = f"the newest, of {format_time(newest.snapshot_at)}, is skipped because it has no usable backup of {missing}"
-    if not run:
-        choice.backups = {name: each for name, each in choice.backups.items() if name not in histories}
-        choice.held_back.append(
-            HeldBackVolumes(names, f"no complete run of {format_names(names)} was found; {cause}", True)
-        )
-        return
-    count, distance = len(_newer_runs(histories, run)), _count_runs_back(histories, run)
-    message = (
-        f"the last complete run of {format_names(names)} is of {format_time(last_snapshot_at(run.values()))}"
-        f"{f', {distance} runs back' * (distance > count)}. The bank has {count} newer run{'s' * (count > 1)}; {cause}"
-    )
-    choice.backups |= run
-    choice.held_back.append(HeldBackVolumes(names, message, is_limited and distance > MAX_RUNS_BACK))
-
-
-def _newer_runs(histories: Histories, run: Mapping[str, RunBackup]) -> dict[Hashable, RunBackup]:
-    newer = (each for name, backup in run.items() for each in histories[name][: histories[name].index(backup)])
-    return {(each.site, each.policy, each.original_run): each for each in newer}
-
-
-def _count_runs_back(histories: Histories, run: Mapping[str, RunBackup]) -> int:
+def _count_runs_back(histories: Histories, run: _Run) -> int:
     """Count the runs that are newer than `run`. Run numbers also reveal those that retention has deleted."""
-    newer, own = _newer_runs(histories, run).values(), next(iter(run.values()))
-    numbers = (each.number - own.number for each in newer if (each.site, each.policy) == (own.site, own.policy))
-    return max([len(newer), *numbers])
+    chosen = next(iter(run.values()))
+    newer = _newer_runs(histories, run)
+    of_same_policy = [each for each in newer if (each.site, each.policy) == (chosen.site, chosen.policy)]
+    newest_number = max((each.number for each in of_same_policy), default=chosen.number)
+    return max(len(newer), newest_number - chosen.number)
 
 
-def _complete_backups(histories: Histories) -> list[RunBackup]:
-    return sorted((it for each in histories.values() for it in each if it.is_complete), key=lambda it: it.snapshot_at)
+def _newer_runs(histories: Histories, run: _Run) -> list[RunBackup]:
+    """Return one backup of each run in which a volume of `run` has a newer backup. A run and its repeats count once."""
+    newer: dict[Hashable, RunBackup] = {}
+    for name, chosen in run.items():
+        history = histories[name]
+        for backup in history[: history.index(chosen)]:
+            newer[_run_with_repeats(backup)] = backup
+    return list(newer.values())
+
+
+def _run_with_repeats(backup: RunBackup) -> Hashable:
+    return backup.site, backup.policy, backup.original_run
+
+
+def _only(names: Iterable[str], histories: Histories) -> Histories:
+    return {name: histories[name] for name in names}
+
+
+def _all_backups(histories: Histories) -> Iterator[RunBackup]:
+    for history in histories.values():
+        yield from history
+
+
+def _complete_oldest_first(histories: Histories) -> list[RunBackup]:
+    """Return the backups of complete runs. A dictionary that is built from them has the newest for each key."""
+    return sorted((each for each in _all_backups(histories) if each.is_complete), key=_snapshot_time)
+
+
+def _snapshot_time(backup: RunBackup) -> datetime:
+    return backup.snapshot_at
 
 
 def _connected_names(links: Mapping[str, set[Hashable]]) -> Iterator[list[str]]:
     """Yield the names that share a link, directly or through others. Names without links are left out."""
-    names_of: dict[Hashable, list[str]] = defaultdict(list)
-    for name, own in links.items():
-        for link in own:
-            names_of[link].append(name)
-    while names_of:
-        found = names_of.pop(next(iter(names_of)))
-        for name in found:
-            found += (other for link in links[name] for other in names_of.pop(link, ()))
-        yield sorted(set(found))
+    unvisited: dict[Hashable, list[str]] = defaultdict(list)
+    for name, own_links in links.items():
+        for link in own_links:
+            unvisited[link].append(name)
+    while unvisited:
+        connected: set[str] = set()
+        links_to_follow = [next(iter(unvisited))]
+        while links_to_follow:
+            for name in unvisited.pop(links_to_follow.pop(), []):
+                connected.add(name)
+                links_to_follow.extend(links[name])
+        yield sorted(connected)
+
+
+# What the user is told. Nothing below changes which backup a volume gets.
+
+
+def _related_names(
+    histories: Histories, groups: Mapping[str, set[Hashable]], chosen: Mapping[str, RunBackup]
+) -> Iterator[list[str]]:
+    """Connect the volumes that share a group or a policy, or of which one has a backup in the run that another gets."""
+    chosen_runs = {each.run_key for each in chosen.values()}
+    links: dict[str, set[Hashable]] = {}
+    for name, backup in chosen.items():
+        own_runs = {each.run_key for each in histories[name]}
+        links[name] = groups[name].union(own_runs & chosen_runs)
+        if backup.policy:
+            links[name].add(backup.policy)
+    return _connected_names(links)
+
+
+def _skipped_backups(decision: _Decision) -> list[RunBackup]:
+    """Return the newest backup of each volume that does not get it."""
+    return [history[0] for name, history in decision.volumes.items() if history[0] != decision.run.get(name)]
+
+
+def _explain(decision: _Decision) -> str:
+    names = format_names(list(decision.volumes))
+    newest = max(_skipped_backups(decision), key=_snapshot_time)
+    missing = _describe_missing(newest, decision.joined_group or decision.volumes)
+    cause = f"the newest, of {format_time(newest.snapshot_at)}, is skipped because it has no usable backup of {missing}"
+    if not decision.run:
+        return f"no complete run of {names} was found; {cause}"
+    in_bank = len(_newer_runs(decision.volumes, decision.run))
+    runs_back = _count_runs_back(decision.volumes, decision.run)
+    age = format_time(last_snapshot_at(decision.run.values()))
+    if runs_back > in_bank:
+        age += f", {runs_back} runs back"
+    noun = "runs" if in_bank > 1 else "run"
+    return f"the last complete run of {names} is of {age}. The bank has {in_bank} newer {noun}; {cause}"
+
+
+def _describe_missing(backup: RunBackup, histories: Histories) -> str:
+    """Name the requested volumes that the backup's run lacks, or else the others that it lacks."""
+    absent = []
+    for name, history in histories.items():
+        if all(each.run_key != backup.run_key for each in history):
+            absent.append(name)
+    return format_names(absent) or backup.missing or "at least one volume"
 
 
 def describe_mixed_runs(backups: Mapping[str, RunBackup]) -> str:
+    """Return a warning that lists the runs of these backups, or "" if they are of one run."""
     runs: dict[Hashable, list[str]] = defaultdict(list)
     for name in sorted(backups, key=lambda name: backups[name].snapshot_at):
         runs[backups[name].run_key].append(name)
+    if len(runs) <= 1:
+        return ""
     listed = [f"{format_names(names)} of {format_time(backups[names[0]].snapshot_at)}" for names in runs.values()]
-    text = (
+    return (
         f"the backups are from different runs, and may not be consistent with each other: {format_names(listed, '; ')}"
     )
-    return text if len(runs) > 1 else ""
 
 
 def last_snapshot_at(backups: Iterable[RunBackup]) -> datetime:

@@ -24,6 +24,8 @@ _MAX_NEIGHBORS = 2_000
 """Backups of other runs that are read in the search for the members of one run."""
 _MAX_READS = 10_000
 """After this many manifests, the search for a complete run goes no further back."""
+_FIRST_BATCH_SIZE = 4
+_MAX_BATCH_SIZE = 128
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,8 +42,19 @@ class RunMember:
     def of(cls, about: BackupDescription) -> RunMember:
         name = "/".join(lineage.source_pvc(about.tags, about.volume_metadata) or [about.volume_name or about.volume_id])
         key = PointKey(about.site, about.backup_id, about.volume_id)
-        return cls(
-            key, about.snapshot_at, name[:100], membership_of(about), lineage.RESTORED_FROM in about.volume_metadata
+        is_restored = lineage.RESTORED_FROM in about.volume_metadata
+        return cls(key, about.snapshot_at, name[:100], membership_of(about), is_restored)
+
+    def to_unchecked_backup(self) -> RunBackup:
+        return RunBackup(
+            *self.key,
+            snapshot_at=self.snapshot_at,
+            run=self.membership.run,
+            original_run=self.membership.original_run,
+            policy=self.membership.policy,
+            group=self.membership.group,
+            number=self.membership.number,
+            is_restored=self.is_restored,
         )
 
 
@@ -58,68 +71,115 @@ class HistoryReader:
     def history(self, keys: Iterable[PointKey]) -> tuple[RunBackup, ...]:
         """Return a volume's recent backups with the completeness of their runs. `keys` are the backups of the volume
         and its predecessors, newest first. They are consumed only as needed."""
-        rest, own = islice((each for key in keys for each in self.read_usable([key])), MAX_HISTORY), list[RunMember]()
-        for each in rest:
-            own.append(each)
-            if len(own) >= _MIN_HISTORY and own[0].snapshot_at - each.snapshot_at > GROUP_LIFETIME:
-                break
-        own.sort(key=lambda each: each.snapshot_at, reverse=True)
+        unread = islice(self._read_one_by_one(keys), MAX_HISTORY)
+        recent = _take_recent(unread)
         self._reads = 0
-        found = self._check_runs(own)
-        if {each.is_complete for each in found if each.group} == {False}:
-            found = self._check_runs([*own, *rest])
-        return found
+        history = self._check_runs(recent)
+        grouped = [each for each in history if each.group]
+        if grouped and not any(each.is_complete for each in grouped):
+            # Another member has been failing for a while. A group needs a complete run, however old.
+            return self._check_runs([*recent, *unread])
+        return history
 
-    def _check_runs(self, own: Sequence[RunMember]) -> tuple[RunBackup, ...]:
-        found, runs, complete = list[RunBackup](), set[str](), dict[str, list[RunMember]]()
-        incomplete: dict[int, list[RunMember]] = {}
-        for position, each in enumerate(own):
-            it = each.membership
-            runs.add(it.original_run)
-            backup = RunBackup(*each.key, each.snapshot_at, it.run, it.original_run, it.policy, it.group, it.number)
-            if it.group not in complete and (len(runs) <= MAX_RUNS_BACK + 1 or (it.group and self._reads < _MAX_READS)):
-                members = self._find_members(each)
-                if it.is_complete((one.membership for one in members), self._assumed_size(it, own[position + 1 :])):
-                    complete[it.group] = members
-                    volumes = sorted(one.key.volume_id for one in members if it.group)[:MAX_LISTED_MEMBERS]
-                    backup = replace(backup, is_complete=True, members=tuple(volumes))
-                else:
-                    incomplete[position] = members
-            found.append(replace(backup, is_restored=each.is_restored))
-        for position, members in incomplete.items():
-            expected = complete.get(found[position].group) or next(iter(complete.values()), [])
-            names = sorted({each.name for each in expected} - {each.name for each in members})
-            found[position] = replace(found[position], missing=format_names(names, most=5) or "at least one volume")
-        return tuple(found)
+    def _read_one_by_one(self, keys: Iterable[PointKey]) -> Iterator[RunMember]:
+        for key in keys:
+            yield from self.read_usable([key])
+
+    def _check_runs(self, backups: Sequence[RunMember]) -> tuple[RunBackup, ...]:
+        """Check the runs of one volume, newest first, until each of its groups has a complete one. The backups without
+        a group count as one more group here."""
+        history = [each.to_unchecked_backup() for each in backups]
+        runs_seen: set[str] = set()
+        complete_by_group: dict[str, list[RunMember]] = {}
+        incomplete_by_position: dict[int, list[RunMember]] = {}
+        for position, backup in enumerate(backups):
+            own = backup.membership
+            runs_seen.add(own.original_run)
+            if own.group in complete_by_group or not self._is_within_reach(own, runs_back=len(runs_seen) - 1):
+                continue
+            members = self._find_members(backup)
+            assumed_size = self._assumed_size(own, older=backups[position + 1 :])
+            if own.is_complete_with((each.membership for each in members), assumed_size):
+                complete_by_group[own.group] = members
+                history[position] = _as_complete(history[position], members)
+            else:
+                incomplete_by_position[position] = members
+        # A run records only how many volumes it has. The names of the missing ones come from a complete run.
+        newest_complete = next(iter(complete_by_group.values()), [])
+        for position, members in incomplete_by_position.items():
+            expected = complete_by_group.get(history[position].group, newest_complete)
+            history[position] = _as_incomplete(history[position], members, expected)
+        return tuple(history)
+
+    def _is_within_reach(self, own: Membership, runs_back: int) -> bool:
+        """Return True if this run is worth the reads. Only a consistency group ever goes further back."""
+        return runs_back <= MAX_RUNS_BACK or (bool(own.group) and self._reads < _MAX_READS)
 
     def _assumed_size(self, own: Membership, older: Sequence[RunMember]) -> int:
         """Estimate a run's size from earlier runs, since 0.4.0 and older may not record it. Return 0 if recorded."""
-        if own.size or own.server_volumes:
+        if own.knows_its_size:
             return 0
-        kind = own.policy, bool(own.group)
-        similar = [each for each in older if (each.membership.policy, bool(each.membership.group)) == kind]
-        recorded = next((each.membership.size for each in similar if each.membership.size and own.set_size), 0)
-        return recorded or len({one.key.volume_id for each in similar[:1] for one in self._find_members(each)})
+        of_same_policy = [each for each in older if each.membership.policy == own.policy]
+        similar = [each for each in of_same_policy if bool(each.membership.group) == bool(own.group)]
+        if not similar:
+            return 0
+        recorded_sizes = [each.membership.size for each in similar if each.membership.size]
+        if own.set_size and recorded_sizes:
+            return recorded_sizes[0]  # this set may be partial, and that one was the last to have the whole run
+        return len({each.key.volume_id for each in self._find_members(similar[0])})
 
     def _find_members(self, backup: RunMember) -> list[RunMember]:
-        own = backup.membership
-        if (run := (own.unit, own.server_volumes)) not in self._runs:
-            found, keys, count = [backup], self._nearest_keys(backup), 2
-            while not ((own.size or own.server_volumes) and own.is_complete(each.membership for each in found)):
-                if not (batch := [*islice(keys, count := min(2 * count, 128))]):
-                    break
-                self._reads += len(batch)
-                found += (each for each in self.read_usable(batch) if own.is_completed_by(each.membership))
-            self._runs[run] = found
+        run = backup.membership.unit, backup.membership.server_volumes
+        if run not in self._runs:
+            self._runs[run] = self._search_members(backup)
         return self._runs[run]
 
+    def _search_members(self, backup: RunMember) -> list[RunMember]:
+        """Read growing batches of neighbors, until the run is known to be complete or none is left."""
+        own = backup.membership
+        members = [backup]
+        neighbors = self._nearest_keys(backup)
+        batch_size = _FIRST_BATCH_SIZE
+        while not (own.knows_its_size and own.is_complete_with(each.membership for each in members)):
+            batch = list(islice(neighbors, batch_size))
+            if not batch:
+                break
+            self._reads += len(batch)
+            members += [each for each in self.read_usable(batch) if own.is_completed_by(each.membership)]
+            batch_size = min(2 * batch_size, _MAX_BATCH_SIZE)
+        return members
+
     def _nearest_keys(self, backup: RunMember) -> Iterator[PointKey]:
-        own, began = backup.membership, min(begun_at(backup.key.backup_id), _LATEST)
-        first, last = first_id(began - _MAX_RUN_DURATION), first_id(began + _MAX_RUN_DURATION)
-        keys = [
-            PointKey(*volume.key(position))
-            for volume_id, volume in self.list_site(backup.key.site).volumes.items()
-            if volume_id != own.volume_id and (not own.server_volumes or volume_id in own.server_volumes)
-            for position in range(volume.ids.before(first), volume.ids.before(last))
-        ]
-        yield from sorted(keys, key=lambda key: abs(begun_at(key.backup_id) - began))[: _MAX_NEIGHBORS + own.size]
+        """Yield the backups of other volumes that may be of the same run, the nearest in time first."""
+        own = backup.membership
+        began = min(begun_at(backup.key.backup_id), _LATEST)
+        first = first_id(began - _MAX_RUN_DURATION)
+        last = first_id(began + _MAX_RUN_DURATION)
+        keys: list[PointKey] = []
+        for volume_id, volume in self.list_site(backup.key.site).volumes.items():
+            may_be_member = not own.server_volumes or volume_id in own.server_volumes
+            if may_be_member and volume_id != own.volume_id:
+                positions = range(volume.ids.before(first), volume.ids.before(last))
+                keys += [PointKey(*volume.key(position)) for position in positions]
+        keys.sort(key=lambda key: abs(begun_at(key.backup_id) - began))
+        yield from keys[: _MAX_NEIGHBORS + own.size]
+
+
+def _take_recent(backups: Iterator[RunMember]) -> list[RunMember]:
+    """Consume enough backups to see every group that the volume may still be in. Return the newest snapshot first."""
+    recent = []
+    for each in backups:
+        recent.append(each)
+        if len(recent) >= _MIN_HISTORY and recent[0].snapshot_at - each.snapshot_at > GROUP_LIFETIME:
+            break
+    return sorted(recent, key=lambda each: each.snapshot_at, reverse=True)
+
+
+def _as_complete(backup: RunBackup, members: Iterable[RunMember]) -> RunBackup:
+    volumes = sorted(each.key.volume_id for each in members) if backup.group else []
+    return replace(backup, is_complete=True, members=tuple(volumes[:MAX_LISTED_MEMBERS]))
+
+
+def _as_incomplete(backup: RunBackup, members: Iterable[RunMember], expected: Iterable[RunMember]) -> RunBackup:
+    names = {each.name for each in expected} - {each.name for each in members}
+    return replace(backup, missing=format_names(sorted(names), most=5) or "at least one volume")

@@ -76,9 +76,10 @@ def _outlives(other: Point, own: Point, last: Point) -> bool:
 def _policy_and_run(point: Point) -> tuple[str, str]:
     """Return a backup's policy and run, or two empty strings. The retry of a failed backup counts for its original
     run."""
-    policy = (lineage.run_id_from_tags(point.tags, point.backup_name) or "").partition("/")[0]
-    run = point.tags.get(lineage.RUN_TAG, "").partition("-")[0]
-    return (policy, run) if run else ("", "")
+    run = lineage.run_from_tags(point.tags, point.backup_name)
+    if run is None or not run.first_attempt:
+        return "", ""
+    return run.maker, run.first_attempt
 
 
 @dataclass(slots=True)

@@ -36,6 +36,7 @@ from cinderbank.client.spec_overrides import deep_merge, with_fields
 from cinderbank.errors import InvalidSpec, format_names
 from cinderbank.facts import GIB, RunWarning
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
+from cinderbank.lineage import without_leader
 from cinderbank.restore.pvc_state import MAX_SET_MEMBERS
 
 COLUMNS = "claim oldVolume site snapshotAt backupID type zone sizeBytes transferBytes"
@@ -94,7 +95,7 @@ def plan_rollback_to_backup(
     if not any(each.problem for each in plans):
         # The first backup is named, so its dry run reports neither the namespace of a policy nor the leader of a set.
         newest = {name: own[0] for name, own in histories_of(plans).items()}
-        histories = {name: [replace(it, policy="", run=it.run.partition("#")[0])] for name, it in newest.items()}
+        histories = {name: [replace(it, policy="", run=without_leader(it.run))] for name, it in newest.items()}
         chosen = choose_backups(histories, RunChoiceMode.ONE_RUN).backups
         if not chosen:
             apart = [name for name, own in histories.items() if own[0].run != plans[0].history[0].run]

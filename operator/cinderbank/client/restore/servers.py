@@ -11,12 +11,12 @@ from cinderbank.api.recovery_point import sanitize_text
 from cinderbank.backup.server_metadata import AttachedVolume, ServerDescription
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.catalog import divergence, name_resolution, selector
-from cinderbank.bank.catalog.run_choice import RunChoiceMode, choose_backups
+from cinderbank.bank.catalog.membership import ExpectedVolumes, is_complete
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.catalog import from_bank
 from cinderbank.durations import format_spec_duration
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.facts import BackupSelector, RunBackup, RunWarning
+from cinderbank.facts import BackupSelector, RunWarning
 from cinderbank.lineage import (
     RESTORED_FROM,
     SERVER_BOOT_TAG,
@@ -62,6 +62,10 @@ class ServerSet:
     """The warnings about what was skipped when this set was chosen."""
     lineage: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """The metadata of each volume that has a backup in this set, even a damaged one."""
+
+    @property
+    def is_complete(self) -> bool:
+        return is_complete(_expected_volumes(self.server), (each.volume_id for each in self.members))
 
     @property
     def gap(self) -> str:
@@ -116,43 +120,20 @@ def choose_server_set(
     )
     all_sets = list(_group_into_sets(matching))
     sets = [each for each in all_sets if wanted.as_of is None or each.snapshot_at <= wanted.as_of]
-    # A root disk may be copied hours after the snapshots of its set.
-    late = {
-        it.backup_id: f"its set is complete only with --as-of {each.snapshot_at.isoformat()}"
-        for each in all_sets
-        if not each.missing and (name == each.server.name or name.lower() == each.server.id)
-        for it in each.members
-        if wanted.as_of and it.snapshot_at <= wanted.as_of < each.snapshot_at
-    }
-    servers = {
-        (each.site, each.server.id) for each in sets if name == each.server.name or name.lower() == each.server.id
-    }
-    if not servers:
-        if locked := next((each.unreadable for each in among if each.is_locked), None):
-            raise InvalidSpec(
-                f"no readable backup of a server {name!r} matches: {locked.message}", reason=locked.reason
-            )
-        others = ", ".join(sorted({each.server.name for each in sets})[:20]) or "none"
-        raise SourceGone(
-            next((f"no backup of a server {name!r} matches; {each}" for each in late.values()), "")
-            or _describe_single_backups(name, among, wanted)
-            or f"no backup of a server {name!r} matches; servers with a matching backup: {others}"
-        )
+    late = _late_set_hints(all_sets, name, wanted.as_of)
+    if not any(_is_called(each.server, name) for each in sets):
+        raise _no_match_error(name, sets, among, wanted, late)
     sets.sort(key=lambda each: each.snapshot_at, reverse=True)
     sets_of: dict[tuple[str, str], list[ServerSet]] = defaultdict(list)
     for each in sets:
         sets_of[each.site, each.server.id].append(each)
-    related = name_resolution.link_lineages(_to_namesake(sets_of[each]) for each in sorted(servers))
-    # A server that was renamed leaves the name to a related one that has it now.
-    bearers = [each for each in related if sets_of[each.site, each.id][0].server.name == name]
-    related = [
-        each for each in related if each in bearers or not any(name_resolution.are_related(each, it) for it in bearers)
-    ]
-    servers = {(each.site, each.id) for each in related}
-    remaining, tried = list(related), list[ServerSet]()
+    namesakes = _find_namesakes(name, sets_of)
+    servers = {(each.site, each.id) for each in namesakes}
+    remaining = namesakes
+    tried: list[ServerSet] = []
     while namesake := name_resolution.current_namesake(remaining):
         own = sets_of[namesake.site, namesake.id]
-        if found := _choose_set(own, RunChoiceMode.MIXED if incomplete else RunChoiceMode.GROUPS):
+        if found := _newest_set(own, allows_incomplete=incomplete):
             newer = [it for it in sets if (it.site, it.server.id) in servers and it.snapshot_at > found.snapshot_at]
             warnings = selector.limit_warnings(
                 (
@@ -164,29 +145,82 @@ def choose_server_set(
                 )
             )
             return replace(found, of_choice=warnings), [*(each.message for each in warnings), *found.warnings()]
+        # A restored server has had no complete set yet. The server that it came from has an earlier state of its data.
         tried += own
         remaining = [each for each in remaining if name_resolution.are_related(namesake, each)]
     if not tried:
-        listed = ", ".join(f"{server_id} at {site}" for site, server_id in sorted(servers)[:20])
-        message = f"several servers are called {name!r}; give its id or --site: {listed}"
-        rivals = name_resolution.without_replaced(related)
-        if rivals[1:] and all(name_resolution.are_related(rivals[0], each) for each in rivals[1:]):
-            message += f". {divergence.describe_divergence(rivals, 'server')}. Choose with {divergence.format_choice_options(rivals) or 'an id'}"
-        raise InvalidSpec(message)
+        raise _ambiguous_name_error(name, namesakes)
     raise InvalidSpec(
         f"server {name!r} has no complete set: {tried[0].gap}; --allow-incomplete restores the other volumes"
     )
 
 
-def _choose_set(sets: Sequence[ServerSet], mode: RunChoiceMode) -> ServerSet | None:
-    """Choose a set by treating the server as one volume whose backups are its sets. Any run may be chosen."""
-    history = {}
-    for each in (it for it in sets if it.members):
-        run, name = each.server.set_id, each.server.id
-        backup = RunBackup(each.site, run, name, each.snapshot_at, run, run, group=name, is_complete=not each.missing)
-        history[backup] = each
-    chosen = choose_backups({"server": [*history]}, mode).backups if history else {}
-    return history[chosen["server"]] if chosen else None
+def _newest_set(newest_first: Sequence[ServerSet], *, allows_incomplete: bool) -> ServerSet | None:
+    """Return the newest complete set, however old: a server may not start without one of its disks."""
+    for each in newest_first:
+        if each.members and (each.is_complete or allows_incomplete):
+            return each
+    return None
+
+
+def _is_called(server: ServerDescription, name: str) -> bool:
+    return name == server.name or name.lower() == server.id
+
+
+def _find_namesakes(
+    name: str, sets_of: Mapping[tuple[str, str], Sequence[ServerSet]]
+) -> list[name_resolution.Namesake]:
+    """Return the servers that the name may mean. `sets_of` has the sets of each site and server ID, newest first."""
+    ever_called = []
+    for key in sorted(sets_of):
+        if any(_is_called(each.server, name) for each in sets_of[key]):
+            ever_called.append(_to_namesake(sets_of[key]))
+    namesakes = name_resolution.link_lineages(ever_called)
+    still_called = [each for each in namesakes if sets_of[each.site, each.id][0].server.name == name]
+
+    def has_passed_name_on(server: name_resolution.Namesake) -> bool:
+        """A server that was renamed leaves the name to a related one that has it now."""
+        return server not in still_called and any(name_resolution.are_related(server, each) for each in still_called)
+
+    return [each for each in namesakes if not has_passed_name_on(each)]
+
+
+def _late_set_hints(sets: Iterable[ServerSet], name: str, as_of: datetime | None) -> dict[str, str]:
+    """Return a hint, by ID, for each backup before `as_of` whose set was completed after it. A root disk may be copied
+    hours after the snapshots of its set."""
+    if as_of is None:
+        return {}
+    hints = {}
+    for each in sets:
+        if each.is_complete and _is_called(each.server, name):
+            for member in each.members:
+                if member.snapshot_at <= as_of < each.snapshot_at:
+                    hints[member.backup_id] = f"its set is complete only with --as-of {each.snapshot_at.isoformat()}"
+    return hints
+
+
+def _no_match_error(
+    name: str, sets: Iterable[ServerSet], among: Sequence[Point], wanted: BackupSelector, late: Mapping[str, str]
+) -> InvalidSpec | SourceGone:
+    if locked := next((each.unreadable for each in among if each.is_locked), None):
+        return InvalidSpec(f"no readable backup of a server {name!r} matches: {locked.message}", reason=locked.reason)
+    if hint := next(iter(late.values()), None):
+        return SourceGone(f"no backup of a server {name!r} matches; {hint}")
+    if message := _describe_single_backups(name, among, wanted):
+        return SourceGone(message)
+    others = ", ".join(sorted({each.server.name for each in sets})[:20]) or "none"
+    return SourceGone(f"no backup of a server {name!r} matches; servers with a matching backup: {others}")
+
+
+def _ambiguous_name_error(name: str, namesakes: Sequence[name_resolution.Namesake]) -> InvalidSpec:
+    servers = sorted((each.site, each.id) for each in namesakes)
+    listed = ", ".join(f"{server_id} at {site}" for site, server_id in servers[:20])
+    message = f"several servers are called {name!r}; give its id or --site: {listed}"
+    rivals = name_resolution.without_replaced(namesakes)
+    if len(rivals) > 1 and all(name_resolution.are_related(rivals[0], each) for each in rivals[1:]):
+        options = divergence.format_choice_options(rivals) or "an id"
+        message += f". {divergence.describe_divergence(rivals, 'server')}. Choose with {options}"
+    return InvalidSpec(message)
 
 
 def _describe_single_backups(name: str, among: Iterable[Point], wanted: BackupSelector) -> str:
@@ -197,7 +231,9 @@ def _describe_single_backups(name: str, among: Iterable[Point], wanted: BackupSe
     shown = []
     for each in sorted(newest, key=lambda it: it.tags.get(SERVER_DEVICE_TAG, "")):
         device = sanitize_text(each.tags.get(SERVER_DEVICE_TAG, "unknown device"), 45)
-        shown.append(f"{each.key.backup_id} ({device}{', boot' * (each.tags.get(SERVER_BOOT_TAG) == 'true')})")
+        if each.tags.get(SERVER_BOOT_TAG) == "true":
+            device += ", boot"
+        shown.append(f"{each.key.backup_id} ({device})")
     if not shown:
         return ""
     return (
@@ -243,7 +279,7 @@ def _successor_warnings(
 
 def _root_disk_warnings(found: ServerSet, sets: Sequence[ServerSet]) -> Iterator[RunWarning]:
     disk_id = root_disk_id(found.server.id)
-    whole = [each for each in sets if not each.missing and any(it.volume_id == disk_id for it in each.members)]
+    whole = [each for each in sets if each.is_complete and any(it.volume_id == disk_id for it in each.members)]
     if found.server.image and whole:
         message = f"this set lacks the root disk; --as-of {whole[0].snapshot_at.isoformat()} selects a set that has it"
         yield RunWarning("RootDisksLeftOut", message)
@@ -266,8 +302,11 @@ def _skip_warnings(
 ) -> list[RunWarning]:
     """Warn of newer backups that are in none of these sets: those of the server's volumes, and unreadable ones of
     unknown volumes. `reasons` are by backup ID. Raises InvalidSpec if a key would open one."""
-    sets = (found, *newer)
-    ours = {(each.site, it.volume_id) for each in sets for it in each.server.volumes if not it.excluded}
+    ours: set[tuple[str, str]] = set()
+    in_sets: set[str] = set()
+    for known in (found, *newer):
+        ours.update((known.site, volume_id) for volume_id in known.server.needed_volume_ids)
+        in_sets.update(each.backup_id for each in known.members)
     ours |= {
         each.volume for each in among if each.tags.get(SERVER_ID_TAG) == found.server.id and each.at > found.snapshot_at
     }
@@ -277,13 +316,10 @@ def _skip_warnings(
         if (each.key.site, each.metadata.get(RESTORED_FROM)) in ours
         and each.tags.get(SERVER_NAME_TAG) == found.server.name
     }
-    in_sets, readable = {it.backup_id for each in sets for it in each.members}, selector.group_by_volume(among)
-    skipped = [
-        each
-        for each in among
-        if each.at > found.snapshot_at and each.key.backup_id not in in_sets
-        if (each.volume in ours or each.volume not in readable) and (each.unreadable or selector.has_tags(each, wanted))
-    ]
+    readable = selector.group_by_volume(among)
+    later = [each for each in among if each.at > found.snapshot_at and each.key.backup_id not in in_sets]
+    may_be_ours = [each for each in later if each.volume in ours or each.volume not in readable]
+    skipped = [each for each in may_be_ours if each.unreadable or selector.has_tags(each, wanted)]
     if locked := max((each for each in skipped if each.is_locked), key=lambda each: each.rank, default=None):
         raise selector.key_needed_error(locked, f"give --as-of {found.snapshot_at.isoformat()}")
     return selector.skip_warnings(
@@ -299,17 +335,37 @@ def _group_into_sets(members: Iterable[ServerMember]) -> Iterator[ServerSet]:
         runs[member.site, member.server.set_id].append(member)
     for (site, _), run in runs.items():
         by_volume = {each.volume_id: each for each in run}
-        # Descriptions differ if a volume was attached while the backups were created. The longest one counts.
-        described = sorted((each.server for each in run), key=lambda it: (len(it.volumes), it.flavor is not None))
-        not_bootable = {each.volume_id for each in run if not each.bootable}
-        for server in {each.id: each.with_boot_volume(not_bootable) for each in described}.values():
+        for server in _servers_of(run):
             present = [by_volume[each.volume_id] for each in server.volumes if each.volume_id in by_volume]
-            good = {each.volume_id: each for each in present if not each.damaged}
-            missing = tuple(each for each in server.volumes if each.volume_id not in good and not each.excluded)
             if present:
-                taken_at = max(each.snapshot_at for each in present)
-                lineage = {each.volume_id: each.metadata for each in present}
-                yield ServerSet(site, server, taken_at, tuple(good.values()), missing, lineage=lineage)
+                yield _make_set(site, server, present)
+
+
+def _servers_of(run: Sequence[ServerMember]) -> list[ServerDescription]:
+    """Return one description of each server. They differ if a volume was attached while the backups were created. The
+    longest one counts, so that a set without that volume is incomplete."""
+    shortest_first = sorted((each.server for each in run), key=lambda it: (len(it.volumes), it.flavor is not None))
+    longest = {each.id: each for each in shortest_first}
+    not_bootable = {each.volume_id for each in run if not each.bootable}
+    return [each.with_boot_volume(not_bootable) for each in longest.values()]
+
+
+def _make_set(site: str, server: ServerDescription, present: Sequence[ServerMember]) -> ServerSet:
+    usable = {each.volume_id: each for each in present if not each.damaged}
+    missing_ids = _expected_volumes(server).missing_from(usable)
+    return ServerSet(
+        site,
+        server,
+        snapshot_at=max(each.snapshot_at for each in present),
+        members=tuple(usable.values()),
+        missing=tuple(each for each in server.volumes if each.volume_id in missing_ids),
+        lineage={each.volume_id: each.metadata for each in present},
+    )
+
+
+def _expected_volumes(server: ServerDescription) -> ExpectedVolumes:
+    """A restore of one server needs only its own volumes, even if hooks tie them to others."""
+    return ExpectedVolumes(ids=server.needed_volume_ids)
 
 
 def members_of(listed: Iterable[from_bank.BackupRow]) -> list[ServerMember]:

@@ -12,7 +12,7 @@ from cinderbank import lineage
 from cinderbank.api.volume_standby import MAX_STANDBY_VOLUMES, VolumeStandbySpec
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing, volume_listing
-from cinderbank.bank.catalog.run_choice import RunChoice, choose_backups
+from cinderbank.bank.catalog.run_choice import choose_backups
 from cinderbank.bank.catalog.run_history import HistoryReader, RunMember
 from cinderbank.bank.catalog.selector import lineage_metadata
 from cinderbank.bank.stored_catalog import LIST_SECONDS, StoredCatalog
@@ -21,6 +21,7 @@ from cinderbank.facts import MAX_HISTORY, PointKey
 from cinderbank.ports.bank import BackupDescription, ReadableBackup, UnreadableBackup
 from cinderbank.restore.standby_state import source_name
 from cinderbank.standby.observed import BankScan, selects
+from cinderbank.standby.run_names import name_runs
 
 _MAX_UNREADABLE = 8
 """How many backups of a volume are tried in order to find its name."""
@@ -79,20 +80,9 @@ class BankScanner:
             newest={source: by_id[history[0].backup_id] for source, history in histories.items()},
             targets={source: by_id[each.backup_id] for source, each in choice.backups.items()},
             unreadable=unreadable,
-            runs=_run_names(choice),
+            runs=name_runs(choice),
             held_back={source: each.message for each in choice.held_back for source in each.names},
         )
-
-
-def _run_names(choice: RunChoice) -> dict[str, str]:
-    """Name the run of each source. Volumes that share a run but need not advance together get different suffixes."""
-    first = {source: group[0] for group in choice.groups for source in group}
-    return {
-        source: each.run
-        if each.run == each.backup_id or each.group.startswith(("policy/", "set/"))
-        else f"{each.run}/{first.get(source, source)}"
-        for source, each in choice.backups.items()
-    }
 
 
 def check_volume_limit(count: int) -> None:
