@@ -8,7 +8,7 @@ from functools import cache, partial
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.ownership import Ownership
 from cinderbank.errors import CinderbankError
-from cinderbank.policy.retention import RetentionReason, RetentionVerdict
+from cinderbank.policy.retention import RetentionVerdict
 from cinderbank.policy.volume_selection import Child, ChildState
 
 MAX_PREFETCHED_MANIFESTS = 200
@@ -46,8 +46,10 @@ class DeletionGuard:
     def read_ahead(self, verdicts: Iterable[RetentionVerdict]) -> None:
         """Check the candidates for deletion in advance, so that backups of other owners do not use up a run's limit."""
         manifests_left = MAX_PREFETCHED_MANIFESTS
-        for child in (each.child for each in verdicts if not each.kept or RetentionReason.DELETES_LIMITED in each.why):
+        for child in (each.child for each in verdicts if each.is_due_for_deletion):
             is_cached = child.stored is None or self._ownership(child.bank).has_cached_origin(*child.stored)
-            if is_cached or manifests_left:
-                manifests_left -= not is_cached
+            if is_cached:
+                self.allows(child)
+            elif manifests_left:
+                manifests_left -= 1
                 self.allows(child)

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from cinderbank.controllers.policy.reconciler import BATCH_SIZE
+from cinderbank.controllers.policy.retention import DELETE_BATCH_SIZE
 from cinderbank.errors import CinderbankError, Unavailable
 from cinderbank.facts import BackupId
 from cinderbank.kube.objects import key_of
@@ -244,7 +244,7 @@ def test_a_child_whose_labels_were_taken_off_is_none_any_more() -> None:
 # --- the proof, and what it costs ----------------------------------------------------------------
 
 
-@pytest.mark.parametrize("volumes", [BATCH_SIZE, 3 * BATCH_SIZE + 5])
+@pytest.mark.parametrize("volumes", [DELETE_BATCH_SIZE, 3 * DELETE_BATCH_SIZE + 5])
 def test_the_proof_grows_with_what_goes(volumes: int) -> None:
     """One proof for each delete, and one list of the API server for BATCH of them."""
     house = House(retention={"keepLast": 9})
@@ -258,17 +258,17 @@ def test_the_proof_grows_with_what_goes(volumes: int) -> None:
     assert len(gone) == len(house.asked) == 2 * volumes
     assert set(Counter(house.asked).values()) == {2}, "the newest of each volume, for each that went"
     narrow = [labels for _, labels in house.kube.lists if labels]
-    assert len(narrow) == -(-len(gone) // BATCH_SIZE)
-    assert all(labels.count("-4000-") <= BATCH_SIZE for labels in narrow)
+    assert len(narrow) == -(-len(gone) // DELETE_BATCH_SIZE)
+    assert all(labels.count("-4000-") <= DELETE_BATCH_SIZE for labels in narrow)
 
 
 def test_what_the_bank_has_lost_does_not_keep_the_others_from_going() -> None:
     """More volumes than a look deletes, the oldest of all, are not in the bank."""
     house = House(retention={"keepLast": 9})
-    house.clouds.found = [volume(n) for n in range(3 * BATCH_SIZE)]
+    house.clouds.found = [volume(n) for n in range(3 * DELETE_BATCH_SIZE)]
     house.days(2)
     newest = [c for c in house.children() if c["metadata"]["labels"][RUN_LABEL][6:8] == "24"]
-    lost = newest[: 2 * BATCH_SIZE - 1]
+    lost = newest[: 2 * DELETE_BATCH_SIZE - 1]
     for number, raw in enumerate(lost):
         raw["status"]["backupID"] = f"01JD00000000000000000000{number:02d}"
         house.kube.put(f"{BACKUPS}/{raw['metadata']['name']}", raw)
@@ -276,7 +276,7 @@ def test_what_the_bank_has_lost_does_not_keep_the_others_from_going() -> None:
     house.change(retention={"keepLast": 1})
     house.settle()
     gone = [c for c in house.children() if "deletionTimestamp" in c["metadata"]]
-    assert len(gone) == BATCH_SIZE + 1
+    assert len(gone) == DELETE_BATCH_SIZE + 1
     lost_volumes = {c["metadata"]["labels"][VOLUME_LABEL] for c in lost}
     assert not lost_volumes & {c["metadata"]["labels"][VOLUME_LABEL] for c in gone}
     assert house.condition("RetentionApplied") == ("False", "BackupLost")
@@ -344,7 +344,7 @@ def test_what_the_bank_holds_never_falls_below_the_promise(
             house.put_child(number, START + timedelta(days=day), state)
     house.clouds.found = [volume(n) for n in range(len(volumes))]
     with pytest.MonkeyPatch.context() as fewer:
-        fewer.setattr("cinderbank.controllers.policy.reconciler.BATCH_SIZE", 2)
+        fewer.setattr("cinderbank.controllers.policy.retention.DELETE_BATCH_SIZE", 2)
         house.settle(200)
     left = {raw["metadata"]["name"] for raw in house.children() if "deletionTimestamp" not in raw["metadata"]}
     complete_days = [day for day, run in enumerate(zip(*volumes, strict=False)) if set(run) == {"G"}]

@@ -1,0 +1,54 @@
+"""Creates and deletes the VolumeRestores of a policy's drills."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from cinderbank.api.compat import DrillCounts
+from cinderbank.controllers.context.clients import Context
+from cinderbank.controllers.policy.objects import PolicyObjects
+from cinderbank.controllers.policy.status import PolicyResult, ValidPolicy
+from cinderbank.errors import CinderbankError, Conflict
+from cinderbank.facts import Condition, VolumeId
+from cinderbank.kube.objects import VOLUME_RESTORE
+from cinderbank.model import parse_duration
+from cinderbank.policy.drills import RunInterval, drilled_condition, plan_drills
+from cinderbank.policy.schedule import RunRules
+from cinderbank.policy.volume_selection import ChildState
+
+
+def run_drills(
+    context: Context,
+    objects: PolicyObjects,
+    state: ValidPolicy,
+    rules: RunRules,
+    selected: frozenset[VolumeId],
+    outcome: PolicyResult,
+) -> PolicyResult:
+    """Create due drills and delete old ones; each is named after its backup, so none is created twice. Errors
+    except Conflict are returned in the condition Drilled of `outcome`, so that they stop no backup."""
+    spec = state.spec.drill
+    if spec is None:
+        return outcome
+    drills = context.inventory.children(state.key.namespace, state.key.name, VOLUME_RESTORE)
+    max_running = 0 if state.spec.suspend else spec.max_concurrent
+    try:
+        interval = parse_duration(spec.interval, "spec.drill.interval")
+        spacing = interval if spec.every is None else RunInterval(spec.every, rules.timetable)
+        plan = plan_drills(spacing, max_running, state.children, drills, selected, state.now, spec.to_history())
+        for child in plan.start:
+            objects.create_drill(state.key, state.spec, child)
+        for each in plan.delete:
+            objects.delete_drill(state.key.namespace, each.name, each.uid)
+    except Conflict:
+        raise
+    except CinderbankError as error:  # the next reconciliation tries again
+        context.metrics.error(error.reason)
+        return replace(outcome, drilled=Condition("Drilled", "False", error.reason, error.message))
+    states = [each.state for each in drills]
+    counts = DrillCounts(
+        working=states.count(ChildState.WORKING) + len(plan.start),
+        waiting=plan.waiting,
+        found_different=states.count(ChildState.DIFFERENT),
+    )
+    return replace(outcome, drilled=drilled_condition(drills, selected, plan.waiting), drills=counts)
