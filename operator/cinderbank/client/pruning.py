@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 from cinderbank import lineage
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.catalog.listing import MAX_ID_CLOCK_SKEW, begun_at
-from cinderbank.bank.catalog.membership import RecordedServer, run_id_of
+from cinderbank.bank.catalog.membership import Membership, RecordedServer, read_membership, run_id_of
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.facts import VolumeId
 from cinderbank.policy.retention import (
@@ -33,9 +33,47 @@ def retention_verdicts(
     children = _to_children(backups, now)
     lineages = {each.volume_id: each.volume_id for each in children}
     rules = replace(retention, now=now)
-    needed = dict.fromkeys(_other_disks_of_kept_backups(rules, children, zone), RetentionReason.WHOLE_SERVER)
+    usable = [each for each in backups if _state_of(each, now) is ChildState.GOOD]
+    needed = dict.fromkeys(_in_newest_complete_runs(usable), RetentionReason.WHOLE_SET)
+    needed |= dict.fromkeys(_other_disks_of_kept_backups(rules, children, zone), RetentionReason.WHOLE_SERVER)
     needed |= backups_in_kept_groups(rules, children, zone, lineages)
     return evaluate_retention(rules, children, zone, needed=needed)
+
+
+def _in_newest_complete_runs(usable: Sequence[BackupRow]) -> set[str]:
+    """Return the backups in each volume's newest complete run, as a restore finds it. The groups of a policy are not
+    enough here: only the tags connect a run with its repeats, and tell apart two sets of one name."""
+    newest_first = sorted(usable, key=lambda each: each.point.at, reverse=True)
+    memberships = {each.point.key.backup_id: _membership_of(each) for each in newest_first}
+    runs: dict[str, dict[str, Membership]] = defaultdict(dict)
+    for backup_id, own in memberships.items():
+        runs[own.original_run][backup_id] = own
+    members_by_unit: dict[Hashable, list[str]] = {}
+    newest_of_volume: dict[str, list[str]] = {}
+    for own in memberships.values():
+        if own.volume_id in newest_of_volume or not own.knows_its_size:
+            continue
+        unit = own.unit, own.server_volumes
+        if unit not in members_by_unit:
+            members_by_unit[unit] = _members_if_complete(own, runs[own.original_run])
+        if members_by_unit[unit]:
+            newest_of_volume[own.volume_id] = members_by_unit[unit]
+    needed: set[str] = set()
+    for members in newest_of_volume.values():
+        if len(members) > 1:  # a run of one backup offers nothing over a newer backup
+            needed.update(members)
+    return needed
+
+
+def _members_if_complete(own: Membership, run: Mapping[str, Membership]) -> list[str]:
+    """Return one backup of each volume that completes `own`, or none. `run` is by backup ID, and newest first."""
+    if not own.is_complete_with(run.values()):
+        return []
+    by_volume: dict[str, str] = {}
+    for backup_id, other in run.items():
+        if own.is_completed_by(other):
+            by_volume.setdefault(other.volume_id, backup_id)
+    return list(by_volume.values())
 
 
 def _other_disks_of_kept_backups(rules: RetentionRules, children: Sequence[Child], zone: ZoneInfo) -> list[str]:
@@ -81,6 +119,11 @@ def _to_children(backups: Sequence[BackupRow], now: datetime) -> list[Child]:
 def _run_id(backup: BackupRow) -> str:
     point = backup.point
     return run_id_of(lineage.run_from_tags(point.tags, point.backup_name), _server_of(backup), point.key.backup_id)
+
+
+def _membership_of(backup: BackupRow) -> Membership:
+    point = backup.point
+    return read_membership(point.key, point.backup_name, point.tags, _server_of(backup))
 
 
 def _server_of(backup: BackupRow) -> RecordedServer | None:

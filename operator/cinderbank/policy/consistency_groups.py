@@ -9,7 +9,8 @@ only in the part of a run that they cover, because each serves another restore. 
 | `SERVER` | one server in one attempt | `server_volumes` | is a group alone if it has no server |
 | `SET` | one spec.set | `set_size` | is a group alone if it has no set |
 | `RESTORE` | a run as a restore sees it in the bank | `run_size` | |
-| `RUN` | one attempt, as the policy's objects show it | see `_is_whole_attempt` | |
+| `STAND_IN` | a team's group in one attempt of a default policy | `stand_in.size` | is a group alone if it is no stand-in |
+| `RUN` | one attempt, as the policy's objects show it | see `_is_complete_attempt` | |
 | `HOOKS` | a `RUN` with hooks | the same | is a group alone if it has no hooks |
 | `FROZEN` | a `RUN` whose hooks held for all backups at once | the same | is a group alone if it has no hooks |
 | `CONSISTENT` | one backup whose hooks held | its own | is a group alone if it has no hooks |
@@ -45,6 +46,7 @@ class GroupKind(IntEnum):
     SET = auto()
     RUN = auto()
     RESTORE = auto()
+    STAND_IN = auto()
 
 
 INTERDEPENDENT_KINDS = (GroupKind.SERVER, GroupKind.HOOKS)
@@ -75,8 +77,8 @@ def complete_groups(children: Iterable[Child], lines: Lineages) -> list[Consiste
         groups += _groups_of_one_backup(good.values(), kinds)
         groups += _complete_servers(good)
         groups += sets
-        if _is_whole_attempt(attempt, sets, lineages_so_far, lines):
-            groups += _groups_of_whole_attempt(attempt, kinds)
+        if _is_complete_attempt(attempt, sets, lineages_so_far, lines):
+            groups += _groups_of_complete_attempt(attempt, kinds)
     groups += _restorable_runs(backups)
     groups.sort(key=lambda each: each.head.run_at)
     groups.reverse()
@@ -90,6 +92,8 @@ def _applicable_kinds(children: Sequence[Child]) -> set[GroupKind]:
         found.add(GroupKind.SERVER)
     if any(each.has_hooks for each in children):
         found |= {GroupKind.HOOKS, GroupKind.FROZEN, GroupKind.CONSISTENT}
+    if any(each.stand_in for each in children):
+        found.add(GroupKind.STAND_IN)
     return found
 
 
@@ -98,6 +102,8 @@ def _groups_of_one_backup(good: Iterable[Child], applicable: Collection[GroupKin
         kinds = []
         if not child.server_volumes:
             kinds.append(GroupKind.SERVER)
+        if not child.stand_in:
+            kinds.append(GroupKind.STAND_IN)
         if not child.has_hooks:
             kinds += [GroupKind.HOOKS, GroupKind.FROZEN]
         if child.is_consistent or not child.has_hooks:
@@ -125,7 +131,7 @@ def _complete_sets(good: Iterable[Child]) -> list[ConsistencyGroup]:
     return complete
 
 
-def _is_whole_attempt(
+def _is_complete_attempt(
     attempt: Sequence[Child], sets: Iterable[ConsistencyGroup], lineages_so_far: Collection[VolumeId], lines: Lineages
 ) -> bool:
     """Return True if each backup of the attempt is in a complete set, and so is good, and no volume was skipped.
@@ -139,7 +145,7 @@ def _is_whole_attempt(
     return has_all_it_began and has_skipped_none
 
 
-def _groups_of_whole_attempt(attempt: Sequence[Child], applicable: Collection[GroupKind]) -> list[ConsistencyGroup]:
+def _groups_of_complete_attempt(attempt: Sequence[Child], applicable: Collection[GroupKind]) -> list[ConsistencyGroup]:
     kinds = [GroupKind.RUN]
     if any(each.has_hooks for each in attempt):
         kinds.append(GroupKind.HOOKS)
@@ -162,6 +168,9 @@ def _restorable_runs(oldest_first: Iterable[Child]) -> Iterator[ConsistencyGroup
             newest_of_volume = {each.volume_id: each for each in unit.values()}
             members = list(newest_of_volume.values())
             yield _make_group(GroupKind.RESTORE, members)
+            if first.group_size:
+                # A later run that only its repeats have completed is of no use to the team, and must not replace this.
+                yield _make_group(GroupKind.STAND_IN, members)
 
 
 def _memberships_of(child: Child) -> Iterator[Membership]:

@@ -227,6 +227,8 @@ def _protects_its_members(group: ConsistencyGroup) -> bool:
         return bool(group.head.server_id)  # a server with one volume
     if group.kind is GroupKind.CONSISTENT:
         return group.head.is_consistent  # the hooks of all newer backups have failed
+    if group.kind is GroupKind.STAND_IN:
+        return group.head.stand_in is not None  # the team's group had one volume when it was last complete
     return False
 
 
@@ -249,8 +251,8 @@ def _keep(child: Child, *reasons: RetentionReason) -> RetentionVerdict:
     return RetentionVerdict(child, kept=True, why=reasons)
 
 
-def _delete(child: Child, reason: RetentionReason) -> RetentionVerdict:
-    return RetentionVerdict(child, kept=False, why=(reason,))
+def _delete(child: Child, why: RetentionReason) -> RetentionVerdict:
+    return RetentionVerdict(child, kept=False, why=(why,))
 
 
 def _evaluate_expired(children: list[Child]) -> Iterator[RetentionVerdict]:

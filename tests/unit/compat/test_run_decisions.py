@@ -4,10 +4,12 @@ import json
 import os
 import subprocess
 import sys
+from itertools import chain
 
 import pytest
 
-from tests.golden.make_run_decisions import decisions
+from cinderbank.bank.catalog.membership import membership_of
+from tests.golden.make_run_decisions import at_last_site, decisions, prune, read_histories
 from tests.golden.run_histories import History
 from tests.stage.releases import ROOT, unpack
 from tests.sweeps import sample_and_all
@@ -18,7 +20,24 @@ RELEASE = "3eb6abe2"
 def compare(lines):
     assert lines
     for seed, line in enumerate(lines):
-        assert decisions(History(seed)) == json.loads(line), f"seed {seed}"
+        history = History(seed)
+        today = decisions(history)
+        released = json.loads(line)
+        released_reasons = released.pop("prune")
+        if today.pop("prune") != released_reasons:
+            assert_that_prune_only_keeps_more(history, released_reasons.split(), seed)
+        assert today == released, f"seed {seed}"
+
+
+def assert_that_prune_only_keeps_more(history, released_reasons, seed):
+    """The release's `bank prune` deleted from some runs that its restores took for complete."""
+    backups = at_last_site(history)
+    run_of = {each.about.backup_id: membership_of(each.about).original_run for each in backups}
+    for (backup_id, reason), released in zip(prune(history).items(), released_reasons, strict=True):
+        if reason != released:
+            assert (released, reason) == ("NoRuleKeepsIt", "WholeSet"), f"seed {seed}"
+            run = [each for each in backups if run_of[each.about.backup_id] == run_of[backup_id]]
+            assert any(each.is_complete for each in chain(*read_histories(run).values())), f"seed {seed}"
 
 
 @pytest.mark.parametrize("count", sample_and_all(160, 300))
