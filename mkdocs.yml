@@ -172,3 +172,4 @@ nav:
     - adr/0054-root-disks.md
     - adr/0055-teams-take-turns.md
     - adr/0056-deletions-by-teams.md
+    - adr/0057-stale-listings.md

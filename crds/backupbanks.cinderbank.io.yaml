@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: bfdfc73d47c8b346
+    cinderbank.io/schema-hash: ee5866c0310fbd60
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -290,6 +290,15 @@ spec:
                     type: string
                     maxLength: 64
                     minLength: 1
+                  listingConsistency:
+                    description: Eventual keeps deletions safe on an object store whose listings can be
+                      up to a week behind. The space of a deleted backup is then freed after 8 days. Strong
+                      confirms that listings are current. If unset, OpenStack Swift is treated as Eventual,
+                      and all other object stores as Strong.
+                    type: string
+                    enum:
+                    - Eventual
+                    - Strong
                 x-kubernetes-validations:
                 - fieldPath: .bucket
                   message: 'bucket cannot be changed; create a new BackupBank instead: backups are not
@@ -982,6 +991,13 @@ spec:
                       it.
                     type: boolean
                     default: true
+                  deferredBackups:
+                    description: Number of deleted backups that still use space, because listings of the
+                      object store can be stale. Garbage collection frees it 8 days after the deletion.
+                      Unset if there are none.
+                    type: integer
+                    format: int64
+                    minimum: 0
                   keptVolumes:
                     description: Number of volumes that were skipped because metadata that may refer to
                       their chunks is missing or unreadable. The next garbage collection tries again.

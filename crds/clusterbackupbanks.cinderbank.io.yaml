@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 1683ddd320d63427
+    cinderbank.io/schema-hash: c9f88ef53904486f
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -282,6 +282,15 @@ spec:
                         type: string
                         maxLength: 64
                         minLength: 1
+                      listingConsistency:
+                        description: Eventual keeps deletions safe on an object store whose listings can
+                          be up to a week behind. The space of a deleted backup is then freed after 8
+                          days. Strong confirms that listings are current. If unset, OpenStack Swift is
+                          treated as Eventual, and all other object stores as Strong.
+                        type: string
+                        enum:
+                        - Eventual
+                        - Strong
                     x-kubernetes-validations:
                     - fieldPath: .bucket
                       message: 'bucket cannot be changed; create a new BackupBank instead: backups are

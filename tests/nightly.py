@@ -34,7 +34,16 @@ def pytest(*words: str) -> list[str]:
 
 
 WITHOUT_RIG = {
-    "model": ["-m", "tests.model", "--schedules", str(SCHEDULES), "--mutants", str(MUTANT_SCHEDULES)],
+    "model": [
+        "-m",
+        "tests.model",
+        "--schedules",
+        str(SCHEDULES),
+        "--stale-schedules",
+        str(SCHEDULES // 5),
+        "--mutants",
+        str(MUTANT_SCHEDULES),
+    ],
     "interleavings": pytest(
         "-n", "auto", "tests/crash/bank/test_interleaving.py", "tests/crash/bank/test_one_object_lost.py"
     ),

@@ -153,6 +153,13 @@ class S3Server(LoopbackServer):
         return self._read(request)
 
     def _read(self, request: Request) -> Answer:
+        found = self._read_content(request)
+        written_at = self.store.modified.get(request.key, self.store.now)
+        return Answer(
+            found.status, found.body, {"Last-Modified": format_datetime(written_at, usegmt=True), **found.headers}
+        )
+
+    def _read_content(self, request: Request) -> Answer:
         body = self.store.objects.get(request.key)
         if body is None:
             return error(404, "NoSuchKey")

@@ -9,17 +9,17 @@ from collections import Counter
 
 from tests.model.place import Violation
 from tests.model.protocol import MUTANTS, PROTOCOL, Protocol
-from tests.model.schedule import Schedule
+from tests.model.schedule import Schedule, StaleSchedule
 
 
 def explore(
-    protocol: Protocol, first: int, count: int, most: int | None = None
+    protocol: Protocol, first: int, count: int, most: int | None = None, kind: type[Schedule] = Schedule
 ) -> tuple[Counter[str], list[tuple[int, str]]]:
     """Completed backups by story, and the seeds that lost something; ends after `most` of them."""
     completed: Counter[str] = Counter()
     lost: list[tuple[int, str]] = []
     for seed in range(first, first + count):
-        schedule = Schedule(seed, protocol)
+        schedule = kind(seed, protocol)
         try:
             completed[schedule.story] += schedule.run()
         except Violation as violation:
@@ -34,16 +34,20 @@ def main() -> int:
     """Exit code 1 when the protocol itself lost something."""
     parser = argparse.ArgumentParser(prog="python -m tests.model", description=__doc__)
     parser.add_argument("--schedules", type=int, default=2000, help="of the protocol itself")
+    parser.add_argument("--stale-schedules", type=int, default=2000, help="with stale listings")
     parser.add_argument("--mutants", type=int, default=0, help="schedules of each mutant")
     parser.add_argument("--first-seed", type=int, default=0)
     arguments = parser.parse_args()
-    started = time.monotonic()
-    completed, lost = explore(PROTOCOL, arguments.first_seed, arguments.schedules)
-    print(
-        f"protocol: {arguments.schedules} schedules, {completed.total()} completed backups"
-        f" {dict(completed)}, {len(lost)} violations, {time.monotonic() - started:.0f} s",
-        flush=True,
-    )
+    lost = []
+    for kind, count in ((Schedule, arguments.schedules), (StaleSchedule, arguments.stale_schedules)):
+        started = time.monotonic()
+        completed, found = explore(PROTOCOL, arguments.first_seed, count, kind=kind)
+        lost += found
+        print(
+            f"{kind.__name__}: {count} schedules, {completed.total()} completed backups"
+            f" {dict(completed)}, {len(found)} violations, {time.monotonic() - started:.0f} s",
+            flush=True,
+        )
     for mutant in MUTANTS if arguments.mutants else ():
         done, found = explore(mutant.protocol, arguments.first_seed, arguments.mutants, 3)
         print(f"without {mutant.name}: {done.total()} completed backups, lost {found}", flush=True)

@@ -29,7 +29,7 @@ def writer(place: Place, session: int, bases: tuple[int, ...], attempt: int = 1)
     yield Request("PUT", "intent", session)
     store.create(Key("intent", session), Intent(store.chance.getrandbits(30), bases))
     yield Request("GET", "intent", session)
-    intent = store.get("intent", session)
+    intent = store.open_intent(session)
     if intent is None:
         return
     borrowed: list[Chain] = []
@@ -127,7 +127,7 @@ def _to_be_sealed(place: Place, session: int) -> Generator[Request, None, Manife
         return None
     if rules.intent_must_be_there_before_the_seal:
         yield Request("GET", "intent", session)
-        intent = store.get("intent", session)
+        intent = store.open_intent(session)
         if intent is None:
             return None
         if intent.pin != manifest.pin and rules.intent_must_be_the_same_before_the_seal:
@@ -157,8 +157,20 @@ def _seal(place: Place, session: int, manifest: Manifest) -> Actor:
     place.known.add(session)
     if place.bank == bank:
         place.completed.add(session)
+    if place.closes_intents:
+        yield from close_intent(place, session)
+        return
     yield Request("DELETE", "intent", session)
     store.answered(lambda: store.delete(Key("intent", session)))
+
+
+def close_intent(place: Place, session: int) -> Actor:
+    """S2."""
+    store = place.store
+    yield Request("GET", "intent", session)
+    if store.open_intent(session):
+        yield Request("PUT", "intent", session)
+        store.answered(lambda: store.put(Key("intent", session), Intent(0, (), is_closed=True)))
 
 
 def reader(place: Place, session: int, backup: int) -> Actor:

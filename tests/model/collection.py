@@ -110,7 +110,7 @@ class Collection:
         store, rules = self.store, self.rules
         found = Found((yield from rolls.read_all(self.place, volume)))
         yield Request("LIST", "chunk")
-        found.stored = {k.session for k in store.all("chunk") if volume_of(k.session) == volume}
+        found.stored = {k.session for k in store.listing("chunk") if volume_of(k.session) == volume}
         found.stored |= {key.session for key in (yield from store.listed(f"manifest/{volume}", self._rows))}
         for key in (yield from store.listed("tomb", self._rows)):
             if key in store.objects and volume_of(key.session) == volume:
@@ -118,7 +118,7 @@ class Collection:
                 found.tomb_days[key.session] = store.age_days(key)
         for key in (yield from store.listed("intent", self._rows)):
             yield Request("GET", "intent", key.session)
-            if key in store.objects:
+            if store.open_intent(key.session):
                 found.intents[key.session] = store.objects[key]
         called = {each for roll in found.rolls.values() for each in roll.over} - found.tombs.keys()
         for session in sorted(called) if rules.existing_backups_are_live else ():
@@ -207,13 +207,14 @@ class Collection:
                 yield Request("DELETE", "chunk", session)
                 self.store.answered(lambda chunk=chunk: self.place.free(chunk))  # type: ignore[misc]
 
-    def _bury(self, session: int) -> Actor:
+    def _bury(self, session: int, *, renews_tomb: bool = True) -> Actor:
         """The tomb again, so that it is as young as the end of the data."""
         if not self.store.manifest(session) and not is_ok(self.store.get("seal", session)):
             return
-        yield Request("PUT", "tomb", session)
-        self.place.deleted.add(session)
-        self.store.put(Key("tomb", session), Tomb.ROLLED)
+        if renews_tomb:
+            yield Request("PUT", "tomb", session)
+            self.place.deleted.add(session)
+            self.store.put(Key("tomb", session), Tomb.ROLLED)
         yield Request("GET", "seal", session)
         if is_ok(self.store.get("seal", session)):
             yield Request("DELETE", "seal", session)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from tests.model.actors import Actor
-from tests.model.collection import Collection
 from tests.model.place import Place, Violation
+from tests.model.settling import collection_at
 from tests.model.store import Key, Request, Roll, Seal, is_ok
 
 
@@ -58,7 +58,7 @@ def repairer(place: Place) -> Actor:
         manifest = store.manifest(session)
         if store.get("tomb", session) or manifest is None or not place.whole(session):
             continue
-        is_kept = yield from Collection(place).keeps(session, manifest)
+        is_kept = yield from collection_at(place).keeps(session, manifest)
         if not is_kept and place.protocol.repair_asks_the_rolls:
             continue
         yield Request("PUT", "seal", session)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Generator
 
 from tests.model import rolls
-from tests.model.actors import Actor
+from tests.model.actors import Actor, close_intent
 from tests.model.place import Place
 from tests.model.store import Key, Request, Tomb, is_ok, volume_of
 
@@ -27,8 +27,11 @@ def delete(place: Place, session: int, rows: int = 3) -> Actor:
     if rules.deleted_backup_loses_its_seal and is_ok(store.get("seal", session)):
         yield Request("DELETE", "seal", session)
         store.delete(Key("seal", session))
-    yield Request("DELETE", "intent", session)
-    store.delete(Key("intent", session))
+    if place.closes_intents:
+        yield from close_intent(place, session)
+    else:
+        yield Request("DELETE", "intent", session)
+        store.delete(Key("intent", session))
     while not (yield from _note(place, session, rows)):
         pass
     yield Request("PUT", "tomb", session)

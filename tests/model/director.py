@@ -11,7 +11,8 @@ from tests.model.copying import repairer
 from tests.model.deletion import delete, discard
 from tests.model.place import Place
 from tests.model.protocol import Protocol
-from tests.model.store import Key, Request, Store
+from tests.model.settling import collection_at
+from tests.model.store import Key, Request, Store, volume_of
 
 
 class Player:
@@ -42,8 +43,8 @@ class Player:
 class Stage:
     """A store without surprises, and actors on it; every step is checked (Violation)."""
 
-    def __init__(self, protocol: Protocol) -> None:
-        self.place = Place(Store(random.Random(0), loses_answers=False), protocol)
+    def __init__(self, protocol: Protocol, kind: type[Store] = Store) -> None:
+        self.place = Place(kind(random.Random(0), loses_answers=False), protocol)
 
     def play(self, actor: Actor) -> Player:
         return Player(actor, self.place.check)
@@ -55,7 +56,7 @@ class Stage:
 
     def collection(self, breaks_percent: int = 0) -> Player:
         """Reads one key a page."""
-        return self.play(Collection(self.place, breaks_percent, page_rows=1).run())
+        return self.play(collection_at(self.place, breaks_percent, page_rows=1).run())
 
     def reader(self, session: int, backup: int) -> Player:
         return self.play(reader(self.place, session, backup))
@@ -74,6 +75,9 @@ class Stage:
 
     def delete(self, session: int) -> None:
         self.deletion(session).finish()
+        if not self.place.protocol.deletion_frees_nothing:
+            # D4 follows the rules of a collection that trusts its listings.
+            self.play(Collection(self.place).free(volume_of(session))).finish()
 
     def discard(self, session: int) -> None:
         self.discarding(session).finish()

@@ -44,6 +44,10 @@ class Place:
     patching: random.Random = field(default_factory=lambda: random.Random(1))
     """Decides about patches, so that a schedule without them draws the same numbers from the store's chance."""
 
+    @property
+    def closes_intents(self) -> bool:
+        return self.store.has_stale_listings and self.protocol.intents_are_closed
+
     def free(self, chunk: Key) -> None:
         self.freed.add(chunk)
         self.store.delete(chunk)

@@ -84,6 +84,31 @@ class Protocol:
     tombs_stay_while_rolls_name_them: bool = True
     repair_asks_the_rolls: bool = True
     """Only what no collection would free is sealed."""
+    # Where listings can be stale.
+    deletion_frees_nothing: bool = True
+    """S1."""
+    intents_are_closed: bool = True
+    """S2. Off: they are deleted."""
+    intents_stay_until_settled: bool = True
+    """S2: until the manifest is settled."""
+    intents_lead_to_manifests: bool = True
+    """S2: a collection reads the manifest of each session with an intent."""
+    running_backups_are_asked: bool = True
+    """S2: as if they were members of a roll."""
+    deletions_must_settle: bool = True
+    """S3: until then, the backup's own chunks stay."""
+    recent_deletions_are_pinned: bool = True
+    """S3: so do the chunks that it has borrowed."""
+    unlisted_tomb_is_recent: bool = True
+    """S3: also if a roll calls the backup over."""
+    unreadable_recent_deletion_keeps: bool = True
+    """S3."""
+    settled_tombs_are_read: bool = True
+    """S4."""
+    plan_takes_a_day_at_most: bool = True
+    """S5."""
+    repair_reads_the_tombs_of_bases: bool = True
+    """S6."""
 
     def without(self, *rules: str) -> Protocol:
         return replace(self, **dict.fromkeys(rules, False))

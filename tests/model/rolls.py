@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Generator, Set
 
 from tests.model.place import Place
-from tests.model.store import Intent, Key, Request, Roll, volume_of
+from tests.model.store import Key, Request, Roll, volume_of
 
 
 def read_all(place: Place, volume: int) -> Generator[Request, None, dict[Key, Roll]]:
     found = {}
     yield Request("LIST", "roll")
-    for key in place.store.all(f"roll/{volume}"):
+    for key in place.store.listing(f"roll/{volume}"):
         yield Request("GET", "roll", key.session)
         if key in place.store.objects:
             found[key] = place.store.objects[key]
@@ -56,7 +56,7 @@ def _writers(place: Place, volume: int, rows: int) -> Generator[Request, None, s
     found = set()
     for key in (yield from place.store.listed("intent", rows)):
         yield Request("GET", "intent", key.session)
-        intent: Intent | None = place.store.objects.get(key)
+        intent = place.store.open_intent(key.session)
         if intent and not intent.reads_only and volume_of(key.session) == volume:
             found.add(key.session)
     return found

@@ -6,11 +6,12 @@ import random
 from dataclasses import dataclass
 
 from tests.model.actors import Actor, reader, writer
-from tests.model.collection import Collection
 from tests.model.copying import copier, repairer
 from tests.model.deletion import delete, discard
 from tests.model.place import Place, Violation
 from tests.model.protocol import PROTOCOL, Protocol
+from tests.model.replicas import MAX_LAG_DAYS, REPLICAS, ReplicatedStore
+from tests.model.settling import SETTLING_DAYS, collection_at
 from tests.model.store import Key, Store, volume_of
 
 STEPS = 600
@@ -34,6 +35,9 @@ class Process:
 
 class Schedule:
     """One run of the model, the same for the same seed and rules. One in four has patches."""
+
+    final_collections = 2
+    kinds = KINDS
 
     def __init__(self, seed: int, protocol: Protocol = PROTOCOL, *, longest_copy_days: int = LONGEST_COPY_DAYS) -> None:
         self._chance = random.Random(seed)
@@ -142,7 +146,7 @@ class Schedule:
 
     def _begin(self, place: Place) -> None:
         if place is self.home:
-            kind = self._chance.choice(KINDS)
+            kind = self._chance.choice(self.kinds)
         elif self.story == "brought back" or not (place.original or place.copied):
             return  # A copy that is kept is left alone.
         elif place.original is not None:
@@ -190,7 +194,7 @@ class Schedule:
             return repairer(place)
         if kind == "copy again":
             return copier(self.home, place, 1, overwrites=self._chance.random() < 0.5)
-        return Collection(place, page_rows=rows).run()
+        return collection_at(place, page_rows=rows).run()
 
     def _bases(self, place: Place, session: int) -> tuple[int, ...]:
         same = [s for s in place.backups() if volume_of(s) == volume_of(session) and s != session]
@@ -239,8 +243,8 @@ class Schedule:
             is_backup = session in place.completed and session not in place.deleted
             if not is_backup and (session in members or store.chunks_of(session) or store.manifest(session)):
                 self._finish(delete(place, session))
-        for _ in range(2):
-            self._finish(Collection(place, breaks_percent=100).run())
+        for _ in range(self.final_collections):
+            self._finish(collection_at(place, breaks_percent=100).run())
             place.store.day += 31
         needed: set[Key] = set()
         for session in place.backups():
@@ -249,6 +253,52 @@ class Schedule:
         left = set(place.store.all("chunk")) - needed
         if left:
             raise Violation(f"nobody needs {left}, and it is still there")
+
+
+class StaleSchedule(Schedule):
+    """A schedule at one place, whose listings come from three replicas. Each misses none, some or all updates."""
+
+    final_collections = 3
+    kinds = (*KINDS, "delete", "delete", "collect")
+
+    def __init__(self, seed: int, protocol: Protocol = PROTOCOL) -> None:
+        super().__init__(seed, protocol)
+        self.story = self._chance.choice(("one place", "one place", "a loss"))
+        self.places = [self.home]
+        self.home.store = ReplicatedStore(self._chance)
+
+    def _begin(self, place: Place) -> None:
+        """The state of the replicas changes often. Most actors end at once, so that a week has room for several."""
+        levels = self._chance.choice(((0,), (100,), (0, 50, 100, 100)))
+        place.store.late_percents = tuple(self._chance.choice(levels) for _ in range(REPLICAS))
+        running = len(self._processes)
+        super()._begin(place)
+        if len(self._processes) > running and self._chance.random() < 0.7:
+            self._finish(self._processes.pop().actor)
+
+    def _session(self, place: Place, kind: str) -> int | None:
+        """Retention deletes the backups that new ones are based on."""
+        session = super()._session(place, kind)
+        if kind == "delete" and session is not None:
+            return self._chance.choice(self._newest(place, session, 2))
+        return session
+
+    def _bases(self, place: Place, session: int) -> tuple[int, ...]:
+        return tuple(each for each in self._newest(place, session, 1) if each != session)
+
+    def _newest(self, place: Place, session: int, count: int) -> list[int]:
+        """The newest backups of the session's volume."""
+        backups = set(place.backups())
+        return [each for each in place.started if each in backups and volume_of(each) == volume_of(session)][-count:]
+
+    def _pass_days(self, days: int) -> None:
+        """Often by about a week, which is where the rules have their limits."""
+        super()._pass_days(self._chance.choice((days, days, 3, MAX_LAG_DAYS, SETTLING_DAYS)))
+
+    def _come_to_rest(self) -> None:
+        self.home.store.late_percents = (0,) * REPLICAS
+        self.home.store.day += MAX_LAG_DAYS
+        super()._come_to_rest()
 
 
 def violation(seed: int, protocol: Protocol = PROTOCOL) -> str | None:

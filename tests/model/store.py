@@ -50,6 +50,7 @@ class Intent:
     pin: int
     bases: tuple[int, ...]
     reads_only: bool = False
+    is_closed: bool = False
 
 
 @dataclass(frozen=True)
@@ -101,6 +102,8 @@ LATE_PERCENT = 8
 class Store:
     """`late`: requests whose sender got no answer, and whose effect lands when the schedule says so."""
 
+    has_stale_listings = False
+
     def __init__(self, chance: random.Random, *, loses_answers: bool = True) -> None:
         self.chance = chance
         self.objects: dict[Key, Any] = {}
@@ -146,8 +149,16 @@ class Store:
     def age_days(self, key: Key) -> int:
         return self.day - self.put_on[key]
 
+    def open_intent(self, session: int) -> Intent | None:
+        intent = self.get("intent", session)
+        return None if intent is None or intent.is_closed else intent
+
+    def listing(self, kind: str) -> list[Key]:
+        """What one LIST shows. `all` is what exists."""
+        return self.all(kind)
+
     def page(self, kind: str, after: Key | None, rows: int) -> list[Key]:
-        keys = self._order[kind]
+        keys = self.listing(kind)
         first = 0 if after is None else bisect_right(keys, after)
         return keys[first : first + rows]
 
@@ -155,7 +166,7 @@ class Store:
         return list(self._order[kind])
 
     def chunks_of(self, session: int) -> list[Key]:
-        keys = self._order["chunk"]
+        keys = self.listing("chunk")
         return keys[bisect_left(keys, ("chunk", session)) : bisect_left(keys, ("chunk", session + 1))]
 
     def listed(self, kind: str, rows: int) -> Generator[Request, None, list[Key]]:

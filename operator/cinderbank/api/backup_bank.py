@@ -12,6 +12,7 @@ from pydantic_core import PydanticCustomError
 from cinderbank.api.bank_check import SAMPLE_RULE, CheckLevel
 from cinderbank.api.bank_status import BackupBankStatus
 from cinderbank.bank.object_lock.locks import MAX_LOCK_DAYS
+from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.versions import LockMode
 from cinderbank.config import ENDPOINT_PATTERN, ROLE_PATTERN
 from cinderbank.facts import VolumeId
@@ -222,6 +223,10 @@ class S3(ApiModel):
     storage_class: Annotated[str, Field(min_length=1, max_length=64)] | None = None
     """S3 storage class of new chunks, for example STANDARD_IA. The class must allow immediate reads, so archive classes
     are not supported. Other objects are small and use the default class."""
+    listing_consistency: ListingConsistency | None = None
+    """Eventual keeps deletions safe on an object store whose listings can be up to a week behind. The space of a deleted
+    backup is then freed after 8 days. Strong confirms that listings are current. If unset, OpenStack Swift is treated as
+    Eventual, and all other object stores as Strong."""
 
     @model_validator(mode="after")
     def _require_one_credential_source(self) -> Self:

@@ -134,6 +134,9 @@ class MaintenanceStatus(ApiModel):
     garbage collection tries again."""
     complete: bool = True
     """False if unused data remains. The next garbage collection continues with it."""
+    deferred_backups: Count | None = None
+    """Number of deleted backups that still use space, because listings of the object store can be stale. Garbage
+    collection frees it 8 days after the deletion. Unset if there are none."""
     kept_volumes: Count = 0
     """Number of volumes that were skipped because metadata that may refer to their chunks is missing or unreadable. The
     next garbage collection tries again."""

@@ -215,6 +215,8 @@ class GcEnded:
     """Size of the bank's current objects afterwards. None if the listing failed, and from a Job before version 0.6.0."""
     live_backups: int | None = None
     """Number of backups that it kept. None from a Job before version 0.6.0."""
+    deferred_backups: int = 0
+    """Number of deleted backups whose space is freed later, because the store's listings can be stale."""
 
 
 GcFacts = JobAbsent | JobRunning[None] | GcEnded | JobFailed

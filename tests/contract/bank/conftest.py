@@ -22,6 +22,7 @@ from pathlib import Path
 import pytest
 
 from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.stores.config import BankConfig, Directory
 from cinderbank.stores.filesystem import FilesystemStore
@@ -116,7 +117,9 @@ def credentials_of(server: rig_s3.Store) -> S3Credentials:
 def location_of(server: rig_s3.Store) -> S3Location:
     """A prefix of its own for each test."""
     prefix = f"test/{uuid.uuid4()}"
-    return S3Location(server.endpoint, server.bucket, prefix, server.region, "path")
+    # This Swift has one replica, which is never behind. tests/contract/swift has three, and the default setting.
+    consistency = ListingConsistency.STRONG if server.server == rig_s3.SWIFT else None
+    return S3Location(server.endpoint, server.bucket, prefix, server.region, "path", listing_consistency=consistency)
 
 
 @pytest.fixture

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import random
 from contextlib import closing
+from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
 from cinderbank.bank import layout
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.bank.metadata.keyring import generate_kek
+from cinderbank.bank.store.versions import ForwardingStore
 from cinderbank.stores.s3.signed_http import S3Location
-from cinderbank.stores.s3.store import S3Store
+from cinderbank.stores.s3.store import SWIFT_TRANSACTION_ID, S3Store
 from tests.contract.bank.conftest import credentials_of
 from tests.contract.swift.conftest import PREFIX
 from tests.fakes.backups import READER, SITE, bank_on
@@ -20,6 +24,7 @@ pytestmark = pytest.mark.nightly
 CHUNK = 4 << 20
 FIRST = random.Random(1).randbytes(3 * CHUNK)
 SECOND = random.Random(2).randbytes(CHUNK) + FIRST[CHUNK:]
+GC = ("bank", "gc", "--run", "--max-delete-percent", 100)
 VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 
 
@@ -32,6 +37,18 @@ def store(cluster, user):
 
 def chunks(store):
     return {row.key for row in store.list_keys(layout.folder(SITE, "chunks")) if row.size_bytes >= CHUNK}
+
+
+def collect_later(store, days):
+    """Run a garbage collection that reads a later time from its probe of the store's clock."""
+
+    class Later(ForwardingStore):
+        def list_keys(self, prefix, delimiter="", start_after=""):
+            for row in store.list_keys(prefix, delimiter, start_after):
+                is_probe = "/probes/" in row.key
+                yield replace(row, last_modified=row.last_modified + timedelta(days=days)) if is_probe else row
+
+    return collect(Later(store), SITE, rules=GcRules(max_delete_percent=100))
 
 
 @pytest.mark.parametrize("kind", ["plain", "encrypted", "versioned"])
@@ -53,6 +70,8 @@ def test_backup_restore_deletion_collection_and_check(cluster, user, store, kind
     assert chunks(store) == stored
     reader.unpin(READER)
     user.run("bank", "gc", "--run")
+    assert chunks(store) == stored
+    user.run("bank", "gc", "--run", "--listings-are-current")
     [freed] = stored - chunks(store)
     assert store.head(freed) is None
 
@@ -72,16 +91,32 @@ def test_verify_store_warns_and_refuses_object_lock(user):
     assert "BankCannotLock" in user.run("bank", "verify-store", code=65).stderr
 
 
-def test_a_deletion_with_a_stale_listing_damages_a_backup_that_is_not_listed(cluster, user):
+def test_a_deletion_with_a_stale_listing_keeps_the_backup_that_is_not_listed(cluster, user, store):
     first = user.back_up(FIRST)
     with cluster.without_first_disk():
         second = user.back_up(SECOND)
     assert [each["backupID"] for each in user.json("bank", "ls")["backups"]] == [first]
-    user.run("bank", "gc", "--run", "--max-delete-percent", 100)
+    user.run(*GC)
+
+    assert "8 days" in user.run("bank", "delete", first, "--yes").stderr
+    assert user.json(*GC)["deferredBackups"] == 1
+    assert collect_later(store, days=7).deferred_backups == 1
+    assert user.restores(second, SECOND)
+
+    # The other replicas list everything, as all do after a week.
     with cluster.without_first_disk():
+        user.run(*GC)
+        assert len(chunks(store)) == 4
+        assert collect_later(store, days=9).deferred_backups == 0
+        assert len(chunks(store)) == 3
+        user.run("bank", "check", "--level", "full")
         assert user.restores(second, SECOND)
 
-    user.run("bank", "delete", first, "--yes")
-    with cluster.without_first_disk():
-        assert second in user.run("bank", "check", code=1).stdout
-        assert user.restores(user.back_up(SECOND), SECOND)
+
+def test_swift_tells_its_name_and_its_times_in_the_headers_of_s3(cluster, user, store):
+    headers = {name.lower(): value for name, value in cluster.store.request("GET", f"/{user.bucket}").headers.items()}
+    assert SWIFT_TRANSACTION_ID.match(headers["x-amz-id-2"])
+    store.put("object", b"content")
+    [row] = store.list_keys("object")
+    assert store.peek(row, 1).last_modified >= row.last_modified.replace(microsecond=0)
+    assert store.read_server_time() >= row.last_modified - timedelta(seconds=1)

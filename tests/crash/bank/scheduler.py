@@ -15,7 +15,14 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from cinderbank.bank.store.interface import EXECUTOR_FACTORY, Body, DeleteFailure, ListingRow, join_body
+from cinderbank.bank.store.interface import (
+    EXECUTOR_FACTORY,
+    Body,
+    DeleteFailure,
+    ListingRow,
+    has_stale_listings,
+    join_body,
+)
 from cinderbank.errors import CinderbankError, Unavailable
 from tests.fakes.object_store import Crash, MemoryStore
 
@@ -176,6 +183,9 @@ class SteppedStore:
 
     def where(self) -> str:
         return self._memory.where()
+
+    def has_stale_listings(self) -> bool:
+        return has_stale_listings(self._memory)
 
     def _effect(self, verb: str, key: str, act: Callable[[], object]) -> object:
         """A request that changes something; sometimes it lands when its sender has given up."""

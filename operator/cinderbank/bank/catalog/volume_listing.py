@@ -227,4 +227,4 @@ def _to_timestamp(moment: datetime | None) -> float:
 
 
 def running_sessions(store: ObjectStore, site: str) -> frozenset[BackupId]:
-    return frozenset(BackupId(name) for name, _ in state.list_intents(store, site) if layout.is_backup_id(name))
+    return frozenset(BackupId(name) for name in state.list_unfinished(store, site) if layout.is_backup_id(name))

@@ -83,7 +83,7 @@ def commit_backup(
     with_lock(store, declared if lock else None, now()).put(
         layout.second_copy(record_key), commit_record_for(manifest, digest, declared).dump()
     )
-    state.delete_intent(store, *key.session)
+    state.end_intent(store, key)
     return digest
 
 

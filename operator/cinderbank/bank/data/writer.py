@@ -39,10 +39,20 @@ from cinderbank.bank.format.index_parts import read_part_body
 from cinderbank.bank.format.manifest import MAX_SESSIONS, EscrowedKey, Manifest, PartRef, SourceHash, StampsRef
 from cinderbank.bank.format.records import Fields, canonical_json, to_json
 from cinderbank.bank.layout import AttemptRef, SessionRef
+from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.object_lock.locks import AttemptLocks
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import MAX_DELETE_KEYS, Body, Buffer, ObjectStore, batched, body_bytes
+from cinderbank.bank.store.interface import (
+    MAX_DELETE_KEYS,
+    Body,
+    Buffer,
+    ObjectStore,
+    batched,
+    body_bytes,
+    has_stale_listings,
+    map_parallel,
+)
 from cinderbank.errors import BrokenInvariant, DataCorrupt, SourceGone
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.bank import BackupDescription
@@ -296,10 +306,10 @@ class BackupWriter:
                 summary.add(body)
                 for attempt, numbers in own_object_numbers(body, self.geometry.entry_bytes):
                     present = np.frombuffer(stored.get(attempt, array("I")), np.uint32)
-                    lost = np.setdiff1d(numbers, present, assume_unique=True)
-                    if len(lost):
+                    unlisted = np.setdiff1d(numbers, present, assume_unique=True).tolist()
+                    if lost := self._find_lost(attempt, unlisted):
                         raise DataCorrupt(
-                            f"{layout.chunk(*self.session, attempt, int(lost[0]))} was stored, but does not exist any"
+                            f"{layout.chunk(*self.session, attempt, lost[0])} was stored, but does not exist any"
                             f" more ({len(lost)} chunks are lost); make a new backup"
                         )
         except DataCorrupt:
@@ -307,9 +317,16 @@ class BackupWriter:
             raise
         return summary
 
+    def _find_lost(self, attempt: int, unlisted: list[int]) -> list[int]:
+        """Return those of the unlisted chunks that do not exist. A stale listing is no proof of that."""
+        if not unlisted or not has_stale_listings(self._store):
+            return unlisted
+        sizes = map_parallel(self._store.head, (layout.chunk(*self.session, attempt, each) for each in unlisted))
+        return [number for number, size in zip(unlisted, sizes, strict=True) if size is None]
+
     def _require_intent(self) -> None:
         key = layout.intent(*self.session)
-        if self._store.head(key) is None:
+        if not state.is_running(self._store, layout.CommitKey(*self.session, self._volume_id)):
             raise SourceGone(
                 f"session {self.session.backup_id} has ended: {key} does not exist any more", reason="SessionBroken"
             )

@@ -37,6 +37,7 @@ from cinderbank.bank.store.interface import (
     ObjectStore,
     batched,
     delete_or_raise,
+    has_stale_listings,
 )
 from cinderbank.errors import DataCorrupt, InvalidSpec
 from cinderbank.text_files import decode_text
@@ -378,7 +379,7 @@ def undo_retired_wraps(store: ObjectStore, put: Iterable[str]) -> frozenset[str]
     to_delete, kek_ids = [], set()
     for key in put:
         pair = layout.parse_wrapped_key(layout.first_copy(key))
-        if pair is not None and pair[1] in retired:
+        if pair is not None and (pair[1] in retired or _has_unlisted_marker(store, pair[1])):
             # For a moment the removed KEK could unwrap this data key.
             mark_spent(store, pair[0])
             to_delete.append(key)
@@ -386,6 +387,10 @@ def undo_retired_wraps(store: ObjectStore, put: Iterable[str]) -> frozenset[str]
     for batch in batched(to_delete, MAX_DELETE_KEYS):
         delete_or_raise(store, batch)
     return frozenset(kek_ids)
+
+
+def _has_unlisted_marker(store: ObjectStore, kek_id: str) -> bool:
+    return has_stale_listings(store) and redundancy.exists(store, layout.retired_key(kek_id))
 
 
 def format_kek_ids(kek_ids: Iterable[str]) -> str:

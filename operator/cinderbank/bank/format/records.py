@@ -267,6 +267,9 @@ class SessionIntent:
     intent_id: str = field(default_factory=lambda: str(uuid.uuid4()), compare=False)
     """Distinguishes this intent from a later one at the same key, written after this one was lost: the later one does
     not protect what was reused under this one."""
+    is_closed: bool = False
+    """True if the session has ended. The intent then pins nothing, and only names the volume of a session whose other
+    objects a stale listing may omit."""
     NAME = "cinderbank-intent"
 
     def dump(self) -> bytes:
@@ -274,7 +277,9 @@ class SessionIntent:
             {"site": base.site, "id": base.backup_id} | ({} if base.volume_id is None else {"volume": base.volume_id})
             for base in self.bases
         ]
-        fields = {"volume_id": self.volume_id, "bases": bases, "intent_id": self.intent_id}
+        fields: dict[str, Any] = {"volume_id": self.volume_id, "bases": bases, "intent_id": self.intent_id}
+        if self.is_closed:
+            fields["closed"] = True
         return to_json(fields, self.NAME)
 
     @classmethod
@@ -286,7 +291,8 @@ class SessionIntent:
         )
         volume_id = document.optional("volume_id", document.volume_id)
         if has_sum(body):
-            return cls(volume_id, bases, document.uuid("intent_id"))
+            is_closed = bool(document.optional("closed", document.boolean))
+            return cls(volume_id, bases, document.uuid("intent_id"), is_closed)
         # Version 0.1.0 wrote no id. No intent that replaces this one can have the nil UUID.
         return cls(volume_id, bases, document.optional("intent_id", document.uuid) or str(uuid.UUID(int=0)))
 

@@ -6,7 +6,8 @@
     DELETE chunks                  those that no other backup needs, if that is little work
 
 Garbage collection deletes the rest: what is much work, what is pinned, and what cannot be decided now. A full store
-accepts no tombstone: there the commit record is deleted first, which ends the backup as well.
+accepts no tombstone: there the commit record is deleted first, which ends the backup as well. Where listings can be
+stale, only garbage collection deletes chunks (`bank.maintenance.stale_listings`).
 
 Deletion and garbage collection first complete a plan, which gives the dry run and the share of deleted chunks. It takes
 8 bytes for each chunk, up to `MAX_PLANNED_CHUNKS`; the next run deletes the others.
@@ -41,11 +42,13 @@ from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.inventory import BankInventory, Volume, read_deletion_records, write_deletion_record
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.consistency import describe_refusal, require_current_listings
 from cinderbank.bank.store.interface import (
     MAX_DELETE_KEYS,
     ObjectStore,
     batched,
     delete_or_raise,
+    has_stale_listings,
     is_empty,
     map_parallel,
 )
@@ -279,13 +282,17 @@ class Sweeper:
     def delete_metadata(self, key: CommitKey) -> bool:
         """Renew a deleted backup's tombstone, then delete its commit record, manifest, index and stamps. Call this
         after deleting its chunks. Return False if the store refuses any of these requests."""
+        return self.renew_tomb(key) and self.delete_description(key)
+
+    def delete_description(self, key: CommitKey) -> bool:
+        """Delete commit record, manifest, index and stamps. Return False if the store refuses."""
         rows = (
             row.key
             for prefix in redundancy.both_keys(layout.backup_prefix(*key))
             for row in self.store.list_keys(prefix)
             if layout.is_session_object(prefix, row.key)
         )
-        return self.renew_tomb(key) and self.delete_seal(key) and self.delete(rows)
+        return self.delete_seal(key) and self.delete(rows)
 
     def delete_seal(self, key: CommitKey) -> bool:
         """Delete the commit record; return False if the store refuses. A VOID commit record is kept forever, because a
@@ -312,23 +319,34 @@ def delete(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | N
     is_full = is_recorded = False
     try:
         is_recorded = _ensure_tombstone(store, key)
-    except StoreFull:
+    except StoreFull as error:
+        if has_stale_listings(store):
+            # Only the age of a tombstone could show that all backups that are based on this one are listed (S1).
+            raise _full_and_stale_error(store, backup_id) from error
         # A full store accepts no new pin either, and without a commit record this is neither a backup nor a base.
         is_full = True
     Sweeper(store).delete_seal(key)
     # The intent of a committed session is no longer needed, and would protect its chunks.
-    state.delete_intent(store, site, backup_id)
+    state.end_intent(store, key)
     if is_full:
         return _delete_in_full_store(store, key, keys)
     try:
         if not is_recorded:
             write_deletion_record(store, site, volume_id, backup_id)
+        if has_stale_listings(store):
+            # The record may omit a new backup that reuses chunks of this one (S1).
+            return True
         return _free_space(store, key, keys, is_record_new=not is_recorded)
     except StoreFull:
         return True
     except (Conflict, DataCorrupt, Unsupported, InvalidSpec) as error:
         log.info("backup %s is deleted; maintenance will free its space: %s", backup_id, error)
         return True
+
+
+def _full_and_stale_error(store: ObjectStore, backup_id: BackupId) -> StoreFull:
+    risk = "freeing its space at once could damage newer backups. Add space, or run `cinderbank bank gc --run`"
+    return StoreFull(f"backup {backup_id} was not deleted: the store is full, and {describe_refusal(store, risk)}")
 
 
 def _delete_in_full_store(store: ObjectStore, key: CommitKey, keys: Keyring | None) -> bool:
@@ -359,17 +377,20 @@ def discard(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | 
         raise BrokenInvariant(f"backup {backup_id} is committed; it can be deleted, not discarded")
     if key is None and not batches[0]:
         return True
+    if key is None:
+        # Only listings say that nothing but these chunks is left, and that no backup reuses them (S7).
+        require_current_listings(store, f"the chunks of {backup_id} were not deleted: an unlisted backup may need them")
     name = layout.tombstone(site, backup_id)
+    # A backup that was deleted before has no commit record or manifest, but others may have reused its chunks.
+    was_deleted = tombstone is not None and tombstone.cause is not TombstoneCause.DISCARDED
     try:
         if tombstone is None:
             store.put(name, Tombstone(volume_id, TombstoneCause.DELETING).dump())
-        # A backup that was deleted before has no commit record or manifest, but others may have reused its chunks.
-        was_deleted = tombstone is not None and tombstone.cause is not TombstoneCause.DISCARDED
         if key is not None and (was_deleted or _may_be_reused(store, key)):
             return delete(store, site, backup_id, keys)
         store.put(name, Tombstone(volume_id, TombstoneCause.DISCARDED).dump())
     except StoreFull:
-        if key is not None and _may_be_reused(store, key):
+        if key is not None and (was_deleted or _may_be_reused(store, key)):
             return delete(store, site, backup_id, keys)
         log.info("session %s is discarded without a tombstone: the store is full", backup_id)
     state.delete_intent(store, site, backup_id)

@@ -12,14 +12,14 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from functools import partial
+from functools import cached_property, partial
 from itertools import groupby
 
 from cinderbank.bank import compat as bank_compat
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import VOID_RECORD, DeletionRecord, TombstoneCause
 from cinderbank.bank.layout import CommitKey, SessionRef
-from cinderbank.bank.maintenance import repair
+from cinderbank.bank.maintenance import repair, stale_listings
 from cinderbank.bank.maintenance.compat import RECORD_NOT_DUE
 from cinderbank.bank.maintenance.deletion import Sweeper, SweepPlan, SweepPlanner
 from cinderbank.bank.maintenance.references import (
@@ -28,11 +28,22 @@ from cinderbank.bank.maintenance.references import (
     ChunkReferences,
     ReferenceScanner,
 )
+from cinderbank.bank.maintenance.stale_listings import SettlingScanner, may_be_unlisted
 from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.inventory import BankInventory, Volume
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, is_empty, is_older, map_parallel, probe_clock, run_parallel
+from cinderbank.bank.store.consistency import MAX_LISTING_LAG, MAX_PLANNING_TIME, SETTLING_TIME
+from cinderbank.bank.store.interface import (
+    ObjectStore,
+    has_stale_listings,
+    is_empty,
+    is_older,
+    map_parallel,
+    probe_clock,
+    read_server_time,
+    run_parallel,
+)
 from cinderbank.errors import DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable, Unsupported
 from cinderbank.facts import BackupId, JobFailed
 
@@ -43,6 +54,10 @@ MAX_DELETION_TIME = timedelta(minutes=10)
 
 PARALLEL_VOLUME_SCANS = 3
 """The number of volumes whose manifests are read at once. Indexes take more memory, and are read volume by volume."""
+
+_MAY_BE_TEMPORARY = (
+    f"this may end without any action within {SETTLING_TIME.days} days, because listings of this store can be stale"
+)
 
 Progress = Callable[[str], None]
 
@@ -115,6 +130,8 @@ class GcReport:
     refused_example: str = ""
     complete: bool = True
     """False when there is more to delete; collect again."""
+    deferred_backups: int = 0
+    """Deleted backups whose space is freed later, because the store's listings can be stale."""
 
 
 def collect(
@@ -154,6 +171,10 @@ class GarbageCollector:
     def __post_init__(self) -> None:
         self.report = GcReport(self._rules.dry_run)
 
+    @cached_property
+    def _has_stale_listings(self) -> bool:
+        return has_stale_listings(self._store)
+
     def collect(self) -> None:
         """Run all steps and fill `report`. Raises Unsupported for a newer format, and InvalidSpec for a missing key."""
         rules, report = self._rules, self.report
@@ -168,17 +189,14 @@ class GarbageCollector:
         if rules.dry_run:
             for session in ended:
                 known.intents.pop(session, None)
-        scanner = ReferenceScanner(
-            self._store,
-            known,
-            self._keys,
-            lambda at: is_older(at, rules.ended_kept, self._now),
-            finishes=not rules.dry_run,
-        )
         planner = SweepPlanner(self._store, known, self._keys)
         scanned: dict[Volume, ChunkReferences] = {}
         volumes, unknown = inventory.group_by_volume(self._store, known)
         report.unknown_sessions = len(unknown)
+        if self._has_stale_listings:
+            stale_listings.confirm_tombstones(self._store, known, self._now)
+            stale_listings.add_unlisted_sessions(known, volumes)
+        scanner = self._new_scanner(known)
         ordered = sorted(volumes.items())
         with closing(run_parallel((partial(scanner.needs, *each) for each in ordered), PARALLEL_VOLUME_SCANS)) as scans:
             for (volume, sessions), found in zip(ordered, scans, strict=True):
@@ -192,12 +210,22 @@ class GarbageCollector:
             self._sweep(known, planner.plan, scanned, stale)
             self._remove_tombstones(known)
 
+    def _new_scanner(self, known: BankInventory) -> ReferenceScanner:
+        def is_old(moment: datetime | None) -> bool:
+            return is_older(moment, self._rules.ended_kept, self._now)
+
+        finishes = not self._rules.dry_run
+        if self._has_stale_listings:
+            return SettlingScanner(self._store, known, self._keys, is_old, finishes=finishes, now=self._now)
+        return ReferenceScanner(self._store, known, self._keys, is_old, finishes=finishes)
+
     def _report_volume(
         self, volume: Volume, sessions: set[BackupId], needs: ChunkReferences, known: BankInventory
     ) -> None:
         """Count a volume's live backups. If its chunks are kept, report why, or only log a temporary reason."""
         report = self.report
         report.live_backups += sum(backup.is_sealed for backup in needs.live.values())
+        report.deferred_backups += len(needs.deferred & sessions)
         if needs.kept == RECORD_NOT_DUE:
             log.info("volume %s of site %s: %s", volume[1], volume[0], needs.kept)
         elif needs.kept and self._has_concurrent_deletion(volume, sessions, known):
@@ -205,6 +233,8 @@ class GarbageCollector:
                 "volume %s of site %s is left for the next garbage collection: %s", volume[1], volume[0], needs.kept
             )
             report.complete = False
+        elif needs.kept and self._has_stale_listings:
+            report.kept.append(SkippedVolume(*volume, f"{_MAY_BE_TEMPORARY}; {needs.kept}"))
         elif needs.kept:
             report.kept.append(SkippedVolume(*volume, needs.kept))
 
@@ -235,7 +265,11 @@ class GarbageCollector:
             self._now, self._conditional_put = probe_clock(self._store, self._site)
         except StoreFull:
             # A full store needs garbage collection most. Without its clock nothing counts as old.
-            self._now, self._conditional_put = datetime.min.replace(tzinfo=UTC), False
+            self._now = datetime.min.replace(tzinfo=UTC)
+            self._conditional_put = False
+            if self._has_stale_listings:
+                # Here only old deletions free anything, so the store could never recover without a clock.
+                self._now = read_server_time(self._store) or self._now
 
     def _require_recent_plan(self) -> None:
         """Raise Unavailable if the plan is weeks old. Since then a deleted session may have lost its tombstone and been
@@ -244,9 +278,14 @@ class GarbageCollector:
         self._read_store_clock()
         if is_older(began, self._rules.tombs_kept / 2, self._now):
             raise Unavailable("this garbage collection was suspended for weeks; run it again", reason="BankUnavailable")
+        if self._has_stale_listings and is_older(began, MAX_PLANNING_TIME, self._now):
+            # Another collector may have deleted the only objects that led to a backup which our listings omit (S5).
+            raise Unavailable("this garbage collection took over a day to plan; run it again", reason="BankUnavailable")
 
     def _is_dead(self, moment: datetime | None) -> bool:
-        return is_older(moment, self._rules.dead_after, self._now)
+        # A stale listing shows the time of an earlier heartbeat.
+        lag = MAX_LISTING_LAG if self._has_stale_listings else timedelta()
+        return is_older(moment, self._rules.dead_after + lag, self._now)
 
     def _end_dead_sessions(self) -> tuple[set[SessionRef], list[str]]:
         """End all dead sessions. Return the writers that were (or would be) ended, and the keys of stale heartbeats."""
@@ -274,7 +313,7 @@ class GarbageCollector:
         if not layout.is_backup_id(session):
             self.report.broken_readers += 1
         else:
-            intent = state.read_intent(self._store, site, session)
+            intent = state.read_stored_intent(self._store, site, session)
             if intent is None:
                 return False
             if intent.volume_id is not None:
@@ -285,9 +324,12 @@ class GarbageCollector:
                     # Without its intent the session could be opened again, unless it was committed in the meantime.
                     if not is_ended and not state.has_ok_commit(self._store, key):
                         return False
+                if not is_ended and self._has_stale_listings and may_be_unlisted(self._store, key, self._now):
+                    return False
         if not self._rules.dry_run:
             state.delete_intent(self._store, site, session)
-        self.report.broken_sessions += is_ended
+        if is_ended:
+            self.report.broken_sessions += 1
         return is_ended
 
     def _end_writer(self, key: CommitKey) -> bool:
@@ -353,6 +395,10 @@ class GarbageCollector:
         freed = {volume: needs for volume, needs in scanned.items() if not needs.kept}
         unfinished |= self._delete_metadata(known, plan, freed, unfinished, sweeper)
         kept = plan.borrowed | unfinished
+        for volume, needs in freed.items():
+            kept.update(SessionRef(volume[0], each) for each in needs.deferred)
+            for key in stale_listings.find_lost_tombstones(self._store, known, volume, needs):
+                sweeper.renew_tomb(key)
         map_parallel(lambda volume: self._update_deletion_records(known, volume, freed[volume], kept), freed)
         # Nothing at all is left of these volumes.
         gone = sorted(known.rolls.keys() - scanned.keys())
@@ -376,7 +422,11 @@ class GarbageCollector:
         def clear(key: CommitKey) -> bool:
             if key.backup_id in known.pinned((key.site, key.volume_id)) or known.is_open(key.session):
                 return False
-            return sweeper.delete_metadata(key) if key in known.parts or key in known.seals else sweeper.renew_tomb(key)
+            is_described = key in known.parts or key in known.seals
+            if self._has_stale_listings and key.session in plan.borrowed:
+                # A renewed tombstone would not be settled any more. It is renewed when the last chunk is deleted.
+                return not is_described or sweeper.delete_description(key)
+            return sweeper.delete_metadata(key) if is_described else sweeper.renew_tomb(key)
 
         over = (CommitKey(site, each, volume) for (site, volume), needs in freed.items() for each in sorted(needs.over))
         keys = [
@@ -393,7 +443,7 @@ class GarbageCollector:
         whose `over` becomes empty. Add undeleted backups to `live`, so that they are also kept by earlier versions, and
         if their commit records get lost."""
         for name, record in known.rolls.get(volume, {}).items():
-            live = record.live | needs.undeleted
+            live = record.live | needs.undeleted if needs.remaining is None else needs.remaining
             still_stored = {each for each in record.over if SessionRef(volume[0], each) in kept}
             updated = DeletionRecord(live, record.over & (still_stored | (live - needs.over)))
             if not updated.over:

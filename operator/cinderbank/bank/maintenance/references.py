@@ -164,6 +164,10 @@ class ChunkReferences:
     """Backups that exist despite a deletion record: their objects were brought back without the tombstone."""
     unrolled: set[BackupId] = field(default_factory=set)
     """Sessions that version 0.1.0 has deleted or discarded, and that no deletion record lists as deleted."""
+    deferred: set[BackupId] = field(default_factory=set)
+    """Deleted backups that are kept for now, because listings can be stale (`bank.maintenance.stale_listings`)."""
+    remaining: frozenset[BackupId] | None = None
+    """If listings can be stale: the corrected `live` for the volume's deletion records."""
 
     @property
     def freeable(self) -> set[BackupId]:
@@ -190,52 +194,88 @@ class ReferenceScanner:
     def needs(self, volume: Volume, sessions: Iterable[BackupId]) -> ChunkReferences:
         """Classify the sessions of a volume. `sessions` are those that have stored objects. Raises Unsupported for an
         object of a newer version, InvalidSpec for one whose key is missing here."""
-        site, volume_id = volume
-        known, stored, refs = self._inventory, set(sessions), ChunkReferences()
-        stored_records = list(known.rolls.get(volume, {}).values())
-        refs.undeleted = self._existing_backups(volume, {each for record in stored_records for each in record.over})
-        records = [DeletionRecord(record.live | refs.undeleted, record.over) for record in stored_records]
-        recorded = {each for record in records for each in record.deleted}
+        return self._scan(volume, set(sessions), list(self._inventory.rolls.get(volume, {}).values()))
+
+    def _scan(
+        self,
+        volume: Volume,
+        stored: set[BackupId],
+        stored_records: list[DeletionRecord],
+        also_needed: Set[BackupId] = frozenset(),
+    ) -> ChunkReferences:
+        """Do the work of `needs`. The manifests of `also_needed` count even if these backups are deleted."""
+        refs = ChunkReferences()
         reasons: list[str] = []
-        unrecorded = (stored - recorded).union(*(record.live for record in stored_records)) - self._deleting
-        refs.unrolled = self._legacy.among(volume, unrecorded)
-        waiting = stored & (recorded | refs.unrolled)
-        if refs.unrolled and (legacy := self._make_legacy_record(volume, refs.unrolled, reasons)) is not None:
-            records.append(legacy)
-        for session in sorted(stored - waiting):
-            key = CommitKey(site, session, volume_id)
-            if not (known.is_deleted(key) if key.session in known.tombs else session in self._deleting):
-                continue
-            if self._was_discarded(key):
-                refs.ended.add(session)
-                continue
-            waiting.add(session)
-            record = self._record_for_deletion(key, reasons)
-            if record is not None:
-                records.append(record)
-        pinned = known.pinned(volume)
-        members = {each for record in records for each in record.live}
-        gone = {each for each in members if SessionRef(site, each) in known.tombs}
+        records, waiting = self._find_deletions(volume, stored, stored_records, refs, reasons)
+
+        pinned = self._inventory.pinned(volume)
+        members = _union(record.live for record in records)
+        deleted_members = {each for each in members if SessionRef(volume[0], each) in self._inventory.tombs}
         relevant = stored | members | pinned
-        errors = self._read_manifests(volume, relevant - ((waiting | refs.ended | gone) - pinned), refs)
+        # A deleted backup needs nothing, unless a running backup or restore has pinned it.
+        unneeded = (waiting | refs.ended | deleted_members) - pinned - also_needed
+        errors = self._read_manifests(volume, relevant - unneeded, refs)
         for session in sorted(stored - waiting - refs.ended):
-            self._classify_session(CommitKey(site, session, volume_id), refs)
+            self._classify_session(CommitKey(volume[0], session, volume[1]), refs)
+
         pin_error = "; ".join(errors[each] for each in sorted(pinned & errors.keys())) or self._unreadable_pin_reason()
         if pin_error:
+            # Somebody reads or reuses chunks, and it is unknown which.
             reasons.append(pin_error)
         else:
             # An undeleted backup may be in no deletion record at all.
             unknown = self._existing_backups(volume, relevant - members - refs.live.keys())
             for record in records:
-                reason = self._unaccounted_reason(volume, record.live | unknown, refs, errors)
-                if reason:
+                if reason := self._unaccounted_reason(volume, record.live | unknown, refs, errors):
                     reasons.append(reason)
                 else:
+                    # Every backup that may reuse chunks of these has said which ones it needs.
                     refs.over |= record.deleted - refs.undeleted
+
         if not waiting <= refs.over:
             reasons.sort(key=lambda reason: reason == RECORD_NOT_DUE)
             refs.kept = reasons[0] if reasons else _lost_record_message(volume, min(waiting - refs.over))
         return refs
+
+    def _find_deletions(
+        self,
+        volume: Volume,
+        stored: set[BackupId],
+        stored_records: list[DeletionRecord],
+        refs: ChunkReferences,
+        reasons: list[str],
+    ) -> tuple[list[DeletionRecord], set[BackupId]]:
+        """Return the deletion records that apply, and the deleted backups that still have objects. Notes in `refs`
+        which sessions were undeleted or discarded, and in `reasons` why a deletion has no record."""
+        refs.undeleted = self._existing_backups(volume, _union(record.over for record in stored_records))
+        records = [DeletionRecord(record.live | refs.undeleted, record.over) for record in stored_records]
+        recorded = _union(record.deleted for record in records)
+
+        members = _union(record.live for record in stored_records)
+        refs.unrolled = self._legacy.among(volume, ((stored - recorded) | members) - self._deleting)
+        if refs.unrolled and (legacy := self._make_legacy_record(volume, refs.unrolled, reasons)) is not None:
+            records.append(legacy)
+
+        waiting = stored & (recorded | refs.unrolled)
+        for session in sorted(stored - waiting):
+            key = CommitKey(volume[0], session, volume[1])
+            if not self._is_deleted(key):
+                continue
+            if self._was_discarded(key):
+                # It never was a backup, so nobody has reused its chunks, and it needs no record.
+                refs.ended.add(session)
+                continue
+            # Its deletion is running or was interrupted, or its record is lost.
+            waiting.add(session)
+            record = self._record_for_deletion(key, reasons)
+            if record is not None:
+                records.append(record)
+        return records, waiting
+
+    def _is_deleted(self, key: CommitKey) -> bool:
+        if key.session in self._inventory.tombs:
+            return self._inventory.is_deleted(key)
+        return key.backup_id in self._deleting  # a full store accepts no tombstone
 
     def _existing_backups(self, volume: Volume, sessions: set[BackupId]) -> set[BackupId]:
         """Return the sessions that are backups now. Sends no request for one whose tombstone was listed."""
@@ -406,6 +446,10 @@ class ReferenceScanner:
             old = self._is_old(self._inventory.seals.get(key))
             return "" if old else f"session {session} was ended a short while ago"
         return _lost_backup_message((site, key.volume_id), session)
+
+
+def _union(groups: Iterable[Set[BackupId]]) -> set[BackupId]:
+    return set[BackupId]().union(*groups)
 
 
 def _lost_backup_message(volume: Volume, session: BackupId) -> str:

@@ -57,11 +57,13 @@ from cinderbank.bank.metadata.keyring import Keyring, keys_of_backup
 from cinderbank.bank.metadata.state import REPAIR, StoredCommit
 from cinderbank.bank.object_lock.locks import LockSetting, with_lock
 from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.consistency import describe_refusal
 from cinderbank.bank.store.interface import (
     ARCHIVED_REASON,
     MAX_CONTROL_BYTES,
     DataWithheld,
     ObjectStore,
+    has_stale_listings,
     is_older,
     map_parallel,
     run_parallel,
@@ -436,10 +438,11 @@ class Repair:
 
     def _active_sessions(self) -> Iterator[tuple[str, str]]:
         """Yield sessions and readers with a recent heartbeat, or with one of unknown age."""
+        closed = {key.session for key in self._known.closed}
         for site in state.list_sites(self._store):
             for kind in ("intents", "beats"):
                 for session, row in state.list_intents(self._store, site, kind):
-                    if not is_older(row.last_modified, DEAD_AFTER, self._now):
+                    if (site, session) not in closed and not is_older(row.last_modified, DEAD_AFTER, self._now):
                         yield site, session
 
     def _read_tombstones(self, volumes: Mapping[Volume, set[BackupId]]) -> Iterator[Defect]:
@@ -509,6 +512,8 @@ class Repair:
             if read is None:
                 return None
             manifest, digest = read
+            if problem := self._stale_listing_problem(key, manifest):
+                return Defect(DefectKind.SEAL, name, problem, key, mendable=False)
             encrypted = manifest.hash_key is not None
             cause = (
                 state.foreign_manifest_reason(name, self._keys, encrypted=encrypted)
@@ -532,6 +537,18 @@ class Repair:
             return None
         problem = f"backup {where} is complete, but has no commit record; {REPAIR} writes it again"
         return Defect(DefectKind.SEAL, name, problem, key)
+
+    def _stale_listing_problem(self, key: CommitKey, manifest: Manifest) -> str:
+        """Return why only current listings could show whether the session may be committed (S6); else ""."""
+        if not has_stale_listings(self._store):
+            return ""
+        if any(state.has_tombstone(self._store, *base) for base in manifest.sessions[1:]):
+            risk = "a garbage collection may be deleting the chunks that it shares with a deleted backup"
+        elif self._lost_chunks_reason(key, manifest):
+            risk = "it is not known whether those of its chunks that are not listed are lost"
+        else:
+            return ""
+        return f"backup {key.backup_id} of site {key.site} has no commit record; {describe_refusal(self._store, risk)}"
 
     def _lost_chunks_reason(self, key: CommitKey, manifest: Manifest) -> str:
         listing, missing = ChunkListing(self._store), 0
@@ -599,7 +616,7 @@ class Repair:
         if state.has_tombstone(self._store, *key.session):
             redundancy.delete(self._store, [commit_key])
             return False
-        state.delete_intent(self._store, *key.session)
+        state.end_intent(self._store, key)
         return True
 
     def _check_deletion_records(
@@ -610,6 +627,8 @@ class Repair:
         site, volume_id = volume
         tombstones = {each: self._tombs.get(SessionRef(site, each)) for each in uncovered}
         lost = {each for each, it in tombstones.items() if it and it.cause is TombstoneCause.DELETED}
+        if has_stale_listings(self._store) and any(self._has_own_record(volume, each) for each in sorted(lost)):
+            return  # that record is only unlisted, and it has replaced the earlier ones
         lost |= deletions_to_record(self._store, self._known, volume, tombstones, inactive)
         if not lost:
             return
@@ -631,6 +650,10 @@ class Repair:
             " backups that may need its chunks, is missing, so none of them is deleted; if the bank is complete (it"
             f" is not being copied), {REPAIR} writes it again",
         )
+
+    def _has_own_record(self, volume: Volume, deleted: BackupId) -> bool:
+        name = layout.deletion_record(volume[0], deleted, volume[1])
+        return name not in self._known.rolls.get(volume, {}) and inventory.read_record(self._store, name) is not None
 
     def _check_reader_intents(self, alive: set[tuple[str, str]]) -> Iterator[Defect]:
         """Find unreadable intents of dead readers, which might pin any backup; with `mends`, delete them."""

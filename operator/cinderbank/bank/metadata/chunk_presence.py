@@ -47,10 +47,12 @@ class ChunkAccess:
 
 class ChunkListing:
     """Looks up stored chunks in cached listings. Not thread-safe. Holds a page per attempt, at 9 bytes a row. Query a
-    volume's groups in ascending order: going back takes a new listing, unless the attempt fits into one page."""
+    volume's groups in ascending order: going back takes a new listing, unless the attempt fits into one page.
+    With `reads_all_headers`, `access` trusts no listing, which may still show a chunk that has expired or is lost."""
 
-    def __init__(self, store: ObjectStore) -> None:
+    def __init__(self, store: ObjectStore, *, reads_all_headers: bool = False) -> None:
         self._store = store
+        self._reads_all_headers = reads_all_headers
         self._pages: dict[AttemptRef, _ChunkPage] = {}
         self._prefetched: set[SessionRef] = set()
         self._has_key: set[AttemptRef] = set()
@@ -74,7 +76,7 @@ class ChunkListing:
     def access(self, ref: AttemptRef, index: int, keys: EnvelopeKeys | None) -> ChunkAccess:
         """Return whether the store serves this object and `keys` has its data key. Outages of the store propagate."""
         page, at = self._find_row(ref, index)
-        if at is not None and page.is_instant[at] and (keys is None or ref in self._has_key):
+        if at is not None and self._is_trusted(page, at) and (keys is None or ref in self._has_key):
             return ChunkAccess()
         name = layout.chunk(*ref, index)
         found = None if at is None else self._read_header(ref, page, at)
@@ -97,6 +99,10 @@ class ChunkListing:
         """Return True when a new backup may reuse this object: it has this size, and stays readable."""
         return self.size_of(ref, number) == stored_bytes and self.access(ref, number, keys) == ChunkAccess()
 
+    def _is_trusted(self, page: _ChunkPage, at: int) -> bool:
+        """Return True if the listing alone shows that the store serves the object in row `at`."""
+        return bool(page.is_instant[at]) and not self._reads_all_headers
+
     def _find_row(self, ref: AttemptRef, number: int) -> tuple[_ChunkPage, int | None]:
         """Return the page that holds the whole group of chunk `number`, and the chunk's row; None if it is absent."""
         start = number - number % GROUP_CHUNKS
@@ -116,11 +122,12 @@ class ChunkListing:
     def _read_header(self, ref: AttemptRef, page: _ChunkPage, at: int) -> PeekResult | CinderbankError | None:
         """Return the header of the object in row `at`, or its error. Reads ahead for objects that may be archived."""
         place = ref, page.numbers[at]
-        if place not in self._peeked and page.is_instant[at]:
+        if place not in self._peeked and self._is_trusted(page, at):
             self._peeked[place] = self._peek(ref, page, at)
         elif place not in self._peeked:
             near = range(at, min(at + PARALLEL_PEEKS, len(page.numbers)))
-            rows = [row for row in near if not page.is_instant[row] and (ref, page.numbers[row]) not in self._peeked]
+            doubted = [row for row in near if not self._is_trusted(page, row)]
+            rows = [row for row in doubted if (ref, page.numbers[row]) not in self._peeked]
             with closing(run_parallel((partial(self._peek, ref, page, row) for row in rows), PARALLEL_PEEKS)) as reads:
                 for row, read in zip(rows, reads, strict=True):
                     self._peeked[ref, page.numbers[row]] = read.result()

@@ -30,7 +30,7 @@ from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.compat import is_voided
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, map_parallel
+from cinderbank.bank.store.interface import ObjectStore, has_stale_listings, map_parallel
 from cinderbank.errors import Conflict, DataCorrupt
 from cinderbank.facts import BackupId, VolumeId
 
@@ -53,6 +53,11 @@ def make_deletion_record(
         sessions |= state.sessions_of_volume(store, site, volume_id)
         if _has_new_tombstone(store, site, volume_id, tombstones):
             continue
+        if has_stale_listings(store):
+            # A repeated deletion overwrites its own record, so it must include that one even if it is not listed.
+            older |= _read_own_records(store, site, volume_id, deleted)
+            members = sessions.union(*(each.live for each in older.values()))
+            tombstones |= _with_tombstone(store, site, members - tombstones)
         over = frozenset(deleted) | (sessions & tombstones)
         # Sessions without any object stay in the record: they may be lost, or not copied yet.
         record = DeletionRecord(
@@ -61,6 +66,18 @@ def make_deletion_record(
         )
         return record, tuple(older), tombstones
     raise _concurrent_deletion_error(volume_id)
+
+
+def _read_own_records(
+    store: ObjectStore, site: str, volume_id: VolumeId, deleted: Set[BackupId]
+) -> dict[str, DeletionRecord]:
+    names = [layout.deletion_record(site, each, volume_id) for each in sorted(deleted)]
+    return {name: record for name in names if (record := read_record(store, name)) is not None}
+
+
+def _with_tombstone(store: ObjectStore, site: str, sessions: Set[BackupId]) -> set[BackupId]:
+    ordered = sorted(sessions)
+    return set(compress(ordered, map_parallel(partial(state.has_tombstone, store, site), ordered)))
 
 
 def write_deletion_record(
@@ -94,12 +111,12 @@ def read_deletion_records(
             layout.parse_deletion_record, redundancy.list_names(store, layout.deletion_records_prefix(site, volume_id))
         )
     )
-    for name, record in zip(names, map_parallel(partial(_read_deletion_record, store), names), strict=True):
+    for name, record in zip(names, map_parallel(partial(read_record, store), names), strict=True):
         if record is not None:
             yield name, record
 
 
-def _read_deletion_record(store: ObjectStore, name: str) -> DeletionRecord | None:
+def read_record(store: ObjectStore, name: str) -> DeletionRecord | None:
     try:
         return redundancy.read(store, name, MAX_DELETION_RECORD_BYTES, partial(DeletionRecord.parse, where=name))
     except DataCorrupt as error:
@@ -109,6 +126,9 @@ def _read_deletion_record(store: ObjectStore, name: str) -> DeletionRecord | Non
 
 def _has_new_tombstone(store: ObjectStore, site: str, volume_id: VolumeId, known: Set[BackupId]) -> bool:
     """Return True when this volume has a new tombstone: objects may have been deleted between two listings."""
+    if has_stale_listings(store):
+        # Two listings may differ for a week, so no retry would help. Garbage collection corrects the record.
+        return False
 
     def may_be_ours(session: BackupId) -> bool:
         try:
@@ -122,23 +142,30 @@ def _has_new_tombstone(store: ObjectStore, site: str, volume_id: VolumeId, known
 
 def _open_sessions(store: ObjectStore, site: str, volume_id: VolumeId) -> Iterator[BackupId]:
     """Yield the volume's open sessions, and those with an unreadable intent, which may belong to any volume."""
-    for session, intent in _read_intents(store, site):
+    for session, intent in _read_open_intents(store, site):
         if layout.is_backup_id(session) and (intent is None or intent.volume_id == volume_id):
             yield BackupId(session)
 
 
-def _read_intents(store: ObjectStore, site: str) -> Iterator[tuple[str, SessionIntent | None]]:
+def _read_open_intents(store: ObjectStore, site: str) -> Iterator[tuple[str, SessionIntent | None]]:
     """Yield running sessions and readers with their intents; None for an intent that cannot be read."""
+    for session, intent in _read_intents(store, site, state.list_unfinished(store, site)):
+        if intent is None or not intent.is_closed:
+            yield session, intent
+
+
+def _read_intents(store: ObjectStore, site: str, sessions: Iterable[str]) -> Iterator[tuple[str, SessionIntent | None]]:
+    """Yield those of the sessions that have an intent, open or closed; with None if it cannot be read."""
 
     def read(session: str) -> list[tuple[str, SessionIntent | None]]:
         try:
-            intent = state.read_intent(store, site, session)
+            intent = state.read_stored_intent(store, site, session)
         except DataCorrupt as error:
             log.warning("an intent cannot be read: %s", error.message)
             return [(session, None)]
         return [] if intent is None else [(session, intent)]
 
-    return chain.from_iterable(map_parallel(read, (session for session, _ in state.list_intents(store, site))))
+    return chain.from_iterable(map_parallel(read, sessions))
 
 
 Volume = tuple[str, VolumeId]
@@ -168,6 +195,16 @@ class BankInventory:
     """Sessions with a journal; None when journals were not listed."""
     stamps: dict[CommitKey, list[str]] = field(default_factory=dict)
     """The keys of the stamps of each session."""
+    closed: set[CommitKey] = field(default_factory=set)
+    """Sessions with a closed intent. These are not in `intents`."""
+
+    def writers(self) -> set[CommitKey]:
+        """Return the sessions with a readable intent, open or closed."""
+        found = set(self.closed)
+        for (site, session), intent in self.intents.items():
+            if intent is not None and intent.volume_id is not None:
+                found.add(CommitKey(site, BackupId(session), intent.volume_id))
+        return found
 
     def is_open(self, session: SessionRef) -> bool:
         return session in self.intents
@@ -208,6 +245,9 @@ def group_by_volume(store: ObjectStore, known: BankInventory) -> tuple[dict[Volu
         if marker is None:
             with suppress(DataCorrupt):
                 marker = state.read_tombstone(store, *session)
+        if marker is None and has_stale_listings(store):
+            with suppress(DataCorrupt):
+                marker = state.read_stored_intent(store, *session)
         if marker is not None and marker.volume_id is not None:
             assign(session, marker.volume_id)
     return volumes, unassigned
@@ -234,7 +274,7 @@ def list_bank(store: ObjectStore) -> BankInventory:
                     inventory.seals[commit_key] = row.last_modified
     inventory.sessions |= journals
     inventory.journals = journals
-    inventory.intents = _read_all_intents(store, sites)
+    _add_intents(store, sites, inventory)
     inventory.voided = set(_find_voided(store, inventory))
     return inventory
 
@@ -251,20 +291,29 @@ def _find_voided(store: ObjectStore, inventory: BankInventory) -> Iterator[Commi
     return compress(keys, map_parallel(partial(is_voided, store), keys))
 
 
-def _read_all_intents(store: ObjectStore, sites: Iterable[str]) -> dict[tuple[str, str], SessionIntent | None]:
-    return {(site, each): intent for site in sites for each, intent in _read_intents(store, site)}
+def _add_intents(store: ObjectStore, sites: Iterable[str], inventory: BankInventory) -> None:
+    for site in sites:
+        sessions = (session for session, _ in state.list_intents(store, site))
+        for session, intent in _read_intents(store, site, sessions):
+            if intent is None or not intent.is_closed:
+                inventory.intents[site, session] = intent
+            elif intent.volume_id is not None:
+                inventory.closed.add(CommitKey(site, BackupId(session), intent.volume_id))
 
 
 def find_gc_blockers(store: ObjectStore) -> tuple[list[SessionRef], int]:
     """Return the unfinished backups, and the number of readers that pin a deleted backup."""
-    unfinished, pins = list[SessionRef](), 0
-    for (site, session), intent in _read_all_intents(store, state.list_sites(store)).items():
-        if intent is None:
-            continue
-        if intent.volume_id is None:
-            pins += any(state.has_tombstone(store, base.site, base.backup_id) for base in intent.bases)
-        elif not state.has_manifest(store, key := CommitKey(site, BackupId(session), intent.volume_id)):
-            unfinished.append(key.session)
+    unfinished: list[SessionRef] = []
+    pins = 0
+    for site in state.list_sites(store):
+        for session, intent in _read_open_intents(store, site):
+            if intent is None:
+                continue
+            if intent.volume_id is None:
+                if any(state.has_tombstone(store, base.site, base.backup_id) for base in intent.bases):
+                    pins += 1
+            elif not state.has_manifest(store, key := CommitKey(site, BackupId(session), intent.volume_id)):
+                unfinished.append(key.session)
     return unfinished, pins
 
 
@@ -277,7 +326,7 @@ def list_volume(store: ObjectStore, volume: Volume) -> BankInventory:
     for record in inventory.rolls[volume].values():
         inventory.sessions |= {SessionRef(site, session) for session in record.over | record.live}
     inventory.tombs |= {SessionRef(site, each): put_at for each, put_at in state.list_tombstones(store, site)}
-    inventory.intents = _read_all_intents(store, state.list_sites(store))
+    _add_intents(store, state.list_sites(store), inventory)
     inventory.voided = set(_find_voided(store, inventory))
     return inventory
 

@@ -40,6 +40,7 @@ from cinderbank.bank.format.crypto import (
 )
 from cinderbank.bank.format.records import to_json
 from cinderbank.bank.store import redundancy
+from cinderbank.bank.store.consistency import require_current_listings
 from cinderbank.bank.store.interface import DataWithheld, ObjectStore, delete_or_raise, first_versions
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, DataCorrupt, Forbidden, InvalidSpec, StoreFull
 
@@ -413,10 +414,16 @@ def add_kek(keys: Keyring, kek: KeyEncryptionKey) -> int:
     return len(opened)
 
 
+def require_removable(store: ObjectStore, kek_id: str) -> None:
+    """Raise Unsupported (BankNotConsistent) if listings can be stale: only they show which data keys a KEK wraps."""
+    require_current_listings(store, f"key {kek_id} was not removed: it may be the only key of an unlisted data key")
+
+
 def remove_kek(keys: Keyring, kek_id: str) -> int:
     """Remove a KEK, and return the number of wrapped keys deleted. New backups get a new data key. Idempotent. Raises
     InvalidSpec (BankKeyInUse), before any deletion, unless another KEK in `keys` unwraps each of its data keys. Raises
-    Conflict while another process still wraps by this KEK; call again."""
+    Conflict while another process still wraps by this KEK; call again. See also `require_removable`."""
+    require_removable(keys.store, kek_id)
     others = keys.holding([kek for kek in keys.keks if kek.id != kek_id])
     before = _require_known_kek(keys.store, kek_id)
     was_removed = kek_id in before.retired
@@ -447,6 +454,7 @@ def remove_kek(keys: Keyring, kek_id: str) -> int:
 def replace_kek(keys: Keyring, old_id: str, new: KeyEncryptionKey) -> int:
     """Add a KEK, then remove another one, and return the number of data keys that the new one opens. Idempotent. Raises
     as `add_kek` and `remove_kek`. Nothing is changed if the old KEK is unknown, or is the new one."""
+    require_removable(keys.store, old_id)
     _require_known_kek(keys.store, old_id)
     if new.id == old_id:
         raise InvalidSpec(

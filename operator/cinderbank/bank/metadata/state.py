@@ -4,6 +4,7 @@ an object is lost or damaged, the second one is read (`bank.store.redundancy`)."
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -22,10 +23,20 @@ from cinderbank.bank.store.interface import (
     ListingRow,
     ObjectStore,
     delete_or_raise,
+    has_stale_listings,
     is_empty,
 )
 from cinderbank.bank.store.versions import HISTORY_ADVICE
-from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, Retryable, SourceGone, Unavailable, Unsupported
+from cinderbank.errors import (
+    CinderbankError,
+    DataCorrupt,
+    InvalidSpec,
+    Retryable,
+    SourceGone,
+    StoreFull,
+    Unavailable,
+    Unsupported,
+)
 from cinderbank.facts import BackupId, BankFacts, PointKey, VolumeId
 
 COMMIT_DAMAGED = "damaged"
@@ -70,6 +81,13 @@ class StoredCommit:
 
 
 def read_intent(store: ObjectStore, site: str, backup_id: str) -> SessionIntent | None:
+    """Return the intent of a running session or reader; None if it has ended."""
+    intent = read_stored_intent(store, site, backup_id)
+    return None if intent is None or intent.is_closed else intent
+
+
+def read_stored_intent(store: ObjectStore, site: str, backup_id: str) -> SessionIntent | None:
+    """Return an intent, even a closed one."""
     key = layout.intent(site, backup_id)
     body = store.get(key, MAX_CONTROL_BYTES)
     return None if body is None else SessionIntent.parse(body, key)
@@ -87,6 +105,36 @@ def has_tombstone(store: ObjectStore, site: str, backup_id: str) -> bool:
 def delete_intent(store: ObjectStore, site: str, session: str) -> None:
     """Delete the intent and the heartbeat of a session, or of a reader, that has ended. Raises Forbidden."""
     delete_or_raise(store, [layout.intent(site, session), layout.heartbeat(site, session)])
+
+
+def end_intent(store: ObjectStore, key: CommitKey) -> None:
+    """End the intent of a session that was committed or deleted. Raises Forbidden.
+
+    Where listings can be stale, the intent may be the only object of the session that they show, and it is the only one
+    that can be read without knowing the volume. So it is closed there, and garbage collection deletes it later (S2).
+    """
+    if not has_stale_listings(store):
+        delete_intent(store, *key.session)
+        return
+    name = layout.intent(*key.session)
+    if _may_be_open(store, key):
+        with suppress(StoreFull):  # an intent that stays open only pins more
+            store.put(name, SessionIntent(key.volume_id, is_closed=True).dump())
+    delete_or_raise(store, [layout.heartbeat(*key.session)])
+
+
+def _may_be_open(store: ObjectStore, key: CommitKey) -> bool:
+    try:
+        return read_intent(store, *key.session) is not None
+    except DataCorrupt:
+        return True
+
+
+def is_running(store: ObjectStore, key: CommitKey) -> bool:
+    """Return True if the session has an intent that is not closed."""
+    if has_stale_listings(store):
+        return _may_be_open(store, key)
+    return store.head(layout.intent(*key.session)) is not None
 
 
 def read_tombstone(store: ObjectStore, site: str, backup_id: str) -> Tombstone | None:
@@ -124,7 +172,19 @@ def find_commit_key(store: ObjectStore, site: str, backup_id: str) -> CommitKey 
             raise DataCorrupt(f"backup {backup_id} of site {site} has {len(found)} commit records")
         if found:
             return found.pop()
-    return None
+    return _find_unlisted_commit_key(store, site, backup_id) if has_stale_listings(store) else None
+
+
+def _find_unlisted_commit_key(store: ObjectStore, site: str, backup_id: str) -> CommitKey | None:
+    """Find a commit record through the session's intent, which stays for as long as the record may be unlisted."""
+    try:
+        intent = read_stored_intent(store, site, backup_id)
+    except DataCorrupt:
+        return None
+    if intent is None or intent.volume_id is None:
+        return None
+    key = CommitKey(site, BackupId(backup_id), intent.volume_id)
+    return key if redundancy.exists(store, layout.commit_record(*key)) else None
 
 
 def _read_second_commit(store: ObjectStore, name: str) -> CommitRecord | None:
@@ -345,6 +405,21 @@ def list_intents(store: ObjectStore, site: str, kind: str = "intents") -> Iterat
     for row in store.list_keys(layout.folder(site, kind)):
         if (session := layout.parse_intent(row.key)) is not None:
             yield session, row
+
+
+def list_unfinished(store: ObjectStore, site: str) -> list[str]:
+    """Return the sessions and readers of a site that may be running. Where the backups of a whole week keep their
+    closed intents, these are left out by their listed commit records and tombstones, which saves reading them."""
+    sessions = [session for session, _ in list_intents(store, site)]
+    if not sessions or not has_stale_listings(store):
+        return sessions
+    # Only a committed backup has the second copy.
+    prefix = layout.second_copy(layout.folder(site, "seals"))
+    rows = store.list_keys(prefix, start_after=prefix + min(sessions))
+    keys = (layout.parse_commit_key(layout.first_copy(row.key)) for row in rows)
+    ended = {key.backup_id for key in keys if key is not None}
+    ended.update(session for session, _ in list_tombstones(store, site))
+    return [session for session in sessions if session not in ended]
 
 
 def list_attempts(store: ObjectStore, prefix: str) -> set[int]:

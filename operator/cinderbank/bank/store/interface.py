@@ -1,8 +1,9 @@
 """The interface to the object store that holds a bank, and helpers for its clock, time limits and parallel requests.
 
 Keys are relative to the bank; the implementation adds bucket and prefix. The store must be linearizable per key, and a
-LIST must show every PUT that ended before the LIST began. Every method may raise what `ports.Bank` names. The
-implementation retries failed requests itself; the bank never does. Every method is idempotent.
+LIST must show every PUT that ended before the LIST began, unless the store `has_stale_listings`. Every method may raise
+what `ports.Bank` names. The implementation retries failed requests itself; the bank never does. Every method is
+idempotent.
 
 An object counts as absent, and a listing as complete, only when the store itself confirms it. For anything that only
 looks like it (an empty 404, the page of a proxy, half a listing) the implementation must raise Unavailable: deletions
@@ -57,6 +58,8 @@ class PeekResult:
     first_bytes: bytes
     expires: bool = False
     """True when it was restored from an archive for a limited time."""
+    last_modified: datetime | None = field(default=None, compare=False)
+    """When it was last written, by the store's clock; None when the store does not report it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,6 +131,19 @@ def first_versions(store: ObjectStore) -> ObjectStore | None:
     index, keys and bank.json can be read from it even if an attacker overwrote them before the commit."""
     found: ObjectStore | None = getattr(store, "originals", None)
     return found
+
+
+def has_stale_listings(store: ObjectStore) -> bool:
+    """Return True if the store's listings can lag behind its objects (`bank.store.consistency`). Such a store has a
+    method of this name, which may send a request to find out. A wrapper of a store must forward it."""
+    ask: Callable[[], bool] | None = getattr(store, "has_stale_listings", None)
+    return ask is not None and ask()
+
+
+def read_server_time(store: ObjectStore) -> datetime | None:
+    """Return the store's time without writing to it; None if it does not tell."""
+    ask: Callable[[], datetime | None] | None = getattr(store, "read_server_time", None)
+    return None if ask is None else ask()
 
 
 def is_empty(store: ObjectStore, *prefixes: str) -> bool:
@@ -224,6 +240,9 @@ class TimedStore:
 
     def where(self) -> str:
         return self._store.where()
+
+    def has_stale_listings(self) -> bool:
+        return has_stale_listings(self._store)
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
         self._check_deadline()

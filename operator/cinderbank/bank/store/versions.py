@@ -10,7 +10,15 @@ from itertools import groupby, islice, takewhile
 from operator import attrgetter
 from typing import Protocol, runtime_checkable
 
-from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, ObjectStore, PeekResult, peek
+from cinderbank.bank.store.interface import (
+    Body,
+    DeleteFailure,
+    ListingRow,
+    ObjectStore,
+    PeekResult,
+    has_stale_listings,
+    peek,
+)
 from cinderbank.errors import Unsupported
 
 PAGE_VERSIONS = 1000
@@ -207,6 +215,9 @@ class ForwardingStore:
 
     def where(self) -> str:
         return self.inner.where()
+
+    def has_stale_listings(self) -> bool:
+        return has_stale_listings(self.inner)
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
         return self.inner.get(key, max_bytes)

@@ -39,7 +39,13 @@ from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, RangeSet
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.concurrency import MAX_POOL_CHUNKS
-from cinderbank.bank.store.interface import ARCHIVED_REASON, DataWithheld, first_versions, run_parallel
+from cinderbank.bank.store.interface import (
+    ARCHIVED_REASON,
+    DataWithheld,
+    first_versions,
+    has_stale_listings,
+    run_parallel,
+)
 from cinderbank.bank.store.parallel import ChunkPool
 from cinderbank.bank.verify.lock_check import LockCheck
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
@@ -306,7 +312,7 @@ class BackupCheck:
         self._checker.tally.chunks += 1
         size_bytes = self._shared.listing.size_of(ref, number)
         if not may_be_chunk(size_bytes, self._reader.geometry.most_plain_bytes(index, is_pack=is_pack)):
-            if self._has_first_version(stored):
+            if self._has_first_version(stored) or self._exists_unlisted(stored):
                 return stated_bytes
             self._record_lost(stored, index, MISSING if size_bytes is None else BAD)
         # A size that differs from the index is no proof of damage, but a reason to read the chunk.
@@ -317,6 +323,11 @@ class BackupCheck:
                 return stated_bytes
             self._record_error(stored, index, error)
         return None
+
+    def _exists_unlisted(self, stored: StoredObject) -> bool:
+        """Return True if only a stale listing lacks the object. Retention deletes backups that are reported damaged."""
+        store = self._checker.bank.store
+        return has_stale_listings(store) and store.head(stored.key) is not None
 
     def _has_first_version(self, stored: StoredObject) -> bool:
         """Return True if a point-in-time view has the object's first version. Then only a read can prove a loss."""

@@ -24,7 +24,15 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES, HEADER_BYTES, max_object_bytes
 from cinderbank.bank.format.records import to_json
 from cinderbank.bank.object_lock.locks import require_locking
-from cinderbank.bank.store.interface import MAX_CONTROL_BYTES, ObjectStore, delete_on_exit, delete_or_raise, touch
+from cinderbank.bank.store.consistency import SETTLING_TIME, confirm_row
+from cinderbank.bank.store.interface import (
+    MAX_CONTROL_BYTES,
+    ObjectStore,
+    delete_on_exit,
+    delete_or_raise,
+    has_stale_listings,
+    touch,
+)
 from cinderbank.errors import Forbidden, StoreFull, Unsupported
 from cinderbank.facts import StoreCapabilities
 
@@ -52,12 +60,16 @@ class OtherWriters:
 
 
 def list_writers(store: ObjectStore, site: str) -> dict[str, datetime]:
-    """Return when each operator has last written its marker as this site, by the store's clock. Sends one LIST."""
+    """Return when each operator has last written its marker as this site, by the store's clock."""
     found: dict[str, datetime] = {}
     for row in islice(store.list_keys(layout.folder(site, "writers")), MAX_WRITERS):
         writer = row.key.removeprefix(layout.folder(site, "writers"))
-        if layout.is_uuid(writer) and row.last_modified is not None:
-            found[writer] = row.last_modified
+        if not layout.is_uuid(writer):
+            continue
+        # A stale listing would make another cluster seem to have stopped, and its backups could then be deleted.
+        marker = confirm_row(store, row) if has_stale_listings(store) else row
+        if marker is not None and marker.last_modified is not None:
+            found[writer] = marker.last_modified
     return found
 
 
@@ -202,11 +214,17 @@ def _describe_problems(store: ObjectStore, found: StoreCapabilities) -> list[str
             " discarded, but not ended by garbage collection, and an attempt that was presumed dead can make its own"
             " backup unreadable (docs/concurrency.md)"
         )
-    if getattr(store, "is_swift", False):  # a healthy cluster passes every test
+    is_swift = getattr(store, "is_swift", False)  # a healthy cluster passes every test
+    if has_stale_listings(store):
+        cause = "appears to be OpenStack Swift" if is_swift else "has listingConsistency: Eventual"
         problems.append(
-            f"the store at {store.where()} appears to be OpenStack Swift, whose listings can be stale after a failure"
-            " or under load. Deleting a backup at such a time can damage newer backups of the same volume, so check"
-            " the bank after deletions (docs/stores.md)"
+            f"the store at {store.where()} {cause}, so its listings can be stale: garbage collection frees the space"
+            f" of a deleted backup only after {SETTLING_TIME.days} days (docs/stores.md)"
+        )
+    elif is_swift:
+        problems.append(
+            f"the store at {store.where()} appears to be OpenStack Swift, but has listingConsistency: Strong. A"
+            " deletion can damage newer backups whenever a listing is stale; remove that setting (docs/stores.md)"
         )
     return problems
 

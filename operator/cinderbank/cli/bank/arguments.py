@@ -5,10 +5,12 @@ from __future__ import annotations
 import argparse
 import os
 import sys
+from contextlib import AbstractContextManager
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog.listing import BackupFilter
+from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import DRY_RUN, SITE_NAME, Option, int_arg, text_arg
 from cinderbank.cli.time_options import parse_moment
 from cinderbank.client.catalog.from_bank import find_volumes_named
@@ -38,6 +40,11 @@ WORKERS = Option(
 )
 RUN = Option("--run", "-y", "--yes", action="store_true", help="make the changes; without it nothing is written")
 RUN_OR_NOT = [DRY_RUN, RUN]
+LISTINGS_ARE_CURRENT = Option(
+    "--listings-are-current",
+    action="store_true",
+    help="on OpenStack Swift, confirm that no replica is behind. If one is, this can damage backups",
+)
 VOLUME = Option(
     "--volume",
     type=text_arg(bool, "name of a volume"),
@@ -56,6 +63,12 @@ FILTER = (
     ),
     Option("--until", type=parse_moment, metavar="TIME", help="only backups started before this time"),
 )
+
+
+def open_for_maintenance(arguments: argparse.Namespace, *, writes: bool) -> AbstractContextManager[StoredBank]:
+    """Open the bank of a command that has `LISTINGS_ARE_CURRENT`. Scripts may pass arguments without it."""
+    is_confirmed = getattr(arguments, "listings_are_current", False)
+    return open_bank(arguments.bank, writes=writes, listings_are_current=is_confirmed)
 
 
 def resolve_volume_ids(bank: StoredBank, given: str, site: str | None) -> list[VolumeId]:

@@ -92,6 +92,7 @@ def run_gc(request: GcRequest, bank: StoredBank) -> GcEnded | JobFailed:
         format_kept_volume(report.kept[0])[:MAX_MESSAGE_CHARACTERS] if report.kept else None,
         current_bytes=_measure_size(bank),
         live_backups=report.live_backups,
+        deferred_backups=report.deferred_backups,
     )
 
 

@@ -8,10 +8,11 @@ from typing import Any
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.salvage.lookup import FoundSession, begin_deletion, find_traces_anywhere
+from cinderbank.bank.store.interface import has_stale_listings
 from cinderbank.bank.verify.store_check import require_consistent_store
-from cinderbank.cli.bank.arguments import BACKUPS, SITE
-from cinderbank.cli.bank.gc import held_space_hint
-from cinderbank.cli.bank_config.file import find_commit_record, open_bank, volume_backups_by_id
+from cinderbank.cli.bank.arguments import BACKUPS, LISTINGS_ARE_CURRENT, SITE, open_for_maintenance
+from cinderbank.cli.bank.gc import DEFERRED_SPACE_HINT, held_space_hint
+from cinderbank.cli.bank_config.file import find_commit_record, volume_backups_by_id
 from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, options
 from cinderbank.cli.exit_codes import OK, USAGE
 from cinderbank.cli.output import formats
@@ -19,17 +20,18 @@ from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import BackupId
 
 
-@options(BACKUPS, SITE, CONFIRMATION, *BANK_AND_OUTPUT)
+@options(BACKUPS, SITE, CONFIRMATION, LISTINGS_ARE_CURRENT, *BANK_AND_OUTPUT)
 def delete(arguments: argparse.Namespace) -> int:
     """Permanently delete backups, or the remains of damaged backups.
 
     Without --yes, the command only shows what would be deleted. Space that no other
     backup shares is freed immediately, or by the next `cinderbank bank gc --run`.
+    On OpenStack Swift, that command frees it after 8 days.
 
     Examples:
       cinderbank bank delete 01JD8X4V7Q2M5N9R3T6W0YZABC --bank bank.yaml --yes
     """
-    with open_bank(arguments.bank, writes=True) as bank:
+    with open_for_maintenance(arguments, writes=True) as bank:
         # All IDs are checked first, so that nothing is deleted when one is wrong.
         found = [_find_backup(bank, backup_id, arguments.site) for backup_id in arguments.backup]
         _refuse_managed_backups(arguments)
@@ -40,6 +42,8 @@ def delete(arguments: argparse.Namespace) -> int:
             for row, traces in found:
                 delete_until_done(bank, row["site"], row["backupID"], traces)
         hint = held_space_hint(bank.store) if arguments.yes else ""
+        if has_stale_listings(bank.store):
+            hint = DEFERRED_SPACE_HINT
     rows = [row for row, _ in found]
     if arguments.output == "json":
         formats.print_json({"deleted": arguments.yes, "backups": rows})

@@ -13,11 +13,11 @@ from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.maintenance.gc import GcReport, GcRules, collect
 from cinderbank.bank.metadata.inventory import find_gc_blockers
-from cinderbank.bank.store.interface import ObjectStore
+from cinderbank.bank.store.consistency import SETTLING_TIME
+from cinderbank.bank.store.interface import ObjectStore, has_stale_listings
 from cinderbank.bank.verify.store_check import require_consistent_store
-from cinderbank.cli.bank.arguments import RUN_OR_NOT
+from cinderbank.cli.bank.arguments import LISTINGS_ARE_CURRENT, RUN_OR_NOT, open_for_maintenance
 from cinderbank.cli.bank.as_job import format_kept_volume
-from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, int_arg, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, REFUSED
 from cinderbank.cli.output import formats
@@ -30,6 +30,10 @@ REFUSED_DELETES_ADVICE = (
     "some space was not freed, because the store refused deletes; correct the owner and the permissions of the"
     " directory, or use S3 credentials that may delete the objects of every site, and run it again"
 )
+DEFERRED_SPACE_HINT = (
+    "listings of this store can be stale, so `cinderbank bank gc --run` frees the space only after"
+    f" {SETTLING_TIME.days} days"
+)
 
 _DEFAULTS = GcRules()
 _COUNTER_LABELS = {
@@ -40,6 +44,7 @@ _COUNTER_LABELS = {
     "unsealed_backups": "dead sessions have a manifest: `cinderbank bank repair --run` makes backups of them",
     "unknown_sessions": "unknown sessions are kept: `cinderbank bank repair` lists them",
     "removed_tombs": "old tombstones deleted",
+    "deferred_backups": f"deleted backups keep their space for up to {SETTLING_TIME.days} days, as listings can be stale",
 }
 
 
@@ -62,6 +67,7 @@ _COUNTER_LABELS = {
         help="end backups and readers that have not written to the bank for N hours; they fail if they still run",
         successor=f"omit it: the limit is {_DEFAULTS.dead_after // HOUR} hours",
     ),
+    LISTINGS_ARE_CURRENT,
     *BANK_AND_OUTPUT,
 )
 def gc(arguments: argparse.Namespace) -> int:
@@ -81,7 +87,7 @@ def gc(arguments: argparse.Namespace) -> int:
         max_delete_percent=100 if arguments.force else arguments.max_delete_percent,
         dead_after=arguments.dead_after_hours * HOUR if arguments.dead_after_hours else _DEFAULTS.dead_after,
     )
-    with formats.ProgressBar() as bar, open_bank(arguments.bank, writes=arguments.run) as bank:
+    with formats.ProgressBar() as bar, open_for_maintenance(arguments, writes=arguments.run) as bank:
         if arguments.run:
             bank.require_writable()
             require_consistent_store(bank)
@@ -108,8 +114,14 @@ def held_space_hint(store: ObjectStore) -> str:
     with suppress(CinderbankError):  # a hint must not fail work that is done
         unfinished, pins = find_gc_blockers(store)
     counts = {"pin": pins, "unfinished backup": len(unfinished)}
-    if not (held := " and ".join(f"{count} {noun}{'s' * (count > 1)}" for noun, count in counts.items() if count)):
+    held = " and ".join(f"{count} {noun}{'s' if count > 1 else ''}" for noun, count in counts.items() if count)
+    if not held:
         return ""
+    if has_stale_listings(store):
+        return (
+            f"space is still held by {held}; if a command was killed, its pin ends after {SETTLING_TIME.days} days, and"
+            " `cinderbank bank repair` shows after a day how to delete its unfinished backup"
+        )
     hint = (
         f"space is still held by {held}; if a command was killed, `cinderbank bank gc --run` ends its work"
         f" {_DEFAULTS.dead_after // HOUR} hours after its last write"

@@ -5,10 +5,9 @@ from __future__ import annotations
 import argparse
 
 from cinderbank.bank.format.crypto import list_keys
-from cinderbank.bank.metadata.keyring import remove_kek
-from cinderbank.cli.bank.arguments import KEY_ID
+from cinderbank.bank.metadata.keyring import remove_kek, require_removable
+from cinderbank.cli.bank.arguments import KEY_ID, LISTINGS_ARE_CURRENT, open_for_maintenance
 from cinderbank.cli.bank.keys import print_key_result, warn_of_outdated_keys
-from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options
 from cinderbank.errors import InvalidSpec
 
@@ -16,6 +15,7 @@ from cinderbank.errors import InvalidSpec
 @options(
     Option("id", metavar="ID", type=KEY_ID, help="ID of the key, as shown by `key list`"),
     CONFIRMATION,
+    LISTINGS_ARE_CURRENT,
     *BANK_AND_OUTPUT,
 )
 def key_remove(arguments: argparse.Namespace) -> int:
@@ -26,7 +26,7 @@ def key_remove(arguments: argparse.Namespace) -> int:
     Examples:
       cinderbank bank key remove 3f9a1c5e7b2d4086 --bank bank.yaml --dry-run
     """
-    with open_bank(arguments.bank, writes=not arguments.dry_run) as bank:
+    with open_for_maintenance(arguments, writes=not arguments.dry_run) as bank:
         if bank.keys is None:
             raise InvalidSpec(
                 "no keyFiles in the bank configuration file or URL: name the files of the remaining keys, to prove"
@@ -34,6 +34,7 @@ def key_remove(arguments: argparse.Namespace) -> int:
                 reason="BankKeyMissing",
             )
         if arguments.dry_run:
+            require_removable(bank.store, arguments.id)
             outcome = (
                 "would be removed, if the configured keys decrypt everything without it"
                 if arguments.id in list_keys(bank.store).kek_ids

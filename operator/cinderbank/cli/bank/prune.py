@@ -12,12 +12,14 @@ from cinderbank.api.volume_backup_policy import RetentionSpec
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.metadata import state
+from cinderbank.bank.store.interface import has_stale_listings
 from cinderbank.bank.verify.store_check import require_consistent_store
-from cinderbank.cli.bank.arguments import VOLUME, resolve_volume_ids
+from cinderbank.cli.bank.arguments import LISTINGS_ARE_CURRENT, VOLUME, open_for_maintenance, resolve_volume_ids
 from cinderbank.cli.bank.delete import delete_until_done
+from cinderbank.cli.bank.gc import DEFERRED_SPACE_HINT
 from cinderbank.cli.bank.import_owner import OWNER
 from cinderbank.cli.bank.prune_owner import identify_pruner
-from cinderbank.cli.bank_config.file import open_bank, volume_backups_by_id
+from cinderbank.cli.bank_config.file import volume_backups_by_id
 from cinderbank.cli.command import BANK_AND_OUTPUT, CLOUDS_FILE, CONFIRMATION, Option, int_arg, options, pair_option
 from cinderbank.cli.exit_codes import DAMAGED, OK, TRY_AGAIN, UNCHECKED, USAGE
 from cinderbank.cli.output import formats
@@ -63,6 +65,7 @@ from cinderbank.policy.volume_selection import ChildState
         help="the cloud whose project's backups are pruned (default: the same as for `backup`)",
     ),
     CONFIRMATION,
+    LISTINGS_ARE_CURRENT,
     *BANK_AND_OUTPUT,
 )
 def prune(arguments: argparse.Namespace) -> int:
@@ -80,7 +83,7 @@ def prune(arguments: argparse.Namespace) -> int:
       cinderbank bank prune --keep-last 3 --volume db --yes
     """
     rules, zone = _parse_retention(arguments), ZoneInfo(time_zone_of(arguments))
-    with open_bank(arguments.bank, writes=arguments.yes) as bank:
+    with open_for_maintenance(arguments, writes=arguments.yes) as bank:
         backups = _find_candidates(bank, arguments)
         if rules.max_deletes_per_run is None:
             deleted_at = max(filter(None, (at for _, at in state.list_tombstones(bank.store, bank.site))), default=None)
@@ -93,6 +96,8 @@ def prune(arguments: argparse.Namespace) -> int:
             for backup_id in to_delete:
                 delete_until_done(bank, bank.site, backup_id)
                 formats.say(f"deleted {backup_id}")
+            if has_stale_listings(bank.store):
+                formats.say(DEFERRED_SPACE_HINT)
     _report(verdicts, backups, arguments)
     if to_delete and not (arguments.yes or arguments.dry_run):
         return USAGE

@@ -13,7 +13,7 @@ from cinderbank.bank.maintenance.repair import CopyComparer, Defect, DefectKind,
 from cinderbank.bank.metadata.state import REPAIR
 from cinderbank.bank.store.interface import probe_clock
 from cinderbank.bank.verify.store_check import require_consistent_store
-from cinderbank.cli.bank.arguments import RUN_OR_NOT
+from cinderbank.cli.bank.arguments import LISTINGS_ARE_CURRENT, RUN_OR_NOT, open_for_maintenance
 from cinderbank.cli.bank.check import defect_document
 from cinderbank.cli.bank_config.file import open_bank, open_store
 from cinderbank.cli.bank_config.location import BankPlace
@@ -27,7 +27,7 @@ _ADVICE = re.compile(rf"(?:, and |; (?:(?!, and )[^;])*){re.escape(REPAIR)}[^;]*
 """The last clause of a defect's text, if it recommends this command."""
 
 
-@options(RUN_OR_NOT, *BANK_AND_OUTPUT)
+@options(RUN_OR_NOT, LISTINGS_ARE_CURRENT, *BANK_AND_OUTPUT)
 def repair(arguments: argparse.Namespace) -> int:
     """Find and repair lost or damaged metadata in a bank.
 
@@ -54,7 +54,7 @@ def repair(arguments: argparse.Namespace) -> int:
         print("repaired: bank.json was rebuilt from the other objects")
     found: list[Defect] = []
     earlier = _find_header_defects(arguments.bank) if runs else []
-    with formats.ProgressBar() as bar, open_bank(arguments.bank, writes=runs) as bank:
+    with formats.ProgressBar() as bar, open_for_maintenance(arguments, writes=runs) as bank:
         now = datetime.now(UTC)
         if runs:
             bank.require_writable()

@@ -28,6 +28,7 @@ from cinderbank.bank.format.crypto import KeyEncryptionKey, parse_kek_file
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.state import StoredCommit, site_of, with_recovery_hint
 from cinderbank.bank.object_lock.locks import MAX_LOCK_DAYS, LockSetting, require_locking
+from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.versions import HISTORY_ADVICE, LockMode
 from cinderbank.cli.bank_config.fields import MAX_FILE_BYTES, parse_url_fields, read_file_fields
 from cinderbank.cli.bank_config.location import BankPlace, ClusterBank, parse_path_or_url
@@ -80,6 +81,7 @@ _SECTION_MODELS: dict[object, type[BaseModel]] = {
 _S3_FIELDS = (
     "endpoint", "bucket", "prefix", "region", "addressing", "accessKeyIDFile", "secretAccessKeyFile", "sessionTokenFile",
     "webIdentity", "caFile", "insecureSkipVerify", "lock", "at", "serverSideEncryption", "storageClass",
+    "listingConsistency",
 )  # fmt: skip
 
 
@@ -112,6 +114,7 @@ class BankFile(BaseModel):
     at: datetime | None = None
     server_side_encryption: _ServerSideEncryption | None = None
     storage_class: str = ""
+    listing_consistency: ListingConsistency | None = None
     _source: Path | None = PrivateAttr(default=None)
     _contents: Mapping[str, bytes] = PrivateAttr(default_factory=dict)
     _origin: str = PrivateAttr(default="bank configuration file")
@@ -146,6 +149,16 @@ class BankFile(BaseModel):
         if value is not None and not layout.is_data_key_id(value):
             raise ValueError("not the ID of a data key, as shown by `key list`")
         return value
+
+    @field_validator("listing_consistency", mode="before")
+    @classmethod
+    def _parse_consistency(cls, value: object) -> ListingConsistency | None:
+        try:
+            return None if value is None else ListingConsistency(str(value).strip().capitalize())
+        except ValueError:
+            raise ValueError(
+                "neither Eventual nor Strong; omit it to recognize OpenStack Swift automatically"
+            ) from None
 
     @field_validator("at", mode="before")
     @classmethod
@@ -286,6 +299,7 @@ class BankFile(BaseModel):
             str(self._resolve(self.ca_file).absolute()) if self.ca_file else None,
             self.insecure_skip_verify,
             PutOptions(*((sse.algorithm, sse.key_id) if sse else ("", "")), self.storage_class),
+            self.listing_consistency,
         )
 
     def _config(self, *, with_credentials: bool) -> BankConfig:
@@ -340,7 +354,7 @@ def _getenv(name: str) -> str:
 
 
 @contextmanager
-def open_store(path: BankPlace) -> Iterator[tuple[BankFile, Store]]:
+def open_store(path: BankPlace, *, listings_are_current: bool = False) -> Iterator[tuple[BankFile, Store]]:
     """Yield the configuration at `path` and its store, which need not contain a bank. Raises InvalidSpec."""
     with ExitStack() as stack:
         if isinstance(path, ClusterBank):
@@ -350,16 +364,23 @@ def open_store(path: BankPlace) -> Iterator[tuple[BankFile, Store]]:
             file = BankFile.model_validate(found.fields).holding(found.contents, found.title, found.reread)
         else:
             file = BankFile.read(path)
+        if listings_are_current:
+            file.listing_consistency = ListingConsistency.STRONG
         yield file, stack.enter_context(closing(file.store()))
 
 
 @contextmanager
 def open_bank(
-    path: BankPlace, *, writes: bool = False, creates: bool = False, at: datetime | None = None
+    path: BankPlace,
+    *,
+    writes: bool = False,
+    creates: bool = False,
+    at: datetime | None = None,
+    listings_are_current: bool = False,
 ) -> Iterator[StoredBank]:
     """Open the bank at `path`, and close its connections on exit. A missing bank is created only with `creates`.
     Without `writes`, the bank is always read-only. Raises InvalidSpec and what `StoredBank.open` raises."""
-    with open_store(path) as (file, store):
+    with open_store(path, listings_are_current=listings_are_current) as (file, store):
         yield open_bank_in(file, store, writes=writes, creates=creates, at=at)
 
 

@@ -115,6 +115,7 @@ def load_bank_file(place: ClusterBank) -> Iterator[ClusterBankFile]:
             "at": spec.at,
             "serverSideEncryption": s3.server_side_encryption and s3.server_side_encryption.dump(),
             "storageClass": s3.storage_class or "",
+            "listingConsistency": s3.listing_consistency,
             "concurrentRequests": spec.limits.concurrent_requests,
         }
         yield ClusterBankFile(

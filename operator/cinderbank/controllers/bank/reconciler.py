@@ -360,6 +360,7 @@ def _write_gc_result(context: Context, raw: Raw, status: BackupBankStatus, job: 
             freed_bytes=job.freed_bytes,
             refused_deletes=job.refused_deletes,
             complete=job.complete,
+            deferred_backups=job.deferred_backups or None,
             kept_volumes=job.kept_volumes,
             kept_message=(job.kept_message or "")[:MAX_MESSAGE_CHARACTERS] or None,
         )

@@ -278,6 +278,7 @@ def s3_location_of(spec: BackupBankSpec, ca_file: str | None) -> S3Location:
         ca_file=ca_file,
         insecure_skip_tls_verify=spec.s3.insecure_skip_verify,
         writing=PutOptions(*((sse.algorithm, sse.key_id or "") if sse else ("", "")), spec.s3.storage_class or ""),
+        listing_consistency=spec.s3.listing_consistency,
     )
 
 

@@ -15,12 +15,16 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
+from datetime import datetime
+from email.utils import parsedate_to_datetime
 from operator import attrgetter
 from typing import TypeVar
 from xml.sax.saxutils import escape
 
 import urllib3
 
+from cinderbank.bank import layout
+from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, OutOfTime, PeekResult, body_bytes
 from cinderbank.bank.store.parallel import RequestLimiter, RequestOutcome
 from cinderbank.bank.store.versions import NULL_VERSION_IDS, BucketLock, LockRetention, Version
@@ -61,6 +65,7 @@ ABSENT_CODES = ("NoSuchKey", "NoSuchVersion")
 TIME_CHANGING_SERVERS = re.compile(r"SeaweedFS|Ceph|tx[0-9a-f]{21}-[0-9a-f]{10}-")
 """Matches the servers that change a version's time when its lock is extended: by name, or by the request id of radosgw,
 which may not send its name."""
+SWIFT_TRANSACTION_ID = re.compile(r"tx[0-9a-f]{21}-[0-9a-f]{10}")
 NOT_LOCKED_CODES = ("NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError")
 
 
@@ -134,6 +139,8 @@ class S3Store:
         self.has_named_version = self.moves_times = False
         self.is_swift = False
         """Known after the first listing. radosgw sends Swift's header only through its Swift API."""
+        self._has_listed = False
+        self._listed_at: datetime | None = None
 
     def close(self) -> None:
         self._http.close()
@@ -142,6 +149,22 @@ class S3Store:
     def where(self) -> str:
         endpoint = self._location.endpoint_url.rstrip("/")
         return f"{endpoint}/{self._location.bucket}/{self._root}".rstrip("/")
+
+    def has_stale_listings(self) -> bool:
+        """Return the location's setting, or else whether the store is Swift. Sends a LIST if none was sent yet."""
+        if self._location.listing_consistency is not None:
+            return self._location.listing_consistency is ListingConsistency.EVENTUAL
+        if not self._has_listed:
+            self._list_once()
+        return self.is_swift
+
+    def read_server_time(self) -> datetime | None:
+        """Return the `Date` of a new response, or None if it has none."""
+        self._list_once()
+        return self._listed_at
+
+    def _list_once(self) -> None:
+        next(self.list_keys(layout.BANK), None)
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
         return self._retry("GET", key, lambda: self._get(key, max_bytes))
@@ -194,7 +217,8 @@ class S3Store:
             if response.status not in (200, 206):
                 return PeekResult(b"") if _exists_despite_error(response) else None
             body = self._read_body(response, row.key, row.size_bytes)  # a store may ignore the range
-            return PeekResult(body[:count_bytes], "expiry-date" in response.headers.get("x-amz-restore", ""))
+            expires = "expiry-date" in response.headers.get("x-amz-restore", "")
+            return PeekResult(body[:count_bytes], expires, _header_time(response, "Last-Modified"))
 
     def head(self, key: str) -> int | None:
         return self._retry("HEAD", key, lambda: self._head(key))
@@ -392,8 +416,11 @@ class S3Store:
                     raise read_problem(response)
                 server_ids = (response.headers.get(name, "") for name in ("Server", "x-amz-request-id"))
                 self.moves_times |= any(map(TIME_CHANGING_SERVERS.match, server_ids))
-                self.is_swift |= "X-Trans-Id" in response.headers
+                if _is_from_swift(response):
+                    self.is_swift = True
                 page, next_cursor = parse(read_document(response))
+                self._listed_at = _header_time(response, "Date")
+                self._has_listed = True
             if any(not row.key.startswith(query["prefix"]) for row in page):
                 raise S3Problem.retryable("the listing contains a key that was not requested")
             if page and id_of(page[0]) in seen_pages:
@@ -559,6 +586,22 @@ class S3Store:
                 # No `from`: an exception of the HTTP client may hold what was sent.
                 raise problem.to_domain(verb, key, self.where(), self._source) from None
             renewals += 1
+
+
+def _is_from_swift(response: urllib3.BaseHTTPResponse) -> bool:
+    """Recognize Swift, also behind a proxy that passes only the headers of S3: its S3 API repeats the transaction ID in
+    x-amz-id-2. The request IDs of radosgw look the same, but it does not send them in that header."""
+    if "X-Trans-Id" in response.headers:
+        return True
+    return SWIFT_TRANSACTION_ID.match(response.headers.get("x-amz-id-2", "")) is not None
+
+
+def _header_time(response: urllib3.BaseHTTPResponse, name: str) -> datetime | None:
+    try:
+        moment = parsedate_to_datetime(response.headers.get(name, ""))
+    except (ValueError, OverflowError):
+        return None
+    return moment if moment.tzinfo else None
 
 
 def _version_query(version_id: str) -> dict[str, str]:

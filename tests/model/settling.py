@@ -1,0 +1,159 @@
+"""The garbage collection of the model where listings can be stale, as in bank/maintenance/stale_listings.py."""
+
+from __future__ import annotations
+
+from tests.model import rolls
+from tests.model.collection import Collection, Found
+from tests.model.replicas import MAX_LAG_DAYS
+from tests.model.store import Key, Request, Roll, Tomb, is_ok, manifest_key, volume_of
+
+MAX_PLANNING_DAYS = 1
+SETTLING_DAYS = MAX_LAG_DAYS + MAX_PLANNING_DAYS
+
+
+def collection_at(place, breaks_percent=20, page_rows=3):
+    kind = SettlingCollection if place.store.has_stale_listings else Collection
+    return kind(place, breaks_percent, page_rows)
+
+
+class SettlingCollection(Collection):
+    def _void(self, session):
+        """S2: an intent stays while the manifest may be unlisted."""
+        if not (yield from super()._void(session)):
+            return False
+        yield Request("GET", "manifest", session)
+        name = manifest_key(session)
+        if name not in self.store.objects or not self.rules.intents_stay_until_settled:
+            return True
+        return self._began - self.store.put_on[name] >= SETTLING_DAYS
+
+    def free(self, volume):
+        yield from self._repeat_deletions(volume)
+        found = yield from self._list(volume)
+        members, called = set(), set()
+        for roll in found.rolls.values():
+            members |= roll.live - found.tombs.keys()
+            called |= roll.over
+        undeleted = yield from self._backups_among(called - found.tombs.keys())
+        discarded = {each for each in found.stored if found.tombs.get(each) is Tomb.NEVER_LENT}
+        deleted = (called | found.stored & found.tombs.keys()) - undeleted - discarded
+        recent = self._recent(deleted, found)
+        members = (members | undeleted) - recent
+
+        pinned = {base for base in found.pinned if volume_of(base) == volume}
+        needed = (found.stored | members) - deleted - discarded | pinned
+        if self.rules.recent_deletions_are_pinned:
+            needed |= recent & found.stored
+        for session in sorted(needed):
+            yield Request("GET", "manifest", session)
+            if manifest := self.store.manifest(session):
+                found.live[session] = manifest.names | manifest.hints
+
+        asked = members | self._running(volume, found)
+        is_accounted = yield from self._accounted(Roll(frozenset(asked), frozenset()), found)
+        if (recent & found.stored & needed) - found.live.keys() and self.rules.unreadable_recent_deletion_keeps:
+            is_accounted = False
+        over = called - members - recent if is_accounted else set()
+
+        yield Request("GET", "clock")
+        if self.store.day - self._began > MAX_PLANNING_DAYS and self.rules.plan_takes_a_day_at_most:
+            return Found({})
+        yield from self._free_planned(found, over | discarded, deleted)
+        for session in sorted(recent - found.tombs.keys()):
+            yield from self._replace_lost_tomb(session)
+        if is_accounted:
+            yield from self._correct_rolls(found, members, recent, over)
+        return found
+
+    def _list(self, volume):
+        store = self.store
+        found = Found((yield from rolls.read_all(self.place, volume)))
+        yield Request("LIST", "chunk")
+        found.stored = {key.session for key in store.listing("chunk") if volume_of(key.session) == volume}
+        found.stored |= {key.session for key in (yield from store.listed(f"manifest/{volume}", self._rows))}
+        for key in (yield from store.listed("tomb", self._rows)):
+            if volume_of(key.session) == volume:
+                self._note_tomb(key, found)
+        for key in (yield from store.listed("intent", self._rows)):
+            yield Request("GET", "intent", key.session)
+            intent = store.objects.get(key)
+            if intent is None:
+                continue
+            if not intent.is_closed:
+                found.intents[key.session] = intent
+            if not intent.reads_only and volume_of(key.session) == volume and self.rules.intents_lead_to_manifests:
+                found.stored.add(key.session)
+        return found
+
+    def _note_tomb(self, key, found):
+        """S4: a tomb that seems to be settled is read."""
+        put_on = self.store.listed_day(key)
+        if put_on is None:
+            return
+        if self._began - put_on >= SETTLING_DAYS and self.rules.settled_tombs_are_read:
+            if key not in self.store.objects:
+                return
+            put_on = self.store.put_on[key]
+        found.tombs[key.session] = self.store.objects.get(key, Tomb.ROLLED)
+        found.tomb_days[key.session] = self._began - put_on
+
+    def _backups_among(self, sessions):
+        backups = set()
+        for session in sorted(sessions):
+            yield Request("GET", "seal", session)
+            if is_ok(self.store.get("seal", session)):
+                yield Request("GET", "tomb", session)
+                if not self.store.get("tomb", session):
+                    backups.add(session)
+        return backups
+
+    def _recent(self, deleted, found):
+        """S3."""
+        if not self.rules.deletions_must_settle:
+            return set()
+        unlisted_days = 0 if self.rules.unlisted_tomb_is_recent else SETTLING_DAYS
+        return {each for each in deleted if found.tomb_days.get(each, unlisted_days) < SETTLING_DAYS}
+
+    def _running(self, volume, found):
+        if not self.rules.running_backups_are_asked:
+            return set()
+        writers = {session for session, intent in found.intents.items() if not intent.reads_only}
+        return {each for each in writers if volume_of(each) == volume} - found.tombs.keys()
+
+    def _free_planned(self, found, over, deleted):
+        names = found.names
+        lenders = {chunk.session for chunk in names}
+        for session in sorted(over):
+            yield from self._sweep(session, names)
+            if session not in found.pinned and session not in found.intents:
+                yield from self._bury(session, renews_tomb=session not in lenders)
+        yield from self._sweep_others(found.stored - over - deleted, names, found)
+
+    def _replace_lost_tomb(self, session):
+        yield Request("GET", "tomb", session)
+        if not self.store.get("tomb", session):
+            yield Request("PUT", "tomb", session)
+            self.store.put(Key("tomb", session), Tomb.ROLLED)
+
+    def _correct_rolls(self, found, members, recent, over):
+        """They get the backups that their deletion did not see, and lose those that are freed."""
+        sealed = {each for each in found.live if is_ok(self.store.get("seal", each))}
+        live = frozenset(members | sealed - found.tombs.keys() - recent)
+        freed = over - {chunk.session for chunk in found.names} - found.pinned - found.intents.keys()
+        for key, roll in found.rolls.items():
+            corrected = Roll(live, roll.over - freed)
+            if not corrected.over:
+                yield Request("DELETE", "roll", key.session)
+                self.store.delete(key)
+            elif corrected != roll and key in self.store.objects:
+                yield Request("PUT", "roll", key.session)
+                self.store.put(key, corrected)
+
+    def keeps(self, session, manifest):
+        """S6."""
+        lenders = {chunk.session for chunk in manifest.names} - {session}
+        for lender in sorted(lenders) if self.rules.repair_reads_the_tombs_of_bases else ():
+            yield Request("GET", "tomb", lender)
+            if self.store.get("tomb", lender):
+                return False
+        return (yield from super().keeps(session, manifest))
