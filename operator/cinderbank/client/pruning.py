@@ -12,6 +12,7 @@ from cinderbank import lineage
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
 from cinderbank.bank.catalog.listing import MAX_ID_CLOCK_SKEW, begun_at
 from cinderbank.bank.catalog.membership import Membership, RecordedServer, read_membership, run_id_of
+from cinderbank.bank.store.consistency import SETTLING_TIME
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.facts import VolumeId
 from cinderbank.policy.retention import (
@@ -26,15 +27,23 @@ from cinderbank.policy.volume_selection import Child, ChildState
 
 
 def retention_verdicts(
-    backups: Sequence[BackupRow], retention: RetentionRules, zone: ZoneInfo, now: datetime
+    backups: Sequence[BackupRow],
+    retention: RetentionRules,
+    zone: ZoneInfo,
+    now: datetime,
+    *,
+    may_be_stale: bool = False,
 ) -> tuple[RetentionVerdict, ...]:
     """Decide which backups of one site the retention rules keep. The name of a verdict's child is the backup ID. A
-    damaged or unreadable backup never counts as good, and is never deleted."""
+    damaged or unreadable backup never counts as good, and is never deleted. `may_be_stale` says that `backups` comes
+    from a listing that may omit recent ones."""
     children = _to_children(backups, now)
     lineages = {each.volume_id: each.volume_id for each in children}
     rules = replace(retention, now=now)
     usable = [each for each in backups if _state_of(each, now) is ChildState.GOOD]
     needed = dict.fromkeys(_in_newest_complete_runs(usable), RetentionReason.WHOLE_SET)
+    if may_be_stale:
+        needed |= dict.fromkeys(_in_runs_with_unlisted_members(usable, now), RetentionReason.WHOLE_SET)
     needed |= dict.fromkeys(_other_disks_of_kept_backups(rules, children, zone), RetentionReason.WHOLE_SERVER)
     needed |= backups_in_kept_groups(rules, children, zone, lineages)
     return evaluate_retention(rules, children, zone, needed=needed)
@@ -63,6 +72,16 @@ def _in_newest_complete_runs(usable: Sequence[BackupRow]) -> set[str]:
         if len(members) > 1:  # a run of one backup offers nothing over a newer backup
             needed.update(members)
     return needed
+
+
+def _in_runs_with_unlisted_members(usable: Sequence[BackupRow], now: datetime) -> set[str]:
+    """Return the recent backups whose run seems incomplete. The rest of that run may only be unlisted, and it may be the
+    newest complete one."""
+    runs: dict[str, list[Membership]] = defaultdict(list)
+    for own in map(_membership_of, usable):
+        runs[own.original_run].append(own)
+    recent = {each.point.key.backup_id: _membership_of(each) for each in usable if now - each.point.at <= SETTLING_TIME}
+    return {backup_id for backup_id, own in recent.items() if not own.is_complete_with(runs[own.original_run])}
 
 
 def _members_if_complete(own: Membership, run: Mapping[str, Membership]) -> list[str]:

@@ -37,3 +37,13 @@ def test_only_whole_sets_are_deleted(sets):
     rules = RetentionRules({RetentionReason.DAILY: 2})
     verdicts = retention_verdicts(backups, rules, ZoneInfo("UTC"), MIDNIGHT + timedelta(days=9))
     assert {each.child.name for each in verdicts if not each.kept} == {"a-data", "a-root"}
+
+
+@pytest.mark.parametrize(
+    ("may_be_stale", "days", "deleted"), [(True, 7, []), (True, 9, ["b-data"]), (False, 7, ["b-data"])]
+)
+def test_a_recent_set_stays_while_its_other_disk_may_be_unlisted(may_be_stale, days, deleted):
+    backups = [*backups_of("a", (1, 2)), *backups_of("b", (3,)), *backups_of("c", (5,))]
+    rules, now = RetentionRules({RetentionReason.LAST: 1}), MIDNIGHT + timedelta(days=days)
+    verdicts = retention_verdicts(backups, rules, ZoneInfo("UTC"), now, may_be_stale=may_be_stale)
+    assert [each.child.name for each in verdicts if not each.kept] == deleted

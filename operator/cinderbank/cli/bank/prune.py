@@ -159,7 +159,8 @@ def _plan_retention(
 ) -> Sequence[RetentionVerdict]:
     """Decide which backups to keep. For each volume that would lose a backup, check that the chunks of its newest good
     backup exist. If that is not confirmed, record the fault in `backups` and decide again."""
-    verdicts = retention_verdicts(list(backups.values()), rules, zone, bank.now())
+    may_be_stale = has_stale_listings(bank.store)
+    verdicts = retention_verdicts(list(backups.values()), rules, zone, bank.now(), may_be_stale=may_be_stale)
     checked: set[str] = set()
     while True:
         pruned = {each.child.volume_id for each in verdicts if not each.kept}
@@ -175,7 +176,7 @@ def _plan_retention(
                 fault = chunks.problem or (f"{chunks.missing} chunks are missing" if chunks.missing else timed_out)
                 backups[backup_id] = row._replace(point=replace(row.point, fault=fault))
         checked |= unchecked
-        verdicts = retention_verdicts(list(backups.values()), rules, zone, bank.now())
+        verdicts = retention_verdicts(list(backups.values()), rules, zone, bank.now(), may_be_stale=may_be_stale)
 
 
 def _report(verdicts: Sequence[RetentionVerdict], backups: dict[str, BackupRow], arguments: argparse.Namespace) -> None:
