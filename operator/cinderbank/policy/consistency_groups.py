@@ -8,7 +8,7 @@ only in the part of a run that they cover, because each serves another restore. 
 |---|---|---|---|
 | `SERVER` | one server in one attempt | `server_volumes` | is a group alone if it has no server |
 | `SET` | one spec.set | `set_size` | is a group alone if it has no set |
-| `RESTORE` | a run as a restore sees it in the bank | `run_size` | |
+| `RESTORE` | a run or a stand-in group as a restore sees it | `run_size`, `stand_in.size` | |
 | `STAND_IN` | a team's group in one attempt of a default policy | `stand_in.size` | is a group alone if it is no stand-in |
 | `RUN` | one attempt, as the policy's objects show it | see `_is_complete_attempt` | |
 | `HOOKS` | a `RUN` with hooks | the same | is a group alone if it has no hooks |
@@ -35,7 +35,7 @@ from cinderbank.policy.volume_selection import Child, ChildState, newest_good_ba
 
 Lineages = Mapping[VolumeId, VolumeId]
 """Maps a volume to the volume whose history includes its backups: itself, or the restored volume that replaced it.
-Only the volumes in the mapping count."""
+Other volumes can complete a group, but no group is kept for their sake."""
 
 
 class GroupKind(IntEnum):
@@ -163,7 +163,7 @@ def _restorable_runs(oldest_first: Iterable[Child]) -> Iterator[ConsistencyGroup
             for membership in _memberships_of(child):
                 units[membership.unit][membership] = child
     for unit in units.values():
-        first = next(iter(unit))
+        first = next(iter(unit))  # the members of a unit complete each other, so any of them can be asked
         if first.is_complete_with(unit):
             newest_of_volume = {each.volume_id: each for each in unit.values()}
             members = list(newest_of_volume.values())
@@ -198,7 +198,7 @@ def _lineages_of(backups: Iterable[Child], lines: Lineages) -> set[VolumeId]:
 def group_histories(
     groups: Iterable[ConsistencyGroup], lines: Lineages
 ) -> dict[tuple[GroupKind, VolumeId], list[ConsistencyGroup]]:
-    """Return the groups of each kind and lineage (`lines`): one per run, in the given order."""
+    """Return the groups of each kind and lineage (`lines`): one per attempt, in the given order."""
     found: dict[tuple[GroupKind, VolumeId], list[ConsistencyGroup]] = defaultdict(list)
     for group in groups:
         for member in group.members:
@@ -213,7 +213,7 @@ def group_histories(
 
 
 def server_histories(groups: Iterable[ConsistencyGroup], lines: Lineages) -> list[list[ConsistencyGroup]]:
-    """Return the groups of each server, one per run, in the given order. A group is omitted only when restored volumes
+    """Return the groups of each server, one per attempt, in the given order. A group is omitted only when restored volumes
     have replaced all its volumes in their lineages (`lines`), not when another server has the volumes."""
     replaced = {volume_id for volume_id, lineage in lines.items() if lineage != volume_id}
     found: dict[str, dict[datetime, ConsistencyGroup]] = defaultdict(dict)

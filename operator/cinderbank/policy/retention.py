@@ -210,7 +210,7 @@ def _kept_groups(
 def _groups_kept_by_rules(
     retention: RetentionRules, history: list[ConsistencyGroup], zone: ZoneInfo
 ) -> list[ConsistencyGroup]:
-    """Apply the keep rules as if each group were one backup: its head."""
+    """Apply the keep rules as if each group were one backup: its head. So a hold on any member keeps the group."""
     reasons = _keep_reasons(retention, [each.head for each in history], zone)
     return [each for each in history if reasons[each.head.name]]
 
@@ -226,7 +226,7 @@ def _protects_its_members(group: ConsistencyGroup) -> bool:
     if group.kind is GroupKind.SERVER:
         return bool(group.head.server_id)  # a server with one volume
     if group.kind is GroupKind.CONSISTENT:
-        return group.head.is_consistent  # the hooks of all newer backups have failed
+        return group.head.is_consistent  # the newest backup whose hooks held
     if group.kind is GroupKind.STAND_IN:
         return group.head.stand_in is not None  # the team's group had one volume when it was last complete
     return False

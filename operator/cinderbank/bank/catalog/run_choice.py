@@ -31,7 +31,7 @@ from cinderbank.facts import RunBackup
 RUNS_DIFFER = "BackupsOfDifferentRuns"
 MAX_RUNS_BACK = 2
 GROUP_LIFETIME = timedelta(hours=36)
-"""A volume leaves its group if only another policy has backed it up for this long, so that an old set holds nothing back."""
+"""A volume leaves its group once another policy's backup of it is this much newer, so that an old set holds nothing back."""
 
 Histories = Mapping[str, Sequence[RunBackup]]
 """The usable backups of each requested volume, newest first. The key is the name that messages use."""
@@ -131,7 +131,8 @@ def _needs_consent(decision: _Decision, mode: RunChoiceMode) -> bool:
 
 
 def _current_groups(histories: Histories) -> dict[str, set[Hashable]]:
-    """Return the site and name of each volume's groups: those that any of its backups names, unless it has left."""
+    """Return the site and name of each volume's groups: those that any of its backups names, unless it has left.
+    Each volume leaves on its own, so one can remain in a group that all others have left."""
     last_complete = {(each.site, each.group): each for each in _complete_oldest_first(histories)}
     groups: dict[str, set[Hashable]] = {name: set() for name in histories}
     for name, history in histories.items():
@@ -190,7 +191,8 @@ def _choose_for_group(group: Histories) -> list[_Decision]:
 
 
 def _safe_backups(group: Histories) -> Histories:
-    """Return the histories without the backups whose run may lack a member of the group."""
+    """Return the histories without the backups that the group must not get. A later run outside the group is
+    trusted unless it is known to be incomplete; any other must be known to be complete."""
     grouped = [each for each in _all_backups(group) if each.group]
     complete_runs = {(each.run_key, each.group) for each in grouped if each.is_complete}
     formed_at = min(each.snapshot_at for each in grouped)

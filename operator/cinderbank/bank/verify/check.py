@@ -325,7 +325,7 @@ class BackupCheck:
         return None
 
     def _exists_unlisted(self, stored: StoredObject) -> bool:
-        """Return True if only a stale listing lacks the object. Retention deletes backups that are reported damaged."""
+        """Return True if only a stale listing lacks the object. Restores skip a backup that is reported as damaged."""
         store = self._checker.bank.store
         return has_stale_listings(store) and store.head(stored.key) is not None
 
