@@ -173,3 +173,4 @@ nav:
     - adr/0055-teams-take-turns.md
     - adr/0056-deletions-by-teams.md
     - adr/0057-stale-listings.md
+    - adr/0058-delta-restore-from-a-snapshot.md

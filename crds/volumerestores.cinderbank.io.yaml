@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: e19e265169633c58
+    cinderbank.io/schema-hash: 817f587e9f06ac61
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2000,6 +2000,10 @@ spec:
                 type: string
                 maxLength: 64
                 pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+              deltaUsesSnapshot:
+                description: True if the clone is made from a temporary snapshot of that volume. The snapshot
+                  may outlast the phase Completed; the condition CleanedUp shows when it is deleted.
+                type: boolean
               drill:
                 description: 'Deprecated: use status.transport, status.different and condition Verified.
                   Unset with the Device transport.'

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 50b6b18bbe68f030
+    cinderbank.io/schema-hash: c4634861730fe7a6
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -506,6 +506,15 @@ spec:
                       description: Why the standby volume started empty, although spec.delta is set.
                       type: string
                       maxLength: 1024
+                    noDeltaSnapshot:
+                      description: Why the old volume was cloned directly, although Ceph and Cinder are
+                        suited to a temporary snapshot.
+                      type: string
+                      maxLength: 1024
+                    mayBeFlattened:
+                      description: For internal use. True until a volume from a temporary snapshot has
+                        been compared after that was deleted.
+                      type: boolean
                     recoveryPoint:
                       description: The backup that a failover without the bank gives. It changes when
                         all volumes of a run have the new backup.

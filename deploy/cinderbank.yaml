@@ -7217,7 +7217,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: e19e265169633c58
+    cinderbank.io/schema-hash: 817f587e9f06ac61
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -9209,6 +9209,10 @@ spec:
                 type: string
                 maxLength: 64
                 pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+              deltaUsesSnapshot:
+                description: True if the clone is made from a temporary snapshot of that volume. The snapshot
+                  may outlast the phase Completed; the condition CleanedUp shows when it is deleted.
+                type: boolean
               drill:
                 description: 'Deprecated: use status.transport, status.different and condition Verified.
                   Unset with the Device transport.'
@@ -9302,7 +9306,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 50b6b18bbe68f030
+    cinderbank.io/schema-hash: c4634861730fe7a6
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -9800,6 +9804,15 @@ spec:
                       description: Why the standby volume started empty, although spec.delta is set.
                       type: string
                       maxLength: 1024
+                    noDeltaSnapshot:
+                      description: Why the old volume was cloned directly, although Ceph and Cinder are
+                        suited to a temporary snapshot.
+                      type: string
+                      maxLength: 1024
+                    mayBeFlattened:
+                      description: For internal use. True until a volume from a temporary snapshot has
+                        been compared after that was deleted.
+                      type: boolean
                     recoveryPoint:
                       description: The backup that a failover without the bank gives. It changes when
                         all volumes of a run have the new backup.

@@ -94,7 +94,7 @@ ALONE = {
     "cluster-bank": pytest("-s", "tests/e2e/test_cluster_bank.py", "tests/e2e/test_cluster_bank_tasks.py"),
     "cloudnative-pg": pytest("-s", "tests/e2e/test_cloudnative_pg.py"),
     "failback": pytest("-s", "tests/e2e/test_failback.py"),
-    "delta": pytest("-s", "tests/e2e/test_delta.py"),
+    "delta": pytest("-s", "tests/e2e/test_delta.py", "tests/e2e/test_delta_cleanup.py"),
     "standby": pytest("-s", "tests/e2e/test_standby.py"),
     "standby-etcd": pytest("-s", "tests/integration/test_standby_etcd.py"),
     "standby-application": pytest("-s", "tests/e2e/test_standby_application.py"),

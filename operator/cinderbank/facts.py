@@ -71,6 +71,11 @@ class VolumeFacts:
     source_volume_id: VolumeId | None = field(default=None, compare=False, kw_only=True)
     """The volume that Cinder has cloned this one from."""
 
+    @property
+    def is_clone(self) -> bool:
+        """True if the volume began with the data of another volume, or of a snapshot."""
+        return self.source_volume_id is not None or self.snapshot_id is not None
+
 
 @dataclass(frozen=True, slots=True)
 class VolumeTypeFacts:
@@ -529,5 +534,7 @@ CONVERTED_FORMATS = frozenset({"qcow2", "vdi"})
 
 DELTA_NOT_USED = "DeltaNotUsed"
 """The reason of the warning that a delta restore has become a full one, and of a job that refuses its clone."""
+SNAPSHOT_NOT_USED = "DeltaSnapshotNotUsed"
+"""The reason of the warning that a delta restore clones the old volume directly, without a temporary snapshot."""
 ENCRYPTION_TAG = "cinderbank.io/volume-encryption"
 """Tag of a backup that holds the plaintext of an encrypted volume. Its value describes Cinder's encryption."""

@@ -13,10 +13,11 @@ from functools import partial
 from urllib.parse import urlsplit
 
 from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES
+from cinderbank.runs.intents import is_delta_snapshot_name
 from tests.bench import fleet, names
 from tests.bench.bench import Bench, Done
 from tests.bench.ceph import Pieces, ceph_operator, one_percent
-from tests.bench.cinder_backup_job import CinderBackupJob, delete_volumes
+from tests.bench.cinder_backup_job import CinderBackupJob, delete_volumes, poll
 from tests.bench.cinderbank_job import JobFailed
 from tests.bench.ground import SITE
 from tests.bench.measurement import Measurement
@@ -87,7 +88,9 @@ class DeltaJob(StandbyJob):
         self.incremental()
 
     def delete_restored(self) -> None:
-        """Deletes each clone before its parent."""
+        """Deletes each clone before its parent. Cinder refuses that while it flattens the clone to delete a snapshot."""
+        cinder = self._site.cloud.connection.block_storage
+        poll(lambda: not any(is_delta_snapshot_name(it.name or "") for it in cinder.snapshots()), "the flattening")
         while self._restored:
             delete_volumes(self._site.cloud, [self._restored.pop()])
 

@@ -54,6 +54,7 @@ class BackedUp:
             write_client_files(site, folder)
             entry = cluster_entry(site, "main", home.name) | {"directory": str(folder)}
         settings = {"CINDERBANK_CEPH_CLUSTERS": json.dumps([entry])} if path == "Ceph" else devices.enable(site)
+        settings.setdefault("CINDERBANK_CSI_AUTH_URLS", stage.rig.site(site.letter).auth_url)
         s3 = site.bank("main", prefix=home.name, endpoint=self.gate.url)["spec"]["s3"]
         site.furnish(home, prefix="", s3=s3, maintenance={"suspend": True}, encryption={"keySecretRef": {"name": "k"}})
         home.secret("k", {"key": encode_kek(KEK).decode()})
@@ -78,6 +79,7 @@ class BackedUp:
     def wait(self, name):
         status = self.home.wait_phase("vrs", name, "Completed", seconds=LIMIT_SECONDS)["status"]
         assert status["transport"] == self.path.replace("NFS", "Device")
+        self.home.run("wait", "vrs", name, "--for=condition=CleanedUp", f"--timeout={LIMIT_SECONDS}s")
         assert {*self.site.cloud.temporaries()} <= self.before
         return status
 
@@ -105,6 +107,7 @@ def test_changes_data_in_a_hole_and_properties_of_the_old_volume_are_gone(data):
     before, status = data.site.volume_sha256(data.volume_id), data.wait(data.start())
     assert (status["deltaFrom"], status["progress"]["bytesReused"]) == (data.volume_id, GIB - 2 * CHUNK_BYTES)
     new = data.site.cloud.volume(status["volumeID"])
+    assert bool(new.snapshot_id) == (data.path == "Ceph")
     assert not (new.is_bootable or new.volume_image_metadata or "added" in new.metadata)
     assert data.site.volume_sha256(data.volume_id) == before
     data.switch_to(status)

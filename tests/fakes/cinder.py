@@ -49,6 +49,9 @@ class FakeCinder:
         self._faults = cloud.faults
         self.quota = FakeQuota(cloud, project)
 
+    def max_microversion(self) -> tuple[int, int]:
+        return (3, 71) if self.cloud.flattens_clones else (3, 70)
+
     def find_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
         self._faults.read("find_volume")
         self.cloud.settle()
@@ -124,7 +127,13 @@ class FakeCinder:
         return snapshot.facts()
 
     def create_volume_from_snapshot(
-        self, snapshot: SnapshotFacts, *, name: str, description: str, metadata: Mapping[str, str]
+        self,
+        snapshot: SnapshotFacts,
+        *,
+        name: str,
+        description: str,
+        metadata: Mapping[str, str],
+        size_gib: int | None = None,
     ) -> VolumeFacts:
         cloud = self.cloud
         with self._faults.effect("create_volume_from_snapshot"):
@@ -135,12 +144,17 @@ class FakeCinder:
             if origin.status != "available":
                 raise Conflict(f"snapshot {snapshot.id} is {origin.status}")
             source = cloud.volumes.get(origin.volume_id)
-            self.quota.require("volumes", origin.size_gib, source.volume_type if source else cloud.volume_types[0])
-            volume = self._new_volume(name, cloud.rounded_gib(origin.size_gib), origin.content, description, metadata)
+            size_gib = size_gib or origin.size_gib
+            if size_gib < origin.size_gib:
+                raise InvalidSpec(f"Volume size '{size_gib}'GB cannot be smaller than the snapshot size")
+            self.quota.require("volumes", size_gib, source.volume_type if source else cloud.volume_types[0])
+            volume = self._new_volume(name, cloud.rounded_gib(size_gib), origin.content, description, metadata)
             volume.snapshot_id, volume.parent = snapshot.id, snapshot.id
+            volume.copy_of = origin.volume_id
             if source is not None:
                 volume.bootable, volume.volume_type = source.bootable, source.volume_type
                 volume.image_metadata = dict(source.image_metadata)
+                volume.availability_zone = source.availability_zone
             volume.encryption = cloud.copied_key(origin.encryption)
             becomes = cloud.becomes("volume", "available")
             volume.next = [(cloud.after(cloud.clone_seconds), becomes)]
@@ -158,6 +172,7 @@ class FakeCinder:
             volume = self._new_volume(name, cloud.rounded_gib(size_gib), source.content, description, metadata)
             volume.source_volume_id, volume.encryption = source_id, cloud.copied_key(source.encryption)
             volume.volume_type, volume.availability_zone = source.volume_type, source.availability_zone
+            volume.copy_of = source_id
             if source.bootable:
                 volume.bootable, volume.image_metadata = True, dict(source.image_metadata)
             volume.next = [(cloud.after(cloud.clone_seconds), cloud.becomes("volume", "available"))]
@@ -385,7 +400,10 @@ class FakeCinder:
             snapshot.status = "deleting"
             accepted = ("available", "in-use", "backing-up", "deleting", "downloading")
             fails = cloud.checks_source_of_snapshots and cloud.volumes[snapshot.volume_id].status not in accepted
-            snapshot.next = [(cloud.after(cloud.delete_seconds), "error_deleting" if fails else "gone")]
+            seconds = cloud.delete_seconds
+            if cloud.flattens_clones and any(each.parent == snapshot_id for each in cloud.volumes.values()):
+                seconds += cloud.flatten_seconds
+            snapshot.next = [(cloud.after(seconds), "error_deleting" if fails else "gone")]
 
     def delete_volume(self, volume_id: VolumeId) -> None:
         cloud = self.cloud

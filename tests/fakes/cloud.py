@@ -57,6 +57,8 @@ class Volume:
 
     changes = attachments = 0  # the stored runs of earlier releases lack them
     second_save_at = source_volume_id = None
+    copy_of = None
+    """The volume whose data it began with, directly or through a snapshot."""
 
     def __setattr__(self, name, value):
         """Counts the changes that Cinder's updated_at shows, and the attachments."""
@@ -295,7 +297,8 @@ class FakeCloud:
     checks_source_of_snapshots = False
     """Like the NFS driver, fail to delete the snapshot of a busy volume (cinder/volume/drivers/remotefs.py)."""
     flattens_clones = False
-    """Cinder's RBD driver does that since 2023.2, so that their snapshot can be deleted."""
+    """Cinder's RBD driver does that in 2024.1 and later, so that their snapshot can be deleted."""
+    flatten_seconds = 0.0
 
     second_save_seconds = 0.3
     """So long after a new volume has become available, Cinder's volume manager saves it again."""
@@ -328,6 +331,8 @@ class FakeCloud:
                 status = (
                     "available" if any(it.source_volume_id == volume.id for it in self.volumes.values()) else status
                 )
+            if status == "gone" and self.is_being_flattened(volume):
+                status = "available"  # the driver has the image open, and raises VolumeIsBusy
             volume.status = status
             if volume.status == "gone":
                 del self.volumes[volume.id]
@@ -337,6 +342,10 @@ class FakeCloud:
                 self.tell(*volume.told_on_error, volume.id)
         if volume.second_save_at and volume.second_save_at <= now:
             volume.changes, volume.second_save_at = volume.changes + 1, None
+
+    def is_being_flattened(self, volume: Volume) -> bool:
+        parent = self.snapshots.get(volume.parent)
+        return self.flatten_seconds > 0 and parent is not None and parent.status == "deleting"
 
     def _snapshot_becomes(self, snapshot: Snapshot, status: str) -> None:
         children = [v for v in self.volumes.values() if v.parent == snapshot.id]

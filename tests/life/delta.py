@@ -2,22 +2,23 @@
 
 from functools import partial
 
-from cinderbank.errors import Conflict, Forbidden
+from cinderbank.errors import Conflict, Forbidden, OverQuota
 from cinderbank.facts import DELTA_NOT_USED, JobFailed
 from tests.life.claim_commands import Shop
 from tests.life.clock import MINUTE
 from tests.life.forks import in_fork
 from tests.life.messages import mentions
-from tests.life.recovery_site import RecoverySite
+from tests.life.recovery_site import STANDBY, RecoverySite
 from tests.life.standby import CREATE, _at_every_effect, _back_up, _contents, _data, _synced
 
 prepare = Shop
 ROLLBACK = "rollback", "-l", "app=db", "--yes"
 
 
-def _with_each_transport(scene):
-    def start(shop, transport):
+def _at_sites(sites, scene):
+    def start(shop, transport, release):
         site = RecoverySite(shop.team, transport)
+        site.cloud.flattens_clones = release != "Zed"
         site.runs("restore", "--all-pvcs", "--yes", "--wait", "--timeout=20m")
         old = site.mount_volumes()
         for each in old:
@@ -27,10 +28,17 @@ def _with_each_transport(scene):
         assert [each.content for each in old] == ["old", "old"] and not site.violations
 
     def play(shop):
-        for transport in ("Ceph", "Device"):
-            in_fork(partial(start, shop, transport))
+        for transport, release in sites:
+            in_fork(partial(start, shop, transport, release))
 
     return play
+
+
+_DIRECT = [("Ceph", "Zed"), ("Device", "2024.1")]
+_THROUGH_SNAPSHOT = [("Ceph", "2024.1")]
+_with_direct_clones = partial(_at_sites, _DIRECT)
+_with_snapshots = partial(_at_sites, _THROUGH_SNAPSHOT)
+_with_each_transport = partial(_at_sites, _DIRECT + _THROUGH_SNAPSHOT)
 
 
 def _mounted(site):
@@ -41,9 +49,7 @@ def _mounted(site):
 def _assert_clones(site, old, text):
     volumes = _mounted(site)
     assert [each.content for each in volumes] == _data(text)
-    assert [(it.source_volume_id, it.bootable, it.image_metadata) for it in volumes] == [
-        (it.id, False, {}) for it in old
-    ]
+    assert [(it.copy_of, it.bootable, it.image_metadata) for it in volumes] == [(it.id, False, {}) for it in old]
     return volumes
 
 
@@ -57,7 +63,7 @@ def a_rollback_clones_the_current_volumes_and_can_be_undone(shop, site, old):
     first = _assert_clones(site, old, "third")
     _back_up(shop, "fourth")
     site.runs(*ROLLBACK, "--delta")
-    _assert_clones(site, first, "fourth")
+    _assert_clones(site, old if first[0].snapshot_id else first, "fourth")
     site.runs(*ROLLBACK, "--undo")
     assert _mounted(site) == first and len(site.cloud.volumes) == 6
 
@@ -75,7 +81,7 @@ def a_standby_starts_from_clones_and_a_rollback_takes_them(shop, site, old):
     assert _assert_clones(site, old, "fourth") == standbys and len(site.cloud.volumes) == 4
 
 
-@_with_each_transport
+@_with_direct_clones
 def a_standby_starts_empty_if_a_clone_cannot_be_used(shop, site, old):
     def unreadable(request):
         is_ceph = hasattr(request.target, "clusters")
@@ -100,14 +106,14 @@ def a_standby_starts_empty_if_a_clone_cannot_be_used(shop, site, old):
         in_fork(partial(check, why, cause))
 
 
-@_with_each_transport
+@_with_direct_clones
 def a_fallback_after_the_plan_is_printed(shop, site, old):
     site.cloud.turn_out("volume", "error")
     assert mentions(site.runs(*ROLLBACK, "--delta").text, "all data", "clone")
     assert [each.content for each in _mounted(site)] == _data("third")
 
 
-@_with_each_transport
+@_with_direct_clones
 def a_standby_waits_for_a_slow_clone_and_does_not_repeat_a_useless_one(shop, site, old):
     site.cloud.clone_seconds = 15 * MINUTE
     site.cloud.turn_out("snapshot", "error", times=99)
@@ -125,8 +131,97 @@ def killed_at_every_step_of_the_first_fill(shop, site, old):
 
     def play():
         site.until(lambda: site.standby.holds("Synced"))
-        assert [each.source_volume_id for each in site.volumes()] == [each.id for each in old]
+        assert [each.copy_of for each in site.volumes()] == [each.id for each in old] and not site.cloud.snapshots
         assert sorted(each.content for each in site.cloud.volumes.values()) == sorted(["old", "old", *_data("third")])
         return not site.faults.crashes
 
     _at_every_effect(site, play)
+
+
+def _is_flattening(site):
+    return any(map(site.cloud.is_being_flattened, site.cloud.volumes.values()))
+
+
+@_with_snapshots
+def a_rollback_and_its_undo_do_not_wait_for_the_flattening(shop, site, old):
+    site.cloud.flatten_seconds = 20 * MINUTE
+    site.runs(*ROLLBACK, "--delta")
+    _assert_clones(site, old, "third")
+    site.runs(*ROLLBACK, "--undo")
+    assert _mounted(site) == old and _is_flattening(site)
+    site.lose_the_bank()
+    site.restart()
+    site.run(25 * MINUTE)
+    assert not any(each["metadata"].get("finalizers") for each in site.all("VolumeRestore"))
+    assert not site.cloud.snapshots and "clone_volume" not in site.faults.tried
+
+
+@_with_snapshots
+def a_rollback_needs_no_more_quota_than_its_volumes(shop, site, old):
+    site.cloud.flatten_seconds = MINUTE
+    site.cloud.quotas[""] = {"gigabytes": 2 * sum(each.size_gib for each in old)}
+    site.runs(*ROLLBACK, "--delta")
+    _assert_clones(site, old, "third")
+    assert site.cloud.snapshots_made and not site.cloud.snapshots and not site.cloud.over_quota
+
+
+@_with_snapshots
+def a_standby_is_synced_once_it_is_flattened_and_compared_again(shop, site, old):
+    site.cloud.flatten_seconds = 12 * MINUTE
+    site.cloud.quotas[""] = {"snapshots": 2}
+    site.runs("standby", "--all-pvcs", "--delta")
+    site.run(11 * MINUTE)
+    assert _is_flattening(site) and site.standby.holds("Ready") and not site.standby.holds("Synced")
+
+    def without_news():
+        _synced(site, "third")
+        assert len(site.transfers.results) == 4 and not site.cloud.snapshots and not site.cloud.over_quota
+
+    def with_a_failover():
+        _back_up(shop, "fourth")
+        standbys = site.volumes()
+        site.runs(*ROLLBACK)
+        assert _assert_clones(site, old, "fourth") == standbys and not site.violations
+
+    in_fork(without_news)
+    with_a_failover()
+
+
+@_with_snapshots
+def a_standby_clones_directly_if_the_snapshot_cannot_be_used(shop, site, old):
+    def outside_ceph(request):
+        snapshot = site.cloud.snapshots.get(request.target.clone_of_snapshot)
+        is_first = snapshot is not None and snapshot.volume_id == old[0].id
+        return JobFailed("CephUnusable", "another backend", retryable=False) if is_first else None
+
+    def check(why, cause):
+        cause()
+        site.runs(*CREATE, "--delta")
+        assert _contents(site) == _data("third")
+        assert why in site.standby.status.volumes[0].no_delta_snapshot
+        assert [each.source_volume_id for each in site.volumes()] == [old[0].id, None]
+        assert len(site.cloud.volumes) == 4 and not site.cloud.snapshots
+
+    for why, cause in {
+        "refused": lambda: site.faults.fail_next("create_snapshot", Forbidden("refused")),
+        "quota": lambda: site.faults.fail_next("create_volume_from_snapshot", OverQuota("quota")),
+        "the status error": lambda: site.cloud.turn_out("snapshot", "error"),
+        "into status error": lambda: site.cloud.turn_out("volume", "error"),
+        "another backend": lambda: setattr(site.transfers, "failure_of", outside_ceph),
+    }.items():
+        in_fork(partial(check, why, cause))
+
+
+@_with_snapshots
+def a_deleted_standby_leaves_no_snapshot_of_an_old_volume(shop, site, old):
+    def check(policy, is_due):
+        site.runs("standby", "--all-pvcs", "--delta", f"--set=deletionPolicy={policy}")
+        site.until(is_due, step=0.1)
+        site.kube.remove(STANDBY)
+        site.until(lambda: site.kube.get(STANDBY) is None, step=5)
+        assert not site.cloud.snapshots and (policy == "Retain" or len(site.cloud.volumes) == 2)
+
+    site.cloud.flatten_seconds = MINUTE
+    for policy in ("Retain", "Delete"):
+        for is_due in (lambda: site.cloud.snapshots, lambda: site.transfers.running, lambda: _is_flattening(site)):
+            in_fork(partial(check, policy, is_due))

@@ -323,7 +323,7 @@ def a_volume_that_was_given_away_is_foreign(site):
         site.create(STANDBY, "team", "second", WARM | {"delta": True, "acceptedVolumeIDs": [volume.id]})
         site.run(60)
         assert site.volume("team", "delta").content == "orders"
-        assert volume.id not in {each.source_volume_id for each in site.cloud.volumes.values()}
+        assert volume.id not in {each.copy_of for each in site.cloud.volumes.values()}
         site.assert_isolated(volume.id)
 
     variants = [(retained, True), (restored, False), (restored, True), (reserved, False)]
@@ -384,10 +384,21 @@ def a_team_can_roll_back_with_delta_and_undo(site):
     old.content = "damaged"
     site.complete(RESTORE, "rollback", _rollback(site, delta=True))
     new = site.volume("team", "data")
-    assert (new.content, new.source_volume_id) == ("orders", old.id)
+    assert (new.content, new.copy_of) == ("orders", old.id)
     site.complete(RESTORE, "undo", _undo(site))
     assert site.volume("team", "data") is old and old.content == "damaged"
     site.assert_isolated()
+
+
+def the_snapshot_of_a_delta_restore_is_deleted_although_the_team_removes_the_finalizer(site):
+    before = {*site.cloud.snapshots}
+    site.faults.fail_next("delete_snapshot", Conflict("not now"), times=5)
+    assert site.complete(RESTORE, "delta", to_pvc("delta") | {"delta": True})["status"]["deltaUsesSnapshot"]
+    assert site.cloud.snapshots.keys() > before
+    site.kube.merge_patch(object_path(RESTORE, "team", "delta"), {"metadata": {"finalizers": None}})
+    site.kube.remove(object_path(RESTORE, "team", "delta"))
+    site.run(300)
+    assert site.cloud.snapshots.keys() == before and site.volume("team", "delta").content == "orders"
 
 
 def a_team_can_drill_and_delete_what_it_has_restored(site):

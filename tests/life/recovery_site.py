@@ -37,6 +37,7 @@ class DirectJobs(Jobs):
             self.running[key] = self.site.clock.seconds + self.site.job_seconds, request, access
             self.site.require(volume.status == "available", f"a job starts on a volume that is {volume.status}")
             self.site.require(volume.id not in self.found, "two jobs write one volume")
+            self.site.require(not self.site.cloud.is_being_flattened(volume), "a job starts while Cinder flattens")
             self.found[volume.id] = volume.content
             if getattr(request, "base_id", None) != request.backup_id:
                 self._write(request, "half written")

@@ -48,7 +48,7 @@ def a_volume_that_was_given_away_is_neither_cloned_nor_deleted(site):
     site.run(10)
     _lend(site, volume)
     site.complete(RESTORE, "delta", to_pvc("delta") | {"deltaFrom": volume.id})
-    assert site.volume("team", "delta").source_volume_id is None
+    assert site.volume("team", "delta").copy_of is None
     _delete_restore(site)
     assert volume.id in site.cloud.volumes
 

@@ -28,6 +28,6 @@ def test_a_standby_keeps_its_data_and_reports_it(play, scene):
 
 
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize("scene", scenes_of("delta", nightly=["killed*"]))
+@pytest.mark.parametrize("scene", scenes_of("delta", nightly=["killed*"], sweep=["a_deleted*", "a_standby_clones*"]))
 def test_a_rollback_or_a_standby_starts_from_a_clone(play, scene):
     play(scene)

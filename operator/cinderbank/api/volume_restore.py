@@ -442,6 +442,9 @@ class VolumeRestoreStatus(RunStatus):
     """The VolumeStandby whose volume the restore uses, or would use without spec.dryRun."""
     delta_from: CloudID | None = None
     """ID of the volume that a delta restore clones. Unset for a full restore, also after a fallback to one."""
+    delta_uses_snapshot: bool | None = None
+    """True if the clone is made from a temporary snapshot of that volume. The snapshot may outlast the phase Completed;
+    the condition CleanedUp shows when it is deleted."""
     drill: DrillStatus | None = None
     """Deprecated: use status.transport, status.different and condition Verified. Unset with the Device transport."""
     manifest_digest: Annotated[str, Field(max_length=128, pattern="^[a-z0-9]+:[0-9a-f]+$")] | None = None

@@ -264,6 +264,10 @@ class StandbyVolume(ApiModel):
     """ID of the volume that the standby volume was cloned from."""
     no_delta: ShortText | None = None
     """Why the standby volume started empty, although spec.delta is set."""
+    no_delta_snapshot: ShortText | None = None
+    """Why the old volume was cloned directly, although Ceph and Cinder are suited to a temporary snapshot."""
+    may_be_flattened: bool | None = None
+    """For internal use. True until a volume from a temporary snapshot has been compared after that was deleted."""
     recovery_point: StandbyContent | None = None
     """The backup that a failover without the bank gives. It changes when all volumes of a run have the new backup."""
     target: StandbyBackup | None = None

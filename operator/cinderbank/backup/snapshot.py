@@ -8,6 +8,7 @@ user, so it is never recreated or deleted: if it fails or disappears, the backup
 from __future__ import annotations
 
 from cinderbank.backup.encryption import check_clone_encryption
+from cinderbank.backup.flattening import wait_for_flattening
 from cinderbank.backup.root_disk import CreateVolumeFromImage, ensure_root_image
 from cinderbank.backup.set_rules import busy_reason
 from cinderbank.backup.steps import BackupObserved, CreateSnapshot, CreateVolume
@@ -62,7 +63,7 @@ def clone_snapshot(o: BackupObserved) -> Step:
         return snapshot
     error = ResourceFailed("the temporary volume failed or disappeared", reason="VolumeFailed")
     create = CreateVolumeFromImage if o.request.root_disk_of else CreateVolume
-    return wait_before_retry(o, intents.VOLUME, error) or create(snapshot)
+    return wait_before_retry(o, intents.VOLUME, error) or wait_for_flattening(o) or create(snapshot)
 
 
 def ensure_snapshot(o: BackupObserved) -> SnapshotFacts | Step:

@@ -128,6 +128,8 @@ class BackupObserved(RunObserved):
     given: SnapshotFacts | None = None
     """The snapshot `snapshot_id`. Observed only until a volume was created from it. It is never in `snapshots`."""
     snapshots: Sequence[SnapshotFacts] = ()
+    parent_snapshot: SnapshotFacts | None = field(default=None, kw_only=True)
+    """The snapshot that the source was created from. Observed only until the backup has a temporary volume."""
     own_snapshot_ids: frozenset[SnapshotId] = field(default=frozenset(), kw_only=True)
     """The snapshots whose CREATOR_TAG names this object. Observed only just before a job reads from Ceph."""
     bank: BankFacts | None = field(default_factory=BankFacts)

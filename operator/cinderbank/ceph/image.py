@@ -136,10 +136,28 @@ class Image:
 
     def is_new(self) -> bool:
         """Return True if the image is as Cinder has created it: without objects of its own, and with the expected
-        parent. A parent that Cinder has deleted since then may have the suffix .deleted."""
-        source_id, snapshot = self._volume.clone_of, f"volume-{self._volume.volume_id}.clone_snap"
-        expected = [f"volume-{source_id}{suffix}@{snapshot}" for suffix in ("", ".deleted")] if source_id else [None]
-        return (self._ancestors[0].name if self._ancestors else None) in expected and not self._has_objects()
+        parent."""
+        return self._has_expected_parent() and not self._has_objects()
+
+    def _has_expected_parent(self) -> bool:
+        volume = self._volume
+        if not self._ancestors:
+            return not volume.is_clone  # a flattened clone cannot be told from a volume that was written
+        image, _, snapshot = self._ancestors[0].name.partition("@")
+        if volume.clone_of:
+            is_source = image.removesuffix(".deleted") == f"volume-{volume.clone_of}"  # Cinder may have deleted it
+            return is_source and snapshot == f"volume-{volume.volume_id}.clone_snap"
+        if volume.clone_of_snapshot:
+            # Cinder generates this ID, so it identifies the source volume too.
+            return snapshot == f"snapshot-{volume.clone_of_snapshot}"
+        return False
+
+    def has_unstable_ancestor(self) -> bool:
+        """Return True if an ancestor is itself a thin clone of a Cinder snapshot. Cinder flattens that ancestor to
+        delete the snapshot or its volume, and a client that has this image open then reads zeros (ceph/ceph#70143)."""
+        # A deleted snapshot that Ceph retains has a random name. Cinder flattens neither for Glance nor for a clone.
+        names = (each.name for each in self._ancestors[1:])
+        return any(name.startswith("volume-") and not name.endswith(".clone_snap") for name in names)
 
     def _has_objects(self) -> bool:
         stop_at_data = ExtentCallback(lambda offset, length, exists, _: -errno.EEXIST if exists else 0)

@@ -84,7 +84,7 @@ class ImageSearch:
             )
         if self._primaries:
             return self._primaries[0]
-        if self._volume.clone_of and (refusals := [it.message for it in self._pools.values() if it]):
+        if self._volume.is_clone and (refusals := [it.message for it in self._pools.values() if it]):
             advice = "the write key must be able to read the ancestors of a clone, which may be in Glance's pool"
             raise Unsupported(f"{advice}: {refusals[0]}", reason=DELTA_NOT_USED)
         if self._errors or self._remarks:

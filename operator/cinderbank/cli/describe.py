@@ -102,6 +102,7 @@ def _describe_object(raw: Raw) -> Iterator[tuple[str, object]]:
         yield "Volume:", f"{each.source} ({each.name}): {each.state}{point}; {each.message or each.volume_id}"
         yield "Cloned from:", each.delta_from
         yield "No delta:", each.no_delta
+        yield "Direct clone:", each.no_delta_snapshot
     if isinstance(resource, BackupBank):
         yield from _describe_sizes(resource)
         yield "Points:", describe_catalog(raw)

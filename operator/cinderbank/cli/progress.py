@@ -17,7 +17,7 @@ from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.client.advice import ObjectProblem, describe_activity, find_problems, has_succeeded, is_ready
 from cinderbank.client.cluster import title
 from cinderbank.client.object_lock import format_lock
-from cinderbank.facts import DELTA_NOT_USED
+from cinderbank.facts import DELTA_NOT_USED, SNAPSHOT_NOT_USED
 from cinderbank.kube.objects import Raw
 from cinderbank.ports.ceph import CEPH_NOT_ALLOWED
 from cinderbank.restore.pvc_state import REVERT_DECISIONS, RollbackStage
@@ -128,7 +128,7 @@ def _warn_about_fallbacks(raw: Raw) -> None:
         say(f"Warning: {title(raw)}: {run.status.missed_change}.")
     if isinstance(run, VolumeRestore) and run.status.placement:
         for each in run.status.placement.warnings:
-            if each.reason == DELTA_NOT_USED:
+            if each.reason in (DELTA_NOT_USED, SNAPSHOT_NOT_USED):
                 say(f"Warning: {title(raw)}: {each.message}")
 
 

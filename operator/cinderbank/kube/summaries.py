@@ -61,7 +61,7 @@ from cinderbank.policy.volume_selection import (
     is_child,
     read_run_label,
 )
-from cinderbank.runs.intents import LOST
+from cinderbank.runs.intents import outlives_run
 from cinderbank.runs.transport.traits import traits_of
 
 RPO_METRIC = "policy_rpo_seconds"
@@ -149,7 +149,7 @@ def _has_ended(task: TaskView) -> bool:
 def _is_finished(task: TaskView) -> bool:
     if not _has_ended(task) or task.status.observed_generation != task.metadata.generation:
         return False
-    return isinstance(task, BankCheck) or not any(each.step.startswith(LOST) for each in task.status.intents)
+    return isinstance(task, BankCheck) or not any(outlives_run(each.step) for each in task.status.intents)
 
 
 def _committed_backup(status: VolumeBackupStatus) -> tuple[str, BackupId, str] | None:

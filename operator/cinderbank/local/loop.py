@@ -57,6 +57,7 @@ from cinderbank.runs.quota_reservations import Reservations
 from cinderbank.runs.quota_steps import QUOTA_TOO_SMALL
 from cinderbank.runs.reconcile import ReconcileResult, RunKind, reconcile_run
 from cinderbank.runs.retry import with_outcome
+from cinderbank.runs.rules import is_cleanup_failing
 from cinderbank.runs.state import Memory, Phase, RunOutcome
 from cinderbank.runs.steps import ReconcileContext
 from cinderbank.runs.wait_limits import current_delay, is_long_delayed
@@ -75,6 +76,7 @@ CLEAN_UP_SECONDS = SNAPSHOT_LAST_SECONDS + ORDERED_CLEANUP_SECONDS
 """By then a clean-up has tried to delete each resource, even if another one hangs. The rest is left to a later command."""
 SLOW_POLL_SECONDS = 2.0
 """The shortest wait of a run without a slot, because there may be many of them."""
+FLATTENING_POLL_SECONDS = 10.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +104,8 @@ class _RunScheduler:
         )
         self._with_slot: list[FileRecords] = []
         self.without_slot: list[FileRecords] = []
+        self.flattening: set[FileRecords] = set()
+        """Ended restores whose snapshot Cinder is deleting. They are followed only while others may need its quota."""
         self._members: list[FileRecords] = []
         self._servers_by_set: dict[str, set[str]] = {}
         for run in runs:
@@ -110,12 +114,13 @@ class _RunScheduler:
     def advance(self, now: datetime) -> list[FileRecords]:
         """Assign the free slots, and return the runs to reconcile. The list is empty when all are done."""
         for run in [*self._with_slot]:
-            if _cleanup_seconds(run.memory, now) > CLEAN_UP_SLOT_SECONDS:
+            if run in self.flattening or _cleanup_seconds(run.memory, now) > CLEAN_UP_SLOT_SECONDS:
                 self._with_slot.remove(run)
                 self.without_slot.append(run)
         while len(self._with_slot) < self._slots and (first := self._take_next()):
             self._with_slot.append(first)
-        return [*self._with_slot, *self.without_slot, *filter(_is_needed_by_set, self._members)]
+        active = [*self._with_slot, *self.without_slot, *filter(_is_needed_by_set, self._members)]
+        return [] if self.flattening.issuperset(active) else active
 
     def _take_next(self) -> FileRecords | None:
         if not self._members and (first := next(filter(self._may_begin, self._waiting), None)):
@@ -142,6 +147,10 @@ class _RunScheduler:
 def _cleanup_seconds(memory: Memory, now: datetime) -> float:
     """Return how long the run has been cleaning up. It is absolute, so that a clock set back cannot prolong that."""
     return 0.0 if memory.outcome is None else abs((now - memory.outcome.at).total_seconds())
+
+
+def _is_flattening(run: FileRecords) -> bool:
+    return run.has_ended and intents.has_delta_snapshot(run.memory) and not is_cleanup_failing(run.memory)
 
 
 def _is_needed_by_set(run: FileRecords) -> bool:
@@ -196,7 +205,10 @@ def reconcile_runs(site: Site, runs: Sequence[FileRecords], at_once: int) -> Gen
                 seconds = _reconcile_run(run, contexts[run], forgets_failures=is_first)
                 _reserve_quota(quota, run, contexts[run])
                 _index_members(sets, run)
-                if seconds is None:
+                if seconds is None and _is_flattening(run):
+                    scheduler.flattening.add(run)
+                    due_at[run] = time.monotonic() + FLATTENING_POLL_SECONDS
+                elif seconds is None:
                     quota.forget(run, contexts[run].clock.now())
                     jobs.forget(run)
                     scheduler.leave(run)
@@ -256,7 +268,8 @@ def _reconcile_run(run: FileRecords, context: ReconcileContext, *, forgets_failu
     if isinstance(result.error, BrokenInvariant):
         return None
     if run.has_ended:
-        # A request without a response may still take effect for an hour. Later commands check for that.
+        # A request without a response may still take effect for an hour, and deleting the snapshot of a delta restore
+        # may take as long. Later commands check both.
         return None if result.error or result.step == "Wait" else result.requeue_after_seconds
     is_under_way = memory.outcome is None and not run.is_canceled and intents.has_created(memory)
     now, cause = context.clock.now(), current_delay(memory)

@@ -242,7 +242,7 @@ class RunFolder:
         cloud resources, for clean-up only."""
         with self._lock_and_list():
             for run in runs:
-                if run.has_ended and not intents.has_lost(run.memory):
+                if intents.has_cleaned_up(run.memory) and not intents.has_lost(run.memory):
                     shutil.rmtree(run.folder)
                 else:
                     run.write(retired=True)

@@ -108,6 +108,14 @@ class OpenStackCinder:
         with translate_errors(Call("find", "the endpoint of Cinder")):
             return str(self._cinder.get_endpoint() or "")
 
+    def max_microversion(self) -> tuple[int, int]:
+        with translate_errors(Call("discover", "the API version of Cinder")):
+            endpoint = self._cinder.get_endpoint_data()
+        if endpoint is None or not endpoint.max_microversion:
+            return 3, 0
+        major, minor, *_ = endpoint.max_microversion
+        return int(major), int(minor)
+
     def snapshots_tagged(self, key: str, value: str) -> Sequence[SnapshotFacts]:
         call = Call("list", f"snapshots with metadata {key}={value}")
 
@@ -189,13 +197,19 @@ class OpenStackCinder:
         return parse_created(response, call, lambda body: read_snapshot(body.get("snapshot"), call))
 
     def create_volume_from_snapshot(
-        self, snapshot: SnapshotFacts, *, name: str, description: str, metadata: Mapping[str, str]
+        self,
+        snapshot: SnapshotFacts,
+        *,
+        name: str,
+        description: str,
+        metadata: Mapping[str, str],
+        size_gib: int | None = None,
     ) -> VolumeFacts:
         call = Call("create", f"volume {name!r} from snapshot {snapshot.id}", makes=True)
         return self._create_volume(
             {
                 "snapshot_id": require_uuid(snapshot.id, "snapshot"),
-                "size": snapshot.size_gib,
+                "size": size_gib or snapshot.size_gib,
                 "name": name,
                 "description": description,
                 "metadata": dict(metadata),

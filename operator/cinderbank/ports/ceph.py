@@ -51,8 +51,14 @@ class RbdVolume:
     """True if a backup must not rely on stamps."""
     clone_of: VolumeId | None = field(default=None, kw_only=True)
     """Set if the volume is a clone of that volume. It may then be written although it has its parent's data."""
+    clone_of_snapshot: SnapshotId | None = field(default=None, kw_only=True)
+    """The same for a volume that was created from that snapshot."""
     LIBRARY_BYTES = 256 << 20
     """The job's additional memory, for the stacks of librbd's threads, which have the default size."""
+
+    @property
+    def is_clone(self) -> bool:
+        return self.clone_of is not None or self.clone_of_snapshot is not None
 
     def secrets(self) -> list[str]:
         return [cluster.key for cluster in self.clusters]

@@ -42,6 +42,9 @@ class Cinder(Protocol):
     A tag is one metadata entry (key, value). A resource that carries it was created by cinderbank.
     """
 
+    def max_microversion(self) -> tuple[int, int]:
+        """Return the highest microversion that the API announces, or 3.0 if it announces none."""
+
     def find_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
         """Return the volume, or None if this project has no volume with that id (404)."""
 
@@ -72,10 +75,16 @@ class Cinder(Protocol):
         """Snapshot a volume, even if attached. Also raises OverQuota, Conflict (volume busy), SourceGone."""
 
     def create_volume_from_snapshot(
-        self, snapshot: SnapshotFacts, *, name: str, description: str, metadata: Mapping[str, str]
+        self,
+        snapshot: SnapshotFacts,
+        *,
+        name: str,
+        description: str,
+        metadata: Mapping[str, str],
+        size_gib: int | None = None,
     ) -> VolumeFacts:
-        """Create a volume of the snapshot's size. Cinder chooses the zone (cloned_volume_same_az). Also raises
-        OverQuota, Conflict."""
+        """Create a volume, by default of the snapshot's size. Cinder chooses the zone (cloned_volume_same_az). Also
+        raises OverQuota, Conflict."""
 
     def clone_volume(
         self, source_id: VolumeId, *, name: str, description: str, size_gib: int, metadata: Mapping[str, str]

@@ -2,17 +2,23 @@
 
 The clone takes the place of the empty volume of a direct transport, so it is marked, written and cleaned up in the same
 way. If it cannot be used, `RestoreMemory.delta_from` is cleared, the clone is deleted, and a full restore follows.
+With the Ceph transport, the clone is made from a temporary snapshot if possible: see delta_snapshot.py.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from datetime import timedelta
 
-from cinderbank.errors import CinderbankError, Conflict, Permanent, ResourceFailed
-from cinderbank.facts import DELTA_NOT_USED, JobFailed, RunWarning, VolumeFacts, VolumeId
+from cinderbank.errors import CinderbankError, ResourceFailed
+from cinderbank.facts import DELTA_NOT_USED, SNAPSHOT_NOT_USED, JobFailed, RunWarning, VolumeFacts, VolumeId
 from cinderbank.ports.ceph import CEPH_UNAVAILABLE
 from cinderbank.ports.cloud import Cinder
+from cinderbank.restore.delta_snapshot import (
+    GiveUpSnapshot,
+    deletes_parent_snapshots,
+    is_refused_for_good,
+    release_delta_snapshot,
+)
 from cinderbank.restore.delta_source import choose_source, find_related_volumes
 from cinderbank.restore.placement import SUBSTITUTION_REASONS, PlacementReason, VolumePlacement, with_warning
 from cinderbank.restore.steps import CreateVolume, PinBackup, RestoreMemory, RestoreObserved
@@ -28,20 +34,21 @@ from cinderbank.runs.transport.traits import traits_of
 _UNUSABLE_CLONE = (DELTA_NOT_USED, "DeviceFailed", "DeviceUnusable")
 CLONE_FAILURES = (*_UNUSABLE_CLONE, CEPH_UNAVAILABLE, "NoProgress", "AttachFailed")
 """The reasons with which a job fails if its clone cannot be read. The last three are retried first."""
-_BUSY_TIMEOUT = timedelta(minutes=1)
-"""For this long after the start, a refused clone is requested again: the application may just have been stopped."""
 _NEEDS_TRANSPORT = "a delta restore needs the Ceph or the Device transport, and this restore goes through Glance"
 
 
 def with_delta_candidates(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Add the volumes that could be cloned. The backup and the PVC must have been observed."""
-    if not seen.request.delta or seen.found is None or seen.offered is None:
+    backup = seen.found
+    if not seen.request.delta or backup is None or seen.offered is None:
         return seen
+    if seen.ceph:
+        seen = replace(seen, deletes_parent_snapshots=deletes_parent_snapshots(context.cinder))
     if name := seen.request.delta_from:
         by_id = context.cinder.find_volume(VolumeId(name.lower()))
         return replace(seen, delta_candidates=[by_id] if by_id else context.cinder.volumes_named(name))
     replaced_id = seen.old_volume.volume_handle if seen.old_volume else ""
-    return replace(seen, delta_candidates=find_related_volumes(context.cinder, seen.found, replaced_id))
+    return replace(seen, delta_candidates=find_related_volumes(context.cinder, backup, replaced_id))
 
 
 def plan_delta(o: RestoreObserved, step: PinBackup, size_gib: int) -> PinBackup:
@@ -53,11 +60,15 @@ def plan_delta(o: RestoreObserved, step: PinBackup, size_gib: int) -> PinBackup:
     )
     if isinstance(source, str):
         return replace(step, placement=with_warning(step.placement, _full_restore_warning(source)))
-    return replace(step, delta_from=source.id, placement=_with_defaults_of(source, step.placement))
+    # Only a job that opens the RBD image proves that the backend is Ceph. Others may never release the snapshot.
+    uses_snapshot = o.deletes_parent_snapshots and traits_of(step.choice.transport).opens_storage
+    placement = _with_defaults_of(source, step.placement)
+    return replace(step, delta_from=source.id, delta_uses_snapshot=uses_snapshot, placement=placement)
 
 
 def _why_impossible(o: RestoreObserved, step: PinBackup) -> str:
-    name, count = o.request.delta_from, len(o.delta_candidates)
+    name = o.request.delta_from
+    count = len(o.delta_candidates)
     if o.request.drill or o.request.salvage:
         return "a drill or a salvage never starts from a clone"
     if not traits_of(step.choice.transport).writes_in_place:
@@ -83,11 +94,6 @@ def _full_restore_warning(why: str) -> RunWarning:
     return RunWarning(DELTA_NOT_USED, f"all data is downloaded (docs/delta.md): {why}")
 
 
-def is_clone_refused(error: CinderbankError) -> bool:
-    """Return True if Cinder has rejected the request for a clone, for another cause than an outage or the quota."""
-    return isinstance(error, Permanent | Conflict) or error.reason == "RequestRefused"
-
-
 @dataclass(frozen=True, slots=True)
 class CloneVolume(Effect):
     """Create the volume `wanted` as a clone, with the type and zone of its source."""
@@ -101,8 +107,7 @@ class CloneVolume(Effect):
         try:
             return intents.record_id(memory, self.intent, self.send(context.cinder).id)
         except CinderbankError as error:
-            may_pass = not isinstance(error, Permanent) and o.now - required(memory.started_at) < _BUSY_TIMEOUT
-            if may_pass or not is_clone_refused(error):
+            if not is_refused_for_good(o, error):
                 raise
             return GiveUpDelta(error.message).perform(o, context, intents.mark_done(memory, self.intent))
 
@@ -123,18 +128,43 @@ class GiveUpDelta(Step):
         warning = _full_restore_warning(self.why)
         context.records.event(warning.reason, warning.message, warning=True)
         memory = intents.reset_tries(intents.drop(memory, intents.TRANSFER_ERRORS), intents.VOLUME)
-        placement = with_warning(required(memory.placement), warning)
-        return replace(memory, delta_from=None, placement=placement, furthest_bytes=None)
+        placement = required(memory.placement)
+        still_true = tuple(each for each in placement.warnings if each.reason != SNAPSHOT_NOT_USED)
+        placement = with_warning(replace(placement, warnings=still_true), warning)
+        return replace(memory, delta_from=None, delta_uses_snapshot=None, placement=placement, furthest_bytes=None)
 
 
 def fall_back_from_delta(o: RestoreObserved) -> Step | None:
-    """Return the next step to give up a clone that cannot be used, and to delete it. None if there is no such clone."""
+    """Return the next step to give up a snapshot or a clone that cannot be used, and to delete it. None if all is well."""
     volume = first_usable(o.volumes, UNUSABLE_VOLUME)
-    if o.memory.delta_from:
-        return GiveUpDelta(why) if (why := _why_unusable(o, volume)) else None
-    if o.request.delta and volume and volume.source_volume_id and volume in unfinished_volumes(o):
+    if volume is not None and _is_abandoned_clone(o, volume):
+        # It has old data, which the next job would not expect. It was never handed over, so nobody needs it.
         return end_transfer(o) or clean_device(o, [volume]) or delete_volumes(o, [volume])
-    return None
+    if why := _why_snapshot_unusable(o, volume):
+        return GiveUpSnapshot(why)
+    if o.memory.delta_from and (why := _why_unusable(o, volume)):
+        return GiveUpDelta(why)
+    return release_delta_snapshot(o)
+
+
+def _is_abandoned_clone(o: RestoreObserved, volume: VolumeFacts) -> bool:
+    """Return True for an unfinished volume that was created in a way that the restore has given up since."""
+    if not o.request.delta or volume not in unfinished_volumes(o):
+        return False
+    if volume.snapshot_id:
+        return not o.memory.delta_uses_snapshot
+    return volume.source_volume_id is not None and o.memory.delta_from is None
+
+
+def _why_snapshot_unusable(o: RestoreObserved, volume: VolumeFacts | None) -> str:
+    """Return why only a direct clone can still help, or "". Glance can use neither."""
+    if not o.memory.delta_uses_snapshot or not o.memory.is_direct:
+        return ""
+    if not traits_of(o.memory.transport).opens_storage:
+        return f"the restore continues with the {o.memory.transport} transport"
+    if volume is not None and volume.status == "error":
+        return f"volume {volume.id}, which was created from the snapshot, went into status error"
+    return ""
 
 
 def _why_unusable(o: RestoreObserved, clone: VolumeFacts | None) -> str:

@@ -10,7 +10,7 @@ from cinderbank.facts import ENCRYPTION_TAG, VolumeFacts, VolumeId
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.cloud import Cinder
 from cinderbank.restore.placement import PlacementOptions, VolumePlacement
-from cinderbank.runs.intents import is_temporary
+from cinderbank.runs.intents import RESTORE_TAG, is_temporary
 from cinderbank.runs.transport.device import ATTACHED
 
 _USABLE_STATUSES = ("available", *ATTACHED)
@@ -54,7 +54,17 @@ def choose_source(
     type_name = next((it.name for it in offered.volume_types if it.id == placement.volume_type), placement.volume_type)
     obstacles = {it.id: _find_obstacle(it, type_name, placement.availability_zone, size_gib) for it in candidates}
     first = candidates[0].id
-    return next((each for each in candidates if not obstacles[each.id]), f"volume {first} {obstacles[first]}")
+    suitable = [each for each in candidates if not obstacles[each.id]]
+    independent = (each for each in suitable if not _may_depend_on_any(each, suitable))
+    return next(independent, f"volume {first} {obstacles[first]}")
+
+
+def _may_depend_on_any(volume: VolumeFacts, others: Sequence[VolumeFacts]) -> bool:
+    """Return True if an earlier delta restore may have left the volume a thin clone of one of the `others`. Deleting
+    that one would flatten the volume, and a clone of it that is in use would then read zeros (ADR 58)."""
+    if volume.snapshot_id is None or RESTORE_TAG not in volume.metadata or volume.created_at is None:
+        return False
+    return any(each.created_at is not None and each.created_at < volume.created_at for each in others)
 
 
 def _find_obstacle(volume: VolumeFacts, volume_type: str | None, zone: str | None, size_gib: int) -> str:

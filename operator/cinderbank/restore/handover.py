@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from cinderbank.facts import DELTA_NOT_USED
+from cinderbank.facts import DELTA_NOT_USED, SNAPSHOT_NOT_USED
+from cinderbank.restore.delta_snapshot import release_delta_snapshot
 from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved, UnpinReader
 from cinderbank.restore.unfinished import unfinished_volumes
@@ -52,7 +53,10 @@ def delete_overdue_image(o: RestoreObserved) -> Step | None:
 
 
 def release_transfer_resources(o: RestoreObserved) -> Step | None:
-    """Return the next step to end the transfer, delete the image and unpin the backup: a reservation may last days."""
+    """Return the next step to end the transfer, delete the snapshot and the image, and unpin the backup. A reservation
+    may last days, and the other restores of a set may be waiting for the snapshot's quota."""
+    if not o.memory.failures and (step := release_delta_snapshot(o)):
+        return step
     if o.memory.failures or intents.is_done(o.memory, intents.UNPIN):
         return None  # the clean-up does the rest
     return end_transfer(o) or _delete_image(o) or (UnpinReader() if intents.find(o.memory, intents.PIN) else None)
@@ -63,8 +67,13 @@ def restored_outcome(o: RestoreObserved, reason: str, message: str) -> RunOutcom
     lost, warnings = o.memory.lost, "".join(f"; {each.message}" for each in o.warnings)
     recorded = () if o.memory.placement is None else o.memory.placement.warnings
     message += "".join(f", but {each.message}" for each in recorded if each.reason in (NOT_BACKED_UP, NOT_RESTORED))
-    message += "".join(f"; {each.message}" for each in recorded if each.reason == DELTA_NOT_USED)
-    if source_id := o.memory.delta_from:
+    message += "".join(f"; {each.message}" for each in recorded if each.reason in (DELTA_NOT_USED, SNAPSHOT_NOT_USED))
+    source_id = o.memory.delta_from
+    if o.memory.delta_uses_snapshot:
+        message += (
+            f"; the new volume is a clone of {source_id}, which can be deleted once its temporary snapshot is gone"
+        )
+    elif source_id:
         message += f"; the new volume is a clone of {source_id}, which some backends do not delete while it has clones"
     if lost is None:
         return RunOutcome(Phase.COMPLETED, reason, message + warnings, o.now)

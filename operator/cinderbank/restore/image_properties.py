@@ -202,7 +202,7 @@ def property_differences(
         yield SetBootable(volume.id, bootable), f"bootable could not be set to {str(bootable).lower()}"
     original, current = {} if source is None else source.image_metadata, volume.image_metadata
     kept = {key: value for key, value in original.items() if is_restored_property(key)}
-    tolerated = {} if volume.source_volume_id else original  # a clone keeps nothing of its source
+    tolerated = {} if volume.is_clone else original  # a clone keeps nothing of its source
     if foreign := tuple(sorted(key for key in current if key not in kept and current[key] != tolerated.get(key))):
         yield DeleteImageMetadata(volume.id, foreign), f"image metadata could not be deleted ({format_keys(foreign)})"
     if missing := {key: value for key, value in kept.items() if current.get(key) != value}:

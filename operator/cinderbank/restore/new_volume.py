@@ -5,6 +5,7 @@ from __future__ import annotations
 from cinderbank.errors import ResourceFailed
 from cinderbank.facts import ImageId, size_gib
 from cinderbank.restore.delta import CloneVolume
+from cinderbank.restore.delta_snapshot import create_from_snapshot
 from cinderbank.restore.drill import as_scratch_volume
 from cinderbank.restore.pvc.binding import source_metadata, volume_name
 from cinderbank.restore.steps import CreateVolume, RestoreObserved
@@ -34,5 +35,10 @@ def create_volume(o: RestoreObserved, create: CreateVolume) -> Step:
     error = ResourceFailed("the new volume failed or disappeared", reason="VolumeFailed")
     source_id = o.memory.delta_from
     is_retry = intents.count_tries(o.memory, intents.VOLUME) > 0  # a fallback resets the tries
-    wait = wait_before_retry(o, intents.VOLUME, error) if is_retry else None
-    return wait or (CloneVolume(source_id, create) if source_id else create)
+    if is_retry and (wait := wait_before_retry(o, intents.VOLUME, error)):
+        return wait
+    if source_id is None:
+        return create
+    if o.memory.delta_uses_snapshot:
+        return create_from_snapshot(o, source_id, create)
+    return CloneVolume(source_id, create)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
+from cinderbank.restore.delta_snapshot import needs_snapshot
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved, RestoreRequest, target_gib
 from cinderbank.runs import intents
 from cinderbank.runs.quota import Allocation, QuotaNeed, QuotaState
@@ -21,7 +22,7 @@ def restore_quota_state(request: RestoreRequest, memory: RestoreMemory, now: dat
     need = QuotaNeed(
         size_gib=target_gib(request, memory),
         volume_type="" if memory.placement is None else memory.placement.volume_type or "",
-        snapshot=Allocation.NONE,
+        snapshot=_snapshot_allocation(memory),
         volume=allocation_of(
             memory, intents.VOLUME, Allocation.WANTED if intents.has_created(memory) else Allocation.LATER
         ),
@@ -30,11 +31,17 @@ def restore_quota_state(request: RestoreRequest, memory: RestoreMemory, now: dat
     return quota_state_of(need, memory, now)
 
 
+def _snapshot_allocation(memory: RestoreMemory) -> Allocation:
+    if intents.made_something(memory, intents.DELTA_SNAPSHOT):
+        return Allocation.HELD if memory.outcome is None else Allocation.LEAVING
+    return Allocation.WANTED if needs_snapshot(memory) else Allocation.NONE
+
+
 def restore_quota_states(
     request: RestoreRequest, memory: RestoreMemory, now: datetime, project: str
 ) -> dict[str, QuotaState]:
-    """Return the restore's quota demand by project. It is empty before the backup is found, and after the end."""
-    if memory.source is None or request.dry_run or memory.is_final:
+    """Return the restore's quota demand by project. It is empty before the backup is found, and after the clean-up."""
+    if memory.source is None or request.dry_run or intents.has_cleaned_up(memory):
         return {}
     return states_by_project(restore_quota_state(request, memory, now), memory, project)
 

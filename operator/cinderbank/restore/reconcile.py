@@ -10,6 +10,7 @@ from cinderbank.errors import CinderbankError, Unavailable
 from cinderbank.facts import ChunkPresence, Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
 from cinderbank.restore.compat.flattening import with_snapshots
 from cinderbank.restore.delta import with_delta_candidates
+from cinderbank.restore.delta_snapshot import with_delta_snapshots
 from cinderbank.restore.drill import with_drill_images
 from cinderbank.restore.encryption import secret_mark, with_secrets
 from cinderbank.restore.handover import is_data_transferred, keeps_volume, may_be_in_use
@@ -89,6 +90,7 @@ def observe(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved
 def _observe_ended(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     identity, request, memory, uid = seen.identity, seen.request, seen.memory, seen.identity.uid
     deletes = identity.deleting and request.on_delete is OnDelete.DELETE
+    seen = with_delta_snapshots(seen, context)
     if deletes or intents.has_lost(memory):
         seen = replace(seen, volumes=context.cinder.volumes_tagged(*seen.tag))
     if intents.has_lost(memory):
@@ -137,6 +139,9 @@ def _observe_rollback(seen: RestoreObserved, context: ReconcileContext, stage: R
         seen = replace(seen, transfer=context.transfers.observe())
         if not memory.is_direct:
             seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(seen.identity.uid)))
+    if stage is RollbackStage.RESERVED:
+        with suppress(CinderbankError):  # the PVC must not wait for the snapshot, which the clean-up deletes otherwise
+            seen = with_delta_snapshots(seen, context)
     if seen.request.mode is PvcMode.RESERVE:
         seen = with_pvc(seen, context)
         return _with_new_volume(seen, context) if was_volume_bound(seen) else seen
@@ -205,6 +210,7 @@ def _observe_work(seen: RestoreObserved, context: ReconcileContext, *, cleaning:
     if request.drill:
         seen = with_drill_images(seen, context)
     seen = try_observe(seen, lambda o: with_snapshots(o, context))
+    seen = try_observe(seen, lambda o: with_delta_snapshots(o, context), "snapshot")
     seen = with_secrets(seen, context, cleaning=cleaning)
     if seen.uses_standby:
         seen = try_observe(seen, lambda o: with_leased_volume(o, context))
@@ -272,6 +278,7 @@ def temporaries(o: RestoreObserved) -> tuple[TempResource, ...]:
     volumes = () if handed_over else o.volumes
     return (
         *(TempResource("volume", each.id, each.name) for each in volumes),
+        *(TempResource("snapshot", each.id, each.name) for each in o.delta_snapshots),
         *(TempResource("image", each.id, each.name) for each in existing_images([*o.images, *o.drill_images])),
         *(TempResource("secret", each, "") for each in o.secrets),
         *device_temporaries(o),
@@ -315,6 +322,7 @@ RESTORE = RunKind(
         (intents.DEVICE, Phase.TRANSFERRING),
         (intents.VOLUME, Phase.CREATING_VOLUME),
         (intents.IMAGE, Phase.TRANSFERRING),
+        (intents.DELTA_SNAPSHOT, Phase.CREATING_VOLUME),
     ),
     conditions=restore_conditions,
     temporaries=temporaries,

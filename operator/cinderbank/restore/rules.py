@@ -8,13 +8,13 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 
 | rule | applies when | step |
 |---|---|---|
-| handle_finished | the outcome is final | add or remove the finalizer; DeleteVolume if deleted with onDelete Delete; Idle |
+| handle_finished | the outcome is final | DeleteSnapshot of a delta restore; add or remove the finalizer; DeleteVolume if deleted with onDelete Delete; Idle |
 | ignore_unstarted | the object was deleted before it got our finalizer | Idle |
 | back_off_offline_undo | an undo has begun, and its cloud cannot be opened | BackOff |
 | flattening | version 0.1.0 has begun to flatten the volume | see restore.compat.flattening |
 | return_lease | a restore that has failed or was canceled uses a standby volume | see restore.standby.rules |
 | clean_up_after_success | the volume is ready and its PVC bound | DeleteImage until it is gone, DeleteSecret, UnpinReader, Finish |
-| clean_up_everything | it has failed, was canceled, or is an ended drill | clean-up: transfer, device, PVC, volume, image, secret; UnpinReader, Finish |
+| clean_up_everything | it has failed, was canceled, or is an ended drill | clean-up: transfer, device, PVC, volume, image, snapshot, secret; UnpinReader, Finish |
 | next_step_for_rollback | the volume is reserved for a PVC, and may not be canceled now | see restore.pvc.rollback |
 | conclude_if_canceled | spec.cancel is set, or the object is being deleted | Conclude(Canceled) |
 | fail_with_set | another restore of its set has failed | Conclude(Failed) |
@@ -27,10 +27,11 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | ensure_pinned | the backup is not protected in the bank yet | PinReader |
 | wait_in_queue | nothing is created yet, and other restores come first | BackOff |
 | leaving_glance | version 0.3.0 chose Glance although a device was possible | see restore.compat.glance_shortcut |
+| clone_without_snapshot_quota | the quota is insufficient for the snapshot of a delta restore | GiveUpSnapshot |
 | wait_for_quota | the quota is insufficient for the new volume | Wait, BackOff; see runs.quota_steps |
 | choose_next_transport | a transport was given up | DeleteVolume (after a Ceph job), ChooseTransport, Conclude(Failed) |
 | standby_stage | a standby volume is used, and not taken yet | see restore.standby.rules |
-| fall_back_from_delta | the clone of a delta restore cannot be used | GiveUpDelta, DeleteVolume; see restore.delta |
+| fall_back_from_delta | the snapshot or clone of a delta restore cannot be used | GiveUpSnapshot, GiveUpDelta, their deletion; see restore.delta |
 | clean_up_old_transport | the abandoned transport has leftovers | its clean-up, DeleteVolume |
 | next_step_for_drill | a drill has an image of its scratch volume | see restore.transport.glance |
 | next_step_for_volume | otherwise | the steps of the chosen transport; then see restore.image_properties, restore.pvc.binding |
@@ -62,6 +63,7 @@ from cinderbank.ports.bank import BackupDescription, source_volume_facts
 from cinderbank.restore.compat.flattening import flattening
 from cinderbank.restore.compat.glance_shortcut import leaving_glance
 from cinderbank.restore.delta import fall_back_from_delta, plan_delta
+from cinderbank.restore.delta_snapshot import clone_without_snapshot_quota, delete_delta_snapshot
 from cinderbank.restore.drill import next_step_for_report
 from cinderbank.restore.encryption import (
     check_volume_encryption,
@@ -162,6 +164,7 @@ from cinderbank.runs.steps import (
     Conclude,
     DeleteImage,
     DeleteVolume,
+    Effect,
     Finish,
     RemoveFinalizer,
     Step,
@@ -196,25 +199,26 @@ def with_updated_memory(o: RestoreObserved) -> RestoreObserved:
 
 
 def handle_finished(o: RestoreObserved) -> Step | None:
-    """Once the outcome is final, return the step that deletes resources that appeared late, or applies `onDelete`."""
-    outcome, request = o.memory.outcome, o.request
-    if outcome is None or not outcome.final:
+    """Once the outcome is final, return the step that deletes what remains or appears late, or applies `onDelete`."""
+    if not o.memory.is_final:
         return None
-    has_volume = outcome.phase is Phase.COMPLETED and not (request.dry_run or request.drill)
-    may_be_bound = has_volume or o.memory.swap is not None or keeps_volume(o)
-    if step := clean_up_late(
-        o,
-        lambda: (
-            delete_volumes(o, _duplicate_volumes(o) if may_be_bound else o.volumes)
-            or delete_images(o, [*o.images, *o.drill_images])
-        ),
-    ):
-        return step
-    return finalizer_step(
-        o,
-        keeps_end_product=has_volume and request.on_delete is OnDelete.DELETE,
-        delete_end_product=lambda: _delete_restored_volume(o),
+    deletes_volume = _has_restored_volume(o) and o.request.on_delete is OnDelete.DELETE
+    step = clean_up_late(o, lambda: _delete_late_resources(o)) or finalizer_step(
+        o, keeps_end_product=deletes_volume, delete_end_product=lambda: _delete_restored_volume(o)
     )
+    if isinstance(step, Effect):
+        return step  # a volume goes before the snapshot that it was created from, so that it is not flattened
+    return ignore_unstarted(o) or delete_delta_snapshot(o) or step
+
+
+def _has_restored_volume(o: RestoreObserved) -> bool:
+    return required(o.memory.outcome).phase is Phase.COMPLETED and not (o.request.dry_run or o.request.drill)
+
+
+def _delete_late_resources(o: RestoreObserved) -> Step | None:
+    may_be_bound = _has_restored_volume(o) or o.memory.swap is not None or keeps_volume(o)
+    volumes = _duplicate_volumes(o) if may_be_bound else o.volumes
+    return delete_volumes(o, volumes) or delete_images(o, [*o.images, *o.drill_images])
 
 
 def _delete_restored_volume(o: RestoreObserved) -> Step | None:
@@ -295,6 +299,7 @@ def clean_up_everything(o: RestoreObserved) -> Step | None:
         delete_volumes(o, [each for each in volumes if each.status in DELETABLE_VOLUME]),
         delete_uploaded_images(o),
         delete_volumes(o, [each for each in volumes if each.status not in DELETABLE_VOLUME]),
+        delete_delta_snapshot(o),  # last, because Cinder would first flatten a volume that still exists
     )
     return (
         pick_cleanup_step(
@@ -543,6 +548,7 @@ RULES = (
     ensure_pinned,
     wait_in_queue,
     leaving_glance,
+    clone_without_snapshot_quota,
     wait_for_quota,
     choose_next_transport,
     standby_stage,

@@ -144,6 +144,8 @@ class RestoreMemory(Memory):
     standby: StandbyMemory | None = field(default=None, kw_only=True)
     delta_from: VolumeId | None = field(default=None, kw_only=True)
     """The volume that the new one is cloned from. None for a full restore, also after a fallback."""
+    delta_uses_snapshot: bool | None = field(default=None, kw_only=True)
+    """True if the clone is made from a temporary snapshot of that volume."""
 
     @property
     def has_standby_volume(self) -> bool:
@@ -228,6 +230,10 @@ class RestoreObserved(RunObserved):
     """The standby volume that this restore may write. It is not among `volumes`."""
     delta_candidates: Sequence[VolumeFacts] = field(default=(), kw_only=True)
     """For the plan of a delta restore: the volumes that it could clone."""
+    deletes_parent_snapshots: bool = field(default=False, kw_only=True)
+    """For the same plan: whether Cinder can delete an RBD snapshot that has a clone."""
+    delta_snapshots: Sequence[SnapshotFacts] = field(default=(), kw_only=True)
+    """The temporary snapshot of a delta restore, and its duplicates from unanswered requests."""
 
     @property
     def uses_standby(self) -> bool:
@@ -316,6 +322,7 @@ class PinBackup(Step):
     target_gib: int | None = None
     standby: StandbyMemory | None = field(default=None, kw_only=True)
     delta_from: VolumeId | None = field(default=None, kw_only=True)
+    delta_uses_snapshot: bool = field(default=False, kw_only=True)
 
     def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         found, bank_name = self.found, o.request.bank_name
@@ -343,6 +350,7 @@ class PinBackup(Step):
             target_gib=self.target_gib,
             standby=self.standby,
             delta_from=self.delta_from,
+            delta_uses_snapshot=self.delta_uses_snapshot or None,
             required_encryption=found.tags.get(ENCRYPTION_TAG),
         )
 

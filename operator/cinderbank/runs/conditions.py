@@ -161,10 +161,10 @@ def accepted_condition(s: ConditionInputs) -> Condition:
 
 def cleaned_up_condition(s: ConditionInputs) -> Condition:
     outcome, leftover = s.memory.outcome, ", ".join(f"{t.kind} {t.id}" for t in s.temporaries)
-    if s.memory.is_final and intents.has_lost(s.memory):
+    if intents.has_cleaned_up(s.memory) and intents.has_lost(s.memory):
         message = "the cloud did not answer a request. If it still takes effect within an hour, its result is deleted"
         return Condition("CleanedUp", "False", "Settling", f"{message}. Remaining: {leftover}" if leftover else message)
-    if s.memory.is_final:
+    if intents.has_cleaned_up(s.memory):
         return Condition("CleanedUp", "True", "CleanedUp", "no temporary resource is left in the cloud")
     if outcome is None:
         if not leftover and not s.is_observed and any(intents.find(s.memory, step) for step in intents.MADE_IN_CLOUD):

@@ -54,7 +54,9 @@ IMAGE_METADATA = "image-metadata"
 SET_IMAGE_METADATA = "set-image-metadata"
 SET_METADATA = "set-metadata"
 DRILL_IMAGE = "drill-image"
-MADE_IN_CLOUD = (SNAPSHOT, VOLUME, IMAGE, DRILL_IMAGE)
+DELTA_SNAPSHOT = "delta-snapshot"
+"""The snapshot that a delta restore starts from. This intent outlives the run, until the snapshot is gone."""
+MADE_IN_CLOUD = (SNAPSHOT, VOLUME, IMAGE, DRILL_IMAGE, DELTA_SNAPSHOT)
 COMPARE = "compare"
 REPORT = "report"
 DEVICE = "device"
@@ -123,6 +125,20 @@ def has_lost(memory: Memory) -> bool:
 def lost_requests(memory: Memory, now: datetime) -> tuple[StepIntent, ...]:
     """Return the intents of unanswered requests that may still take effect."""
     return tuple(it for it in memory.intents if it.step.startswith(LOST) and age_seconds(it, now) < LATE_SECONDS)
+
+
+def has_delta_snapshot(memory: Memory) -> bool:
+    return find(memory, DELTA_SNAPSHOT) is not None
+
+
+def has_cleaned_up(memory: Memory) -> bool:
+    """Return True if the run has ended, and no temporary resource is known to remain."""
+    return memory.is_final and not has_delta_snapshot(memory)
+
+
+def outlives_run(step: str) -> bool:
+    """Return True if a run that has ended still has work in the cloud while it has this intent."""
+    return step.startswith(LOST) or step == DELTA_SNAPSHOT
 
 
 def _update(memory: M, step: str, **changes: Any) -> M:
@@ -238,7 +254,8 @@ CREATOR_TAG = "cinderbank.io/backup-uid"
 """On a snapshot that may be read from Ceph. The value is the uid of its VolumeBackup, which no status can change."""
 
 RESTORE_TAG = "cinderbank.io/restore-uid"
-"""On the volume that a restore creates, and as a label on its PersistentVolume and PVC. It stays as provenance."""
+"""On the volume that a restore creates, and as a label on its PersistentVolume and PVC. It stays as provenance.
+Also on the snapshot of a delta restore."""
 
 DRILL_TAG = "cinderbank.io/drill"
 """On a drill's scratch volume, with `RESTORE_TAG`. The drill deletes that volume. The value is the backup's ID."""
@@ -250,6 +267,7 @@ STANDBY_TAG = "cinderbank.io/standby"
 """On the volumes and snapshots of a VolumeStandby: its NAMESPACE/NAME. Its other tags begin with this one."""
 
 TAG_PREFIX = "cinderbank.io/"
+_DELTA_SNAPSHOT_PREFIX = "cinderbank-delta-"
 
 
 def is_temporary(volume: VolumeFacts) -> bool:
@@ -278,6 +296,15 @@ def root_image_name(backup_id: BackupId) -> str:
 
 def restore_image_name(uid: str) -> str:
     return f"cinderbank-restore-{uid}"
+
+
+def delta_snapshot_name(owner: str) -> str:
+    """Name the snapshot of an old volume. `owner` ends in the UID of the VolumeRestore or VolumeStandby."""
+    return _DELTA_SNAPSHOT_PREFIX + owner
+
+
+def is_delta_snapshot_name(name: str) -> bool:
+    return name.startswith(_DELTA_SNAPSHOT_PREFIX)
 
 
 def drill_volume_name(uid: str) -> str:

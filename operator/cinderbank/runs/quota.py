@@ -7,7 +7,7 @@ Cinder counts what exists. What the runs that have begun will still create is *r
 | a backup | its snapshot and its temporary volume |
 | the members of sets | each snapshot, and for all of them one volume of the largest size, whose quota they use one at a time |
 | a backup from Ceph, also in a set | only its snapshot |
-| a restore or a drill | its volume |
+| a restore or a drill | its volume, and the snapshot that a delta restore starts from |
 
 A run begins only if it fits on top of the reservations. So one run can always end and free quota for the next.
 """
@@ -56,7 +56,12 @@ class QuotaNeed:
     snapshot: Allocation = Allocation.WANTED
     volume: Allocation = Allocation.WANTED
     stays: bool = False
-    """True for the volume of a restore, which keeps using quota after the run."""
+    """True for the volume of a restore, which keeps using quota after the run. A snapshot never stays."""
+
+    @property
+    def temporary_part(self) -> QuotaNeed:
+        """What the run gives back when it has cleaned up."""
+        return self.with_volume(Allocation.NONE) if self.stays else self
 
     def with_volume(self, state: Allocation) -> QuotaNeed:
         return self if self.volume is Allocation.NONE else replace(self, volume=state)
@@ -158,14 +163,16 @@ def find_shortage(
     if not short:
         return None
     states = (Allocation.HELD,) if was_too_small else (Allocation.WANTED, Allocation.HELD, Allocation.LEAVING)
-    change = _sum_amounts((each for each in running if not each.stays), quota, *states)
-    change.subtract(_sum_amounts((each for each in running if each.stays), quota, Allocation.WANTED))
+    temporary = [each.temporary_part for each in running]
+    lasting = [replace(each, snapshot=Allocation.NONE) for each in running if each.stays]
+    change = _sum_amounts(temporary, quota, *states)
+    change.subtract(_sum_amounts(lasting, quota, Allocation.WANTED))
     at_best = {name: max(0, remaining[name] + change[name]) for name in short}
     is_optimistic = may_try and quota.snapshots_take_gib is None
     minimum = needed_amounts(asked, replace(quota, snapshots_take_gib=False)) if is_optimistic else own
     if too_small := [name for name in short if minimum[name] > at_best[name]]:
         return Shortage(frozenset(too_small), _format_shortage(too_small, own, at_best), passes=False)
-    if all(each.stays for each in running):
+    if all(each.stays and each.snapshot is Allocation.NONE for each in running):
         return None  # only `may_try` leads here
     free = {name: max(0, remaining[name] - total[name] + own[name]) for name in short}
     message = f"waiting for other backups or restores of the project to finish: {_format_shortage(short, own, free)}"

@@ -256,8 +256,9 @@ class Reservations(Generic[K]):
     def _remove(self, key: K, name: str, now: datetime) -> None:
         project = self._projects[name]
         entry, waiter = project.entries.pop(key), project.waiters.pop(key, None)
-        if entry.is_active and not entry.need.stays and Allocation.LEAVING in (entry.need.snapshot, entry.need.volume):
-            project.ended = [*(each for each in project.ended if abs(now - each[0]) < RELEASE_LAG), (now, entry.need)]
+        temporary = entry.need.temporary_part
+        if entry.is_active and Allocation.LEAVING in (temporary.snapshot, temporary.volume):
+            project.ended = [*(each for each in project.ended if abs(now - each[0]) < RELEASE_LAG), (now, temporary)]
         if entry.is_active or waiter is not None:
             self._wake_first(project)
         if not project.entries:

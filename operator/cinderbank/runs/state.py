@@ -193,7 +193,7 @@ class RunOutcome:
     message: str
     at: datetime
     final: bool = False
-    """True once no temporary resource is left. The object is then not worked on again unless it is deleted."""
+    """True once no temporary resource is left, except for those of `intents.outlives_run`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -207,15 +207,17 @@ class Conclude(Step):
 
 @dataclass(frozen=True, slots=True)
 class Finish(Step):
-    """Record the final outcome. Keep only the intents of unanswered requests, for `runs.rules.clean_up_late`."""
+    """Record the final outcome. Keep only the intents of unanswered requests, for `runs.rules.clean_up_late`, and
+    that of a delta restore's snapshot."""
 
     outcome: RunOutcome
 
     def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
         ended_at = memory.completed_at or o.now
-        return replace(
-            with_outcome(memory, self.outcome), completed_at=ended_at, intents=intents.lost_requests(memory, o.now)
-        )
+        kept = intents.lost_requests(memory, o.now)
+        if snapshot := intents.find(memory, intents.DELTA_SNAPSHOT):
+            kept = (*kept, snapshot)
+        return replace(with_outcome(memory, self.outcome), completed_at=ended_at, intents=kept)
 
 
 @dataclass(frozen=True, slots=True)

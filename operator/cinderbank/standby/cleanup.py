@@ -13,6 +13,7 @@ from cinderbank.restore.standby_state import OWNER_TAG
 from cinderbank.runs.intents import STANDBY_TAG
 from cinderbank.runs.rules import DELETABLE_VOLUME
 from cinderbank.runs.steps import DeleteSnapshot, DeleteVolume
+from cinderbank.standby.delta_snapshot import unneeded_delta_snapshots
 from cinderbank.standby.observed import NAME_PREFIX, TOKEN_TAG, StandbyObserved
 from cinderbank.standby.state import BEING_WRITTEN, EntryState, copy_with, named_volume_id, state_of, without_volume
 from cinderbank.standby.steps import DeleteUpdate, StandbyStep, TagVolume
@@ -81,6 +82,9 @@ def find_garbage(entries: Sequence[StandbyVolume], o: StandbyObserved) -> tuple[
 
     volumes = [each for each in o.owned_volumes.values() if is_garbage_volume(each)]
     snapshots = [each for each in o.snapshots if is_garbage_snapshot(each)]
+    # A volume goes before the snapshot that it was created from, so that Cinder does not flatten it in vain.
+    parent_ids = {each.snapshot_id for each in volumes}
+    snapshots += [each for each in unneeded_delta_snapshots(entries, o) if each.id not in parent_ids]
     return volumes, snapshots
 
 

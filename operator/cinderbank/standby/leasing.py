@@ -13,6 +13,7 @@ from cinderbank.model import kubernetes_time
 from cinderbank.restore.standby_state import LEASE_TAG, StandbyMode
 from cinderbank.restore.steps import CreateVolume
 from cinderbank.runs.state import required
+from cinderbank.standby.delta_snapshot import must_wait_for_flattening
 from cinderbank.standby.observed import StandbyObserved, WatchedRestore
 from cinderbank.standby.offers import unverified_message
 from cinderbank.standby.progress import with_volume
@@ -41,6 +42,8 @@ def lease_for_writing(
     entry: StandbyVolume, volume: VolumeFacts, restore: WatchedRestore, o: StandbyObserved
 ) -> EntryAndStep:
     """Extend and snapshot the volume as far as a restore from the bank needs it, and then lease it."""
+    if must_wait_for_flattening(entry, o):
+        return entry, None
     if volume.size_gib < restore.size_gib:
         return _extend(entry, volume, restore, o)
     if not must_write(entry, restore, o):

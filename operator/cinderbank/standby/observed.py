@@ -19,7 +19,7 @@ from cinderbank.ports.bank import BackupDescription, UnreadableBackup
 from cinderbank.restore.placement import VolumePlacement
 from cinderbank.restore.standby_state import OWNER_TAG, StandbyMode, StandbyStage
 from cinderbank.restore.steps import CREATING_STATUSES
-from cinderbank.runs.intents import STANDBY_TAG
+from cinderbank.runs.intents import STANDBY_TAG, delta_snapshot_name
 from cinderbank.standby.state import RETRY_BACKOFF, is_same
 
 TOKEN_TAG = f"{STANDBY_TAG}-token"
@@ -28,7 +28,7 @@ NAME_PREFIX = "cinderbank-standby-"
 CINDER_TIMEOUT = timedelta(minutes=10)
 """How long a handover waits for a snapshot, and when the status reports an unfinished request."""
 _CLONE_TIMEOUT = timedelta(hours=6)
-"""Some backends copy all data of a clone."""
+"""Some backends copy all data of a clone, and so does Ceph when it flattens one."""
 _T = TypeVar("_T")
 
 
@@ -133,6 +133,10 @@ class StandbyObserved:
     """For each source that needs a volume now: where, or why it cannot have one."""
     delta_sources: Mapping[str, VolumeFacts | str] = field(default_factory=dict)
     """With spec.delta, for the same sources: the volume to clone, or why there is none."""
+    may_use_delta_snapshots: bool = False
+    """True if Ceph and Cinder allow these clones to be made from temporary snapshots."""
+    delta_snapshots: Sequence[SnapshotFacts] = ()
+    """Those snapshots. They are not among `snapshots`."""
 
     @cached_property
     def owned_volumes(self) -> Mapping[str, VolumeFacts]:
@@ -166,21 +170,46 @@ class StandbyObserved:
         name = self.cloud_name(entry)
         return next((each for each in self._new_volumes if each.name == name), None)
 
+    def requested_delta_snapshot(self, entry: StandbyVolume) -> SnapshotFacts | None:
+        """The snapshot of an old volume that was requested for the entry's next volume."""
+        return next((each for each in self.delta_snapshots if each.name == self.delta_snapshot_name(entry)), None)
+
+    def parent_snapshot(self, entry: StandbyVolume) -> SnapshotFacts | None:
+        """The snapshot of an old volume that the entry's volume was created from, if it still exists."""
+        volume = self.volume(entry)
+        return next((each for each in self.delta_snapshots if volume and each.id == volume.snapshot_id), None)
+
+    def is_being_flattened(self, entry: StandbyVolume) -> bool:
+        parent = self.parent_snapshot(entry)
+        return parent is not None and parent.status == "deleting"
+
     def pending_request(self, entry: StandbyVolume) -> RunWarning | None:
         """Describe what Cinder is working on for this entry, with the reason to report if it times out."""
         for volume, statuses in ((self.new_volume(entry), CREATING_STATUSES), (self.volume(entry), {"extending"})):
             if volume and volume.status in statuses:
                 return RunWarning("VolumeTimeout", f"volume {volume.id} is {volume.status}")
-        busy = (each for each in self.snapshots_of(entry.volume_id) if each.status in ("creating", "deleting"))
+        snapshots = (
+            *self.snapshots_of(entry.volume_id),
+            self.requested_delta_snapshot(entry),
+            self.parent_snapshot(entry),
+        )
+        busy = (each for each in snapshots if each and each.status in ("creating", "deleting"))
         return next((RunWarning("SnapshotTimeout", f"snapshot {each.id} is {each.status}") for each in busy), None)
 
     def overdue_request(self, entry: StandbyVolume) -> RunWarning | None:
-        since, new = entry.busy_since, entry.busy_since and self.new_volume(entry)
-        timeout = _CLONE_TIMEOUT if new and new.source_volume_id else CINDER_TIMEOUT
-        if since is None or self.now - since < timeout or (found := self.pending_request(entry)) is None:
+        since = entry.busy_since
+        if since is None:
+            return None
+        timeout = _CLONE_TIMEOUT if self._may_copy_old_volume(entry) else CINDER_TIMEOUT
+        if self.now - since < timeout or (found := self.pending_request(entry)) is None:
             return None
         remedy = "if cinder-volume is not working on it, an administrator must reset its status to error"
         return RunWarning(found.reason, f"{found.message} (since {kubernetes_time(since)}); {remedy}")
+
+    def _may_copy_old_volume(self, entry: StandbyVolume) -> bool:
+        new = self.new_volume(entry)
+        is_cloning = new is not None and new.is_clone and entry.volume_id is None
+        return is_cloning or self.is_being_flattened(entry)
 
     def leased_to(self, entry: StandbyVolume) -> WatchedRestore | None:
         lease = entry.lease
@@ -241,6 +270,9 @@ class StandbyObserved:
     def next_name(self, entry: StandbyVolume) -> str:
         """Name the entry's next volume, snapshot or update. A request that takes effect late has an outdated name."""
         return f"{self.key.name[:40].rstrip('-.')}-{_digest(self.key.uid, entry.source)[:10]}-{entry.sequence}"
+
+    def delta_snapshot_name(self, entry: StandbyVolume) -> str:
+        return delta_snapshot_name(f"{self.next_name(entry)}-{self.key.uid}")
 
     def cloud_name(self, entry: StandbyVolume) -> str:
         return NAME_PREFIX + self.next_name(entry)

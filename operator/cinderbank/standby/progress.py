@@ -17,10 +17,12 @@ from cinderbank.api.volume_standby import (
 from cinderbank.facts import ENCRYPTION_TAG, VolumeFacts
 from cinderbank.model import truncate_text
 from cinderbank.ports.bank import BackupDescription
+from cinderbank.ports.ceph import CEPH_NOT_ALLOWED, CEPH_UNAVAILABLE, CEPH_UNUSABLE
 from cinderbank.restore.delta import CLONE_FAILURES
 from cinderbank.restore.standby_state import MAX_GAP_SECONDS, MODIFIED, NEEDS_TRANSPORT, StandbyMode, StandbyStage
 from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.rules import UNUSABLE_SNAPSHOT
+from cinderbank.standby.delta_snapshot import needs_new_stamp, required_transport, without_delta_snapshot
 from cinderbank.standby.holds import with_holds
 from cinderbank.standby.observed import StandbyObserved, WatchedRestore, group_by
 from cinderbank.standby.state import (
@@ -85,6 +87,8 @@ def _with_lease(entry: StandbyVolume, lease: StandbyLease, o: StandbyObserved) -
         lease = copy_with(lease, stage="Written")
         if restore.foreign_bytes and restore.has_base and is_same(entry.recovery_point, entry.content):
             entry = copy_with(entry, snapshot_id=None)  # the write has bypassed Cinder, so it may be in the snapshot
+        if restore.has_started and needs_new_stamp(entry, o):
+            entry = copy_with(entry, may_be_flattened=None)
         entry = copy_with(entry, lease=lease, content=_written_content(entry, restore, volume), is_blank=False)
     if restore and not restore.has_returned:
         return entry
@@ -112,6 +116,9 @@ def _with_update(entry: StandbyVolume, o: StandbyObserved) -> StandbyVolume:
         return entry
     entry = copy_with(entry, update=None)
     if (problem := update.problem) is not None:
+        if required_transport(entry) and problem.reason in (CEPH_NOT_ALLOWED, CEPH_UNAVAILABLE, CEPH_UNUSABLE):
+            # The volume may be on another backend. It has no backup yet, and a device can fill a direct clone.
+            return without_delta_snapshot(entry, problem.message)
         causes = (*_UNSUITABLE, *CLONE_FAILURES) if entry.delta_from else _UNSUITABLE
         if state_of(entry) in UNFILLED and problem.reason in causes:
             return discard_volume(entry, problem.reason, problem.message, o)
@@ -125,9 +132,10 @@ def _with_update(entry: StandbyVolume, o: StandbyObserved) -> StandbyVolume:
 
 def with_volume(entry: StandbyVolume, volume: VolumeFacts, **changes: object) -> StandbyVolume:
     changes |= {"volume_type": volume.volume_type, "availability_zone": volume.availability_zone}
-    return copy_with(
-        entry, volume_id=volume.id, size_gib=volume.size_gib, delta_from=volume.source_volume_id, **changes
-    )
+    is_replaced = entry.volume_id not in (None, volume.id)
+    # Cinder names no source for a volume from a snapshot, so the entry has recorded it with the request.
+    delta_from = entry.delta_from if volume.snapshot_id and not is_replaced else volume.source_volume_id
+    return copy_with(entry, volume_id=volume.id, size_gib=volume.size_gib, delta_from=delta_from, **changes)
 
 
 def without_delta(entry: StandbyVolume, why: str | None) -> StandbyVolume:

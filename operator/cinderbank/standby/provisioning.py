@@ -9,11 +9,11 @@ from cinderbank.api.volume_standby import StandbyVolume
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import VolumeFacts, size_gib
 from cinderbank.model import kubernetes_time
-from cinderbank.restore.delta import CloneVolume
 from cinderbank.restore.standby_state import LEASE_TAG, OWNER_TAG
 from cinderbank.runs.intents import STANDBY_TAG
 from cinderbank.runs.state import required
 from cinderbank.standby.cleanup import HEARTBEAT_TAG, RETAINED_TAG
+from cinderbank.standby.delta_snapshot import clone_old_volume, without_delta_snapshot
 from cinderbank.standby.observed import NAME_PREFIX, TOKEN_TAG, StandbyObserved
 from cinderbank.standby.progress import with_volume, without_delta
 from cinderbank.standby.requests import RECHECK_SECONDS, EntryAndStep, create_volume_step, wait_or_fail, with_next_name
@@ -45,7 +45,7 @@ def provide_volume(entry: StandbyVolume, o: StandbyObserved) -> EntryAndStep:
         return entry, create  # a clone has been ruled out before
     match o.delta_sources.get(entry.source):
         case VolumeFacts() as source:
-            return entry, CloneVolume(source.id, create)
+            return clone_old_volume(entry, source, create, o)
         case why_not:
             return copy_with(entry, no_delta=why_not), create
 
@@ -54,8 +54,13 @@ def _record_new_volume(entry: StandbyVolume, volume: VolumeFacts, o: StandbyObse
     if volume.source_volume_id and volume.status == "error":
         # The cleanup deletes the failed clone, and never its source. The next volume starts empty.
         return without_delta(entry, f"the clone of volume {volume.source_volume_id} went into status error"), None
+    if volume.snapshot_id and volume.status == "error":
+        return without_delta_snapshot(entry, f"volume {volume.id} went into status error"), None
     if volume.status != "available":
         return wait_or_fail(entry, volume, o)
+    if volume.snapshot_id:
+        # That snapshot proves that the backend has snapshots, and takes the quota that a test would need.
+        entry = copy_with(entry, has_snapshots=True, may_be_flattened=True)
     return with_volume(with_next_name(entry), volume, is_blank=True), None
 
 

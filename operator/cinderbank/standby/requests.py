@@ -9,11 +9,13 @@ from cinderbank.backup.steps import CreateSnapshot
 from cinderbank.backup.steps import CreateVolume as CreateClone
 from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec, OverQuota, Permanent, Unsupported
 from cinderbank.facts import SnapshotFacts, VolumeFacts
-from cinderbank.restore.delta import CloneVolume, is_clone_refused
+from cinderbank.restore.delta import CloneVolume
+from cinderbank.restore.delta_snapshot import is_refused
 from cinderbank.restore.placement import VolumePlacement
 from cinderbank.restore.standby_state import OWNER_TAG
 from cinderbank.restore.steps import CREATING_STATUSES, CreateVolume
 from cinderbank.runs.intents import SETTLE_SECONDS, STANDBY_TAG
+from cinderbank.standby.delta_snapshot import is_delta_snapshot_step, without_delta_snapshot
 from cinderbank.standby.observed import StandbyObserved, WatchedRestore, tag_of
 from cinderbank.standby.progress import discard_volume, without_delta
 from cinderbank.standby.state import UNFILLED, copy_with, state_of, with_failure
@@ -63,11 +65,16 @@ def wait_or_fail(entry: StandbyVolume, resource: VolumeFacts | SnapshotFacts, o:
 
 def with_error(entry: StandbyVolume, step: StandbyStep, error: CinderbankError, o: StandbyObserved) -> StandbyVolume:
     """Record the error that a step has raised."""
-    if isinstance(step, CloneVolume) and is_clone_refused(error):
-        if isinstance(error, Permanent) or entry.failures >= _MAX_CLONE_RETRIES:
-            # The clone would only have saved downloads. An empty volume gets the same data.
-            return without_delta(entry, error.message)
-        return with_failure(entry, Conflict.default_reason, error.message, o.now)  # the source may be detaching
+    uses_snapshot = is_delta_snapshot_step(entry, step)
+    if uses_snapshot and isinstance(error, OverQuota):
+        return without_delta_snapshot(entry, error.message)  # a direct clone needs less
+    if (uses_snapshot or isinstance(step, CloneVolume)) and is_refused(error):
+        if not isinstance(error, Permanent) and entry.failures < _MAX_CLONE_RETRIES:
+            return with_failure(entry, Conflict.default_reason, error.message, o.now)  # the source may be detaching
+        if uses_snapshot:
+            return without_delta_snapshot(entry, error.message)
+        # The clone would only have saved downloads. An empty volume gets the same data.
+        return without_delta(entry, error.message)
     if not _is_allocation_refused(step, error):
         # The request may still take effect, so it is repeated under the same name.
         return with_failure(entry, error.reason, error.message, o.now, SETTLE_SECONDS)

@@ -11,6 +11,7 @@ from cinderbank.api.volume_standby import StandbyVolume
 from cinderbank.facts import VolumeFacts
 from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.runs.state import required
+from cinderbank.standby.delta_snapshot import needs_new_stamp, required_transport
 from cinderbank.standby.holds import has_newer_data, why_protected
 from cinderbank.standby.leasing import lease_as_is, lease_for_writing, must_write, take_snapshot
 from cinderbank.standby.observed import CINDER_TIMEOUT, TOKEN_TAG, StandbyObserved, WatchedRestore
@@ -128,11 +129,15 @@ def _update(entry: StandbyVolume, volume: VolumeFacts, o: StandbyObserved) -> En
     if entry.update is None:
         # The name is stored before the request is sent, so a repeated request creates no second update.
         entry = with_next_name(copy_with(entry, update=o.next_name(entry)))
-    return entry, CreateUpdate(required(entry.update), target.backup_id, entry.volume_type, entry.availability_zone)
+    return entry, CreateUpdate(
+        required(entry.update), target.backup_id, entry.volume_type, entry.availability_zone, required_transport(entry)
+    )
 
 
 def _is_up_to_date(entry: StandbyVolume, o: StandbyObserved) -> bool:
     """True if the volume has its target, and the update still exists whose status describes that backup to AsIs."""
+    if needs_new_stamp(entry, o):
+        return False
     return o.has_target(entry) and required(entry.content).restore in o.updates
 
 

@@ -37,6 +37,8 @@ If the standby refuses a failover, Auto creates a new volume instead, and AsIs f
 If the bank is lost before the last update of a run has finished, the run's recovery points and snapshots stay, no new
 update is created, and Ready is False. Updates continue if the bank returns. Until then, AsIs restores the previous run.
 
+A volume that starts from a snapshot of an old one (delta_snapshot.py) skips UNTESTED.
+
 Two things are independent of the state: a hold (holds.py), and whether Cinder proves that nobody else has written the
 volume (`is_verified`). The state is derived, never stored; the status field `state` is a summary for users (status.py).
 """

@@ -40,6 +40,12 @@ def _summarize(entry: StandbyVolume, o: StandbyObserved) -> _Summary:
         return VolumeState.UPDATING, "Updating", f"its run is being updated to backup {entry.target.backup_id}"
     if o.has_next_target(entry):
         return VolumeState.UPDATING, "Updating", "a newer backup is waiting for the next round of updates"
+    if entry.may_be_flattened:
+        return (
+            VolumeState.UPDATING,
+            "Updating",
+            "the snapshot of the old volume is deleted, and the volume compared again",
+        )
     return VolumeState.CURRENT, "", _skipped_runs_message([entry], o)
 
 

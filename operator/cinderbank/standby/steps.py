@@ -11,7 +11,9 @@ from cinderbank.backup.steps import CreateVolume as CreateClone
 from cinderbank.facts import VolumeId
 from cinderbank.kube.objects import Key
 from cinderbank.restore.delta import CloneVolume
+from cinderbank.restore.delta_snapshot import CloneSnapshot
 from cinderbank.restore.steps import CreateVolume
+from cinderbank.runs.state import Transport
 from cinderbank.runs.steps import DeleteSnapshot, DeleteVolume
 
 
@@ -33,6 +35,7 @@ class CreateUpdate:
     backup_id: str
     volume_type: str
     availability_zone: str
+    transport: Transport | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,5 +43,5 @@ class DeleteUpdate:
     key: Key
 
 
-AllocatingStep = CreateVolume | CloneVolume | CreateClone | CreateSnapshot | ExtendVolume
+AllocatingStep = CreateVolume | CloneVolume | CloneSnapshot | CreateClone | CreateSnapshot | ExtendVolume
 StandbyStep = AllocatingStep | TagVolume | CreateUpdate | DeleteVolume | DeleteSnapshot | DeleteUpdate

@@ -104,6 +104,7 @@ class StandbyTimers:
         waits = [_MAX_IDLE_SECONDS, _scan_seconds(o) - _age_seconds(self.scanned_at or o.now, o)]
         waits += [(each.failure.retry_at - o.now).total_seconds() for each in entries if each.failure]
         statuses = {*(each.status for each in o.owned_volumes.values()), *(each.status for each in o.snapshots)}
+        statuses |= {each.status for each in o.delta_snapshots}
         if is_busy or statuses & {"creating", "extending"} or any(state_of(it) in AWAITING_HANDOVER for it in entries):
             waits.append(poll_seconds(2 * _age_seconds(self.changed_at, o)))
         return max(min(each for each in waits if each > 0), 0.25)

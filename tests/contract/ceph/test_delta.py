@@ -9,7 +9,7 @@ from cinderbank.ceph.image import open_image
 from cinderbank.ceph.object_versions import hole_finder
 from cinderbank.errors import Unsupported
 from cinderbank.facts import DELTA_NOT_USED
-from tests.contract.ceph.images import OBJECT, ORDER, SIZE, Volume
+from tests.contract.ceph.images import OBJECT, ORDER, SIZE, Volume, name_of
 from tests.contract.ceph.test_transport import FIRST, filled
 from tests.contract.ceph.test_update import Standby
 
@@ -109,3 +109,34 @@ def test_a_standby_starts_from_a_clone_and_survives_its_flattening(backups, sour
     assert pools.admin("object_count", *clone.path) == 4
     clone.call("flatten")
     assert standby.update(3).foreign_bytes == 0
+
+
+def from_snapshot(source, clone_format=2):
+    """As create_volume_from_snapshot of Cinder's RBD driver. Returns the volume, a job's target, and the snapshot's name."""
+    snapshot = source.snapshot()
+    clone = source.clone(snapshot, clone_format)
+    return clone, replace(clone.target(), clone_of_snapshot=snapshot.snapshot_id), name_of(snapshot)
+
+
+@pytest.mark.parametrize("clone_format", [1, pytest.param(2, marks=pytest.mark.nightly)])
+def test_only_an_unwritten_thin_clone_of_the_named_snapshot_is_written(backups, source, old, clone_format):
+    clone, target, _ = from_snapshot(source, clone_format)
+    assert_refused(backups, clone, replace(target, clone_of_snapshot=old[1].snapshot_id), "thin clone of snapshot")
+    assert_refused(backups, source, replace(target, volume_id=source.id), "thin clone of snapshot")
+    backups.restore(target)
+    assert clone.content() == FIRST
+    clone.call("write", b"the application", 0)
+    assert_refused(backups, clone, target, "unwritten")
+    clone.call("flatten")
+    assert_refused(backups, clone, target, "thin clone of snapshot")
+
+
+def test_a_clone_is_refused_while_cinder_may_flatten_its_parent(backups, source):
+    parent, _, snapshot_name = from_snapshot(source)
+    clone, target, _ = from_snapshot(parent)
+    assert_refused(backups, clone, target, "itself a thin clone")
+    source.call("remove_snap", snapshot_name)  # clone format 2 retains it
+    assert_refused(backups, clone, target, "itself a thin clone")
+    parent.call("flatten")
+    backups.restore(target)
+    assert clone.content() == FIRST

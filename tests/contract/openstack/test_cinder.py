@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import ImageId, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
-from cinderbank.restore.delta import is_clone_refused
+from cinderbank.restore.delta_snapshot import is_refused
 from cinderbank.restore.steps import is_metadata_error
 from tests.contract.openstack.site import Site
 
@@ -311,6 +311,6 @@ def test_a_clone_inherits_image_properties_but_no_metadata(site):
     for larger_or_busy_or_missing in (clone.id, source_id, VolumeId(nobody())):
         with pytest.raises(CinderbankError) as raised:
             cinder.clone_volume(larger_or_busy_or_missing, size_gib=1, metadata={}, **labels)
-        assert is_clone_refused(raised.value)
+        assert is_refused(raised.value)
     cinder.withdraw_offer(source_id)
     cinder.delete_volume(clone.id)

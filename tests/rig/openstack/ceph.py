@@ -145,6 +145,15 @@ def rbd_parent(rig: Rig, pool_name: str, image: str) -> str:
     return "{pool}/{image}@{snapshot}".format(**parent) if parent else ""
 
 
+def pool_contents(rig: Rig, pool_name: str) -> set[str]:
+    """The images and snapshots of `rbd ls -l`, and the images of `rbd trash ls`."""
+    rbd = ("rbd", "--conf", str(settings(rig)), "--format=json", "--log-to-stderr=false", "--err-to-stderr=false")
+    listed = json.loads(_run(rig, *rbd, "ls", "-l", pool_name))
+    trashed = json.loads(_run(rig, *rbd, "trash", "ls", "--all", pool_name))
+    names = {f"{each['image']}@{each.get('snapshot', '')}" for each in listed}
+    return names | {f"trash/{each['name']}" for each in trashed}
+
+
 def empty_trash(rig: Rig, pool_name: str) -> None:
     """CommandFailed when an image in it still has clones."""
     _run(rig, "rbd", "--conf", settings(rig), "trash", "purge", pool_name, timeout_seconds=180)

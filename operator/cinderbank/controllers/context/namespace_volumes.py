@@ -22,7 +22,7 @@ from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.kube.pvc.volume_owners import VolumeOwner, VolumeOwners
 from cinderbank.lineage import CREATED_EMPTY
 from cinderbank.ports.cloud import Cinder
-from cinderbank.runs.intents import BACKUP_TAG, RESTORE_TAG, STANDBY_TAG
+from cinderbank.runs.intents import BACKUP_TAG, RESTORE_TAG, STANDBY_TAG, is_delta_snapshot_name
 from cinderbank.runs.pvc.interface import PvcFacts
 
 NAMESPACE_TAG = "cinderbank.io/namespace"
@@ -33,7 +33,9 @@ that has given the volume to that namespace."""
 MAX_SNAPSHOTS_PER_VOLUME = 4
 """The members of a set take their snapshots before they queue, so the transfer slots do not limit these."""
 
-_UNRESTRICTED = frozenset({"url", "volume_types", "availability_zones", "quota_left", "messages", "delete_snapshot"})
+_UNRESTRICTED = frozenset(
+    {"url", "max_microversion", "volume_types", "availability_zones", "quota_left", "messages", "delete_snapshot"}
+)
 """Facts about the project, and methods that get their IDs only from `snapshots_tagged` or `volumes_tagged`."""
 _FOR_OWN_VOLUME = frozenset(
     {"volume_encryption", "set_description", "add_metadata", "upload_to_image", "set_bootable"}
@@ -120,19 +122,30 @@ class NamespaceVolumes:
     def volumes_tagged(self, key: str, value: str) -> Sequence[VolumeFacts]:
         return self._select_own(self.cinder.volumes_tagged(key, value))
 
-    def find_snapshot(self, snapshot_id: SnapshotId) -> None:
-        """Find nothing: an existing snapshot may have the data of its volume's previous owner."""
+    def find_snapshot(self, snapshot_id: SnapshotId) -> SnapshotFacts | None:
+        """Find only that of a delta restore. Any other snapshot may have the data of its volume's previous owner."""
+        found = self.cinder.find_snapshot(snapshot_id)
+        if found is None or not is_delta_snapshot_name(found.name):
+            return None
+        own = self.cinder.snapshots_tagged(NAMESPACE_TAG, self._tag)
+        return next((each for each in own if each.id == snapshot_id), None)
 
     def snapshots_tagged(self, key: str, value: str) -> Sequence[SnapshotFacts]:
         found = self.cinder.snapshots_tagged(key, value)
         if key != STANDBY_TAG:  # the other tags are generated IDs, which a team cannot choose
             return found
-        return [each for each in found if each.volume_id in self._shown or self.find_volume(each.volume_id)]
+        return [each for each in found if self._may_see_standby_snapshot(each)]
+
+    def _may_see_standby_snapshot(self, snapshot: SnapshotFacts) -> bool:
+        if is_delta_snapshot_name(snapshot.name):
+            # It must be deleted even if the old volume has left the namespace. Its name has the UID of its standby,
+            # and `create_volume_from_snapshot` checks who owns the data.
+            return True
+        return snapshot.volume_id in self._shown or self.find_volume(snapshot.volume_id) is not None
 
     def create_snapshot(self, volume_id: VolumeId, *, metadata: Mapping[str, str], **fields: Any) -> SnapshotFacts:
         if BACKUP_TAG not in metadata:
-            self._shown.pop(volume_id, None)
-            self._require_own(volume_id)
+            self._require_own_data(volume_id)
         else:
             self.require_bound(volume_id)
             self._mark_if_given(self._require_own(volume_id))
@@ -150,16 +163,13 @@ class NamespaceVolumes:
     ) -> VolumeFacts:
         with self.quota_lock:
             if BACKUP_TAG not in metadata:
-                self.require_quota(snapshot.size_gib, self._require_own(snapshot.volume_id).volume_type)
+                source = self._require_own_data(snapshot.volume_id)
+                self.require_quota(fields.get("size_gib") or snapshot.size_gib, source.volume_type)
             return self.cinder.create_volume_from_snapshot(snapshot, metadata=self._with_tag(metadata), **fields)
 
     def clone_volume(self, source_id: VolumeId, *, metadata: Mapping[str, str], **fields: Any) -> VolumeFacts:
-        self._shown.pop(source_id, None)
         with self.quota_lock:
-            source = self._require_own(source_id)
-            if _was_restored(source) and not self._cached_namespaces_of(source_id):
-                # It had a PersistentVolume, which an administrator deletes to give the volume away.
-                raise self._not_found_error(source_id)
+            source = self._require_own_data(source_id)
             self.require_quota(fields["size_gib"], source.volume_type)
             return self.cinder.clone_volume(source_id, metadata=self._with_tag(metadata), **fields)
 
@@ -211,6 +221,15 @@ class NamespaceVolumes:
 
     def _require_own(self, volume_id: VolumeId) -> VolumeFacts:
         if (volume := self._shown.get(volume_id) or self.find_volume(volume_id)) is None:
+            raise self._not_found_error(volume_id)
+        return volume
+
+    def _require_own_data(self, volume_id: VolumeId) -> VolumeFacts:
+        """Return a volume whose data is about to be copied, after checking again that it is this namespace's."""
+        self._shown.pop(volume_id, None)
+        volume = self._require_own(volume_id)
+        if _was_restored(volume) and not self._cached_namespaces_of(volume_id):
+            # It had a PersistentVolume, which an administrator deletes to give the volume away.
             raise self._not_found_error(volume_id)
         return volume
 

@@ -83,8 +83,8 @@ class OrphanCleaner:
         outcome = status.get("outcome") or {}
         is_in_use = raw["kind"] != VOLUME_BACKUP and not outcome.get("final") and self._release_pvc(VolumeRestore(raw))
         steps = {str(each.get("step")) for each in status.get("intents") or ()}
-        if outcome.get("final"):  # cleaned up, but a request without a response may still create something
-            steps = {each for each in steps if each.startswith(intents.LOST)}
+        if outcome.get("final"):  # a snapshot may remain, and an unanswered request may still create something
+            steps = {each for each in steps if intents.outlives_run(each)}
         if {each.removeprefix(intents.LOST) for each in steps}.isdisjoint(intents.MADE_IN_CLOUD):
             return
         uid, backup_id, volume = metadata["uid"], BackupId(str(status.get("backupID"))), ""
@@ -110,6 +110,8 @@ class OrphanCleaner:
             "images": images,
             "since": self._clock.now().isoformat(),
         }
+        if any(each.removeprefix(intents.LOST) == intents.DELTA_SNAPSHOT for each in steps):
+            data["snapshot"] = intents.delta_snapshot_name(uid)
         self._create_record(f"left-{uid}", data)
         if nodes_project := status.get("nodesProject"):  # its volume may have been moved there
             self._create_record(f"left-{uid}-nodes", {**data, "project": nodes_project})
@@ -224,6 +226,8 @@ class OrphanCleaner:
         key, _, value = data["tag"].partition("=")
         volumes = [each for each in (cinder.volumes_tagged(key, value) if key else ()) if _is_orphan(each, data)]
         snapshots = cinder.snapshots_tagged(key, value) if key else ()
+        if "snapshot" in data:  # a delta restore whose volume stays has no tag in its record
+            snapshots = cinder.snapshots_named(data["snapshot"])
         images = existing_images(image for name in data["images"].split() for image in glance.images_named(name))
         # The PersistentVolume of a Job's device is about to go. Any other is an administrator's, who gets the alert.
         held = project.persistent_volumes() if volumes else ()

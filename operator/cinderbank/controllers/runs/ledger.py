@@ -72,7 +72,7 @@ class RunLedger:
             leave=lambda: self._leave(key),
             hand_over=lambda volume_id: self._hand_over(project, volume_id),
             stored_steps={each.get("step") for each in status.get("intents") or ()},
-            was_final=bool((status.get("outcome") or {}).get("final")),
+            had_cleaned_up=has_cleaned_up(raw),
         )
 
     def _enter(self, key: Key, project: ProjectKey, memory: Memory, *, is_drill: bool) -> None:
@@ -118,7 +118,7 @@ class _TrackedRecords:
     leave: Callable[[], None]
     hand_over: Callable[[VolumeId], None]
     stored_steps: set[str]
-    was_final: bool
+    had_cleaned_up: bool
 
     def remember(self, memory: Memory, report: RunReport) -> None:
         if _uses_cloud(memory):
@@ -142,16 +142,24 @@ class _TrackedRecords:
         self.records.add_finalizer()
 
     def remove_finalizer(self) -> None:
-        if not self.was_final:
-            self.leave()  # the operator gives the run up, and has reported what remains
+        if not self.had_cleaned_up:
+            self.leave()  # its snapshot has just gone, or the operator gives it up and has reported what remains
         self.records.remove_finalizer()
 
     def event(self, reason: str, message: str, *, warning: bool = False) -> None:
         self.records.event(reason, message, warning=warning)
 
 
+def has_cleaned_up(raw: Raw) -> bool:
+    """Return `intents.has_cleaned_up` for an object whose status may be invalid."""
+    status = raw.get("status") or {}
+    if any(each.get("step") == intents.DELTA_SNAPSHOT for each in status.get("intents") or ()):
+        return False
+    return bool((status.get("outcome") or {}).get("final"))
+
+
 def _uses_cloud(memory: Memory) -> bool:
-    return not memory.is_final and any(each.step in intents.MADE_IN_CLOUD for each in memory.intents)
+    return not intents.has_cleaned_up(memory) and any(each.step in intents.MADE_IN_CLOUD for each in memory.intents)
 
 
 def _may_have_persistent_volume(memory: Memory) -> bool:
@@ -177,6 +185,9 @@ def _names_in_cloud(uid: str, memory: Memory, *, is_drill: bool) -> dict[str, st
     if is_drill:
         images = f"{image} {intents.drill_image_name(uid)}"
         return {"tag": f"{intents.RESTORE_TAG}={uid}", "volume": intents.drill_volume_name(uid), "images": images}
+    if memory.is_final:
+        # Only the snapshot of a delta restore remains. The volume is the team's.
+        return {"tag": "", "volume": "", "images": image, "snapshot": intents.delta_snapshot_name(uid)}
     if memory.standby is not None or _may_have_persistent_volume(memory):
         # A standby's volume may be the only copy of the data, and an earlier release hands a volume over without the tag.
         return {"tag": "", "volume": "", "images": image}

@@ -130,7 +130,7 @@ class RunReconciler(ABC):
     def _reserve_quota(self, key: Key, raw: Raw, request: Any, memory: Any, project: str = "") -> None:
         """Record for the other runs of the project how much quota this run holds, and how much it still needs."""
         quota, now = self._context.turns.quota, self._context.clock.now()
-        if memory.outcome is not None and memory.outcome.final:
+        if intents.has_cleaned_up(memory):
             quota.forget(key, now)
             return
         needs_of = backup_quota_states if key.kind == VOLUME_BACKUP else restore_quota_states
@@ -299,7 +299,7 @@ class RunReconciler(ABC):
         falls back on the cloud that it had opened before, and works without a bank if it has to."""
         context, credentials = self._context, spec.cloud_credentials_ref
         is_deleted = "deletionTimestamp" in raw["metadata"]
-        is_ending = (is_deleted or bool(spec.cancel)) if memory.outcome is None else not memory.outcome.final
+        is_ending = (is_deleted or bool(spec.cancel)) if memory.outcome is None else not intents.has_cleaned_up(memory)
         has_begun = bool(memory.intents or memory.outcome or getattr(memory, "swap", None))
         cloud, bank = self._opened.get(key.uid, (None, None))
         try:

@@ -13,7 +13,7 @@ from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.cluster_access import unrestricted
 from cinderbank.controllers.context.orphans import CLUSTER_BANK_KEY, OrphanProject
 from cinderbank.controllers.runs.devices import delete_device
-from cinderbank.controllers.runs.ledger import RUN_LABEL, RunLedger
+from cinderbank.controllers.runs.ledger import RUN_LABEL, RunLedger, has_cleaned_up
 from cinderbank.errors import CinderbankError, Unavailable
 from cinderbank.kube.client import find_object
 from cinderbank.kube.inventory import ProjectKey
@@ -50,7 +50,7 @@ class VanishedRuns:
             self._context.left.keep_vanished(key.uid, entry["data"])
             self._end_transfer(key)
             self._ledger.delete(entry)
-        elif _has_cleaned_up(raw):
+        elif has_cleaned_up(raw):
             self._ledger.delete(entry)
 
     def _end_transfer(self, key: Key) -> None:
@@ -75,13 +75,8 @@ def _key_of(data: Mapping[str, str], uid: str) -> Key:
     return Key(kind, namespace, name, uid)
 
 
-def _has_cleaned_up(raw: Raw) -> bool:
-    outcome = (raw.get("status") or {}).get("outcome") or {}
-    return bool(outcome.get("final"))
-
-
 def is_abandoned(raw: Raw) -> bool:
     """Return True if only another finalizer keeps a deleted run. Ours cannot be added again, so it never cleans up."""
     metadata = raw["metadata"]
     is_released = "deletionTimestamp" in metadata and FINALIZER not in (metadata.get("finalizers") or ())
-    return is_released and not _has_cleaned_up(raw)
+    return is_released and not has_cleaned_up(raw)

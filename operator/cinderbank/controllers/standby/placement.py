@@ -16,6 +16,7 @@ from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, Permanent
 from cinderbank.facts import ENCRYPTION_TAG, VolumeFacts, size_gib
 from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.ports.bank import BackupDescription, source_volume_facts
+from cinderbank.restore.delta_snapshot import deletes_parent_snapshots
 from cinderbank.restore.delta_source import choose_source, related_volumes
 from cinderbank.restore.encryption import encrypted_placement
 from cinderbank.restore.placement import PlacementOptions, PlacementRequest, VolumePlacement, choose_placement
@@ -42,6 +43,7 @@ def with_placements(
     try:
         placer = _VolumePlacer(o, context, cloud)
         quota = cloud.cinder.quota_left()
+        may_use_snapshots = bool(o.spec.delta) and placer.may_use_delta_snapshots()
     except CinderbankError as error:
         return replace(o, placements={each.source: error for each in missing})
     new: dict[str, QuotaNeed] = {}
@@ -51,18 +53,24 @@ def with_placements(
         try:
             found[each.source] = placement = placer.place(backup, is_pvc="/" in each.source)
             if not adoptable_volume(each, o):
-                new[each.source] = QuotaNeed(size_gib(backup.size_bytes), placement.volume_type or "")
+                snapshot = Allocation.HELD if o.requested_delta_snapshot(each) else Allocation.WANTED
+                new[each.source] = QuotaNeed(size_gib(backup.size_bytes), placement.volume_type or "", snapshot)
                 if o.spec.delta and not each.no_delta:
                     sources[each.source] = placer.delta_source(backup, placement)
         except CinderbankError as error:
             found[each.source] = error
-    without_snapshot = (each for each in o.owned_volumes.values() if not o.snapshots_of(each.id))
+    without_snapshot = (each for each in o.owned_volumes.values() if not _holds_snapshot_quota(each, o))
     snapshots = [QuotaNeed(each.size_gib, each.volume_type, volume=Allocation.NONE) for each in without_snapshot]
     if shortage := find_shortage(quota, [*new.values(), *snapshots]):
         found |= dict.fromkeys(
             new, quota_too_small_error(shortage, "a standby needs a volume and a snapshot for each source")
         )
-    return replace(o, placements=found, delta_sources=sources)
+    return replace(o, placements=found, delta_sources=sources, may_use_delta_snapshots=may_use_snapshots)
+
+
+def _holds_snapshot_quota(volume: VolumeFacts, o: StandbyObserved) -> bool:
+    """True if the volume has a snapshot, or was created from one that is deleted before it needs its own."""
+    return bool(o.snapshots_of(volume.id)) or any(each.id == volume.snapshot_id for each in o.delta_snapshots)
 
 
 class _VolumePlacer:
@@ -110,6 +118,16 @@ class _VolumePlacer:
         candidates = related_volumes(self._volumes(), backup)
         return choose_source(candidates, backup, placement, self._offered, size_gib(backup.size_bytes))
 
+    def may_use_delta_snapshots(self) -> bool:
+        return not self._why_no_ceph() and deletes_parent_snapshots(self._cloud.cinder)
+
+    def _why_no_ceph(self) -> str:
+        try:
+            allowed_ceph_keys(self._context.ceph_clusters, self._cloud.secret.namespace, self._cloud, writes=True)
+        except Permanent as error:
+            return error.message
+        return ""
+
     def _read_class_and_zones(self, class_name: str) -> ClusterFacts:
         context = self._context
         zones = self._offered.availability_zones
@@ -125,15 +143,10 @@ class _VolumePlacer:
         context = self._context
         key = self._o.key
         credentials = self._o.spec.cloud_credentials_ref
-        no_ceph = ENCRYPTED_OBSTACLE
+        no_ceph = ENCRYPTED_OBSTACLE if is_encrypted else self._why_no_ceph()
+        if not no_ceph:
+            return ""
         nodes = credentials.nodes_cloud_name
-        try:
-            if not is_encrypted and allowed_ceph_keys(
-                context.ceph_clusters, self._cloud.secret.namespace, self._cloud, writes=True
-            ):
-                return ""
-        except Permanent as error:
-            no_ceph = error.message
         open_nodes = (
             partial(context.clouds.open, key.namespace, credentials.secret_name or "", nodes) if nodes else None
         )

@@ -29,7 +29,7 @@ from cinderbank.model import API_VERSION, FINALIZER
 from cinderbank.ports.cloud import Cinder
 from cinderbank.restore.standby_state import MODIFIED, StandbyMode
 from cinderbank.runs.conditions import error_conditions
-from cinderbank.runs.intents import STANDBY_TAG
+from cinderbank.runs.intents import STANDBY_TAG, is_delta_snapshot_name
 from cinderbank.runs.reconcile import AFTER_EFFECT_SECONDS
 from cinderbank.standby import cleanup, progress, rules, status
 from cinderbank.standby.observed import BankScan, StandbyObserved, tag_of
@@ -120,8 +120,13 @@ class StandbyReconciler:
             )
         restores = self._restores.restores_of(key, {each.lease.uid for each in entries if each.lease})
         volumes = _read_volumes(cinder, key, entries)
-        snapshots = cinder.snapshots_tagged(STANDBY_TAG, tag_of(key))
-        return StandbyObserved(key, spec, is_deleting, self._context.clock.now(), restores, volumes, snapshots)
+        tagged = cinder.snapshots_tagged(STANDBY_TAG, tag_of(key))
+        snapshots = [each for each in tagged if not is_delta_snapshot_name(each.name)]
+        of_old_volumes = [each for each in tagged if is_delta_snapshot_name(each.name)]
+        now = self._context.clock.now()
+        return StandbyObserved(
+            key, spec, is_deleting, now, restores, volumes, snapshots, delta_snapshots=of_old_volumes
+        )
 
     def _advance(self, raw: Raw, before: VolumeStandbyStatus, o: StandbyObserved, cloud: CloudClients) -> float | None:
         """Apply the rules, store the entries, and send their steps. Return the seconds until the next reconciliation."""
@@ -293,6 +298,8 @@ def _create_update(step: CreateUpdate, o: StandbyObserved, api: KubeApi) -> None
         "target": {name: value for name, value in target.items() if value},
         "standby": StandbyMode.UPDATE.value,
     }
+    if step.transport:
+        spec["transport"] = step.transport.value
     owner = {"apiVersion": API_VERSION, "kind": VOLUME_STANDBY, "name": key.name, "uid": key.uid, "controller": True}
     labels = {STANDBY_TAG: key.name[:63].rstrip("-.")}
     created = create_object(api, VOLUME_RESTORE, key.namespace, step.name, spec, labels=labels, ownerReferences=[owner])

@@ -91,13 +91,14 @@ class CephTransport(JobTransport):
             disk, resumes = _RbdDisk(image, reader.geometry.chunk_bytes), image.metadata(_RESTORING_KEY) == marker
             if not resumes and not image.is_new():
                 # The comparison ends with the backup, and a larger clone may have old data after that.
-                is_comparable = not self.volume.clone_of or image.size_bytes == reader.geometry.size_bytes
+                is_comparable = not self.volume.is_clone or image.size_bytes == reader.geometry.size_bytes
                 if transfer.attempt > 1 and is_comparable and compare_disk(reader, disk, meter) is None:
                     return None  # an earlier attempt has finished, and its result was lost
                 raise self._refusal(f"{image.name} is not {self._expected_state}")
+            self._require_stable_ancestors(image)
             image.set_metadata(_RESTORING_KEY, marker)
             lost = None
-            if self.volume.clone_of:
+            if self.volume.is_clone:
                 disk.apply(DiskUpdate(reader, None, meter), is_untouched=False)
             else:
                 lost = write_disk(reader, disk, image.size_bytes, meter, salvage=transfer.salvage, resumes=resumes)
@@ -112,7 +113,7 @@ class CephTransport(JobTransport):
             self._wait_until_unused(image)
             image.lock()
             disk = _RbdDisk(image, reader.geometry.chunk_bytes)
-            if self._mark_as_standby(image, transfer.sequence) and not self.volume.clone_of:
+            if self._mark_as_standby(image, transfer.sequence) and not self.volume.is_clone:
                 write_disk(reader, disk, image.size_bytes, meter, salvage=False, resumes=False)
                 return StandbyUpdateResult(compared_all=True, stamp=image_stamp(image))
             is_untouched = transfer.stamp == image_stamp(image) if transfer.stamp else transfer.is_untouched
@@ -133,8 +134,13 @@ class CephTransport(JobTransport):
             )
         if not is_new and not (last.isdecimal() and int(last) < sequence):
             raise Unsupported(f"a later job has written {image.name}; check the operator's clock", reason=CEPH_UNUSABLE)
+        self._require_stable_ancestors(image)
         image.set_metadata(_STANDBY_KEY, f"{self.volume.volume_id} {sequence}")
         return is_new
+
+    def _require_stable_ancestors(self, image: Image) -> None:
+        if self.volume.clone_of_snapshot and image.has_unstable_ancestor():
+            raise self._refusal(f"the parent of {image.name} is itself a thin clone of a snapshot")
 
     def _wait_until_unused(self, image: Image) -> None:
         for _ in range(_WATCHER_WAIT_SECONDS):
@@ -145,11 +151,15 @@ class CephTransport(JobTransport):
 
     @property
     def _expected_state(self) -> str:
-        return f"an unwritten thin clone of volume {self.volume.clone_of}" if self.volume.clone_of else "empty"
+        if self.volume.clone_of:
+            return f"an unwritten thin clone of volume {self.volume.clone_of}"
+        if self.volume.clone_of_snapshot:
+            return f"an unwritten thin clone of snapshot {self.volume.clone_of_snapshot}"
+        return "empty"
 
     def _refusal(self, why: str) -> Unsupported:
         return Unsupported(
-            f"{why}, so it is not written", reason=DELTA_NOT_USED if self.volume.clone_of else CEPH_UNUSABLE
+            f"{why}, so it is not written", reason=DELTA_NOT_USED if self.volume.is_clone else CEPH_UNUSABLE
         )
 
     def compare(self, transfer: CompareTransfer, reader: BackupReader, meter: ProgressMeter) -> LostRanges | None:

@@ -270,3 +270,16 @@ def test_a_volume_that_was_offered_or_moved_to_the_nodes_is_deleted_too() -> Non
     left.keep({**house.kube.objects[PATH], "status": status})
     house.clock.advance(left.clean())
     assert house.temporaries() == []
+
+
+@pytest.mark.parametrize("step", ["delta-snapshot", "lost-delta-snapshot"])
+def test_the_snapshot_of_a_completed_delta_restore_is_deleted_without_its_volume(step: str) -> None:
+    house = House()
+    tag = {"cinderbank.io/restore-uid": "u-1"}
+    house.cloud.add_volume("restored", metadata=tag)
+    house.clients.cinder.create_snapshot(VOLUME, name="cinderbank-delta-u-1", description="", metadata=tag)
+    users = house.clients.cinder.create_snapshot("restored", name="mine", description="", metadata=tag)
+    noted_restore(house, "Completed", final=True, step=step)
+    for _ in range(2):
+        house.clock.advance(house.left.clean())
+    assert house.temporaries() == [users.id, "restored"]

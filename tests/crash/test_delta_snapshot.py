@@ -1,0 +1,156 @@
+"""The temporary snapshot of a delta restore never delays the data, and is deleted whatever fails."""
+
+from datetime import timedelta
+
+import pytest
+
+from cinderbank.errors import Forbidden, OutcomeUnknown, OverQuota
+from cinderbank.facts import DELTA_NOT_USED, SNAPSHOT_NOT_USED
+from cinderbank.restore.steps import OnDelete
+from cinderbank.runs.intents import RESTORE_TAG, delta_snapshot_name
+from cinderbank.runs.state import Phase, Transport
+from tests.crash import test_ceph, test_delta
+from tests.crash.simulation import crash_points, run
+from tests.crash.test_ceph import after, last_status
+from tests.crash.test_devices import assert_done, assert_failed
+from tests.fakes.cinder import FakeCinder
+
+
+def site(fault="none", **request):
+    made = test_delta.site("Auto", **request)
+    made.cloud.flattens_clones = True
+    made.cloud.flatten_seconds = 30
+    FAULTS[fault][0](made)
+    return made
+
+
+def finish(simulation):
+    memory = test_delta.finish(simulation)
+    assert not simulation.cloud.snapshots and not memory.intents
+    return memory
+
+
+def condition(simulation, name):
+    return next(each for each in simulation.stored.reports[-1].conditions if each.type == name)
+
+
+def failing(request, error):
+    return lambda it: it.faults.fail_next(request, error, times=9)
+
+
+def lose_the_keys(simulation):
+    after("CloneSnapshot", simulation).ceph = test_ceph.no_keys
+
+
+def snapshot_of(simulation, volume_id, name, metadata):
+    return FakeCinder(simulation.cloud).create_snapshot(volume_id, name=name, description="", metadata=metadata)
+
+
+FAULTS = {
+    "none": (lambda it: None, "snapshot"),
+    "no snapshots": (lambda it: it.cloud.quotas.update({"": {"snapshots": 0}}), "clone"),
+    "no gigabytes": (lambda it: it.cloud.quotas.update({"": {"gigabytes": 2}}), "clone"),
+    "hidden quota": (failing("create_snapshot", OverQuota("snapshots")), "clone"),
+    "the snapshot took the quota": (failing("create_volume_from_snapshot", OverQuota("gigabytes")), "clone"),
+    "refused": (failing("create_snapshot", Forbidden("by the policy")), "clone"),
+    "failed snapshot": (lambda it: it.cloud.turn_out("snapshot", "error"), "clone"),
+    "failed volume": (lambda it: it.cloud.turn_out("volume", "error"), "clone"),
+    "another backend": (lambda it: setattr(it.transfers, "ceph_failure", test_ceph.UNUSABLE), "clone"),
+    "no keys": (lose_the_keys, "clone"),
+    "flattened at once": (lambda it: it.transfers.fail_next(DELTA_NOT_USED, retryable=False), "nothing"),
+    "busy source": (lambda it: setattr(it.old, "status", "detaching"), "nothing"),
+}
+"""Each fault, and what the restored volume then starts from."""
+WARNINGS = {"snapshot": [], "clone": [SNAPSHOT_NOT_USED], "nothing": [DELTA_NOT_USED]}
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_a_fallback_needs_no_retry_and_is_reported(fault):
+    start = FAULTS[fault][1]
+    simulation = site(fault, retry_limit=0)
+    memory = finish(simulation)
+    assert_done("restore", simulation)
+    volume = simulation.cloud.volumes[memory.created_volume_id]
+    assert (bool(volume.snapshot_id), bool(volume.source_volume_id)) == (start == "snapshot", start == "clone")
+    assert [each.reason for each in memory.placement.warnings] == WARNINGS[start]
+    assert last_status("restore", simulation).get("deltaUsesSnapshot", False) == (start == "snapshot")
+    assert not simulation.cloud.over_quota
+
+
+@pytest.mark.parametrize("fault", ["none", "refused", "failed snapshot", "another backend", "flattened at once"])
+def test_a_crash_a_cancel_or_a_deletion_at_every_effect(fault):
+    for point in crash_points(range(run(site(fault)).faults.begun), test_ceph.STRIDE):
+        crashed = site(fault)
+        canceled = site(fault)
+        deleted = site(fault, on_delete=OnDelete.DELETE)
+        for each in (crashed, canceled, deleted):
+            each.faults.crashes = {point}
+        finish(crashed)
+        assert_done("restore", crashed)
+
+        def is_due(it, effect=point[0]):
+            return it.faults.begun > effect or it.stored.record.memory.is_final
+
+        run(canceled, until=is_due).request(cancel=True)
+        if finish(canceled).outcome.phase is Phase.COMPLETED:
+            assert_done("restore", canceled)
+        else:
+            assert_failed(canceled, "Canceled")
+        run(deleted, until=is_due).stored.delete()
+        assert run(deleted).stored.gone
+        assert ([*deleted.cloud.volumes], deleted.cloud.snapshots) == (["old"], {})
+
+
+def test_the_restore_is_completed_while_the_volume_is_flattened():
+    simulation = after("DeleteSnapshot", site(size_gib=2, on_delete=OnDelete.DELETE))
+    [snapshot_id] = simulation.cloud.snapshots
+    [target] = simulation.transfers.in_ceph
+    assert (target.clone_of_snapshot, target.size_bytes) == (snapshot_id, 2 << 30)
+    assert simulation.stored.reports[-1].phase is Phase.COMPLETED and condition(simulation, "Ready").status == "True"
+    cleaned_up = condition(simulation, "CleanedUp")
+    assert cleaned_up.status == "False" and snapshot_id in cleaned_up.message
+    simulation.stored.delete()
+    assert run(simulation).stored.gone
+    assert ([*simulation.cloud.volumes], simulation.cloud.snapshots) == (["old"], {})
+
+
+def test_a_snapshot_that_cannot_be_deleted_is_reported_and_tried_again():
+    simulation = after("CloneSnapshot", site())
+    simulation.cloud.flattens_clones = False  # cinder-volume is older than the API
+    run(simulation, until=lambda it: condition(it, "CleanedUp").reason == "CleanUpFailing")
+    assert condition(simulation, "Ready").status == "True" and simulation.stored.record.identity.has_finalizer
+    simulation.cloud.flattens_clones = True
+    finish(simulation)
+    assert condition(simulation, "CleanedUp").status == "True"
+
+
+def test_a_snapshot_that_appears_after_the_end_is_deleted_but_not_that_of_a_user():
+    simulation = site()
+    simulation.faults.fail_next("create_snapshot", OutcomeUnknown("no response"))
+    run(simulation, until=lambda it: it.stored.record.memory.is_final and not it.cloud.snapshots)
+    snapshot_of(simulation, "old", delta_snapshot_name("uid-1"), {RESTORE_TAG: "uid-1"})
+    users = snapshot_of(simulation, "old", "mine", {RESTORE_TAG: "uid-1"})
+    assert [*run(simulation).cloud.snapshots] == [users.id]
+
+
+def test_an_old_volume_that_is_deleted_after_the_plan_leads_to_a_full_restore():
+    simulation = after("PinBackup", site())
+    del simulation.cloud.volumes["old"]
+    assert "not found" in test_delta.why_full(assert_done("restore", simulation))
+
+
+@pytest.mark.parametrize(
+    ("transport", "status", "minutes"),
+    [("Device", "deleting", 30), ("Glance", "deleting", 30), ("Glance", "available", 10), ("Ceph", "deleting", 0)],
+)
+def test_a_backup_creates_no_temporary_volume_while_its_source_may_be_flattened(transport, status, minutes):
+    simulation = test_ceph.site("backup")
+    simulation.request(transport=Transport(transport))
+    cloud = simulation.cloud
+    [source] = cloud.volumes.values()
+    source.snapshot_id = snapshot_of(simulation, cloud.add_volume("old").id, delta_snapshot_name("uid-0"), {}).id
+    cloud.snapshots[source.snapshot_id].next = [(cloud.after(0), status), (cloud.after(1800), "gone")]
+    began = simulation.clock.now()
+    run(simulation, until=lambda it: {"CreateVolume", "StartTransfer"} & {*it.steps})
+    assert (simulation.clock.now() - began) // timedelta(minutes=10) == minutes // 10
+    assert run(simulation).stored.record.memory.outcome.phase is Phase.COMPLETED
