@@ -158,3 +158,23 @@ def a_rollback_a_failover_and_the_way_back_while_deleted_backups_are_listed(site
     site.skip(days=1)
     site.assert_protected()
     site.move_to("site-a-rebuilt", "at B", "--site=site-b")
+
+
+def a_failover_neither_skips_nor_empties_a_namespace_whose_backups_are_unlisted(site):
+    with site.bucket.missing("/shop/"):
+        site.skip(days=1)
+    restore = {"emptyIfNone": {"bankID": site.get(BANK, "shop")["status"]["bankID"]}}
+    site.fail_over(**MANIFEST)
+    done = site.command("restore", "--all-pvcs", "-A", "--dry-run")
+    assert done.code != 0 and mentions(done.text, "stale", "--exclude-namespace shop"), done.text
+
+    site.add_namespace("shop")
+    site.run(MINUTE)
+    spec = {"selector": {"persistentVolumeClaims": DATABASE}, "restore": restore}
+    site.create("VolumeBackupPolicy", "shop", "db", DAILY | spec)
+    source = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "db"}
+    site.add_pvc("shop", "prices", labels=DATABASE["matchLabels"], dataSourceRef=source)
+    site.run(2 * MINUTE)
+    [waiting] = site.all("VolumeRestore")
+    assert mentions(AnyKind(waiting).condition("Ready").message, "stale"), waiting["status"]
+    assert not site.cloud.volumes

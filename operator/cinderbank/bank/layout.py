@@ -205,6 +205,11 @@ def deletion_record(site: str, backup_id: str, volume_id: str) -> str:
     return deletion_records_prefix(site, volume_id) + _valid_backup_id(backup_id)
 
 
+def recent_scrubs() -> str:
+    """Return the key of the list of recent damage reports, which exists only where listings can be stale."""
+    return f"{SCRUBS}recent"
+
+
 def scrubs_prefix(site: str) -> str:
     """Return the prefix of the damage reports of one site."""
     return f"{SCRUBS}{_valid_id(site, is_site, 'site name (a DNS label)')}/"

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
@@ -28,7 +28,7 @@ from cinderbank.bank.format.records import COMMIT_VOID
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, OutOfTime, map_parallel, run_parallel
+from cinderbank.bank.store.interface import ObjectStore, OutOfTime, has_stale_listings, map_parallel, run_parallel
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import VolumeId
 
@@ -82,7 +82,22 @@ class AbsenceProof:
                         yield key
 
         self._check_backups(dict.fromkeys(uncommitted_keys()))
+        if has_stale_listings(self.store):
+            newest = dict.fromkeys(CommitKey(site, max(ids), volume_id) for volume_id, ids in stored)
+            map_parallel(self._check_deleted_backup, newest, READERS)
         return found.volumes.values()
+
+    def _check_deleted_backup(self, key: CommitKey) -> None:
+        """Raise `_DoubtError` if this is a deleted backup of the PVC that is still stored. Retention may have deleted
+        it in favor of a backup that is not listed yet."""
+        if not state.has_tombstone(self.store, *key.session):
+            return
+        with suppress(*redundancy.DAMAGE_ERRORS):  # garbage collection has deleted it, or it was deleted as damaged
+            if self.claim in self.read(key).claims:
+                raise _DoubtError(
+                    f"backup {key.backup_id} (site {key.site}) of this PVC was deleted recently, and a newer one may"
+                    " exist, because listings of this store can be stale"
+                )
 
     def _check_volumes(self, volumes: list[VolumeListing]) -> None:
         several = [each for each in volumes if len(each.ids) > 1]

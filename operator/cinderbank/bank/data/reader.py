@@ -45,13 +45,15 @@ MAX_DECODING_BYTES = 16 << 20
 """The total size of the chunks that are decoded at once. Each needs two more buffers of its size meanwhile."""
 
 
-def find_chunks(store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None) -> ChunkPresence:
+def find_chunks(
+    store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None, *, reads_all_headers: bool = False
+) -> ChunkPresence:
     """Check whether the chunks of a backup exist and can be read. A chunk that a check found damaged counts as missing.
     Stops early at a chunk that is archived or lacks its key, at `MAX_CHECKED_CHUNKS`, or when a TimedStore runs out of
     time. Raises what BackupReader.open and the store raise."""
     reader = BackupReader.open(store, site, backup_id, keys)
     total, checked, missing = reader.geometry.chunk_count, 0, 0
-    listing = ChunkListing(store)
+    listing = ChunkListing(store, reads_all_headers=reads_all_headers)
     try:
         damage = damage_reports.known_damage(store, reader.manifest.sessions, skips_unreadable=True)
         listing.prefetch(reader.manifest.sessions)

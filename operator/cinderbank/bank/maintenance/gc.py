@@ -205,7 +205,7 @@ class GarbageCollector:
                 planner.add(volume, sessions, needs)
                 self._report_volume(volume, sessions, needs, known)
         self._report_plan(planner.plan)
-        if not self._refuse_if_over_limit(planner.plan) and not rules.dry_run:
+        if not self._refuse_if_over_limit(planner.plan, known) and not rules.dry_run:
             self._require_recent_plan()
             self._sweep(known, planner.plan, scanned, stale)
             self._remove_tombstones(known)
@@ -358,9 +358,12 @@ class GarbageCollector:
             report.freed_bytes += deletable.bytes
             report.sessions.append(FreedSession(*session, deletable.why, deletable.objects, deletable.bytes))
 
-    def _refuse_if_over_limit(self, plan: SweepPlan) -> bool:
+    def _refuse_if_over_limit(self, plan: SweepPlan, known: BankInventory) -> bool:
         max_percent = self._rules.max_delete_percent
-        if plan.share_percent <= max_percent:
+        limited_chunks = plan.chunks_to_delete
+        if self._has_stale_listings:
+            limited_chunks -= stale_listings.count_deferred_chunks(plan, known)
+        if 100 * limited_chunks <= max_percent * plan.chunks_seen:
             return False
         self.report.refusal = JobFailed(
             "DeleteShareExceeded",

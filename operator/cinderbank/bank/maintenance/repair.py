@@ -354,7 +354,8 @@ def repair_copies(store: ObjectStore, keys: Keyring | None = None) -> int:
     for found in (comparer.of_bank(), *map(comparer.of_site, state.list_sites(store))):
         try:
             for defect in found:
-                count += defect.mendable
+                if defect.mendable:
+                    count += 1
         except (Forbidden, StoreFull) as error:
             log.info("lost copies are not restored: %s", error.message)
     return count
@@ -427,6 +428,8 @@ class Repair:
                     key.session in each for each in (known.sessions, known.tombs, known.intents)
                 ):
                     continue
+                if self._has_unlisted_marker(key):
+                    continue
                 # It may have ended between two listings.
                 if not state.commit_state(self._store, key) and not state.has_tombstone(self._store, site, session):
                     problem = (
@@ -479,6 +482,8 @@ class Repair:
             key = CommitKey(site, session, volume_id)
             if session in deleted or SessionRef(site, session) in self._known.tombs:
                 continue
+            if self._has_unlisted_marker(key):
+                continue
             commit_state = state.commit_state(self._store, key)
             if commit_state == COMMIT_OK:
                 continue
@@ -498,6 +503,13 @@ class Repair:
             defect = self._check_uncommitted(key, needs)
             if defect is not None:
                 yield defect
+
+    def _has_unlisted_marker(self, key: CommitKey) -> bool:
+        """Return True if the session has begun or was deleted so recently that the listings do not show it."""
+        if not has_stale_listings(self._store):
+            return False
+        has_unlisted_intent = not self._known.is_open(key.session) and state.is_running(self._store, key)
+        return has_unlisted_intent or state.has_tombstone(self._store, *key.session)
 
     def _deleted_backups(self, volume: Volume) -> set[BackupId]:
         return {each for record in self._known.rolls.get(volume, {}).values() for each in record.deleted}
@@ -556,7 +568,8 @@ class Repair:
         for entry in self._data_entries(key, manifest):
             max_bytes = partial(manifest.geometry.most_plain_bytes, entry.index)
             sizes = (listing.size_of(each.ref, each.number) for each in manifest.objects(entry))
-            missing += not all(may_be_chunk(size, max_bytes(is_pack=at > 0)) for at, size in enumerate(sizes))
+            if not all(may_be_chunk(size, max_bytes(is_pack=at > 0)) for at, size in enumerate(sizes)):
+                missing += 1
         return f"{missing} of its chunks are lost" if missing else ""
 
     def _data_entries(self, key: CommitKey, manifest: Manifest) -> Iterator[Entry]:

@@ -15,6 +15,7 @@ from datetime import datetime
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import DeletionRecord
 from cinderbank.bank.layout import CommitKey, SessionRef
+from cinderbank.bank.maintenance.deletion import GarbageReason, SweepPlan
 from cinderbank.bank.maintenance.references import ChunkReferences, ReferenceScanner
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.inventory import BankInventory, Volume
@@ -64,6 +65,12 @@ def find_lost_tombstones(
     keys = [CommitKey(volume[0], each, volume[1]) for each in sorted(needs.deferred)]
     unlisted = [key for key in keys if key.session not in known.tombs]
     return [key for key in unlisted if not state.has_tombstone(store, *key.session)]
+
+
+def count_deferred_chunks(plan: SweepPlan, known: BankInventory) -> int:
+    """Count the planned chunks that their own backup's deletion frees on other stores, where no share limits that."""
+    deleted = (each for each in plan.deletable.values() if each.why is GarbageReason.DELETED)
+    return sum(len(each.chunks) for each in deleted if each.key in known.parts)
 
 
 @dataclass(eq=False, repr=False, kw_only=True)

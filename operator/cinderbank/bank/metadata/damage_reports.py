@@ -21,8 +21,9 @@ from cinderbank.bank import layout
 from cinderbank.bank.format.records import Fields, to_json
 from cinderbank.bank.layout import AttemptRef, CommitKey, SessionRef
 from cinderbank.bank.metadata import state
+from cinderbank.bank.metadata.recent_reports import add_recent, read_recent
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ObjectStore, is_empty
+from cinderbank.bank.store.interface import ObjectStore, has_stale_listings, is_empty
 from cinderbank.errors import CinderbankError, DataCorrupt
 from cinderbank.facts import BackupId, VolumeId
 
@@ -193,7 +194,8 @@ class DamageReport:
 def read_reports(store: ObjectStore, here: str | None = None) -> Iterator[tuple[str, DamageReport | CinderbankError]]:
     """Yield key and content of each damage report, one at a time, or its error if neither copy can be read. With the
     site name `here`, drill reports are reduced to what counts there. To limit the time, pass a `TimedStore`."""
-    for name in sorted({layout.first_copy(row.key) for row in store.list_keys(layout.SCRUBS)}):
+    listed = {layout.first_copy(row.key) for row in store.list_keys(layout.SCRUBS)}
+    for name in sorted(listed.union(read_recent(store))):
         if (parsed := layout.parse_scrub(name)) is None:
             continue
         try:
@@ -243,7 +245,12 @@ def report_drill(store: ObjectStore, here: str, drill: str, backup: layout.Commi
     """Report that the restore drill `drill` (a UUID) restored data that differs from this backup. Idempotent."""
     key = layout.scrub(here, layout.ulid(UUID(drill).int))
     damage = Damage(backups={backup.session: backup.volume_id})
-    redundancy.put(store, key, DamageReport(now, DRILL, damage).dump())
+    put_report(store, key, DamageReport(now, DRILL, damage))
+
+
+def put_report(store: ObjectStore, key: str, report: DamageReport) -> None:
+    redundancy.put(store, key, report.dump())
+    add_recent(store, key)
 
 
 def split_damage(damage: Damage) -> Iterator[Damage]:
@@ -264,6 +271,13 @@ def split_damage(damage: Damage) -> Iterator[Damage]:
 def _limit_ranges(ranges: RangeSet) -> RangeSet:
     pairs = list(ranges)
     return ranges if len(pairs) <= MAX_RANGES else RangeSet([(pairs[0][0], pairs[-1][1])])
+
+
+def _may_be_backup(store: ObjectStore, session: SessionRef) -> bool:
+    try:
+        return state.find_backup(store, *session) is not None
+    except DataCorrupt:
+        return True
 
 
 MAX_UNMERGED_REPORTS = 10
@@ -380,6 +394,9 @@ class DamageLog:
 
     def _deleted_damage(self, store: ObjectStore, unseen: Damage) -> Damage:
         """Return the part of `unseen` (damage that no backup needs any more) whose objects have been deleted."""
+        if has_stale_listings(store):
+            # A session that the check has not seen may only be unlisted.
+            unseen = unseen.of(lambda session: not _may_be_backup(store, session))
         gone = Damage()
         for ref, ranges in unseen.chunks.items():
             stored = RangeSet((number, number) for number, _ in state.stored_chunks(store, ref))

@@ -36,7 +36,7 @@ from cinderbank.bank.layout import AttemptRef
 from cinderbank.bank.maintenance.repair import CopyComparer, Defect, DefectKind, Repair
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
-from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, RangeSet
+from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, RangeSet, put_report
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.concurrency import MAX_POOL_CHUNKS
 from cinderbank.bank.store.interface import (
@@ -491,7 +491,8 @@ class Checker:
         readers: Iterator[Future[BackupReader]],
         newest: Container[layout.CommitKey],
     ) -> None:
-        shared, broken = SharedChunks(ChunkListing(self._store)), Damage()
+        shared = SharedChunks(ChunkListing(self._store, reads_all_headers=has_stale_listings(self._store)))
+        broken = Damage()
         self._prefetch(shared, (key.session for key in keys))
         for key, reader in zip(keys, readers, strict=False):
             damage = Damage()
@@ -552,5 +553,5 @@ class Checker:
         """Write one report and return its key; `damage` must fit into one."""
         key = layout.scrub(self.bank.site, layout.ulid(uuid4().int))
         report = damage_reports.DamageReport(self.bank.now(), self.plan.level, damage)
-        redundancy.put(self._store, key, report.dump())
+        put_report(self._store, key, report)
         return key

@@ -56,7 +56,7 @@ def delete(arguments: argparse.Namespace) -> int:
     if not arguments.yes:
         print("nothing was deleted; add --yes to delete these permanently", file=sys.stderr)
         return OK if arguments.dry_run else USAGE
-    print(f"deleted {len(rows)} backup{'s' * (len(rows) > 1)}", file=sys.stderr)
+    print(f"deleted {len(rows)} backup{'s' if len(rows) > 1 else ''}", file=sys.stderr)
     if hint:
         print(hint, file=sys.stderr)
     return OK

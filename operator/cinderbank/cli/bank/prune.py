@@ -11,6 +11,7 @@ from zoneinfo import ZoneInfo
 from cinderbank.api.volume_backup_policy import RetentionSpec
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing
+from cinderbank.bank.data.reader import find_chunks
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store.interface import has_stale_listings
 from cinderbank.bank.verify.store_check import require_consistent_store
@@ -29,7 +30,7 @@ from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.prune_owners import prune_refusals
 from cinderbank.client.pruning import default_delete_limit, is_operator_backup, retention_verdicts
 from cinderbank.errors import Forbidden, InvalidSpec
-from cinderbank.facts import BackupId, PointKey
+from cinderbank.facts import BackupId, ChunkPresence, PointKey
 from cinderbank.lineage import IMPORTER_TAG, NOT_OWNER
 from cinderbank.policy import retention
 from cinderbank.policy.retention import RetentionReason, RetentionVerdict
@@ -170,13 +171,21 @@ def _plan_retention(
         if not (unchecked := newest - checked):
             return verdicts
         for backup_id in unchecked:
-            chunks, row = bank.find_chunks(bank.site, BackupId(backup_id)), backups[backup_id]
+            chunks = _find_chunks(bank, BackupId(backup_id))
+            row = backups[backup_id]
             if not chunks.is_whole:
                 timed_out = f"only {chunks.looked} of {chunks.total} chunks could be looked up in time"
                 fault = chunks.problem or (f"{chunks.missing} chunks are missing" if chunks.missing else timed_out)
                 backups[backup_id] = row._replace(point=replace(row.point, fault=fault))
         checked |= unchecked
         verdicts = retention_verdicts(list(backups.values()), rules, zone, bank.now(), may_be_stale=may_be_stale)
+
+
+def _find_chunks(bank: StoredBank, backup_id: BackupId) -> ChunkPresence:
+    if has_stale_listings(bank.store):
+        # A lost chunk may still be listed. A request for each one does not fit into the time limit of a scan.
+        return find_chunks(bank.store, bank.site, backup_id, bank.keys, reads_all_headers=True)
+    return bank.find_chunks(bank.site, backup_id)
 
 
 def _report(verdicts: Sequence[RetentionVerdict], backups: dict[str, BackupRow], arguments: argparse.Namespace) -> None:

@@ -15,9 +15,11 @@ from functools import partial
 
 from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.volume_restore import ResolvedStatus, RestoreSelector
+from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank, find_header
 from cinderbank.bank.catalog.selector import Point
-from cinderbank.bank.store.interface import map_parallel
+from cinderbank.bank.metadata import state
+from cinderbank.bank.store.interface import has_stale_listings, is_empty, map_parallel
 from cinderbank.cli.backends.in_cluster import OperatorBackend
 from cinderbank.cli.backends.select import request_of
 from cinderbank.cli.bank_config.file import BankFile, open_store
@@ -106,6 +108,10 @@ class _PreviewBackend(_NamespaceBackend):
             "source": {"id": found.volume_id, "name": found.volume_name, "metadata": dict(found.volume_metadata)},
             "plan": {"sizeGiB": size_gib(found.size_bytes), "warnings": resolved.get("warnings")},
         }
+
+
+def _has_stored_backups(bank: StoredBank) -> bool:
+    return not is_empty(bank.store, *map(layout.backups_prefix, state.list_sites(bank.store)))
 
 
 def _is_own(point: Point, namespace: str) -> bool:
@@ -221,6 +227,17 @@ class ClusterRestore:
                 raise InvalidSpec(
                     f"its PVCs have backups only of {format_names(sites)}; omit --site, or add --exclude-namespace {name}",
                     reason="NoBackupFits",
+                )
+            if has_stale_listings(store):
+                if not points and _has_stored_backups(bank):
+                    # Retention may have deleted the listed backups in favor of unlisted ones.
+                    raise InvalidSpec(
+                        "its bank lists only deleted or unfinished backups, but listings of this store can be stale; try"
+                        f" again later, or add --exclude-namespace {name}",
+                        reason="NoBackupFits",
+                    )
+                notes.append(
+                    f"namespace {name}: listings of this store can be stale; check that the plan has every PVC"
                 )
             if not wanted:
                 return RestorePlan("", [], [*notes, f"namespace {name} is skipped: its bank has no PVC"])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import partial
@@ -18,7 +18,7 @@ from cinderbank.bank.format.records import COMMIT_OK, COMMIT_VOID, TombstoneCaus
 from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.copy_ids import MAX_COPY_IDS, copy_ids
-from cinderbank.bank.store.interface import ObjectStore, is_older
+from cinderbank.bank.store.interface import ObjectStore, has_stale_listings, is_older
 from cinderbank.controllers.bank.reconciler import (
     NEXT_STEP_SECONDS,
     NOT_STARTED,
@@ -58,12 +58,18 @@ class ExpiredCopy:
 
 
 def compare_banks(
-    source: StoredBank, target: StoredBank, encrypted: set[BackupId], *, allow_plain: bool
+    source: StoredBank,
+    target: StoredBank,
+    encrypted: set[BackupId],
+    *,
+    allow_plain: bool,
+    expected: Iterable[BackupId] = (),
 ) -> tuple[list[CommitKey], list[ExpiredCopy]]:
     """Return the backups of the source's site that lack an intact copy, newest first, and the expired copies.
 
     Anybody who can write to an encrypted target could add a plain backup, so one counts only if the bank accepts them
     and `allow_plain` is true. `encrypted` caches the ids of encrypted copies, to read each commit record once.
+    `expected` are the backups that have a VolumeBackup, which a stale listing of the source may omit.
     """
     site = source.site
     source_store, target_store = source.within(MAX_SCAN_SECONDS), target.within(MAX_SCAN_SECONDS)
@@ -75,11 +81,14 @@ def compare_banks(
         if counts_plain or _is_encrypted(target_store, key, encrypted)
     }
     intact = copies.keys() - _damaged_backup_ids(target_store, site)
-    missing = [
-        key
-        for key in _list_backups(source_store, site, (COMMIT_OK, state.COMMIT_DAMAGED))
-        if not any(each in intact for each in copy_ids(key.backup_id))
-    ]
+    listed = _list_backups(source_store, site, (COMMIT_OK, state.COMMIT_DAMAGED))
+    missing = [key for key in listed if intact.isdisjoint(copy_ids(key.backup_id))]
+    may_be_stale = has_stale_listings(source_store)
+    if may_be_stale:
+        without_copy = {each for each in expected if intact.isdisjoint(copy_ids(each))}
+        unlisted = without_copy - {key.backup_id for key in missing}
+        found = (state.find_backup(source_store, site, each) for each in sorted(unlisted))
+        missing = sorted([*missing, *filter(None, found)])
     incomplete = {key.volume_id for key in missing}
     now = source.now()
     expired = [
@@ -89,6 +98,12 @@ def compare_banks(
         for copy_id in copy_ids(backup_id)
         if copy_id in copies and copies[copy_id] not in incomplete
     ]
+    if may_be_stale:
+        staying = intact - {each.copy_id for each in expired}
+        emptied = {copies[each.copy_id] for each in expired} - {copies[each] for each in staying}
+        # A newer backup may be unlisted. Its base, even a deleted one, is then still stored, so the last copies stay.
+        in_use = {each for each in emptied if state.sessions_of_volume(source_store, site, each)}
+        expired = [each for each in expired if copies[each.copy_id] not in in_use]
     return missing[::-1], expired
 
 
@@ -179,6 +194,8 @@ class _BankPair:
     transfers: Transfers
     may_delete: Callable[[], bool]
     """Returns False if a ClusterBackupBank that provides one of the banks no longer selects the namespace."""
+    expected: Callable[[], Iterable[BackupId]]
+    """Returns the backups of the source that have a VolumeBackup."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -209,7 +226,7 @@ class _CopyProgress:
 
     def compare(self, pair: _BankPair, now: datetime) -> None:
         self.missing, self.expired = compare_banks(
-            pair.source, pair.target, self.encrypted_ids, allow_plain=self.allow_plain
+            pair.source, pair.target, self.encrypted_ids, allow_plain=self.allow_plain, expected=pair.expected()
         )
         self.compared_at = now
         still_open: set[str] = {key.backup_id for key in self.missing}
@@ -309,7 +326,14 @@ class CopyReconciler:
             raise Conflict("spec.copyTo has changed")
         transfers = self._context.transfers.of(key, self._context.job_access(first, target=other))
         may_delete = partial(self._is_selected, key.namespace, first, other)
-        return _BankPair(first.bank, other.bank, transfers, may_delete)
+        return _BankPair(
+            first.bank, other.bank, transfers, may_delete, partial(self._expected_backups, key, first.bank.site)
+        )
+
+    def _expected_backups(self, bank: Key, own_site: str) -> Iterator[BackupId]:
+        for site, backup_id, _ in self._context.inventory.committed_to(bank).values():
+            if site == own_site and layout.is_backup_id(backup_id):
+                yield backup_id
 
     def _is_selected(self, namespace: str, *banks: OpenBank) -> bool:
         parents = [each.spec.cluster_bank for each in banks if each.spec.cluster_bank]

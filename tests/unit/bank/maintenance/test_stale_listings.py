@@ -11,6 +11,7 @@ from cinderbank.bank.catalog.volume_listing import running_sessions
 from cinderbank.bank.data.incremental import choose_base
 from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
 from cinderbank.bank.format.records import BaseRef
+from cinderbank.bank.maintenance.gc import GcRules
 from cinderbank.bank.maintenance.repair import Repair
 from cinderbank.bank.metadata.inventory import read_deletion_records
 from cinderbank.bank.metadata.keyring import add_kek, remove_kek, replace_kek
@@ -18,11 +19,13 @@ from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, Level
 from cinderbank.bank.verify.store_check import list_writers, register_writer
+from cinderbank.controllers.bank.copies import ExpiredCopy, compare_banks
 from cinderbank.errors import BrokenInvariant, InvalidSpec, SourceGone, StoreFull, Unavailable, Unsupported
 from tests.crash.bank.actors import Invariant, Lost, collection, needs, sealed_backups, write
 from tests.crash.bank.scheduler import Scheduler, Shuffled
 from tests.crash.bank.whole_bank import DAY, chunks, numbered
 from tests.fakes.backups import READER, SITE, VOLUME, back_up, bank_on
+from tests.fakes.object_store import MemoryStore
 from tests.fakes.replicated_store import ReplicatedStore
 from tests.fakes.volumes import read_backup
 from tests.sweeps import sampled
@@ -215,18 +218,78 @@ def test_a_closed_intent_is_no_running_session(store, scheduler):
     assert repair(store, mends=False) == []
 
 
-def test_unlisted_chunks_are_no_damage(store):
+def check(store, level=Level.EXISTENCE):
+    verdicts = []
+    Checker(bank_on(store), CheckPlan(level), verdicts.append, print, print).run()
+    return [each.outcome is CheckOutcome.OK for each in verdicts]
+
+
+def test_a_check_trusts_neither_a_missing_row_nor_a_listed_one(store):
     with store.missing("/chunks/"):
         make(store, NEW, "ab")
+    assert check(store) == [True]
+    store.now += SETTLED
+    assert check(store) == [True]
+    with store.missing():
+        store.delete_many([max(stored_chunks(store))])
+    assert check(store) == [False]
 
-    def check():
-        verdicts = []
-        Checker(bank_on(store), CheckPlan(Level.EXISTENCE), verdicts.append, print, print).run()
-        return [each.outcome is CheckOutcome.OK for each in verdicts]
 
-    assert check() == [True]
-    store.delete_many([min(stored_chunks(store))])
-    assert check() == [False]
+def test_an_unlisted_damage_report_counts(store):
+    make(store, BASE, "ab")
+    name = max(stored_chunks(store))
+    store.flip(name, 8 * len(store.objects[name]) - 9)
+    with store.missing():
+        assert check(store, Level.FULL) == [False]
+    assert bank_on(store).damaged_backups() == {(SITE, BASE)}
+    make(store, NEW, "ab", BASE)
+    assert read_backup(store, NEW) == chunks("ab")
+
+
+def test_a_check_that_does_not_list_a_backup_keeps_its_damage(store):
+    make(store, BASE, "ab")
+    with store.missing():
+        make(store, NEW, "xy")
+    bank_on(store).report_difference(SITE, NEW, VOLUME, READER)
+    assert check(store) == [True]
+    assert bank_on(store).damaged_backups() == {(SITE, NEW)}
+
+
+def test_an_unlisted_intent_or_tombstone_is_no_defect(store, scheduler):
+    make(store, BASE, "ab")
+    with store.missing("/intents/", "/beats/", "/tombs/", "/rolls/"):
+        scheduler.start_backup(NEW, "xy", ())
+        delete(store, BASE)
+    assert repair(store, mends=False) == []
+
+
+def test_the_share_limit_does_not_hold_back_what_a_deletion_frees_elsewhere(store):
+    make(store, BASE, "ab")
+    delete(store, BASE)
+    store.now += SETTLED
+    assert collection(store, SITE, GcRules()).refusal is None
+    assert stored_chunks(store) == set()
+
+
+def test_the_last_copy_stays_while_a_newer_backup_may_be_unlisted(store):
+    target = MemoryStore()
+    for each in (store, target):
+        make(each, OLD, "ab")
+    compare = partial(compare_banks, bank_on(store, now=lambda: store.now), bank_on(target), set(), allow_plain=True)
+    make(store, BASE, "ab", OLD)
+    delete(store, OLD)
+    store.now += SETTLED
+    with store.missing():
+        make(store, NEW, "ab", BASE)
+    delete(store, BASE)
+    assert compare() == ([], [])
+    assert compare(expected=[NEW]) == ([(SITE, NEW, VOLUME)], [])
+
+    delete(store, NEW)
+    for _ in range(2):
+        store.now += SETTLED
+        collection(store, SITE)
+    assert compare() == ([], [ExpiredCopy(OLD, OLD)])
 
 
 def test_a_chunk_that_is_only_listed_is_stored_again(store):
