@@ -9,6 +9,7 @@ from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path, secret_path
 from cinderbank.ports.jobs import RestoreTransfer
 from tests.life.clock import HOUR, MINUTE
+from tests.life.jobs import JOB_SECONDS
 from tests.life.team import CLAIMS
 
 BY_LABEL = ("--selector", "app=db")
@@ -65,6 +66,8 @@ def roll_back(life):
 
 
 def fail_to_roll_back(life, backup, words):
+    """The transfer of this backup fails when the other member of the set has long been ready to swap."""
+
     def state():
         claims = [life.kube.get(pvc_path("team", name))["metadata"] for name in CLAIMS]
         volumes = [each["spec"] for each in life.kube.stored(persistent_volume_path())]
@@ -73,9 +76,11 @@ def fail_to_roll_back(life, backup, words):
     jobs, before = life.site.jobs["transfer"], state()
     failure = JobFailed("DataCorrupt", "a chunk has another hash", retryable=False)
     jobs.failure_of = lambda job: isinstance(job, RestoreTransfer) and job.backup_id == backup.id and failure
+    jobs.seconds_of = lambda job: 2 * MINUTE if jobs.failure_of(job) else JOB_SECONDS
     done = restore(life, *words)
     life.site.run(HOUR)
     jobs.failure_of = lambda job: None
+    jobs.seconds_of = lambda job: JOB_SECONDS
     assert done.code and state() == before, f"swap: a set that failed has changed {before} to {state()}. {done.text}"
     life.promises.seen["set failed"] += 1
 

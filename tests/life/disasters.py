@@ -91,6 +91,8 @@ def a_volume_fails_for_weeks(life):
             _write(life, *APPS)
             life.skip(6 * DAY + (AFTER_THE_SCHEDULE - life.site.clock.seconds) % DAY)
             _run_until(life, lambda: _are_backed_up(life, healthy) and life.is_calm())
+        for each in complete:
+            assert each in life.team.whole(each.disk), f"retention: {each.id} of the last complete run is deleted"
         other = _site_b(life)
         refused = other.runs(*RUNBOOK, code=1)
         assert "NoCommonRun" in refused.text, f"failover: {refused.text}"

@@ -37,6 +37,7 @@ class Jobs:
         self.pod_problem = ""
         """While it is set, no Pod starts."""
         self.failure_of = lambda request: None
+        self.seconds_of = lambda request: JOB_SECONDS
 
     def of(self, key, access):
         return ObjectJobs(partial(self.observe, key), partial(self.start, key, access), partial(self.forget, key))
@@ -48,7 +49,7 @@ class Jobs:
 
     def start(self, key, access, request):
         with self.site.faults.effect("start_job"):
-            self.running[key] = self.site.clock.seconds + JOB_SECONDS, request, access
+            self.running[key] = self.site.clock.seconds + self.seconds_of(request), request, access
 
     def forget(self, key):
         self.running.pop(key, None)

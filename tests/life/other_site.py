@@ -134,14 +134,15 @@ def fail_over_and_back(life):
     other.add_bank("main", site="site-b")
     other.write(f"at B after write {team.writes}")
     run_policy(other)
-    site.clock.advance(life.rng.choice((1, 14, 14)) * HOUR)
-    life.promises.can_clean_since = site.clock.now()
-    site.restart()
-    protect(life)
     plan = "restore", *BY_LABEL, "--replace", "--dry-run", "-o", "json"
-    done = site.command(*plan)
-    refusals = done.out.count("--site site-a or --site site-b")
-    assert done.code and refusals == len(BY_NAME), f"failback: it has guessed. {done.text}"
+    for hours in (1, 13):  # within one site, a name stops meaning a copy whose backups ended 12 hours earlier
+        site.clock.advance(hours * HOUR)
+        life.promises.can_clean_since = site.clock.now()
+        site.restart()
+        protect(life)
+        done = site.command(*plan)
+        refusals = done.out.count("--site site-a or --site site-b")
+        assert done.code and refusals == len(BY_NAME), f"failback: it has guessed. {done.text}"
 
     site.kube.merge_patch(POLICY, {"spec": {"suspend": True}})
     team.scale(0)

@@ -105,8 +105,7 @@ MUTANTS = {
         "describe_source",
         "SourceDetails()",
         "green|identity|recovery",
-        "roll_back",
-        NIGHT,
+        "restore_the_claims",
     ),
     "a name is not followed across restores": (
         "bank/catalog/name_resolution.py",
