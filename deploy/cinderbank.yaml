@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: ee5866c0310fbd60
+    cinderbank.io/schema-hash: 061509e4aea9372b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1297,7 +1297,8 @@ spec:
                     type: boolean
                     default: true
                   listAfterWrite:
-                    description: True if an object is listed as soon as it is written. Required.
+                    description: True if an object is listed as soon as it is written. Required, except
+                      on OpenStack Swift and with spec.s3.listingConsistency Eventual.
                     type: boolean
                     default: true
                   deleteVisible:

@@ -302,6 +302,10 @@ class StoreCapabilities:
         """Whether the store can safely hold a bank: acknowledged changes are visible. Conditional PUT is optional."""
         return self.read_after_write and self.list_after_write and self.delete_visible
 
+    def is_sufficient(self, *, expects_stale_listings: bool) -> bool:
+        """Return `fit`, except that a bank which expects stale listings needs only current reads."""
+        return self.read_after_write and self.delete_visible if expects_stale_listings else self.fit
+
 
 @dataclass(frozen=True, slots=True)
 class BackupCount:

@@ -58,8 +58,7 @@ class ReplicatedStore(MemoryStore):
     def _replicate(self, key):
         with self._lock:
             for replica in range(len(self._replicas)):
-                # An unlisted probe would only make a command refuse to run.
-                if "/probes/" not in key and self.misses(replica, key):
+                if self.misses(replica, key):
                     self._due.setdefault((replica, key), self.now + WEEK)
                 else:
                     self._update(replica, key)

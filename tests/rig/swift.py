@@ -54,6 +54,7 @@ class Swift:
     version: str
     folder: Path
     """Has the configuration, the logs and the disks."""
+    tree: Path
 
     @contextmanager
     def without_first_disk(self) -> Iterator[None]:
@@ -64,6 +65,13 @@ class Swift:
             yield
         finally:
             aside.rename(disk)
+
+    def replicate_listings(self) -> None:
+        """Runs Swift's container replicator once, after which every replica lists everything."""
+        config = self.folder / "container-server.conf"
+        program = f"{self.tree}/usr/bin/swift-container-replicator"
+        env = os.environ | swift_tree.environment(self.tree)
+        run("python3", "-c", SERVE, f"{self.tree}/etc/swift", program, config, "--once", "--verbose", env=env)
 
 
 @contextmanager
@@ -105,7 +113,7 @@ def running(version: str, *, replicas: int = 1, region: str = "us-east-1") -> It
             _wait(process, ports[name], folder / f"{name}.log")
         store = Store(SWIFT, f"http://127.0.0.1:{ports['proxy']}", KEYS, region=region)
         store.make_bucket(store.bucket)
-        yield Swift(store, found.split()[-1], folder)
+        yield Swift(store, found.split()[-1], folder, tree)
 
 
 def _configure(tree: Path, folder: Path, kind: str, ports: dict[str, int], region: str) -> Path:
@@ -113,7 +121,7 @@ def _configure(tree: Path, folder: Path, kind: str, ports: dict[str, int], regio
     config.read_string((tree / f"etc/swift/{kind}-server.conf").read_text())
     common = {
         "bind_ip": "127.0.0.1", "bind_port": ports[kind], "workers": 0, "user": "root",
-        "swift_dir": folder, "devices": folder / "disks", "mount_check": False, "fallocate_reserve": 0,
+        "recon_cache_path": folder, "swift_dir": folder, "devices": folder / "disks", "mount_check": False, "fallocate_reserve": 0,
         "log_udp_host": "127.0.0.1", "log_udp_port": ports["syslog"], "log_level": "WARNING",
         # With the defaults, a busy machine postpones the update of a listing until an updater runs.
         "conn_timeout": 120, "node_timeout": 120, "container_update_timeout": 120, "post_quorum_timeout": 120,

@@ -38,6 +38,7 @@ class BankValidation:
     full: str | None = None
     """The error message of a store that is full; None if it accepted our writes."""
     has_patches: bool = False
+    expects_stale_listings: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +68,8 @@ def evaluate_bank(
             reason="BankIdMismatch",
         )
         return BankVerdict(error_conditions(mismatch), None, False)
-    if found.capabilities is not None and not found.capabilities.fit:
+    tested = found.capabilities
+    if tested is not None and not tested.is_sufficient(expects_stale_listings=found.expects_stale_listings):
         # Stalled and not only retried: new backups would not be safe.
         unsuitable = Unsupported("; ".join(found.problems), reason="BankNotConsistent")
         return BankVerdict(error_conditions(unsuitable), found, False)

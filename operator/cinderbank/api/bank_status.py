@@ -93,7 +93,8 @@ class Capabilities(ApiModel):
     read_after_write: bool = True
     """True if an object can be read as soon as it is written. Required."""
     list_after_write: bool = True
-    """True if an object is listed as soon as it is written. Required."""
+    """True if an object is listed as soon as it is written. Required, except on OpenStack Swift and with
+    spec.s3.listingConsistency Eventual."""
     delete_visible: bool = True
     """True if an object is gone as soon as it is deleted. Required."""
     conditional_put: bool

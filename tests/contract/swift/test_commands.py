@@ -43,10 +43,10 @@ def collect_later(store, days):
     """Run a garbage collection that reads a later time from its probe of the store's clock."""
 
     class Later(ForwardingStore):
-        def list_keys(self, prefix, delimiter="", start_after=""):
-            for row in store.list_keys(prefix, delimiter, start_after):
-                is_probe = "/probes/" in row.key
-                yield replace(row, last_modified=row.last_modified + timedelta(days=days)) if is_probe else row
+        def peek(self, row, count_bytes):
+            found = store.peek(row, count_bytes)
+            is_probe = "/probes/" in row.key
+            return replace(found, last_modified=found.last_modified + timedelta(days=days)) if is_probe else found
 
     return collect(Later(store), SITE, rules=GcRules(max_delete_percent=100))
 
@@ -103,14 +103,15 @@ def test_a_deletion_with_a_stale_listing_keeps_the_backup_that_is_not_listed(clu
     assert collect_later(store, days=7).deferred_backups == 1
     assert user.restores(second, SECOND)
 
-    # The other replicas list everything, as all do after a week.
     with cluster.without_first_disk():
         user.run(*GC)
-        assert len(chunks(store)) == 4
-        assert collect_later(store, days=9).deferred_backups == 0
-        assert len(chunks(store)) == 3
-        user.run("bank", "check", "--level", "full")
-        assert user.restores(second, SECOND)
+
+    cluster.replicate_listings()
+    assert len(chunks(store)) == 4
+    assert collect_later(store, days=9).deferred_backups == 0
+    assert len(chunks(store)) == 3
+    assert "1 ok" in user.run("bank", "check", "--level", "full").stdout
+    assert user.restores(second, SECOND)
 
 
 def test_swift_tells_its_name_and_its_times_in_the_headers_of_s3(cluster, user, store):

@@ -277,6 +277,11 @@ def is_older(moment: datetime | None, age: timedelta, now: datetime) -> bool:
 def touch(store: ObjectStore, key: str, body: bytes) -> datetime:
     """Write an object and return its time by the store's clock. Raises Unavailable if the store lists none."""
     store.put(key, body)
+    if has_stale_listings(store):
+        found = peek(store, ListingRow(key, len(body)), 1)
+        written_at = found.last_modified if found else None
+        if moment := written_at or read_server_time(store):
+            return moment
     for row in store.list_keys(key):
         if row.key == key and row.last_modified is not None:
             return row.last_modified

@@ -108,11 +108,18 @@ RACED_KEYS = 3
 
 @dataclass(frozen=True, slots=True)
 class BankHealth:
-    """The result of the self-test. `problems` are for the user; only `capabilities.fit` decides about writing."""
+    """The result of the self-test. `problems` are for the user; only `is_unfit` decides about writing."""
 
     capabilities: StoreCapabilities | None
     """None if the store has never been tested by writing."""
     problems: tuple[str, ...] = ()
+    expects_stale_listings: bool = False
+
+    @property
+    def is_unfit(self) -> bool:
+        """True if the store was tested, and cannot safely hold a bank."""
+        tested = self.capabilities
+        return tested is not None and not tested.is_sufficient(expects_stale_listings=self.expects_stale_listings)
 
 
 def validate(bank: StoredBank, chunk_bytes: int = DEFAULT_CHUNK_BYTES) -> BankHealth:
@@ -125,7 +132,7 @@ def validate(bank: StoredBank, chunk_bytes: int = DEFAULT_CHUNK_BYTES) -> BankHe
     with explain_denied_writes(bank):
         bank.open()
         found = None if bank.read_only else probe(bank.store, bank.site)
-        if found is not None and found.fit:
+        if found is not None and found.is_sufficient(expects_stale_listings=has_stale_listings(bank.store)):
             _probe_full_chunk(bank.store, bank.site, max_object_bytes(chunk_bytes))
             if bank.lock is not None:
                 require_locking(bank.store, bank.site, bank.lock, bank.now(), tries=True)
@@ -142,7 +149,7 @@ def validate_reads(bank: StoredBank, proven: StoreCapabilities | None) -> BankHe
 def _open_and_assess(bank: StoredBank, proven: StoreCapabilities | None) -> BankHealth:
     problems = () if proven is None else tuple(_describe_problems(bank.store, proven))
     bank.open()
-    return BankHealth(proven, problems)
+    return BankHealth(proven, problems, has_stale_listings(bank.store))
 
 
 def _probe_listing(bank: StoredBank) -> None:
@@ -182,13 +189,13 @@ def explain_denied_writes(bank: StoredBank) -> Iterator[None]:
 
 
 def require_consistent_store(bank: StoredBank) -> None:
-    """Raise Unsupported (BankNotConsistent) if the store returns stale reads or listings, which makes writing and
-    deleting unsafe. A full store cannot be tested, and is accepted: it needs deletions."""
+    """Raise Unsupported (BankNotConsistent) if the store returns stale reads, or unexpectedly stale listings, which
+    makes writing and deleting unsafe. A full store cannot be tested, and is accepted: it needs deletions."""
     try:
         found = probe(bank.store, bank.site)
     except StoreFull:
         return
-    if not found.fit:
+    if not found.is_sufficient(expects_stale_listings=has_stale_listings(bank.store)):
         raise Unsupported(_describe_problems(bank.store, found)[0], reason="BankNotConsistent")
 
 
@@ -197,7 +204,7 @@ def _describe_problems(store: ObjectStore, found: StoreCapabilities) -> list[str
         message
         for passed, message in (
             (found.read_after_write, "an object just written cannot be read"),
-            (found.list_after_write, "an object just written is not listed"),
+            (found.list_after_write or has_stale_listings(store), "an object just written is not listed"),
             (found.delete_visible, "an object just deleted still exists"),
         )
         if not passed
@@ -242,7 +249,9 @@ def probe(store: ObjectStore, site: str) -> StoreCapabilities:
         created = store.put(first, body + b"2", if_absent=True)
         conditional = not created and store.get(first, MAX_CONTROL_BYTES) == body
         conditional = conditional and all(_is_create_atomic(store, key) for key in raced)
-    deleted = store.get(first, MAX_CONTROL_BYTES) is None and not any(it.key == first for it in store.list_keys(first))
+    deleted = store.get(first, MAX_CONTROL_BYTES) is None
+    if deleted and not has_stale_listings(store):
+        deleted = not any(it.key == first for it in store.list_keys(first))
     return StoreCapabilities(read, listed, deleted, conditional)
 
 

@@ -288,7 +288,7 @@ class LocalBackend:
 def _require_consistent_store(bank: StoredBank) -> None:
     """Test the store, as the operator does before it uses a BackupBank. Raises Unsupported."""
     health = validate(bank)
-    if health.capabilities is not None and not health.capabilities.fit:
+    if health.is_unfit:
         raise Unsupported("; ".join(health.problems), reason="BankNotConsistent")
 
 

@@ -25,7 +25,8 @@ def verify_store(arguments: argparse.Namespace) -> int:
     credentials could destroy a backup.
 
     The exit code is 69 if the store returns stale reads or listings. A bank is not
-    safe in such a store.
+    safe in such a store. Only OpenStack Swift, or a store with
+    `listingConsistency: Eventual`, may have stale listings.
 
     Examples:
       cinderbank bank verify-store --bank bank.yaml
@@ -56,4 +57,4 @@ def verify_store(arguments: argparse.Namespace) -> int:
         print(*risks, sep="\n")
         for problem in health.problems:
             print(problem, file=sys.stderr)
-    return UNFIT if health.capabilities is not None and not health.capabilities.fit else OK
+    return UNFIT if health.is_unfit else OK

@@ -151,6 +151,7 @@ class BankClients:
             keys=replace(keys, removed_kek_ids=tuple(sorted({*access.removed_key_ids, *keys.removed_kek_ids}))),
             others=others,
             full=full_message,
+            expects_stale_listings=health.expects_stale_listings,
             has_patches=opened.bank.has_patches,
         )
 

@@ -90,6 +90,14 @@ def test_a_key_is_removed_only_with_a_confirmation(server, tmp_path):
         assert bank(server, "key", "remove", old.id, option, query=f"&keyFiles={tmp_path}/new") == code
 
 
+@pytest.mark.parametrize("words", [("verify-store",), GC, ("delete", BACKUP, "--yes")])
+def test_a_store_that_lists_no_new_object_is_accepted_only_in_this_mode(server, words):
+    back_up(server.store, sample("tz"))
+    server.store.lag_lists(100)
+    assert bank(server, *words) == 69
+    assert bank(server, *words, query="&listingConsistency=Eventual") == 0
+
+
 def test_a_wrong_setting_is_refused(server, capsys):
     assert bank(server, "list", query="&listingConsistency=true") == 64
     assert "listingConsistency: neither Eventual nor Strong" in capsys.readouterr().err
