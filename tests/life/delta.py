@@ -188,6 +188,20 @@ def a_standby_is_synced_once_it_is_flattened_and_compared_again(shop, site, old)
 
 
 @_with_snapshots
+def a_standby_reports_a_snapshot_that_cinder_fails_to_delete(shop, site, old):
+    site.cloud.flatten_seconds = MINUTE
+    site.runs("standby", "--all-pvcs", "--delta")
+    site.until(lambda: _is_flattening(site))
+    stuck = next(each for each in site.cloud.snapshots.values() if each.status == "deleting")
+    stuck.next = [(site.cloud.after(1), "error_deleting")]
+    site.until(lambda: site.standby.condition("CleanedUp").reason == "CleanUpFailing", step=5)
+    assert f"--state error {stuck.id}" in site.standby.condition("CleanedUp").message
+    stuck.status = "error"
+    _synced(site, "third")
+    assert site.standby.holds("CleanedUp") and not site.cloud.snapshots
+
+
+@_with_snapshots
 def a_standby_clones_directly_if_the_snapshot_cannot_be_used(shop, site, old):
     def outside_ceph(request):
         snapshot = site.cloud.snapshots.get(request.target.clone_of_snapshot)

@@ -44,7 +44,7 @@ def _summarize(entry: StandbyVolume, o: StandbyObserved) -> _Summary:
         return (
             VolumeState.UPDATING,
             "Updating",
-            "the snapshot of the old volume is deleted, and the volume compared again",
+            "the volume is compared again once the snapshot of the old volume is deleted",
         )
     return VolumeState.CURRENT, "", _skipped_runs_message([entry], o)
 
@@ -117,14 +117,22 @@ def conditions(entries: Sequence[StandbyVolume], o: StandbyObserved, garbage: Se
         synced = Condition("Synced", "False", "Updating", f"in progress: {format_names([*behind, *garbage])}")
     else:
         synced = Condition("Synced", "True", "Synced", f"every volume has the newest complete run{note}")
-    if garbage:
-        cleaned_up = Condition("CleanedUp", "False", "CleaningUp", f"remaining: {format_names(garbage)}")
-    else:
-        cleaned_up = Condition("CleanedUp", "True", "CleanedUp", "")
     kstatus = found or ready_conditions(
         "StandbyReady", f"{len(entries)} of {len(entries)} volumes are ready for a failover{note}"
     )
-    return [*kstatus, synced, cleaned_up, Condition("Accepted", "True", "Accepted", "")]
+    return [*kstatus, synced, _cleaned_up_condition(o, garbage), Condition("Accepted", "True", "Accepted", "")]
+
+
+def _cleaned_up_condition(o: StandbyObserved, garbage: Sequence[str]) -> Condition:
+    if not garbage:
+        return Condition("CleanedUp", "True", "CleanedUp", "")
+    remaining = f"remaining: {format_names(garbage)}"
+    for snapshot in (*o.delta_snapshots, *o.snapshots):
+        if snapshot.status == "error_deleting":  # Cinder refuses to delete it again, so waiting does not help
+            remedy = f"an administrator must reset it: openstack volume snapshot set --state error {snapshot.id}"
+            message = f"{remaining}; snapshot {snapshot.id} is {snapshot.status}, and {remedy}"
+            return Condition("CleanedUp", "False", "CleanUpFailing", message)
+    return Condition("CleanedUp", "False", "CleaningUp", remaining)
 
 
 def _why_not_ready(
