@@ -4,6 +4,8 @@ from functools import partial
 
 from cinderbank.errors import Conflict, Forbidden, OverQuota
 from cinderbank.facts import DELTA_NOT_USED, JobFailed
+from cinderbank.kube.paths import namespace_path
+from cinderbank.runs.intents import STANDBY_TAG
 from tests.life.claim_commands import Shop
 from tests.life.clock import MINUTE
 from tests.life.forks import in_fork
@@ -199,6 +201,24 @@ def a_standby_reports_a_snapshot_that_cinder_fails_to_delete(shop, site, old):
     stuck.status = "error"
     _synced(site, "third")
     assert site.standby.holds("CleanedUp") and not site.cloud.snapshots
+
+
+@_with_snapshots
+def a_deleted_standby_without_credentials_leaves_a_record_of_its_snapshots(shop, site, old):
+    site.job_seconds = 10 * MINUTE
+    site.runs("standby", "--all-pvcs", "--delta")
+    site.run(MINUTE)
+    uid = site.standby.metadata.uid
+    assert site.cloud.snapshots
+    site.kube.merge_patch(namespace_path("team"), {"metadata": {"finalizers": ["kubernetes"]}})
+    for path in [each for each in site.kube.objects if "/namespaces/team" in each]:
+        if site.kube.get(path):
+            site.kube.remove(path)
+    site.restart()
+    site.run(20 * MINUTE)
+    [record] = [raw for path, raw in site.kube.objects.items() if path.endswith(f"/configmaps/left-{uid}")]
+    assert record["data"]["project"]
+    assert {each.metadata[STANDBY_TAG] for each in site.cloud.snapshots.values()} == {record["data"]["standby"]}
 
 
 @_with_snapshots

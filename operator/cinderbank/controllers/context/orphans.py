@@ -16,11 +16,11 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
 
-from cinderbank.api.view import VolumeRestore
+from cinderbank.api.view import VolumeRestore, VolumeStandby
 from cinderbank.errors import CinderbankError, Conflict, Permanent
 from cinderbank.facts import BackupId, VolumeFacts
 from cinderbank.kube.client import KubeApi, is_deleting_or_gone
-from cinderbank.kube.objects import VOLUME_BACKUP, Raw
+from cinderbank.kube.objects import VOLUME_BACKUP, Raw, key_of
 from cinderbank.kube.paths import namespace_path
 from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.kube.status_writer import KubeEvents
@@ -32,6 +32,7 @@ from cinderbank.restore.pvc_state import PvcMode, RollbackStage
 from cinderbank.runs import intents
 from cinderbank.runs.rules import existing_images
 from cinderbank.runs.transport.device import OFFERED
+from cinderbank.standby.observed import tag_of
 
 log = logging.getLogger(__name__)
 
@@ -116,6 +117,28 @@ class OrphanCleaner:
         if nodes_project := status.get("nodesProject"):  # its volume may have been moved there
             self._create_record(f"left-{uid}-nodes", {**data, "project": nodes_project})
 
+    def keep_delta_snapshots(self, standby: VolumeStandby) -> None:
+        """Record the snapshots of old volumes that a deleted VolumeStandby may still have. Its own volumes and their
+        snapshots stay. Idempotent. Raises Unavailable."""
+        metadata = standby.metadata
+        name = tag_of(key_of(standby.raw))
+        data = {
+            "object": f"VolumeStandby {name}",
+            "project": standby.status.project or "",
+            "resources": f"snapshots named {intents.delta_snapshot_name(f'*-{metadata.uid}')}",
+            "tag": "",
+            "volume": "",
+            "images": "",
+            "standby": name,
+            "standbyUID": metadata.uid,
+            "since": self._clock.now().isoformat(),
+        }
+        message = (
+            f"{data['object']} was deleted before its clean-up in the cloud was done. Project: {data['project']}."
+            f" Possibly remaining: {data['resources']}. They are deleted when an object of any namespace uses this project"
+        )
+        self._record_and_log(f"left-{metadata.uid}", data, message)
+
     def keep_vanished(self, uid: str, entry: Mapping[str, str]) -> None:
         """Record and report the possible orphans that an entry of the ledger names. Idempotent. Raises API errors."""
         data = {**entry, "since": self._clock.now().isoformat()}
@@ -168,6 +191,9 @@ class OrphanCleaner:
         )
         if not tag:
             message += ", except for the restored volume and its PersistentVolume, which a workload may need"
+        self._record_and_log(name, data, message)
+
+    def _record_and_log(self, name: str, data: Mapping[str, str], message: str) -> None:
         try:
             self._store_record(name, data, message)
         except Conflict:
@@ -228,6 +254,11 @@ class OrphanCleaner:
         snapshots = cinder.snapshots_tagged(key, value) if key else ()
         if "snapshot" in data:  # a delta restore whose volume stays has no tag in its record
             snapshots = cinder.snapshots_named(data["snapshot"])
+        if "standby" in data:
+            tagged = cinder.snapshots_tagged(intents.STANDBY_TAG, data["standby"])
+            # Its other snapshots may have the only copy of the data, and a later standby can have the same name.
+            temporary = [each for each in tagged if intents.is_delta_snapshot_name(each.name)]
+            snapshots = [each for each in temporary if each.name.endswith(data["standbyUID"])]
         images = existing_images(image for name in data["images"].split() for image in glance.images_named(name))
         # The PersistentVolume of a Job's device is about to go. Any other is an administrator's, who gets the alert.
         held = project.persistent_volumes() if volumes else ()

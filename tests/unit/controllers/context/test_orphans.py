@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from cinderbank.api.backup_bank import BankLimits
+from cinderbank.api.view import VolumeStandby
 from cinderbank.controllers.context.orphans import CLEANUP_TIMEOUT, OrphanCleaner
 from cinderbank.controllers.runs.reconciler import BackupReconciler
 from cinderbank.errors import Forbidden, InvalidSpec
@@ -16,7 +17,7 @@ from cinderbank.kube.objects import VOLUME_BACKUP, Raw, key_of
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
 from cinderbank.kube.status_writer import KubeEvents, StatusWriter
 from cinderbank.metrics import Metrics
-from cinderbank.runs.intents import BACKUP_TAG
+from cinderbank.runs.intents import BACKUP_TAG, STANDBY_TAG
 from tests.fakes.bank import FakeBank
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.clock import FakeClock, FakeIdentities
@@ -283,3 +284,22 @@ def test_the_snapshot_of_a_completed_delta_restore_is_deleted_without_its_volume
     for _ in range(2):
         house.clock.advance(house.left.clean())
     assert house.temporaries() == [users.id, "restored"]
+
+
+def test_of_a_standby_only_its_own_snapshots_of_old_volumes_are_deleted() -> None:
+    house = House()
+    tag = {STANDBY_TAG: "team/dr"}
+    house.cloud.add_volume("standby", metadata=tag)
+    names = ("cinderbank-delta-dr-1-u-1", "cinderbank-delta-dr-1-u-2", "recovery-point-u-1")
+    _, *others = (
+        house.clients.cinder.create_snapshot(VOLUME, name=it, description="", metadata=tag).id for it in names
+    )
+    raw = {
+        "kind": "VolumeStandby",
+        "metadata": {"namespace": "team", "name": "dr", "uid": "u-1"},
+        "status": {"project": "p-1"},
+    }
+    house.left.keep_delta_snapshots(VolumeStandby(raw))
+    for _ in range(2):
+        house.clock.advance(house.left.clean())
+    assert house.temporaries() == [*others, "standby"]
