@@ -83,7 +83,7 @@ class StandbyReconciler:
             if is_torn_down(context.api, key.kind, key.namespace, waited):
                 spec = copy_with(spec, deletion_policy="Retain")
                 if waited >= CLEANUP_TIMEOUT:
-                    return self._give_up(standby)
+                    return self._give_up(raw)
         try:
             cloud = context.open_cloud(
                 ProjectKey.of(key.namespace, credentials), has_begun=standby.is_deleting and bool(before.volumes)
@@ -97,20 +97,21 @@ class StandbyReconciler:
             # Volumes that are to stay anyway do not keep the object waiting for credentials that may never return.
             may_leave_volumes = is_lasting and spec.deletion_policy == "Retain"
             if standby.is_deleting and (not before.volumes or may_leave_volumes):
-                return self._give_up(standby)
+                return self._give_up(raw)
             context.metrics.error(error.reason)
             accepted = Condition("Accepted", "False" if is_lasting else "Unknown", error.reason, error.message)
             self._write(raw, before, (*error_conditions(error), accepted))
             return context.retry_seconds
         return self._advance(raw if has_finalizer else add_finalizer(context.api, raw), before, o, cloud)
 
-    def _give_up(self, standby: VolumeStandby) -> float | None:
+    def _give_up(self, raw: Raw) -> float | None:
         """Release a deleted standby that cannot clean up. A temporary snapshot would keep its old volume for ever."""
+        standby = VolumeStandby(raw)
         entries = standby.status.volumes
         may_be_creating = standby.spec.delta and any(not each.volume_id for each in entries)
         if may_be_creating or any(each.may_be_flattened for each in entries):
             self._context.left.keep_delta_snapshots(standby)
-        return self._remove_finalizer(standby.raw)
+        return self._remove_finalizer(raw)
 
     def _remove_finalizer(self, raw: Raw) -> float | None:
         remove_finalizer(self._context.api, raw)
