@@ -22,7 +22,11 @@ from cinderbank.cli.progress import ProgressDisplay
         ("-n ", ""),
         ("nothing ", ""),
         ("operator --log-format ", "json text"),
-        ("bank gc --", "--bank --context --dry-run --kubeconfig --max-delete-percent --namespace --output --run --yes"),
+        (
+            "bank gc --",
+            "--bank --context --dry-run --kubeconfig --listings-are-current --max-delete-percent --namespace"
+            " --output --run --yes",
+        ),
         ("bank key ", "add generate list remove"),
         ("bank ls", "ls"),
         ("bank ls --bu", "--bucket-time"),
