@@ -20,7 +20,7 @@ from tests.rig.paths import CLONE
 from tests.suites import environment
 from tests.tiers import MEASUREMENTS, ON_FAKES, REQUIRED_CORE_FILES
 
-BUDGET_SHARE = 0.14
+BUDGET_SHARE = 0.1
 """Of the CPU time of all files. With the installation and the linters, it fills less than four minutes on a 2 GHz Xeon."""
 CHEAP_SHARE = 0.0003
 """A file that takes less stays even if it reaches no new line, because its assertions cost almost nothing."""

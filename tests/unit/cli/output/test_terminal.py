@@ -24,8 +24,10 @@ from cinderbank.cli.progress import ProgressDisplay
         ("operator --log-format ", "json text"),
         (
             "bank gc --",
-            "--bank --context --dry-run --kubeconfig --listings-are-current --max-delete-percent --namespace"
-            " --output --run --yes",
+            (
+                "--bank --context --dry-run --kubeconfig --listings-are-current --max-delete-percent --namespace"
+                " --output --run --yes"
+            ),
         ),
         ("bank key ", "add generate list remove"),
         ("bank ls", "ls"),
