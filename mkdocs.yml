@@ -61,6 +61,7 @@ nav:
   - Use the web UI: ui.md
   - Monitoring and alerts: alerts.md
   - Troubleshoot: troubleshooting.md
+  - Suspend a namespace: suspend.md
   - Rename a namespace: rename-namespace.md
   - Work without Kubernetes: bank-cli.md
 - Concepts:

@@ -27,6 +27,18 @@ groups:
       summary: ClusterBackupBank {{ $labels.name }} reports unprotected or Lost PVCs, or is not Ready.
       runbook: docs/alerts.md#cinderbankclusterunprotected
 
+  - alert: CinderbankSuspendedInUse
+    expr: |
+      max without (name) (
+        min without (instance, pod) (last_over_time(cinderbank_policy_suspended_in_use[10m])) == 1
+          unless max without (instance, pod) (last_over_time(cinderbank_policy_team_owned[10m])) == 1
+      )
+    for: 5m  # leaves time to detach the volumes of an application that has just been stopped
+    labels: {severity: critical}
+    annotations:
+      summary: Namespace {{ $labels.namespace }} has attached volumes, but its scheduled backups are suspended.
+      runbook: docs/alerts.md#cinderbanksuspendedinuse
+
   - alert: CinderbankBankNotReady
     expr: |
       max without (instance, pod) (last_over_time(cinderbank_bank_ready[10m])) == 0
@@ -100,6 +112,7 @@ groups:
     # A policy that is Ready without any volume has nothing to back up (NoRemainingPVCs).
     expr: |
       max without (instance, pod) (last_over_time(cinderbank_policy_volumes_selected[10m]))
+        unless max without (instance, pod) (last_over_time(cinderbank_policy_namespace_suspended[10m])) == 1
         unless max without (instance, pod) (last_over_time(cinderbank_policy_rpo_met[10m]))
         unless max without (instance, pod) (last_over_time(cinderbank_policy_rpo_seconds[10m]))
         unless max without (instance, pod) (last_over_time(cinderbank_policy_last_success_timestamp_seconds[10m]))

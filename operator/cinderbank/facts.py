@@ -72,6 +72,11 @@ class VolumeFacts:
     """The volume that Cinder has cloned this one from."""
 
     @property
+    def is_attached(self) -> bool:
+        """An attached volume has another status during an operation, and no server ID if a bare host has it."""
+        return self.status == "in-use" or bool(self.server_ids)
+
+    @property
     def is_clone(self) -> bool:
         """True if the volume began with the data of another volume, or of a snapshot."""
         return self.source_volume_id is not None or self.snapshot_id is not None

@@ -66,6 +66,7 @@ GAUGES = {
     ),
     "cluster_bank_pvcs": (("name", "state"), "Bound PVCs of the cluster: protected, pending, unprotected or skipped."),
     "cluster_bank_lost_pvcs": (("name",), "PVCs of selected namespaces that have the phase Lost."),
+    "cluster_bank_suspended_pvcs": (("name",), "PVCs that are skipped because their namespace is suspended."),
     "cluster_bank_unbound_pvcs": (("name",), "PVCs of selected namespaces that have no volume yet."),
     "cluster_bank_own_bank_only_pvcs": (
         ("name",),
@@ -98,6 +99,8 @@ GAUGES = {
         BY_OBJECT,
         "1 if the last backup of a volume, or its hook, failed, is Stalled or is lost, else 0.",
     ),
+    "policy_namespace_suspended": (BY_OBJECT, "1 if the policy rests because its namespace is suspended, else 0."),
+    "policy_suspended_in_use": (BY_OBJECT, "1 if its namespace is suspended although a volume is attached, else 0."),
     "policy_volumes_selected": (BY_OBJECT, "Number of volumes that the policy selects."),
     "policy_volumes_covered": (BY_OBJECT, "Number of selected volumes with a good backup."),
     "policy_missed_runs": (BY_OBJECT, "Number of missed runs since the policy was created."),

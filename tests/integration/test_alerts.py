@@ -64,6 +64,27 @@ CASES: dict[str, tuple[str, str, dict[str, str], dict[int, bool]]] = {
         },
         {45: False, 75: False, 85: True, 101: False},
     ),
+    "two policies of a suspended namespace see a volume that is detaching, and later one in use": (
+        "CinderbankSuspendedInUse",
+        'namespace="shop"',
+        {f"cinderbank_policy_suspended_in_use{{{each},{A}}}": "1x2 0x16 1x19 0x9" for each in (POLICY, BANK)},
+        {2: False, 8: False, 26: True, 41: False},
+    ),
+    "a team's own policy sees an attached volume": (
+        "CinderbankSuspendedInUse",
+        'namespace="shop"',
+        {f"cinderbank_policy_{each}{{{POLICY},{A}}}": "1x30" for each in ("suspended_in_use", "team_owned")},
+        {30: False},
+    ),
+    "a namespace is suspended for days, and then resumed without a backup": (
+        "CinderbankNoGoodBackup",
+        POLICY,
+        {
+            f"cinderbank_policy_volumes_selected{{{POLICY},{A}}}": f"3x{6 * DAY}",
+            f"cinderbank_policy_namespace_suspended{{{POLICY},{A}}}": f"1x{3 * DAY} 0x{3 * DAY}",
+        },
+        {3 * DAY: False, 6 * DAY: True},
+    ),
     "no PVC remains for a default policy": (
         "CinderbankNoGoodBackup",
         POLICY,

@@ -198,7 +198,7 @@ class Cluster(FakeKube):
         if verb == "PATCH" and isinstance(body, list):  # of this JSON patch, only new values of the spec are modeled
             body = {"spec": next(each["value"] for each in body if each["path"] == "/spec")}
         if verb == "PATCH":
-            return json.dumps(self.merge_patch(path, body))
+            return json.dumps(self.merge_patch(f"{path}?dryRun=All" if "dryRun" in query else path, body))
         if verb == "DELETE":
             return json.dumps(self.delete(path, body["preconditions"]["uid"]))
         if path.rpartition("/")[2] in LISTS:

@@ -11,7 +11,7 @@ from cinderbank.api.selection_status import SelectionStatus
 from cinderbank.model import ApiModel, BackupULID, Conditions, Count, ObjectName, Time
 
 SYNC_ANNOTATION = "cinderbank.io/sync-request"
-"""On a BackupBank: each new value makes the operator sync the catalog at once."""
+"""On a BackupBank: each new value makes the operator sync the catalog at once. A policy is reconciled at once."""
 
 
 class CatalogStatus(ApiModel):

@@ -153,9 +153,13 @@ class PvcCounts(ApiModel):
     pending: Count = 0
     """PVCs whose first backup is not overdue yet."""
     unprotected: Count = 0
-    """PVCs of selected namespaces that lack a policy, a usable bank or a recent good backup."""
+    """PVCs of selected namespaces that lack a policy, a usable bank or a recent good backup, or that are in use while
+    their namespace is suspended."""
     skipped: Count = 0
-    """PVCs without backups that are excluded, are in a namespace that is not selected, or are not Cinder volumes."""
+    """PVCs without backups that are excluded, are in a namespace that is not selected, or are not Cinder volumes.
+    Suspended PVCs also count as skipped."""
+    suspended: Count = 0
+    """Skipped PVCs whose namespace is suspended at this site, and whose volume is not attached."""
     unbound: Count = 0
     """PVCs of selected namespaces that have no volume yet, and are not excluded. They do not affect Protected."""
     lost: Count = 0
@@ -173,8 +177,9 @@ class PvcEntry(ApiModel):
     name: ShortText
     """Name of the PVC."""
     reason: ShortText
-    """Unprotected: NoPolicy, BankNotReady, BackupsFailed or TooOld. Pending: NoBackupYet. Skipped: Excluded,
-    NamespaceNotSelected or NotCinder. Not bound: PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly."""
+    """Unprotected: NoPolicy, BankNotReady, BackupsFailed, TooOld or SuspendedInUse. Pending: NoBackupYet. Skipped:
+    NamespaceSuspended, Excluded, NamespaceNotSelected or NotCinder. Not bound: PVCLost or Unbound. In
+    status.ownBankOnly it is OwnBankOnly."""
     has_earlier_backups: bool | None = None
     """True if its volume has no backup and was not restored, but an earlier PVC of this name has backups. It may have
     been recreated empty."""
@@ -247,6 +252,7 @@ CLUSTER_BACKUP_BANK = Resource(
         Column("Pending", ".status.pvcs.pending", "PVCs that wait for their first backup", type="integer"),
         Column("Unprotected", ".status.pvcs.unprotected", "PVCs without a recent good backup", type="integer"),
         Column("Skipped", ".status.pvcs.skipped", "PVCs that are not selected", type="integer"),
+        Column("Suspended", ".status.pvcs.suspended", "Skipped PVCs of suspended namespaces", type="integer"),
         Column("Lost", ".status.pvcs.lost", "PVCs whose PersistentVolume is gone", type="integer"),
         Column("Checked", ".status.lastCheckTime", "Over 15 minutes means that no operator works", type="date"),
         AGE_COLUMN,

@@ -163,7 +163,8 @@ class VolumeBackupPolicyStatus(ApiModel):
     restored identical data. BackupsSucceeded is False if the last backup of a volume failed, is Stalled or is lost.
     Consistent is present only with hooks, and is True if the newest good backups of all volumes were taken during the
     same freeze. TeamPoliciesOnTime is present, and False, only while the default policy of a ClusterBackupBank backs up
-    PVCs whose own policy misses the cluster's objective."""
+    PVCs whose own policy misses the cluster's objective. Suspended is present only while the whole namespace is
+    suspended (docs/suspend.md)."""
     next_run_time: Time | None = None
     """When the next scheduled run starts."""
     last_run_at: Time | None = Field(alias="lastRunTime", default=None)

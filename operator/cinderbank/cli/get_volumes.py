@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 
+from cinderbank.api.suspension import NAMESPACE_SUSPENDED, SUSPENDED_IN_USE, reports_suspension
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackupPolicy
 from cinderbank.bank.catalog.selector import Point, group_by_volume
 from cinderbank.cli.backends.in_cluster import OperatorBackend
@@ -46,9 +47,10 @@ def get_volumes(names: set[str], arguments: argparse.Namespace) -> int:
             retained = find_retained(backend.cluster, banks)
             if project is None:
                 rows = _without_cloud(backend, rows, banks, retained)
-            rows = _with_protection(rows, banks)
+            policies = list(backend.cluster.all(VOLUME_BACKUP_POLICY))
+            rows = _with_protection(rows, banks, policies)
             say(backend.catalog_state())
-            warn_of_root_disks(backend.cluster.all(VOLUME_BACKUP_POLICY))
+            warn_of_root_disks(policies)
         for each in backend.gaps():
             say(f"Warning: {each.message}")
     rows = [row for row in rows if not names or names & _names_in_row(row)]
@@ -82,9 +84,15 @@ def _has_problem(row: Row) -> bool:
     return row["newestAt"] is None or bool(is_unprotected)
 
 
-def _with_protection(rows: Sequence[Row], banks: Sequence[Raw]) -> list[Row]:
+def _with_protection(rows: Sequence[Row], banks: Sequence[Raw], policies: Sequence[Raw]) -> list[Row]:
     now = datetime.now(UTC)
     states = {each.pvc.volume_id: each.state(now) for each in best_verdicts(banks, now)}
+    if any(map(reports_suspension, map(VolumeBackupPolicy, policies))):
+        # Without a ClusterBackupBank there are no verdicts, and a volume with a policy would look protected.
+        for row in rows:
+            if row["policies"]:
+                reason = SUSPENDED_IN_USE if row["status"] == "in-use" else NAMESPACE_SUSPENDED
+                states.setdefault(row["volumeID"], reason)
     return [{**row, "protection": states.get(row["volumeID"], "")} for row in rows]
 
 

@@ -7,6 +7,7 @@ import time
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 
+from cinderbank.api.suspension import reports_suspension
 from cinderbank.api.view import VolumeBackup, VolumeBackupPolicy, VolumeRestore
 from cinderbank.cli.backends.in_cluster import watch
 from cinderbank.cli.cluster import suggest
@@ -71,6 +72,8 @@ def run_policies(
         if (policy := VolumeBackupPolicy(raw)).spec.suspend:
             resume = suggest(arguments, "schedule", "--name", policy.metadata.name, "--set", "suspend=false")
             say(f"{title(raw)} is suspended, and is skipped. {resume} resumes it.")
+        elif reports_suspension(policy):
+            say(f"{title(raw)} is skipped, as its namespace is suspended. {suggest(arguments, 'resume')} resumes it.")
         else:
             started.append(cluster.api.merge_patch(cluster.path(raw), {"spec": {"trigger": trigger}}))
     stuck = _wait_for_runs_to_start(cluster, started, trigger)

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL, ClusterBackupBankSpec
+from cinderbank.api.suspension import reports_suspension
 from cinderbank.api.view import ClusterBackupBank, VolumeBackupPolicy
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say
@@ -44,6 +45,8 @@ def report_run(cluster: Cluster, raw: Raw) -> int:
     trigger = parent.spec.policy.trigger if parent.spec.policy else None
     listed = cluster.all(VOLUME_BACKUP_POLICY, f"{CLUSTER_BANK_LABEL}={parent.metadata.name}", everywhere=True)
     policies = [each for each in map(VolumeBackupPolicy, listed) if each.metadata.name == parent.metadata.name]
+    suspended = [each.metadata.namespace for each in policies if reports_suspension(each)]
+    policies = [each for each in policies if not reports_suspension(each)]
     started = [each.metadata.namespace for each in policies if each.spec.trigger == trigger]
     # The operator passes no trigger to the new policy of a namespace that already has a bank, as at a recovery site.
     held_back = [each.metadata.namespace for each in policies if each.spec.trigger != trigger]
@@ -52,12 +55,18 @@ def report_run(cluster: Cluster, raw: Raw) -> int:
             f"A run has started in these namespaces: {format_names(started)}. `kubectl wait {title(raw)}"
             " --for=condition=Protected --timeout=6h` waits until all PVCs have a recent backup."
         )
+    if suspended:
+        say(
+            f"No run has started in these suspended namespaces: {format_names(suspended)}. If their PVCs have the"
+            " current data, run `cinderbank resume -n NAMESPACE` (docs/suspend.md)."
+        )
     if held_back:
         say(
             "No run has started in these namespaces, because they have earlier backups and their PVCs may still be"
             f" empty: {format_names(held_back)}. Restore them if necessary (docs/cluster-recovery.md), then run"
             " `cinderbank init --cluster --now`."
         )
+    if held_back or suspended:
         return FAILED
     if not started:
         say("No selected namespace has a PVC yet. The run starts in each namespace when it gets its first one.")

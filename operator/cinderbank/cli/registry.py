@@ -24,6 +24,8 @@ SECTIONS = {
         "restore": CliCommand("restore.command", "restore backups as new volumes or PVCs"),
         "rollback": CliCommand("restore.rollback", "roll PVCs back to a backup in place, or undo a rollback"),
         "schedule": CliCommand("schedule", "create or change a backup schedule and its retention"),
+        "suspend": CliCommand("suspend", "suspend all scheduled backups of a namespace at this site"),
+        "resume": CliCommand("resume", "resume the scheduled backups of a suspended namespace"),
         "standby": CliCommand("standby", "keep volumes ready for a fast failover"),
         "get": CliCommand("get", "list volumes, backups, restores, policies and other objects"),
         "delete": CliCommand("delete", "delete backups with their data, policies and other objects"),

@@ -8,13 +8,16 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from cinderbank.api.protection_status import PvcProtection
+from cinderbank.api.suspension import NAMESPACE_SUSPENDED
 from cinderbank.api.view import BackupBank
 from cinderbank.client.staleness import why_bank_is_stale
 from cinderbank.kube.objects import Raw
 
 PROTECTED = "Protected"
 NOT_CONFIRMED = "NotConfirmed"
-HARMLESS_STATES = frozenset({PROTECTED, "NoBackupYet", "Excluded", "NamespaceNotSelected", "NotCinder", "Unbound"})
+HARMLESS_STATES = frozenset(
+    {PROTECTED, NAMESPACE_SUSPENDED, "NoBackupYet", "Excluded", "NamespaceNotSelected", "NotCinder", "Unbound"}
+)
 """The states of a PVC that need no action. Any other one, such as a reason of a newer operator, is a problem."""
 
 

@@ -24,7 +24,8 @@ ORDINARY_REASONS = frozenset({
     "InUse", "NotCommitted", "NotCompared", "NotObserved", "RootDiskCopiedLater",
     "Checking", "Copying", "Filling", "HandingOver", "Updating", "WaitingForStandby",
     "DeletesLimited", "DryRun", "NewestFailed", "NoBackupYet", "NoCheckYet",
-    "AdoptedKept", "EarlierBackups", "NoDrillYet", "SearchingBank", "Suspended", "VolumesNotSelected",
+    "AdoptedKept", "EarlierBackups", "NamespaceSuspended", "NoDrillYet", "SearchingBank", "Suspended",
+    "VolumesNotSelected",
 })  # fmt: skip
 """Work in progress, or what the spec requests."""
 

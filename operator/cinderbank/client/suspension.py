@@ -9,12 +9,13 @@ import secrets
 import time
 from contextlib import suppress
 
+from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.bank_status import SYNC_ANNOTATION
-from cinderbank.api.suspension import SUSPEND_ANNOTATION, annotated_site, reports_suspension
-from cinderbank.api.view import VolumeBackupPolicy
+from cinderbank.api.suspension import SUSPEND_ANNOTATION, annotated_site, reports_suspension, sites_of
+from cinderbank.api.view import BackupBank, VolumeBackupPolicy
 from cinderbank.client.cluster import Cluster, title
-from cinderbank.errors import Forbidden, SourceGone, Unavailable, format_names
-from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw
+from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unavailable, format_names
+from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import namespace_path
 
 FIELD_MANAGER = "cinderbank-suspend"
@@ -27,9 +28,39 @@ def suspended_site(cluster: Cluster) -> str | None:
     return annotated_site(cluster.api.get(namespace_path(cluster.namespace)))
 
 
+def site_to_suspend(cluster: Cluster, wanted: str | None = None) -> str:
+    """Return the site name for which the operator obeys the switch of this namespace. Raises InvalidSpec."""
+    namespace = cluster.api.get(namespace_path(cluster.namespace))
+    if namespace is None:
+        raise SourceGone(f"namespace {cluster.namespace} does not exist")
+    sites = sorted(sites_of(namespace, cluster.all_if_served(CLUSTER_BACKUP_BANK), cluster.all(BACKUP_BANK)))
+    if not sites:
+        message = f"namespace {cluster.namespace} has no writable BackupBank, so there is nothing to suspend"
+        raise InvalidSpec(message, reason="BankNotFound")
+    matching = [each for each in sites if wanted in (None, each)]
+    if len(matching) != 1:
+        choices = " or ".join(f"--site {each}" for each in sites)
+        raise InvalidSpec(f"name the site as which namespace {cluster.namespace} makes its backups: {choices}")
+    return matching[0]
+
+
+def namespaces_with_backups(cluster: Cluster) -> list[Cluster]:
+    """Return the namespaces that have a writable BackupBank. Raises InvalidSpec if there is none."""
+    banks = map(BackupBank, cluster.all(BACKUP_BANK, everywhere=True))
+    names = {each.metadata.namespace for each in banks if not is_read_only(each.spec)}
+    if not names:
+        raise InvalidSpec("no namespace has a writable BackupBank", reason="BankNotFound")
+    return [Cluster(cluster.api, name) for name in sorted(names)]
+
+
+def namespaces_with_switch(cluster: Cluster) -> list[Cluster]:
+    namespaces = cluster.api.list_all("/api/v1/namespaces")
+    return [Cluster(cluster.api, raw["metadata"]["name"]) for raw in namespaces if annotated_site(raw)]
+
+
 def suspend_backups(cluster: Cluster, site: str, *, dry_run: bool = False) -> None:
-    """Set the switch, after which no policy starts a run. Idempotent. `site` is spec.site of the writable bank, or of
-    the ClusterBackupBank if there is one. A `dry_run` only checks the permission. Raises SourceGone, Forbidden."""
+    """Set the switch, after which no policy starts a run. Idempotent. `site_to_suspend` returns the `site`.
+    A `dry_run` only checks the permission. Raises SourceGone, Forbidden."""
     _set_switch(cluster, site, dry_run=dry_run)
 
 

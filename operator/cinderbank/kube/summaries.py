@@ -17,6 +17,7 @@ from cinderbank.api.backup_bank import BackupBankSpec, is_read_only
 from cinderbank.api.bank_status import COPIED, SYNC_ANNOTATION
 from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL
 from cinderbank.api.run_status import OutcomeStatus, PvcStatus, SourceVolume
+from cinderbank.api.suspension import SUSPENDED_IN_USE, reports_suspension
 from cinderbank.api.view import (
     EPOCH,
     BackupBank,
@@ -119,7 +120,7 @@ def summarize(raw: Mapping[str, Any]) -> ResourceSummary:
         figures=_policy_metrics(resource) if isinstance(resource, VolumeBackupPolicy) else _standby_metrics(resource),
         version=_bank_version(resource) if isinstance(resource, BackupBank) else "",
         is_read_only=isinstance(resource, BackupBank) and is_read_only(resource.spec),
-        sync_request=sync_request_of(raw) if isinstance(resource, BackupBank) else "",
+        sync_request=sync_request_of(raw) if isinstance(resource, BackupBank | VolumeBackupPolicy) else "",
         is_default_policy=isinstance(resource, VolumeBackupPolicy) and is_default_policy(raw),
         uncopied_since=_uncopied_since(resource) if isinstance(resource, BackupBank) else None,
         committed=_committed_backup(resource.status) if isinstance(resource, VolumeBackup) and not deleting else None,
@@ -368,7 +369,7 @@ def exceeds_rpo(figures: Mapping[str, float | None], now: datetime) -> bool:
 
 def _oldest_point(policy: VolumeBackupPolicy) -> float | None:
     found, created = policy.status.oldest_recovery_point, policy.metadata.creation_timestamp
-    if policy.condition("Ready").reason == NOTHING_REMAINS:
+    if policy.condition("Ready").reason == NOTHING_REMAINS or reports_suspension(policy):
         return None
     if found is None and created is not None:  # no reconciliation of this release has succeeded
         points = (each.recovery_point or max(created, each.created_time or created) for each in policy.status.volumes)
@@ -392,6 +393,8 @@ def _policy_metrics(policy: VolumeBackupPolicy) -> dict[str, float | None]:
         OLDEST_POINT_METRIC: _oldest_point(policy),
         "policy_backups_failing": policy.holds("BackupsSucceeded") is False or hooks_failed,
         "policy_rpo_met": policy.holds("RPOMet"),
+        "policy_namespace_suspended": reports_suspension(policy),
+        "policy_suspended_in_use": policy.condition("Ready").reason == SUSPENDED_IN_USE,
         "policy_drilled": policy.holds("Drilled"),
         "policy_checked": policy.holds("Checked"),
         "policy_volumes_selected": max(0, status.volumes_selected),

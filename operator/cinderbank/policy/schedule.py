@@ -311,6 +311,14 @@ def decide_run(
     return RunDecision(memory, run is not None, missed, next_at, ahead_until)
 
 
+def with_runs_skipped(
+    rules: RunRules, memory: RunMemory, children: Sequence[Child], created_at: datetime, now: datetime
+) -> RunDecision:
+    """Decide for a suspended namespace: scheduled times pass without being missed, and a trigger waits."""
+    without_run = replace(memory, run=None)
+    return decide_run(replace(rules, suspend=True), without_run, children, created_at, now, selected=False)
+
+
 def _recover_state(
     rules: RunRules, memory: RunMemory, children: Sequence[Child], created_at: datetime, now: datetime
 ) -> RunMemory:

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.bank_status import CatalogStatus
+from cinderbank.api.suspension import reports_suspension
 from cinderbank.api.view import (
     BackupBank,
     BankCheck,
@@ -54,7 +55,7 @@ from cinderbank.runs.state import TERMINAL_PHASES
 from cinderbank.ui.backup_history import Verifications, daily_history
 from cinderbank.ui.cluster_banks import cluster_bank_problems, cluster_bank_row
 from cinderbank.ui.object_cache import CachedObject, unix_time
-from cinderbank.ui.verdicts import UNCONFIRMED_STATE, Verdicts, verdict_fields
+from cinderbank.ui.verdicts import SUSPENSION_STATES, UNCONFIRMED_STATE, Verdicts, verdict_fields
 
 Row = dict[str, Any]
 _ReplacedVolumes = Mapping[Name, Mapping[tuple[str, str], RunWarning]]
@@ -67,6 +68,7 @@ MAX_PROBLEM_OBJECTS = 3
 
 STATES = {
     "PVC lost": "bad",
+    "Suspended, but in use": "bad",
     "No backup": "bad",
     "Too old": "bad",
     "Bank not ready": "bad",
@@ -76,6 +78,7 @@ STATES = {
     UNCONFIRMED_STATE: "warning",
     "No backup yet": "warning",
     "Protected": "good",
+    "Suspended": "plain",
     "Skipped": "plain",
     "Other site": "neutral",
 }
@@ -396,6 +399,9 @@ def _volume_row(key: Name, volume: VolumeSummary, verdicts: Verdicts, now: float
 
 def _state_from_policies(volume: VolumeSummary, backups: Sequence[Row], now: float) -> str:
     """Return the state of a volume on which no ClusterBackupBank reports. Its `backups` begin with the newest."""
+    for policy in volume.policies:
+        if policy.reason in SUSPENSION_STATES:
+            return SUSPENSION_STATES[policy.reason]
     good = next((row for row in backups if not row["fault"]), None)
     if good is None:
         return "No backup"
@@ -424,13 +430,16 @@ class _PolicyCoverage(NamedTuple):
     rpo_seconds: float
     is_running: bool
     is_suspended: bool
+    reason: str
 
 
 def _policy_coverage(policy: CachedObject, now: float) -> _PolicyCoverage:
     found = VolumeBackupPolicy(policy.raw)
     is_late = unix_time(found.status.next_run_time) < now - LATE_SECONDS
     is_running = policy.ready and not found.spec.suspend and not is_late
-    return _PolicyCoverage(policy.name, rpo_seconds(found) or math.inf, is_running, found.spec.suspend)
+    return _PolicyCoverage(
+        policy.name, rpo_seconds(found) or math.inf, is_running, found.spec.suspend, found.condition("Ready").reason
+    )
 
 
 def _completeness_notes(by_kind: Mapping[str, list[CachedObject]]) -> Iterator[str]:
@@ -552,6 +561,9 @@ def _policy_row(item: CachedObject, now: float) -> Row:
     fault = next((it for it in find_problems(item.raw or {}, datetime.fromtimestamp(now, UTC)) if not it.passes), None)
     if fault:
         state, severity = fault.reason, "bad"
+    elif reports_suspension(policy):
+        state = "Namespace suspended"
+        severity = "warning"
     elif spec.suspend:
         state, severity = "Suspended", "warning"
     elif not (item.ready and is_current):

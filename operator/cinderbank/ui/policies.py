@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 
 from pydantic import Field
 
+from cinderbank.api.suspension import reports_suspension
 from cinderbank.api.view import VolumeBackupPolicy, raw_json, view_as
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.client.cluster import Cluster, title
@@ -74,6 +75,8 @@ def _readiness_warnings(policy: VolumeBackupPolicy) -> Iterator[str]:
 class RunNow(_PolicyMutation):
     def plan(self, cluster: Cluster, lists: Lists) -> MutationPlan:
         policy = VolumeBackupPolicy(raw := self.load(cluster))
+        if reports_suspension(policy):
+            raise InvalidSpec(f"namespace {self.namespace} is suspended, so no policy runs (docs/suspend.md)")
         cluster.require_writable([dict(raw_json(policy.spec.template.spec))])
         spec = raw["spec"] | {"trigger": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}-{secrets.token_hex(2)}"}
         lines = {**_summary_lines(spec), "Hooks that run": [it.name for it in policy.spec.template.spec.hooks or ()]}

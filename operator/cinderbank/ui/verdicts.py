@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 
+from cinderbank.api.suspension import NAMESPACE_SUSPENDED, SUSPENDED_IN_USE
 from cinderbank.api.view import BackupBank, ClusterBackupBank
 from cinderbank.client.protection import NOT_CONFIRMED, PROTECTED, PvcVerdict, best_verdicts, recovery_command
 from cinderbank.client.staleness import why_bank_is_stale, why_cluster_bank_is_stale
@@ -12,6 +13,7 @@ from cinderbank.errors import format_names
 from cinderbank.kube.objects import Name, Raw
 
 UNCONFIRMED_STATE = "Not confirmed"
+SUSPENSION_STATES = {NAMESPACE_SUSPENDED: "Suspended", SUSPENDED_IN_USE: "Suspended, but in use"}
 _STATES = {
     PROTECTED: ("Protected", "good"),
     NOT_CONFIRMED: (UNCONFIRMED_STATE, "warning"),
@@ -21,6 +23,8 @@ _STATES = {
     "BackupsFailed": ("Last backup failed", "bad"),
     "TooOld": ("Too old", "bad"),
     "PVCLost": ("PVC lost", "bad"),
+    SUSPENDED_IN_USE: (SUSPENSION_STATES[SUSPENDED_IN_USE], "bad"),
+    NAMESPACE_SUSPENDED: (SUSPENSION_STATES[NAMESPACE_SUSPENDED], "plain"),
     "Excluded": ("Skipped", "plain"),
     "NamespaceNotSelected": ("Skipped", "plain"),
 }

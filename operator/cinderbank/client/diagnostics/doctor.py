@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from operator import call
@@ -11,7 +12,8 @@ from operator import call
 from cinderbank.api.backup_bank import AccessMode, is_read_only
 from cinderbank.api.crds import HASH_ANNOTATION, schema_hash
 from cinderbank.api.kinds import ALL_RESOURCES
-from cinderbank.api.view import BackupBank
+from cinderbank.api.suspension import SUSPEND_ANNOTATION, reports_suspension
+from cinderbank.api.view import BackupBank, VolumeBackupPolicy
 from cinderbank.client.advice import ObjectProblem, describe_activity, find_problems, is_ready, is_reserved
 from cinderbank.client.clouds import open_connection
 from cinderbank.client.cluster import KIND_WORDS, Cluster, has_ended, title, value_at
@@ -24,6 +26,7 @@ from cinderbank.client.diagnostics.operator_status import (
     read_setting,
 )
 from cinderbank.client.staleness import why_bank_is_stale
+from cinderbank.client.suspension import suspended_site
 from cinderbank.errors import Forbidden, Permanent, format_names
 from cinderbank.facts import FreeQuota, VolumeFacts
 from cinderbank.jobs.job import JobCloud
@@ -103,6 +106,22 @@ def _check_objects(cluster: Cluster) -> Iterator[Finding]:
             yield Finding("problem", word, f"Namespace {cluster.namespace} has no BackupBank. Run `cinderbank init`.")
         if not objects and kind == VOLUME_BACKUP_POLICY:
             yield Finding("note", word, "There is no policy, so nothing is backed up on a schedule (docs/policies.md).")
+        elif kind == VOLUME_BACKUP_POLICY:
+            yield from _check_suspension(cluster, objects)
+
+
+def _check_suspension(cluster: Cluster, policies: Sequence[Raw]) -> Iterator[Finding]:
+    if any(reports_suspension(VolumeBackupPolicy(raw)) for raw in policies):
+        text = f"Namespace {cluster.namespace} is suspended, so no policy runs (docs/suspend.md)."
+        yield Finding("warning", "policy", text)
+        return
+    with suppress(Forbidden):
+        if site := suspended_site(cluster):
+            text = (
+                f"The annotation {SUSPEND_ANNOTATION}={site} of namespace {cluster.namespace} has suspended no policy."
+                " It names another site, or the operator has not read it (docs/suspend.md)."
+            )
+            yield Finding("note", "policy", text)
 
 
 def examine_cluster_banks(parents: Sequence[Raw]) -> Iterator[Finding]:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL
+from cinderbank.api.suspension import reports_suspension
 from cinderbank.api.view import VolumeBackupPolicy
 from cinderbank.api.volume_backup_policy import RetentionSpec, VolumeBackupPolicySpec
 from cinderbank.client.cluster import Cluster, title
@@ -68,6 +69,8 @@ def change_warnings(policy: Raw, spec: Raw) -> Iterator[str]:
         yield "Volumes that only the old selector matches get no more backups."
     if changed & {"retention", "timeZone"} and retention.has_rules and not retention.dry_run:
         yield "Existing backups that the new rules do not keep are deleted. With retention.dryRun they are only listed."
+    if changed and reports_suspension(VolumeBackupPolicy(policy)):
+        yield "The namespace is suspended, so no run starts until `cinderbank resume` (docs/suspend.md)."
     if changed and not is_default_policy(policy) and (manager := manager_of(policy)):
         if changed != {"trigger"}:
             yield f"This policy is managed by {manager}, whose next sync may undo the change. Make it in Git, too."

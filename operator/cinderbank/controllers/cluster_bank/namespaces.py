@@ -7,11 +7,12 @@ from dataclasses import dataclass, field
 
 from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
 from cinderbank.api.protection_status import PvcProtection, RetainedVolume
+from cinderbank.api.suspension import annotated_site, sites_of
 from cinderbank.api.view import EPOCH, AnyKind
 from cinderbank.controllers.cluster_bank.protection import PVC_LOST, UNBOUND, BoundPvc
 from cinderbank.controllers.context.clients import Context
 from cinderbank.facts import VolumeId
-from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import kind_path
 from cinderbank.kube.pvc.volume_owners import VolumeOwner
 
@@ -32,6 +33,7 @@ class NamespaceState:
     """True if the prefix has its bank."""
     banks: dict[str, Raw] = field(default_factory=dict)
     policies: dict[str, Raw] = field(default_factory=dict)
+    is_suspended: bool = False
 
 
 def read_namespaces(context: Context, spec: ClusterBackupBankSpec) -> dict[str, NamespaceState]:
@@ -39,10 +41,13 @@ def read_namespaces(context: Context, spec: ClusterBackupBankSpec) -> dict[str, 
     api = context.api
     access = context.cluster_access
     found: dict[str, NamespaceState] = {}
+    annotated: list[Raw] = []
     for raw in api.list_all(NAMESPACES_PATH):
         name = raw["metadata"]["name"]
         if not AnyKind(raw).is_deleting and name != access.secrets_namespace:
             found[name] = NamespaceState(name, access.selects(spec, raw))
+            if annotated_site(raw):
+                annotated.append(raw)
     pvcs = [*api.list_all("/api/v1/persistentvolumeclaims")]
     # The PersistentVolumes are listed after the PVCs, so that none of a bound PVC is missing.
     volumes = _cinder_volumes(access.owners.by_volume(is_fresh=True))
@@ -58,6 +63,10 @@ def read_namespaces(context: Context, spec: ClusterBackupBankSpec) -> dict[str, 
         for raw in api.list_all(kind_path(kind, None)):
             if state := found.get(raw["metadata"]["namespace"]):
                 (state.banks if kind == BACKUP_BANK else state.policies)[raw["metadata"]["name"]] = raw
+    parents = [*api.list_all(kind_path(CLUSTER_BACKUP_BANK, None))] if annotated else []
+    for raw in annotated:
+        state = found[raw["metadata"]["name"]]
+        state.is_suspended = annotated_site(raw) in sites_of(raw, parents, state.banks.values())
     return found
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -25,6 +25,7 @@ from cinderbank.controllers.cluster_bank.protection import (
     ActivePolicy,
     BoundPvc,
     judge_pvc,
+    judge_suspended_pvc,
     rank_of,
     summarize_protection,
 )
@@ -72,10 +73,16 @@ def objective_of(spec: VolumeBackupPolicySpec, uid: str) -> Objective:
     return Objective(None if spec.rpo is None else parse_duration(spec.rpo, "spec.rpo"), spec.to_rules(uid))
 
 
-def judge_namespace(context: Context, required: Requirements, state: NamespaceState) -> NamespaceVerdicts:
-    policies = [*_active_policies(context, required, state)]
-    now = context.clock.now()
-    verdicts = {pvc: judge_pvc(pvc, policies, required.since, now) for pvc in state.pvcs}
+def judge_namespace(
+    context: Context, required: Requirements, state: NamespaceState, attached: Collection[VolumeId] = ()
+) -> NamespaceVerdicts:
+    """Judge the PVCs of a namespace. The `attached` volumes matter only if it is suspended."""
+    if state.is_suspended:
+        verdicts = {pvc: judge_suspended_pvc(pvc, attached) for pvc in state.pvcs}
+    else:
+        policies = [*_active_policies(context, required, state)]
+        now = context.clock.now()
+        verdicts = {pvc: judge_pvc(pvc, policies, required.since, now) for pvc in state.pvcs}
     if state.is_selected:
         found = [*_with_earlier_backups(context, required.name, state, verdicts), *state.pvcs_without_volume]
     else:

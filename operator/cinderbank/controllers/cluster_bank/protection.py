@@ -9,6 +9,7 @@ from datetime import datetime
 
 from cinderbank.api.cluster_backup_bank import PvcCounts, PvcEntry
 from cinderbank.api.protection_status import PvcProtection
+from cinderbank.api.suspension import NAMESPACE_SUSPENDED, SUSPENDED_IN_USE
 from cinderbank.errors import format_names
 from cinderbank.facts import Condition, VolumeId
 from cinderbank.policy.objective import Objective
@@ -19,9 +20,9 @@ UNBOUND = "Unbound"
 NOT_SELECTED = "NamespaceNotSelected"
 STATE_BY_REASON = {
     PVC_LOST: "lost",
-    **dict.fromkeys(("NoPolicy", "BankNotReady", "BackupsFailed", "TooOld"), "unprotected"),
+    **dict.fromkeys((SUSPENDED_IN_USE, "NoPolicy", "BankNotReady", "BackupsFailed", "TooOld"), "unprotected"),
     "NoBackupYet": "pending",
-    **dict.fromkeys(("Excluded", NOT_SELECTED, "NotCinder"), "skipped"),
+    **dict.fromkeys((NAMESPACE_SUSPENDED, "Excluded", NOT_SELECTED, "NotCinder"), "skipped"),
     UNBOUND: "unbound",
     "": "protected",
 }
@@ -95,6 +96,14 @@ def judge_pvc(pvc: BoundPvc, policies: Sequence[ActivePolicy], since: datetime, 
     return not_protected("TooOld")
 
 
+def judge_suspended_pvc(pvc: BoundPvc, attached: Collection[VolumeId]) -> PvcProtection:
+    """Return the verdict on a bound PVC of a suspended namespace, which no backup makes protected."""
+    if pvc.volume_id is None:
+        return PvcProtection(name=pvc.name, reason="NotCinder")
+    reason = SUSPENDED_IN_USE if pvc.volume_id in attached else NAMESPACE_SUSPENDED
+    return PvcProtection(name=pvc.name, volume_id=pvc.volume_id, reason=reason)
+
+
 def rank_of(reason: str | None) -> int:
     """Return a sort key that puts the least protected PVCs first."""
     return _RANKS[reason or ""]
@@ -102,7 +111,8 @@ def rank_of(reason: str | None) -> int:
 
 def summarize_protection(entries: Sequence[PvcEntry]) -> tuple[PvcCounts, list[PvcEntry], Condition]:
     """Return the counts, the PVCs that are not protected with the worst first, and the condition Protected."""
-    counts = PvcCounts(**Counter(STATE_BY_REASON[each.reason] for each in entries))
+    suspended = [each for each in entries if each.reason == NAMESPACE_SUSPENDED]
+    counts = PvcCounts(suspended=len(suspended), **Counter(STATE_BY_REASON[each.reason] for each in entries))
     not_protected = [each for each in entries if each.reason]
     not_protected.sort(key=lambda each: (rank_of(each.reason), each.namespace, each.name))
     return counts, not_protected, _protected_condition(counts, not_protected)
@@ -119,8 +129,13 @@ def _protected_condition(counts: PvcCounts, worst_first: Sequence[PvcEntry]) -> 
             names = format_names(recreated, most=MAX_NAMES_SHOWN)
             message += f". These may have been recreated empty, because their names have earlier backups: {names}"
         return Condition("Protected", "Unknown", "NoBackupYet", message)
+    if counts.suspended and not counts.protected:
+        message = f"no PVC is backed up here, and {counts.suspended} are in suspended namespaces"
+        return Condition("Protected", "Unknown", NAMESPACE_SUSPENDED, message)
     if not counts.protected:
         message = f"no PVC is selected, and {counts.skipped} are skipped"
         return Condition("Protected", "Unknown", "NothingSelected", message)
     message = f"{counts.protected} PVCs have a recent backup, and {counts.skipped} are skipped"
+    if counts.suspended:
+        message += f", {counts.suspended} of them in suspended namespaces"
     return Condition("Protected", "True", "YoungEnough", message)

@@ -6,6 +6,7 @@ Nothing here deletes a VolumeBackup or writes to a bank.
 from __future__ import annotations
 
 import logging
+import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import timedelta
 
@@ -18,6 +19,7 @@ from cinderbank.api.cluster_backup_bank import (
 )
 from cinderbank.api.view import AnyKind, ClusterBackupBank
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
+from cinderbank.cache import TtlCache
 from cinderbank.controllers.cluster_bank.children import delete_child, ensure_child, ensure_policy, is_child
 from cinderbank.controllers.cluster_bank.namespaces import NamespaceState, read_namespaces
 from cinderbank.controllers.cluster_bank.overview import (
@@ -38,7 +40,7 @@ from cinderbank.controllers.cluster_bank.selector_check import selector_error
 from cinderbank.controllers.context.clients import Context, status_conditions
 from cinderbank.controllers.context.clouds import csi_trust_problem
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, Unavailable, format_names, prefix_errors
-from cinderbank.facts import Condition
+from cinderbank.facts import Condition, VolumeId
 from cinderbank.kube.client import find_object
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
 from cinderbank.kube.status_writer import add_finalizer, remove_finalizer
@@ -59,6 +61,8 @@ MAX_PROBLEMS = 10
 MAX_UNSERVED_BANKS = 1000
 CHECK_TIME_INTERVAL = timedelta(minutes=5)
 """How often status.lastCheckTime is renewed. It is the only sign that a status is not that of a stopped operator."""
+ATTACHMENTS_MAX_AGE_SECONDS = 30.0
+"""Changes of other objects may cause a reconciliation every few seconds, and each would list all volumes."""
 BOUND_STATES = ("protected", "pending", "unprotected", "skipped")
 
 
@@ -73,6 +77,9 @@ class ClusterBankReconciler:
         self._versions: dict[Key, object] = {}
         """What matters of each BackupBank and policy. Most of their status changes trigger no reconciliation."""
         self._wake_seconds = WAKE_SECONDS
+        self._attached: TtlCache[str, frozenset[VolumeId]] = TtlCache(
+            ATTACHMENTS_MAX_AGE_SECONDS, ATTACHMENTS_MAX_AGE_SECONDS, time.monotonic
+        )
 
     def on_event(self, is_deleted: bool, raw: Raw) -> None:
         """Queue a ClusterBackupBank from its watch, unless only its status has changed."""
@@ -127,6 +134,7 @@ class ClusterBankReconciler:
             "cluster_bank_ready": is_ready,
             "cluster_bank_pvcs": bound_pvcs,
             "cluster_bank_lost_pvcs": {name: each.lost for name, each in counts.items()},
+            "cluster_bank_suspended_pvcs": {name: each.suspended for name, each in counts.items()},
             "cluster_bank_unbound_pvcs": {name: each.unbound for name, each in counts.items()},
             "cluster_bank_own_bank_only_pvcs": {name: each.own_bank_only for name, each in counts.items()},
         }
@@ -177,6 +185,10 @@ class ClusterBankReconciler:
 
         # Ready names the most basic failure. None of them stops the report on the PVCs, which matters most then.
         cloud, cloud_error = self._check_cloud(spec)
+        attached: Collection[VolumeId] = ()
+        if any(each.is_suspended for each in namespaces.values()):
+            attached, listing_error = self._find_attached(spec)
+            cloud_error = cloud_error or listing_error
         invalid_selector = selector_error(spec)
         failure = store_error or cloud_error or invalid_selector or banks_error(banks, is_new=is_newly_accepted)
         ready = error_conditions(failure) if failure else ready_conditions("Validated", _headline(status, problems))
@@ -184,7 +196,7 @@ class ClusterBankReconciler:
 
         verdicts: dict[str, NamespaceVerdicts] = {}
         if self._makes_backups(key.name, spec):
-            verdicts = self._judge_namespaces(raw, policy, cloud, namespaces)
+            verdicts = self._judge_namespaces(raw, policy, cloud, namespaces, attached)
             status, protected = with_overview(status, verdicts)
             conditions.append(with_selector_error(protected, invalid_selector))
         self._report_to_namespaces(key.name, namespaces, verdicts)
@@ -197,11 +209,12 @@ class ClusterBankReconciler:
         policy: VolumeBackupPolicySpec | None,
         cloud: ClusterCloud,
         namespaces: Mapping[str, NamespaceState],
+        attached: Collection[VolumeId],
     ) -> dict[str, NamespaceVerdicts]:
         metadata = AnyKind(raw).metadata
         since = metadata.creation_timestamp or self._context.clock.now()
         required = Requirements(metadata.name, policy, cloud, since)
-        return {name: judge_namespace(self._context, required, state) for name, state in namespaces.items()}
+        return {name: judge_namespace(self._context, required, state, attached) for name, state in namespaces.items()}
 
     def _list_stored_banks(self, spec: ClusterBackupBankSpec) -> tuple[list[str], CinderbankError | None]:
         """Return the names of the banks under the prefix, or none and the error."""
@@ -344,6 +357,19 @@ class ClusterBankReconciler:
         if problem := csi_trust_problem(cloud, context.csi_auth_urls):
             return found, InvalidSpec(f"no PVC can be restored: {problem}", reason="ClaimsNotAllowed")
         return found, None
+
+    def _find_attached(self, spec: ClusterBackupBankSpec) -> tuple[Collection[VolumeId], CinderbankError | None]:
+        """Return the attached volumes of the cluster's project, or none and the error."""
+        reference = spec.cloud_credentials_ref
+
+        def read(last: object) -> frozenset[VolumeId]:
+            return frozenset(each.id for each in cloud.cinder.volumes() if each.is_attached)
+
+        try:
+            cloud = self._context.clouds.open(self._secrets_namespace, reference.secret_name, reference.cloud_name)
+            return self._attached.get(cloud.origin, read), None
+        except CinderbankError as error:
+            return (), error
 
     def _write(self, raw: Raw, status: ClusterBackupBankStatus, conditions: Collection[Condition]) -> None:
         now = self._context.clock.now().replace(microsecond=0)

@@ -41,7 +41,9 @@ from cinderbank.controllers.policy.status import (
     last_known_volumes,
     rejection_condition,
     root_disks_status,
+    suspended_status,
 )
+from cinderbank.controllers.policy.suspension import find_attached, read_suspension
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, Forbidden, InvalidSpec, Permanent, needs_human
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
 from cinderbank.kube.client import find_object
@@ -61,6 +63,7 @@ from cinderbank.policy.schedule import (
     RunRules,
     plan_run,
     with_run_ended,
+    with_runs_skipped,
 )
 from cinderbank.policy.stagger import RunStagger
 from cinderbank.policy.stuck_cleanup import leftovers_by_volume, volumes_lacking_quota
@@ -134,14 +137,16 @@ class PolicyReconciler:
         children = self.objects.children(key)
         fields = key, raw, before, children, parse_time_or_none(raw["metadata"].get("creationTimestamp")) or now, now
         rpo = None
+        suspended_site = read_suspension(self._context.api, PolicyState(*fields, rpo))
         try:
             spec = VolumeBackupPolicySpec.read(raw.get("spec"), "spec")
             rpo = None if spec.rpo is None else parse_duration(spec.rpo, "spec.rpo")
             rules = spec.to_rules(key.uid)
             delay = parse_duration((spec.repeat or PolicyRepeat()).delay, "spec.repeat.delay")
         except CinderbankError as error:
-            return self._report_blocked(PolicyState(*fields, rpo), error, human=True)
-        state = ValidPolicy(*fields, rpo, spec, ProjectKey.of(key.namespace, spec.template.spec.cloud_credentials_ref))
+            return self._report_blocked(PolicyState(*fields, rpo, suspended_site=suspended_site), error, human=True)
+        project = ProjectKey.of(key.namespace, spec.template.spec.cloud_credentials_ref)
+        state = ValidPolicy(*fields, rpo, spec, project, suspended_site=suspended_site)
         if self._context.inventory.is_bank_read_only(key.namespace, bank := spec.template.spec.bank_ref.name):
             message = (
                 f"BackupBank {bank} is read-only, so this policy makes and deletes no backups; it still populates PVCs."
@@ -157,7 +162,26 @@ class PolicyReconciler:
             coverage = check_coverage(self._context, self.objects, state, volumes, selection)
         except CinderbankError as error:
             return self._report_blocked(state, error, human=error.reason == NOT_ALLOWED)
+        if state.suspended_site:
+            return self._report_suspended(state, rules, volumes, selection, coverage)
         return self._run_policy(state, rules, delay, volumes, selection, coverage)
+
+    def _report_suspended(
+        self,
+        state: ValidPolicy,
+        rules: RunRules,
+        volumes: Sequence[VolumeFacts],
+        selection: Selection,
+        coverage: Coverage,
+    ) -> float:
+        """Only write the status. Retention rests too, because no new backup replaces those that grow old."""
+        decision = with_runs_skipped(rules, state.before.to(RunMemory), state.children, state.since, state.now)
+        unprotected = self._find_unprotected(state, volumes, frozenset(each.id for each in selection.volumes))
+        outcome = PolicyResult(decision.memory, decision.next_at, coverage=coverage, unprotected=unprotected)
+        status, _ = build_status(state, outcome, selection)
+        attached = find_attached(self.objects, state.key.namespace, volumes, selection)
+        self._context.writer.write_if_worth_it(state.raw, suspended_status(status, state, attached).dump())
+        return self._context.retry_seconds  # no watch reports an attachment
 
     def _run_policy(
         self,

@@ -38,7 +38,7 @@ class PolicySelector:
         if selector.remaining_pvcs:
             included = self._objects.claimed(state.key.namespace, {}, now=is_fresh)
             working = self._working_policies(state, is_fresh)
-            if is_default_policy(state.raw) and not state.spec.suspend:
+            if is_default_policy(state.raw) and not (state.spec.suspend or state.suspended_site):
                 pvcs = {each: name for each, name in included.names.items() if each not in exclude.ids}
                 floor = read_floor(self._context, state, working, pvcs)
             remaining = set(included.volumes)

@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 
 from cinderbank import facts
 from cinderbank.api.compat import DrillCounts, VerifyStatus
+from cinderbank.api.suspension import NAMESPACE_SUSPENDED, SUSPENDED, SUSPENDED_IN_USE
 from cinderbank.api.volume_backup_policy import (
     MAX_LISTED,
     MAX_RELEASED_VOLUMES,
@@ -55,7 +56,7 @@ from cinderbank.runs.conditions import error_conditions, ready_conditions, retry
 # | a run is active | True | False | False | Current |
 # | a backup failed once or is lost; hooks failed; a team's policy is late (the reason says so) | True | False | False | Current |
 # | cloud, bank, Secret or PVCs cannot be read | False | True | False | InProgress |
-# | invalid schedule or time zone; a read-only bank; no or too many volumes selected; a volume lost; backups rejected, not started, Stalled or failing again | False | False | True | Failed |
+# | invalid schedule or time zone; a read-only bank; no or too many volumes selected; a volume lost, or attached in a suspended namespace; backups rejected, not started, Stalled or failing again | False | False | True | Failed |
 
 NO_STATUS_TIMEOUT = timedelta(minutes=10)
 NOTHING_SELECTED = (
@@ -212,6 +213,8 @@ class PolicyState:
     """When the policy was created."""
     now: datetime
     rpo: timedelta | None
+    suspended_site: str | None = field(default=None, kw_only=True)
+    """The name of this site, if the namespace is suspended here."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -446,6 +449,8 @@ def blocked_status(
     before, volumes = about.before, last_known_volumes(about)
     standing = standing or VerifiedBackups(about.children, newest_good_backups(about.children))
     conditions = [*(stalled_conditions(error.reason, error.message) if human else retrying_conditions(error))]
+    if about.suspended_site:
+        return _with_suspension(before, about, conditions), None
     # An outage of the cloud does not change these.
     kept = (_previous_condition(before, type_) for type_ in ("BackupsMade", "Drilled", "Checked"))
     met, rpo_due_at = _evaluate_rpo(about, volumes, standing) if volumes else _rpo_without_volumes(about)
@@ -457,6 +462,39 @@ def blocked_status(
         "oldest_recovery_point": _oldest_point(about, volumes, standing.points),
     }
     return before.model_copy(update=changes), rpo_due_at
+
+
+def suspended_status(
+    status: VolumeBackupPolicyStatus, state: PolicyState, attached: Sequence[str]
+) -> VolumeBackupPolicyStatus:
+    """Return `status` as that of a policy whose namespace is suspended. `attached` names the volumes in use."""
+    if not attached:
+        return _with_suspension(status, state, ready_conditions(NAMESPACE_SUSPENDED, _describe_suspension(state)))
+    message = f"{_describe_suspension(state)}, but these volumes are attached: {format_names(attached, most=5)}"
+    return _with_suspension(status, state, stalled_conditions(SUSPENDED_IN_USE, message))
+
+
+def _with_suspension(
+    status: VolumeBackupPolicyStatus, state: PolicyState, readiness: Sequence[Condition]
+) -> VolumeBackupPolicyStatus:
+    """Leave out the conditions about the last run and the age of its backups, which no later run could clear."""
+    message = _describe_suspension(state)
+    conditions = [*readiness, Condition(SUSPENDED, "True", NAMESPACE_SUSPENDED, message)]
+    if state.rpo is not None:
+        conditions.append(Condition("RPOMet", "Unknown", NAMESPACE_SUSPENDED, message))
+    changes = {
+        "observed_generation": state.raw["metadata"].get("generation", 0),
+        "conditions": status_conditions(state.raw, conditions, state.now),
+        "next_run_time": None,
+        "next_repeat_time": None,
+        "late_volume_ids": None,
+        "gone_volumes": None,  # the time of a suspension must not count towards the expiry of their backups
+    }
+    return status.model_copy(update=changes)
+
+
+def _describe_suspension(state: PolicyState) -> str:
+    return f"the scheduled backups of namespace {state.key.namespace} are suspended at site {state.suspended_site}"
 
 
 def failed_status(raw: Raw, error: CinderbankError, now: datetime) -> Raw:

@@ -114,6 +114,7 @@ function clusterBank({ name, site, fault, message, pvcs, notProtected, ownBankOn
   const { lost = 0, unbound = 0 } = pvcs;
   const counts = [
     ...["protected", "pending", "unprotected", "skipped"].map((state) => state in pvcs && `${number(pvcs[state])} ${state}`),
+    pvcs.suspended > 0 && `${number(pvcs.suspended)} of these suspended`,
     lost > 0 && `${number(lost)} lost`,
     unbound > 0 && `${number(unbound)} unbound`,
   ];

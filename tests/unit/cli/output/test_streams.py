@@ -20,12 +20,13 @@ from typing import NamedTuple
 import pytest
 
 from cinderbank import cli
+from cinderbank.api.suspension import SUSPEND_ANNOTATION, annotated_site
 from cinderbank.bank import layout
 from cinderbank.bank.catalog import listing
 from cinderbank.bank.metadata.keyring import generate_kek
 from cinderbank.cli import registry
 from cinderbank.client.spec_overrides import deep_merge
-from cinderbank.kube.paths import object_path
+from cinderbank.kube.paths import namespace_path, object_path
 from tests.fakes.backups import READER, SITE, bank_on
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.fakes.s3_server import error
@@ -104,6 +105,14 @@ class World:
         bank.unpin(READER)
         assert self.stored("/chunks/{old}")
 
+    def add_namespace(self):
+        self.kube.put(
+            namespace_path("shop"), {"metadata": {"name": "shop", "annotations": {SUSPEND_ANNOTATION: "far"}}}
+        )
+
+    def suspended_site(self):
+        return annotated_site(self.kube.get(namespace_path("shop")))
+
     def add_keys(self):
         self.names |= {name: generate_kek(Path(f"{name}.key")).id for name in "abc"}
         assert cli.main(["bank", "key", "add", "a.key"]) == 0
@@ -165,6 +174,8 @@ ROWS = {
     "cancel": Row(
         f"backup/running {CLUSTER}", "", lambda world: world.objects("volumebackups")["running"]["spec"]["cancel"]
     ),
+    "suspend": Row(CLUSTER, "", lambda world: world.suspended_site() not in (None, "far"), World.add_namespace),
+    "resume": Row(CLUSTER, "", lambda world: world.suspended_site() is None, World.add_namespace),
     "doctor": Row(CLUSTER, "PROBLEM", code=1),
     "support-bundle": Row(f"bundle.tgz {CLUSTER}", "bundle.tgz", lambda world: tarfile.is_tarfile("bundle.tgz")),
     "ui": Row(f"--port 0 {CLUSTER}", "http://", serves=True),

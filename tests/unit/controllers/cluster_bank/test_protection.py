@@ -65,6 +65,9 @@ def test_only_a_recent_backup_in_the_clusters_bank_ends_own_bank_only(cluster_da
     ("reasons", "status"),
     [
         (["", "Unbound", "Excluded"], "True"),
+        (["", "NamespaceSuspended"], "True"),
+        (["NamespaceSuspended"], "Unknown"),
+        (["", "SuspendedInUse"], "False"),
         (["", "PVCLost"], "False"),
         (["NoBackupYet", "TooOld"], "False"),
         (["", "NoBackupYet"], "Unknown"),

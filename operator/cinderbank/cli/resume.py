@@ -1,0 +1,34 @@
+"""The command `cinderbank resume`."""
+
+from __future__ import annotations
+
+import argparse
+
+from cinderbank.cli.cluster import cluster_of
+from cinderbank.cli.command import CLUSTER, Option, options
+from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.output.formats import say
+from cinderbank.client.suspension import namespaces_with_switch, resume_backups, wait_for_policies
+
+
+@options(Option("-A", "--all-namespaces", action="store_true", help="resume every suspended namespace"), *CLUSTER)
+def resume(arguments: argparse.Namespace) -> int:
+    """Resume the scheduled backups of a suspended namespace.
+
+    First make sure that its PVCs have the current data, because their next backups
+    become the newest ones. A policy with spec.suspend stays suspended. You need the
+    permission to patch the Namespace. See docs/suspend.md.
+
+    Examples:
+      cinderbank resume -n shop
+    """
+    cluster = cluster_of(arguments)
+    namespaces = namespaces_with_switch(cluster) if arguments.all_namespaces else [cluster]
+    for each in namespaces:
+        resume_backups(each)
+    for each in namespaces:
+        wait_for_policies(each, suspended=False)
+        say(f"Namespace {each.namespace} is not suspended now. Its policies run at their next scheduled time.")
+    if not namespaces:
+        say("No namespace is suspended.")
+    return OK

@@ -1,0 +1,45 @@
+"""Finds out whether a policy's namespace is suspended, and whether its volumes are in use all the same."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from cinderbank.api.suspension import annotated_site, sites_of
+from cinderbank.controllers.policy.objects import PolicyObjects
+from cinderbank.controllers.policy.status import PolicyState
+from cinderbank.errors import Forbidden, SourceGone
+from cinderbank.facts import VolumeFacts
+from cinderbank.kube.client import KubeApi
+from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, Raw
+from cinderbank.kube.paths import kind_path, namespace_path
+from cinderbank.policy.volume_selection import Selection
+
+
+def read_suspension(api: KubeApi, state: PolicyState) -> str | None:
+    """Return this site's name if the policy must rest, else None. Uses no cache. Raises if the API server fails."""
+    run = state.before.run
+    if run is not None and any(each.run_at == run.at for each in state.children):
+        return None  # it first creates the rest of its backups, for which the members of a set wait
+    try:
+        namespace = api.get(namespace_path(state.key.namespace))
+    except Forbidden:
+        return None  # a custom Role must not end all backups; the status then claims no suspension
+    site = annotated_site(namespace)
+    if site is None:
+        return None
+    parents: list[Raw] = []
+    with suppress(Forbidden, SourceGone):  # an installation without ClusterBackupBanks
+        parents += api.list_all(kind_path(CLUSTER_BACKUP_BANK, None))
+    banks = api.list_all(kind_path(BACKUP_BANK, state.key.namespace))
+    return site if site in sites_of(namespace, parents, banks) else None
+
+
+def find_attached(
+    objects: PolicyObjects, namespace: str, volumes: Sequence[VolumeFacts], selection: Selection
+) -> list[str]:
+    """Return the names of the attached `volumes` that the policy selects, or that any PVC of the namespace has."""
+    names = {each.id: each.name[:100] or each.id for each in selection.volumes}
+    with suppress(Forbidden):  # an installation without permission to read PVCs
+        names.update(objects.claimed(namespace, {}).names)
+    return sorted(names[each.id] for each in volumes if each.is_attached and each.id in names)
