@@ -175,3 +175,4 @@ nav:
     - adr/0056-deletions-by-teams.md
     - adr/0057-stale-listings.md
     - adr/0058-delta-restore-from-a-snapshot.md
+    - adr/0059-suspension-and-divergence.md

@@ -41,6 +41,7 @@ GAUGES = {
     "restores": (("phase",), "VolumeRestores by phase."),
     "bank_ready": (BY_OBJECT, "1 if the BackupBank is Ready, else 0."),
     "bank_intact": (BY_OBJECT, "1 if the last BankCheck of the whole bank found no damage, else 0."),
+    "bank_diverged_pvcs": (BY_OBJECT, "PVCs of the namespace that have diverged between this site and another."),
     "bank_size_bytes": (
         BY_OBJECT,
         (

@@ -7,10 +7,13 @@ from contextlib import contextmanager
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.kube.paths import object_path
 from cinderbank.lineage import BATCH_TAG
+from cinderbank.ui.lists import build_lists
+from cinderbank.ui.object_cache import to_cached_object
 from tests.fakes.s3_server import serving
 from tests.life.claim_commands import REPLACE, UNDO, Shop
 from tests.life.claim_events import BY_LABEL
 from tests.life.clock import DAY, MINUTE
+from tests.life.cluster import copied
 from tests.life.messages import mentions
 from tests.life.other_site import POLICY, OtherSite, run_policy
 
@@ -55,6 +58,28 @@ def every_restore_by_name_refuses_until_the_failback(shop):
         run_policy(shop.site)
         shop.runs(words)
     shop.has("after its undo")
+
+
+def _problems_of_banks(site):
+    """Return the reasons that the web UI shows after the next catalog sync."""
+    site.run(16 * MINUTE, may_doze=True)
+    site.run(MINUTE)
+    lists = build_lists(map(to_cached_object, copied(site.all("BackupBank"))), site.clock.now().timestamp())
+    return [row["reason"] for row in lists.rows["problems"]]
+
+
+def both_overviews_show_the_divergence_until_the_failback(shop):
+    other = _diverge(shop)
+    assert _problems_of_banks(other) == _problems_of_banks(shop.site) == ["VolumesDiverged"]
+    for said in (shop.runs("get --problems"), other.runs("get").out):
+        assert mentions(said, "team/wal", "at site-a is unchanged", "at site-b has changed", "#diverged-volumes")
+    other.hand_back()
+    other.runs("suspend")
+    shop.runs(f"{REPLACE} --site site-b")
+    run_policy(shop.site)
+    other.write("by mistake, which no backup records")
+    run_policy(other)
+    assert _problems_of_banks(other) == _problems_of_banks(shop.site) == []
 
 
 def the_final_backup_selects_pvcs_by_label(shop):

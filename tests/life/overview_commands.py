@@ -9,6 +9,7 @@ from tests.life import cluster_commands
 from tests.life.clock import MINUTE
 from tests.life.cluster_commands import OPERATOR
 from tests.life.cluster_ui import _lists
+from tests.life.shared_cluster import SharedCluster
 
 
 def prepare(clock, folder):
@@ -38,6 +39,26 @@ def lists_lead_with_the_namespace_and_the_pvc(site):
     assert site.team("backup -l app=db --dry-run").out.split()[:2] == ["PVC", "data"]
     assert not site.refused, site.refused
     assert "Omit --all-namespaces" in site.team("get -A", 66).text
+
+
+def diverged_pvcs_are_a_problem_of_a_cluster_that_stays_protected(site):
+    (folder := site.folder / "b").mkdir()
+    other = SharedCluster(site.clock, folder, seed=2)
+    other.stores = site.stores
+    other.add_namespace("team")
+    other.install(bank={"site": "site-b", "s3": {"bucket": "bucket"}})
+    assert (done := other.command("restore", "--all-pvcs", "--yes", "--wait")).code == 0, done.text
+    other.add_pvc("team", "data", "a rehearsal")
+    other.back_up_all()
+    site.back_up_all()
+    for each in (site, other):
+        each.run(12 * MINUTE)
+        [problem] = each.summary["problems"]
+        assert (problem["namespace"], problem["reason"]) == ("team", "VolumesDiverged")
+        assert "at site-a is unchanged" in problem["message"] and "at site-b has changed" in problem["message"]
+        assert {"Ready", "Protected"} <= {it["type"] for it in each.summary["conditions"] if it["status"] == "True"}
+        assert each.operator._collect_gauges()["bank_diverged_pvcs"]["team", "cluster"] == 1
+    assert re.search("Diverged: +team/data", other.command("get", "-A", "--problems").out)
 
 
 def a_stopped_operator_is_reported(site):

@@ -24,6 +24,7 @@ RULES = [
     "bank/store/concurrency",
     "bank/catalog/name_resolution",
     "bank/catalog/divergence",
+    "bank/catalog/diverged_pvcs",
     "bank/catalog/membership",
     "bank/catalog/run_choice",
     "runs/pvc/interface",

@@ -168,6 +168,34 @@ class CopiesStatus(ApiModel):
     """Human-readable explanation of the failure, and how to resolve it."""
 
 
+MAX_DIVERGED_PVCS = 20
+
+
+class DivergedPvc(ApiModel):
+    """A PVC that has been backed up both here and elsewhere since a restore copied it."""
+
+    name: Annotated[str, Field(max_length=253)]
+    """Name of the PVC."""
+    message: Annotated[str, Field(max_length=1024)]
+    """The volume of each side, whether it has changed since the restore, and when it was last backed up."""
+
+
+class DivergenceStatus(ApiModel):
+    """The diverged PVCs of this namespace. See docs/reference/recovery.md."""
+
+    count: Count
+    """Number of diverged PVCs."""
+    pvcs: Annotated[tuple[DivergedPvc, ...], Field(max_length=MAX_DIVERGED_PVCS)] = ()
+    """Up to 20 of these PVCs, sorted by name."""
+
+
+def summarize_divergence(found: DivergenceStatus, most: int) -> str:
+    """Return a message with the state of each side for the first `most` PVCs."""
+    parts = [f"{found.count} PVCs have volumes that were backed up in two places"]
+    parts += (f"PVC {each.name}: {each.message}" for each in found.pvcs[:most])
+    return ". ".join(parts)
+
+
 class BackupBankStatus(ApiModel):
     """The observed state of the bank. Only the operator writes it."""
 
@@ -216,6 +244,9 @@ class BackupBankStatus(ApiModel):
     """Result of the last sync of the bank's RecoveryPoints."""
     copies: CopiesStatus | None = None
     """State of the copies in the bank of spec.copyTo; unset without it."""
+    divergence: DivergenceStatus | None = None
+    """The PVCs of this namespace that have diverged between spec.site and another site or cluster, as of the last
+    catalog sync. Unset if there are none. It affects no condition."""
     protection: NamespaceProtection | None = None
     """Which PVCs of this namespace are protected, and which volumes rollbacks have retained. Set only in the BackupBank
     that a ClusterBackupBank maintains, unless that is read-only or only receives copies."""

@@ -223,8 +223,8 @@ class ClusterBackupBankStatus(ApiModel):
     """When the operator last confirmed this status, which it does every five minutes. If it is more than 15 minutes
     ago, the operator is not working, and the other fields are out of date."""
     problems: Annotated[tuple[NamespaceProblem, ...], Field(max_length=MAX_LISTED_ENTRIES)] | None = None
-    """A partial list of the namespaces whose BackupBank or default policy does not work, or in which the default policy
-    stands in for a policy of the team."""
+    """A partial list of the namespaces whose BackupBank or default policy does not work, that have diverged PVCs, or in
+    which the default policy stands in for a policy of the team."""
     unserved_banks: Annotated[tuple[ShortText, ...], Field(max_length=1000)] | None = None
     """Names under the prefix whose namespace does not exist or is not selected, up to 1000. Nothing deletes their
     backups."""

@@ -30,7 +30,7 @@ from cinderbank.cli.object_lookup import (
     sort_time,
 )
 from cinderbank.cli.output.formats import print_json, print_table, say
-from cinderbank.cli.protection_report import LABEL_WIDTH, print_retained, verdict_lines
+from cinderbank.cli.protection_report import LABEL_WIDTH, print_diverged, print_retained, verdict_lines
 from cinderbank.client.catalog.from_cluster import point_of, source_pvc_of
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin
 from cinderbank.client.cluster import KIND_WORDS, Cluster, parse_kind, title
@@ -165,9 +165,11 @@ def _print_tables(found: list[Raw], overview: _Overview, arguments: argparse.Nam
     print(end="\n" if found and has_summary else "")
     print_cluster_banks(overview.parents)
     print_labeled(verdict_lines(overview.verdicts), width=LABEL_WIDTH)
+    banks = [BackupBank(raw) for raw in found if raw["kind"] == BACKUP_BANK]
+    print_diverged(banks)
     print_retained(overview.retained)
     warn_of_root_disks(found)
-    _explain_banks([BackupBank(raw) for raw in found if raw["kind"] == BACKUP_BANK])
+    _explain_banks(banks)
     if not (found or has_summary):
         say(f"Nothing was found in {'any namespace' if arguments.all_namespaces else f'namespace {namespace}'}.")
     elif count := sum(map(needs_attention, found)):

@@ -1,4 +1,4 @@
-"""Prints which PVCs are not protected, and which volumes rollbacks have retained."""
+"""Prints which PVCs are not protected or have diverged, and which volumes rollbacks have retained."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 
 from cinderbank.api.run_status import format_binary_size
+from cinderbank.api.view import BackupBank
 from cinderbank.cli.cluster import print_labeled
 from cinderbank.client.protection import PROTECTED, PvcVerdict, recovery_command
 from cinderbank.client.pvc.retained_volumes import Retained
@@ -56,6 +57,20 @@ def verdict_lines(verdicts: Sequence[PvcVerdict]) -> list[Line]:
         *not_protected_lines((each.label, each.state(now)) for each in others),
         *recreated_lines((each.bank.metadata.name, each.namespace, each.pvc.name) for each in recreated),
     ]
+
+
+def print_diverged(banks: Iterable[BackupBank]) -> None:
+    lines: list[Line] = []
+    for bank in banks:
+        if found := bank.status.divergence:
+            namespace = bank.metadata.namespace
+            lines += (("Diverged:", f"{namespace}/{each.name}: {each.message}") for each in found.pvcs)
+            if found.count > len(found.pvcs):
+                lines.append(("Diverged:", f"{found.count - len(found.pvcs)} more PVCs of namespace {namespace}"))
+    if lines:
+        print("\nThese PVCs have volumes that were backed up in two places, and either may have the current data.")
+        print("See docs/reference/recovery.md#diverged-volumes.")
+        print_labeled(dict.fromkeys(lines), width=LABEL_WIDTH)  # a bank with copies reports them again
 
 
 def print_retained(volumes: Sequence[Retained], count: int = 0) -> None:

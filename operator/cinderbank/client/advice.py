@@ -12,7 +12,7 @@ from datetime import UTC, datetime, timedelta
 from functools import cache, partial
 from importlib.resources import files
 
-from cinderbank.api.bank_status import BackupBankStatus, CatalogStatus, MaintenanceStatus
+from cinderbank.api.bank_status import BackupBankStatus, CatalogStatus, MaintenanceStatus, summarize_divergence
 from cinderbank.api.view import (
     AnyKind,
     BackupBank,
@@ -26,6 +26,7 @@ from cinderbank.api.view import (
     view_by_kind,
 )
 from cinderbank.api.volume_restore import BankSource, ResolvedStatus, RestoreSelector
+from cinderbank.bank.catalog.selector import DIVERGED
 from cinderbank.client.cluster import KIND_WORDS, credentials_of
 from cinderbank.client.local_advice import LOCAL_CREDENTIALS, advice_without_cluster, reword_for_local_run
 from cinderbank.client.reasons import BAD_IF_TRUE, StatusVerdict, classify_condition, classify_outcome, classify_reason
@@ -206,6 +207,7 @@ def _bank_reasons(status: BackupBankStatus) -> Iterator[tuple[StatusVerdict, str
         (catalog.reason, catalog.message),
         (maintenance.refused_reason, maintenance.refused_message),
         ("VolumesKept", maintenance.kept_message),
+        (DIVERGED, summarize_divergence(status.divergence, most=5) if status.divergence else None),
     ):
         if reason and message:
             yield classify_reason(reason), reason, message

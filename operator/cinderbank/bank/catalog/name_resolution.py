@@ -255,7 +255,11 @@ def _first_copy_elsewhere(younger: Namesake, older: Namesake) -> Namesake:
     """Return the ancestor of `younger`, or itself, whose restore took the data out of the place of `older`. Later
     restores elsewhere, such as a rollback, do not settle which of the two places has the right data."""
     path = takewhile(lambda it: are_apart(it, older) and is_younger(it, older), (younger, *younger.ancestors()))
-    return [younger, *path][-1]
+    first_copy = younger
+    for first_copy in path:
+        if _is_failback(first_copy) and share_pvc(first_copy, older):
+            break  # the user has brought the data back into this PVC, in a namespace that was created again
+    return first_copy
 
 
 def _is_failback(namesake: Namesake) -> bool:

@@ -250,14 +250,20 @@ def group_by_lineage(points: Iterable[Point]) -> Iterator[list[Namesake]]:
     return (link_lineages(_to_namesake(own, own) for own in group) for group in lineages.values() if len(group) > 1)
 
 
-def divergence_warnings(points: Iterable[Point]) -> dict[VolumeKey, RunWarning]:
-    """Return a warning for each volume that has diverged from one in another place, whatever their names are."""
-    found: dict[VolumeKey, RunWarning] = {}
+def diverged_volumes(points: Iterable[Point]) -> Iterator[list[Namesake]]:
+    """Yield the volumes of each lineage that have diverged from one in another place, whatever their names are."""
     for namesakes in group_by_lineage(points):
         heads = without_replaced(namesakes) if any(are_apart(namesakes[0], each) for each in namesakes) else []
         if rivals := [one for one in heads if any(have_diverged(one, other) for other in heads)]:
-            text = f"several volumes continue the same data. {describe_divergence(rivals, 'volume')}"
-            found |= {(each.site, each.id): RunWarning(DIVERGED, text) for each in rivals}
+            yield rivals
+
+
+def divergence_warnings(points: Iterable[Point]) -> dict[VolumeKey, RunWarning]:
+    """Return a warning for each of the `diverged_volumes`."""
+    found: dict[VolumeKey, RunWarning] = {}
+    for rivals in diverged_volumes(points):
+        text = f"several volumes continue the same data. {describe_divergence(rivals, 'volume')}"
+        found |= {(each.site, each.id): RunWarning(DIVERGED, text) for each in rivals}
     return found
 
 

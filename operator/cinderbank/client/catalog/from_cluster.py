@@ -12,34 +12,19 @@ from cinderbank.api.run_status import SourceVolume
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackup, or_empty, raw_json
 from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
-from cinderbank.bank.catalog.listing import begun_at
-from cinderbank.bank.catalog.selector import DAMAGED, NOT_ALL_SEARCHED, Point, group_by_volume, has_tags, is_in_time
+from cinderbank.bank.catalog.selector import NOT_ALL_SEARCHED, Point, group_by_volume, has_tags, is_in_time
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.facts import BackupId, BackupSelector, PointKey, RunWarning, VolumeId
+from cinderbank.kube.catalog_points import read_recovery_point
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, Raw
 from cinderbank.kube.standby_backups import recovery_points
-from cinderbank.ports.bank import UnreadableBackup
 from cinderbank.runs.state import Phase
 
 
 def point_of(raw: Raw) -> Point | None:
     """Return the backup that a RecoveryPoint or a VolumeBackup represents, or None if it represents none."""
-    return _from_recovery_point(RecoveryPoint(raw)) if raw["kind"] == RECOVERY_POINT else _from_volume_backup(raw)
-
-
-def _from_recovery_point(point: RecoveryPoint) -> Point | None:
-    spec, status, ready = point.spec, point.status, point.condition("Ready")
-    key, snapshot_at = PointKey(spec.site, BackupId(spec.backup_id), VolumeId(spec.volume_id)), status.snapshot_time
-    if not all(key):
-        return None
-    if snapshot_at is None:
-        return Point(
-            key, begun_at(key.backup_id), unreadable=UnreadableBackup(ready.reason or "Pending", ready.message)
-        )
-    fault, name = "" if ready.status == "True" else DAMAGED, status.volume_name or ""
-    details = name, status.backup_name or "", status.tags, status.lineage or {}
-    return Point(key, snapshot_at, *details, fault=fault, fingerprint=status.fingerprint or "")
+    return read_recovery_point(RecoveryPoint(raw)) if raw["kind"] == RECOVERY_POINT else _from_volume_backup(raw)
 
 
 def _from_volume_backup(raw: Raw) -> Point | None:

@@ -16,6 +16,7 @@ class _Bank:
     measured_at: float | None
     is_child: bool
     """True if the ClusterBackupBank of the same name maintains it."""
+    diverged_pvcs: int
 
 
 class BankGauges:
@@ -48,6 +49,7 @@ class BankGauges:
         return {
             "bank_size_bytes": {name: bank.current_bytes for name, bank in banks.items()},
             "bank_size_timestamp_seconds": {name: bank.measured_at for name, bank in banks.items()},
+            "bank_diverged_pvcs": {name: bank.diverged_pvcs for name, bank in banks.items()},
             "bank_team_owned": {name: is_team_owned(name, children) for name in banks},
             "policy_team_owned": {name: is_team_owned(name, default_policies) for name in policies},
         }
@@ -58,6 +60,7 @@ def _read_bank(bank: BackupBank) -> _Bank:
     # A team can write any spec. But the ClusterBackupBank takes such a bank over in a selected namespace, and deletes it
     # in any other, where a team's finalizer may then hold it.
     is_child = bank.spec.cluster_bank == bank.metadata.name and not bank.is_deleting
+    diverged_pvcs = bank.status.divergence.count if bank.status.divergence else 0
     if size is None:
-        return _Bank(None, None, is_child)
-    return _Bank(size.current_bytes, size.measured_time.timestamp(), is_child)
+        return _Bank(None, None, is_child, diverged_pvcs)
+    return _Bank(size.current_bytes, size.measured_time.timestamp(), is_child, diverged_pvcs)

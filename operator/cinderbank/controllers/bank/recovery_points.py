@@ -28,6 +28,7 @@ from cinderbank.api.recovery_point import (
 )
 from cinderbank.api.view import parse_time_or_none
 from cinderbank.bank.stored_catalog import StoredCatalog
+from cinderbank.controllers.bank.divergence import DivergenceFinder
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import BackupId, PointKey, VolumeId
@@ -74,6 +75,7 @@ class CatalogSync:
         self._recount = recount
         self._syncing: dict[str, object] = {}
         self._skipped: dict[str, _SkippedBackups] = {}
+        self._divergence = DivergenceFinder(context)
 
     def due_seconds(
         self, spec: BackupBankSpec, status: BackupBankStatus, generation: int, request: str = ""
@@ -109,6 +111,7 @@ class CatalogSync:
 
     def forget(self, key: Key) -> None:
         self._skipped.pop(key.uid, None)
+        self._divergence.forget(key)
 
     def _run_slice(self, key: Key, raw: Raw, spec: BackupBankSpec, status: BackupBankStatus) -> BackupBankStatus:
         before = status.catalog or CatalogStatus()
@@ -119,7 +122,8 @@ class CatalogSync:
             skipped = self._skipped_backups(key, generation)
             choice = spec.catalog.to_choice(now)
             tags = sanitize_tags(spec.catalog.tags)
-            bank = StoredCatalog(self._context.open_bank(key.namespace, key.name).bank)
+            stored = self._context.open_bank(key.namespace, key.name).bank
+            bank = StoredCatalog(stored)
             points = KubeRecoveryPoints(self._context.api, key.namespace, key.name, key.uid, self._context.clock.now)
             # With tags, all backups of each volume that lacks them would be read.
             volumes = MAX_CATALOG_ENTRIES if spec.catalog.shows_every_volume and choice.limit and not tags else 0
@@ -129,6 +133,10 @@ class CatalogSync:
             if self._recount and not found.pending and not are_counts_current:
                 # Users read the time of the sync as the age of the counts, so it is not complete without them.
                 status = self._recount(key, spec, status)
+            # An incomplete catalog may lack the volume of a failback, and a point-in-time view shows only the past.
+            if not found.pending and spec.at is None:
+                divergence = self._divergence.find(key, stored, (found.backups, one_slice.digest()))
+                status = status.model_copy(update={"divergence": divergence})
         except CinderbankError as error:
             failure: CinderbankError = error
         except Exception as unexpected:
@@ -241,6 +249,10 @@ class _SyncSlice:
             unreadable=still_unreadable + len(self.newly_unreadable),
             names_taken=diff.taken + self._names_taken,
         )
+
+    def digest(self) -> int:
+        """Return a number that changes with the backups that have a RecoveryPoint. Call it after `run`."""
+        return hash(frozenset(self._readable.items()))
 
     def _wanted_backups(self, newest: NewestBackups) -> list[PointKey]:
         """Return the backups to show: each volume's back to its newest readable one, and the newest of the bank."""

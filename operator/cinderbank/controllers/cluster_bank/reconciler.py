@@ -11,14 +11,16 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import timedelta
 
 from cinderbank.api.backup_bank import is_read_only
+from cinderbank.api.bank_status import summarize_divergence
 from cinderbank.api.cluster_backup_bank import (
     ClusterBackupBankSpec,
     ClusterBackupBankStatus,
     NamespaceProblem,
     PvcCounts,
 )
-from cinderbank.api.view import AnyKind, ClusterBackupBank
+from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
+from cinderbank.bank.catalog.selector import DIVERGED
 from cinderbank.cache import TtlCache
 from cinderbank.controllers.cluster_bank.children import delete_child, ensure_child, ensure_policy, is_child
 from cinderbank.controllers.cluster_bank.namespaces import NamespaceState, read_namespaces
@@ -257,6 +259,9 @@ class ClusterBankReconciler:
                     require_working(bank, AnyKind(None if is_read_only(spec.bank) else state.policies.get(name)))
             except CinderbankError as error:
                 problems.append(_problem(namespace, error.reason, error.message))
+        for bank in banks:
+            if divergence := BackupBank(bank.raw).status.divergence:
+                problems.append(_problem(bank.metadata.namespace, DIVERGED, summarize_divergence(divergence, most=1)))
         # These come last, because the default policy makes up for them, and the list may be cut.
         for namespace, state in sorted(namespaces.items()):
             on_time = AnyKind(state.policies.get(name)).condition(TEAM_POLICIES_ON_TIME)

@@ -122,6 +122,13 @@ def test_a_restore_at_a_third_site_does_not_displace_a():
     assert "--site a or --site c" in none(store, BY_NAME).message
 
 
+def test_a_failback_into_a_recreated_namespace_settles_the_pvc_unless_the_old_one_goes_on():
+    old, new = (TAGS | {lineage.NAMESPACE_UID_TAG: each} for each in "12")
+    history = at("a", A, {10: 1, 50: 7}, tags=old), AT_B, at("a", C, {70: 3}, restored(60, B), tags=new)
+    assert chosen(bank_with(*history), BY_CLAIM).backup_id == backup_id(70)
+    assert none(bank_with(*history, at("a", A, {80: 8}, tags=old)), BY_CLAIM).reason == "SelectorAmbiguous"
+
+
 def test_with_one_site_name_a_rollback_does_not_displace_the_other_cluster():
     one, two, three = (TAGS | {lineage.NAMESPACE_UID_TAG: each} for each in "123")
     before = at("a", A, {10: 1}, tags=one), at("a", B, {30: 2}, restored(20), tags=two)

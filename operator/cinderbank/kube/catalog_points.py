@@ -1,0 +1,23 @@
+"""Reads a RecoveryPoint as the backup that a selector sees. Pure functions."""
+
+from __future__ import annotations
+
+from cinderbank.api.view import RecoveryPoint
+from cinderbank.bank.catalog.listing import begun_at
+from cinderbank.bank.catalog.selector import DAMAGED, Point
+from cinderbank.facts import BackupId, PointKey, VolumeId
+from cinderbank.ports.bank import UnreadableBackup
+
+
+def read_recovery_point(point: RecoveryPoint) -> Point | None:
+    spec, status, ready = point.spec, point.status, point.condition("Ready")
+    key, snapshot_at = PointKey(spec.site, BackupId(spec.backup_id), VolumeId(spec.volume_id)), status.snapshot_time
+    if not all(key):
+        return None
+    if snapshot_at is None:
+        return Point(
+            key, begun_at(key.backup_id), unreadable=UnreadableBackup(ready.reason or "Pending", ready.message)
+        )
+    fault, name = "" if ready.status == "True" else DAMAGED, status.volume_name or ""
+    details = name, status.backup_name or "", status.tags, status.lineage or {}
+    return Point(key, snapshot_at, *details, fault=fault, fingerprint=status.fingerprint or "")
