@@ -11,6 +11,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
@@ -95,8 +96,9 @@ class Alert:
         return (ROOT / "docs/alerts.md").read_text().split(f"\n## {self.name}\n")[1].split("\n## ")[0]
 
     def states(self) -> list[str]:
-        is_about_object = "$labels.namespace" in RULES[self.name]["annotations"]["summary"]
-        about = {"namespace": self.home.name, "name": NAME} if is_about_object else {}
+        summary = RULES[self.name]["annotations"]["summary"]
+        labels = {"namespace": self.home.name, "name": NAME}
+        about = {label: value for label, value in labels.items() if f"$labels.{label} " in summary}
         return [each["state"] for each in self.monitored.prometheus.alerts(alertname=self.name, **about)]
 
     def fires(self, *, showing: str = "", **names: str) -> None:
@@ -253,6 +255,23 @@ def test_a_policy_has_no_valid_schedule(alert: Alert, monitored: Monitored, home
     alert.fires(showing="InvalidSchedule")
     patch(home, "vbp", schedule="@yearly")
     alert.clears()
+
+
+@scenario("CinderbankSuspendedInUse")
+def test_a_volume_of_a_suspended_namespace_is_attached(alert: Alert, monitored: Monitored, home: Namespace) -> None:
+    alert.run(f"{sys.executable} -m cinderbank suspend -n NAMESPACE")
+    assert "cinderbank-suspend" in home.run("get", "namespace", home.name, "--show-managed-fields", "-o", "yaml")
+    home.apply(policy(monitored.volume_id))
+    wait_for(home, "vbp", "Suspended")
+    monitored.site.cloud.attach(monitored.volume_id)
+    try:
+        alert.fires(showing="SuspendedInUse")
+    finally:
+        monitored.site.cloud.detach(monitored.volume_id)
+    alert.clears()
+    assert not home.run("get", "vbk", "-o", "name")
+    alert.run(f"{sys.executable} -m cinderbank resume -n NAMESPACE")
+    wait_for(home, "vbp", "BackupsSucceeded")
 
 
 @scenario("CinderbankDrillFailed")
