@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 061509e4aea9372b
+    cinderbank.io/schema-hash: cd62fe007137dcd2
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1146,6 +1146,40 @@ spec:
                     description: Human-readable explanation of the failure, and how to resolve it.
                     type: string
                     maxLength: 1024
+              divergence:
+                description: The PVCs of this namespace that have diverged between spec.site and another
+                  site or cluster, as of the last catalog sync. Unset if there are none. It affects no
+                  condition.
+                type: object
+                required:
+                - count
+                properties:
+                  count:
+                    description: Number of diverged PVCs.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  pvcs:
+                    description: Up to 20 of these PVCs, sorted by name.
+                    type: array
+                    items:
+                      description: A PVC that has been backed up both here and elsewhere since a restore
+                        copied it.
+                      type: object
+                      required:
+                      - name
+                      - message
+                      properties:
+                        name:
+                          description: Name of the PVC.
+                          type: string
+                          maxLength: 253
+                        message:
+                          description: The volume of each side, whether it has changed since the restore,
+                            and when it was last backed up.
+                          type: string
+                          maxLength: 1024
+                    maxItems: 20
               protection:
                 description: Which PVCs of this namespace are protected, and which volumes rollbacks have
                   retained. Set only in the BackupBank that a ClusterBackupBank maintains, unless that

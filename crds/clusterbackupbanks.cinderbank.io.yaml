@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: c9f88ef53904486f
+    cinderbank.io/schema-hash: 4946f62bef82cc60
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -61,6 +61,10 @@ spec:
       type: integer
       description: PVCs that are not selected
       jsonPath: .status.pvcs.skipped
+    - name: Suspended
+      type: integer
+      description: Skipped PVCs of suspended namespaces
+      jsonPath: .status.pvcs.suspended
     - name: Lost
       type: integer
       description: PVCs whose PersistentVolume is gone
@@ -1137,13 +1141,19 @@ spec:
                     minimum: 0
                   unprotected:
                     description: PVCs of selected namespaces that lack a policy, a usable bank or a recent
-                      good backup.
+                      good backup, or that are in use while their namespace is suspended.
                     type: integer
                     format: int64
                     minimum: 0
                   skipped:
                     description: PVCs without backups that are excluded, are in a namespace that is not
-                      selected, or are not Cinder volumes.
+                      selected, or are not Cinder volumes. Suspended PVCs also count as skipped.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  suspended:
+                    description: Skipped PVCs whose namespace is suspended at this site, and whose volume
+                      is not attached.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1186,9 +1196,9 @@ spec:
                       type: string
                       maxLength: 1024
                     reason:
-                      description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed or TooOld. Pending:
-                        NoBackupYet. Skipped: Excluded, NamespaceNotSelected or NotCinder. Not bound:
-                        PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
+                      description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed, TooOld or SuspendedInUse.
+                        Pending: NoBackupYet. Skipped: NamespaceSuspended, Excluded, NamespaceNotSelected
+                        or NotCinder. Not bound: PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
                       type: string
                       maxLength: 1024
                     hasEarlierBackups:
@@ -1217,9 +1227,9 @@ spec:
                       type: string
                       maxLength: 1024
                     reason:
-                      description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed or TooOld. Pending:
-                        NoBackupYet. Skipped: Excluded, NamespaceNotSelected or NotCinder. Not bound:
-                        PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
+                      description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed, TooOld or SuspendedInUse.
+                        Pending: NoBackupYet. Skipped: NamespaceSuspended, Excluded, NamespaceNotSelected
+                        or NotCinder. Not bound: PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
                       type: string
                       maxLength: 1024
                     hasEarlierBackups:
@@ -1281,7 +1291,8 @@ spec:
                 format: date-time
               problems:
                 description: A partial list of the namespaces whose BackupBank or default policy does
-                  not work, or in which the default policy stands in for a policy of the team.
+                  not work, that have diverged PVCs, or in which the default policy stands in for a policy
+                  of the team.
                 type: array
                 items:
                   description: Why the BackupBank or the default policy of a namespace does not work.

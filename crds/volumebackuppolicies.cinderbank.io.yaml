@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 8b775c6f85a56eb9
+    cinderbank.io/schema-hash: bd41ec0ab342ce2e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1148,7 +1148,8 @@ spec:
                   is Stalled or is lost. Consistent is present only with hooks, and is True if the newest
                   good backups of all volumes were taken during the same freeze. TeamPoliciesOnTime is
                   present, and False, only while the default policy of a ClusterBackupBank backs up PVCs
-                  whose own policy misses the cluster's objective.
+                  whose own policy misses the cluster's objective. Suspended is present only while the
+                  whole namespace is suspended (docs/suspend.md).
                 type: array
                 items:
                   description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools

@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 061509e4aea9372b
+    cinderbank.io/schema-hash: cd62fe007137dcd2
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1533,6 +1533,40 @@ spec:
                     description: Human-readable explanation of the failure, and how to resolve it.
                     type: string
                     maxLength: 1024
+              divergence:
+                description: The PVCs of this namespace that have diverged between spec.site and another
+                  site or cluster, as of the last catalog sync. Unset if there are none. It affects no
+                  condition.
+                type: object
+                required:
+                - count
+                properties:
+                  count:
+                    description: Number of diverged PVCs.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  pvcs:
+                    description: Up to 20 of these PVCs, sorted by name.
+                    type: array
+                    items:
+                      description: A PVC that has been backed up both here and elsewhere since a restore
+                        copied it.
+                      type: object
+                      required:
+                      - name
+                      - message
+                      properties:
+                        name:
+                          description: Name of the PVC.
+                          type: string
+                          maxLength: 253
+                        message:
+                          description: The volume of each side, whether it has changed since the restore,
+                            and when it was last backed up.
+                          type: string
+                          maxLength: 1024
+                    maxItems: 20
               protection:
                 description: Which PVCs of this namespace are protected, and which volumes rollbacks have
                   retained. Set only in the BackupBank that a ClusterBackupBank maintains, unless that
@@ -2055,7 +2089,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: c9f88ef53904486f
+    cinderbank.io/schema-hash: 4946f62bef82cc60
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2108,6 +2142,10 @@ spec:
       type: integer
       description: PVCs that are not selected
       jsonPath: .status.pvcs.skipped
+    - name: Suspended
+      type: integer
+      description: Skipped PVCs of suspended namespaces
+      jsonPath: .status.pvcs.suspended
     - name: Lost
       type: integer
       description: PVCs whose PersistentVolume is gone
@@ -3184,13 +3222,19 @@ spec:
                     minimum: 0
                   unprotected:
                     description: PVCs of selected namespaces that lack a policy, a usable bank or a recent
-                      good backup.
+                      good backup, or that are in use while their namespace is suspended.
                     type: integer
                     format: int64
                     minimum: 0
                   skipped:
                     description: PVCs without backups that are excluded, are in a namespace that is not
-                      selected, or are not Cinder volumes.
+                      selected, or are not Cinder volumes. Suspended PVCs also count as skipped.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  suspended:
+                    description: Skipped PVCs whose namespace is suspended at this site, and whose volume
+                      is not attached.
                     type: integer
                     format: int64
                     minimum: 0
@@ -3233,9 +3277,9 @@ spec:
                       type: string
                       maxLength: 1024
                     reason:
-                      description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed or TooOld. Pending:
-                        NoBackupYet. Skipped: Excluded, NamespaceNotSelected or NotCinder. Not bound:
-                        PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
+                      description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed, TooOld or SuspendedInUse.
+                        Pending: NoBackupYet. Skipped: NamespaceSuspended, Excluded, NamespaceNotSelected
+                        or NotCinder. Not bound: PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
                       type: string
                       maxLength: 1024
                     hasEarlierBackups:
@@ -3264,9 +3308,9 @@ spec:
                       type: string
                       maxLength: 1024
                     reason:
-                      description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed or TooOld. Pending:
-                        NoBackupYet. Skipped: Excluded, NamespaceNotSelected or NotCinder. Not bound:
-                        PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
+                      description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed, TooOld or SuspendedInUse.
+                        Pending: NoBackupYet. Skipped: NamespaceSuspended, Excluded, NamespaceNotSelected
+                        or NotCinder. Not bound: PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
                       type: string
                       maxLength: 1024
                     hasEarlierBackups:
@@ -3328,7 +3372,8 @@ spec:
                 format: date-time
               problems:
                 description: A partial list of the namespaces whose BackupBank or default policy does
-                  not work, or in which the default policy stands in for a policy of the team.
+                  not work, that have diverged PVCs, or in which the default policy stands in for a policy
+                  of the team.
                 type: array
                 items:
                   description: Why the BackupBank or the default policy of a namespace does not work.
@@ -3845,7 +3890,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 8b775c6f85a56eb9
+    cinderbank.io/schema-hash: bd41ec0ab342ce2e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4985,7 +5030,8 @@ spec:
                   is Stalled or is lost. Consistent is present only with hooks, and is True if the newest
                   good backups of all volumes were taken during the same freeze. TeamPoliciesOnTime is
                   present, and False, only while the default policy of a ClusterBackupBank backs up PVCs
-                  whose own policy misses the cluster's objective.
+                  whose own policy misses the cluster's objective. Suspended is present only while the
+                  whole namespace is suspended (docs/suspend.md).
                 type: array
                 items:
                   description: A standard Kubernetes condition, which `kubectl wait` and GitOps tools

@@ -21,7 +21,7 @@ def prepare(clock, folder):
 
 
 def _lists(site):
-    objects = copied([*site.all(*PLURALS), site.get(PARENT, "")])
+    objects = copied(site.all(*PLURALS, PARENT))
     return build_lists(map(to_cached_object, objects), site.clock.now().timestamp())
 
 

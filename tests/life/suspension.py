@@ -71,7 +71,7 @@ def no_policy_runs_until_the_namespace_is_resumed(site):
     _pass(site, 4 * HOUR)
     assert _backups(site) == before and _backups(site, "shop") != of_shop
     assert _counts(site) == {"protected": 1, "skipped": 1, "suspended": 1} and "problems" not in site.summary
-    assert _states(site) == {"team/data": "Suspended", "shop/data": "Protected"}
+    assert [_states(site)[pvc] for pvc in ("team/data", "shop/data")] == ["Suspended", "Protected"]
     assert "NamespaceSuspended: team/data" in site.team("get").out
     assert not site.admin("get -A --problems").out and not _lists(site).rows["problems"]
     assert _gauge(site, "ready") and _gauge(site, "namespace_suspended")
@@ -139,7 +139,7 @@ def a_namespace_with_its_own_bank_is_suspended_too(site):
     site.run(MINUTE)
     assert len(_backups(site)) == 1
     [row] = json.loads(site.admin("get volumes data -o json").out)["volumes"]
-    assert row["protection"] == "NamespaceSuspended"
+    assert row["protection"] == "NamespaceSuspended" and _states(site)["team/data"] == "Suspended"
     site.volume("team", "unselected").status = "in-use"
     site.run(2.5 * MINUTE)
     assert "attached: team/unselected" in site.admin("describe policy/own").out

@@ -87,12 +87,11 @@ def _has_problem(row: Row) -> bool:
 def _with_protection(rows: Sequence[Row], banks: Sequence[Raw], policies: Sequence[Raw]) -> list[Row]:
     now = datetime.now(UTC)
     states = {each.pvc.volume_id: each.state(now) for each in best_verdicts(banks, now)}
-    if any(map(reports_suspension, map(VolumeBackupPolicy, policies))):
-        # Without a ClusterBackupBank there are no verdicts, and a volume with a policy would look protected.
-        for row in rows:
-            if row["policies"]:
-                reason = SUSPENDED_IN_USE if row["status"] == "in-use" else NAMESPACE_SUSPENDED
-                states.setdefault(row["volumeID"], reason)
+    # Without a ClusterBackupBank there are no verdicts, and the volumes of a suspended policy would look protected.
+    for policy in filter(reports_suspension, map(VolumeBackupPolicy, policies)):
+        is_in_use = policy.condition("Ready").reason == SUSPENDED_IN_USE
+        for volume_id in policy.status.selected_volume_ids or [each.volume_id for each in policy.status.volumes]:
+            states.setdefault(volume_id, SUSPENDED_IN_USE if is_in_use else NAMESPACE_SUSPENDED)
     return [{**row, "protection": states.get(row["volumeID"], "")} for row in rows]
 
 

@@ -91,7 +91,9 @@ def _read_older_backups(
     wanted: list[PointKey] = []
     for points in suspects.values():
         listed = {each.volume: sites[each.key.site].shelf(each.key.volume_id) for each in points}
-        wanted += sorted(keys_around_restores(points, listed).difference(each.key for each in points))
+        # Once the common backup has expired, a volume can only be compared with its own oldest one.
+        oldest = {each.key(0) for each in listed.values() if each.ids}
+        wanted += sorted((keys_around_restores(points, listed) | oldest).difference(each.key for each in points))
     wanted = wanted[:MAX_OLDER_BACKUPS]
     for unneeded in cache.keys() - set(wanted):
         del cache[unneeded]

@@ -24,7 +24,7 @@ def read_suspension(api: KubeApi, state: PolicyState) -> str | None:
     try:
         namespace = api.get(namespace_path(state.key.namespace))
     except Forbidden:
-        return None  # a custom Role must not end all backups; the status then claims no suspension
+        return None  # a custom Role must not end all backups; the status then shows no suspension
     site = annotated_site(namespace)
     if site is None:
         return None
