@@ -2,6 +2,7 @@
 
 import json
 import random
+import re
 from contextlib import contextmanager
 
 from cinderbank.bank.format.crypto import KeyEncryptionKey
@@ -72,7 +73,8 @@ def both_overviews_show_the_divergence_until_the_failback(shop):
     other = _diverge(shop)
     assert _problems_of_banks(other) == _problems_of_banks(shop.site) == ["VolumesDiverged"]
     for said in (shop.runs("get --problems"), other.runs("get").out):
-        assert mentions(said, "team/wal", "at site-a is unchanged", "at site-b has changed", "recovery.md"), said
+        assert re.search("team/wal: .* at site-a is unchanged .* at site-b has changed", said), said
+        assert "recovery.md#diverged-volumes" in said
     other.hand_back()
     other.runs("suspend")
     shop.runs(f"{REPLACE} --site site-b")

@@ -135,7 +135,9 @@ class CatalogSync:
                 status = self._recount(key, spec, status)
             # An incomplete catalog may lack the volume of a failback, and a point-in-time view shows only the past.
             if not found.pending and spec.at is None:
-                divergence = self._divergence.find(key, stored, (found.backups, one_slice.digest()))
+                divergence = None
+                if (found.volumes or 0) > 1:
+                    divergence = self._divergence.find(key, stored, (found.backups, one_slice.digest()))
                 status = status.model_copy(update={"divergence": divergence})
         except CinderbankError as error:
             failure: CinderbankError = error
