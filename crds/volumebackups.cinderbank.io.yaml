@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: e883faf54b737aaa
+    cinderbank.io/schema-hash: 4f8c131fe2df26c0
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1581,6 +1581,11 @@ spec:
                 description: Set if the Ceph transport found changed data that Ceph had reported as unchanged.
                   This backup then reads the whole volume. The text names the earlier backups that may
                   contain outdated data.
+                type: string
+                maxLength: 1024
+              sourceParent:
+                description: For internal use. The snapshot or volume that the source was created from.
+                  If it is deleted while the backup uses a temporary volume, the backup fails.
                 type: string
                 maxLength: 1024
               adopted:

@@ -7,7 +7,7 @@ import pytest
 from cinderbank.errors import Forbidden, OutcomeUnknown, OverQuota
 from cinderbank.facts import DELTA_NOT_USED, SNAPSHOT_NOT_USED
 from cinderbank.restore.steps import OnDelete
-from cinderbank.runs.intents import RESTORE_TAG, delta_snapshot_name
+from cinderbank.runs.intents import PARENT_TAG, RESTORE_TAG, delta_snapshot_name
 from cinderbank.runs.state import Phase, Transport
 from tests.crash import test_ceph, test_delta
 from tests.crash.simulation import crash_points, run
@@ -139,18 +139,97 @@ def test_an_old_volume_that_is_deleted_after_the_plan_leads_to_a_full_restore():
     assert "not found" in test_delta.why_full(assert_done("restore", simulation))
 
 
-@pytest.mark.parametrize(
-    ("transport", "status", "minutes"),
-    [("Device", "deleting", 30), ("Glance", "deleting", 30), ("Glance", "available", 10), ("Ceph", "deleting", 0)],
-)
-def test_a_backup_creates_no_temporary_volume_while_its_source_may_be_flattened(transport, status, minutes):
+PARENTS = ("temporary snapshot", "own snapshot", "old volume")
+
+
+def backup_with_parent(kind, transport="Device"):
+    """Return the backup of a volume that was created from a snapshot, and the parent of that volume."""
     simulation = test_ceph.site("backup")
     simulation.request(transport=Transport(transport))
     cloud = simulation.cloud
     [source] = cloud.volumes.values()
-    source.snapshot_id = snapshot_of(simulation, cloud.add_volume("old").id, delta_snapshot_name("uid-0"), {}).id
-    cloud.snapshots[source.snapshot_id].next = [(cloud.after(0), status), (cloud.after(1800), "gone")]
+    old = cloud.add_volume("old")
+    name = "mine" if kind == "own snapshot" else delta_snapshot_name("uid-0")
+    source.snapshot_id = snapshot_of(simulation, old.id, name, {}).id
+    if kind != "own snapshot":
+        source.metadata = {**source.metadata, PARENT_TAG: old.id}
+    if kind == "old volume":
+        del cloud.snapshots[source.snapshot_id]
+    return simulation, cloud.snapshots.get(source.snapshot_id, old)
+
+
+def outcome_of(simulation):
+    outcome = run(simulation).stored.record.memory.outcome
+    assert ("Seal" in simulation.steps) == (outcome.phase is Phase.COMPLETED)
+    assert condition(simulation, "CleanedUp").status == "True"
+    last_status("backup", simulation)
+    return outcome
+
+
+@pytest.mark.parametrize(
+    ("kind", "transport", "status", "minutes"),
+    [
+        ("temporary snapshot", "Device", "deleting", 30),
+        ("temporary snapshot", "Glance", "deleting", 30),
+        ("temporary snapshot", "Glance", "available", 10),
+        ("temporary snapshot", "Ceph", "deleting", 0),
+        ("own snapshot", "Device", "deleting", 10),
+        ("own snapshot", "Device", "available", 0),
+        ("old volume", "Glance", "deleting", 30),
+        ("old volume", "Device", "error_deleting", 0),
+    ],
+)
+def test_a_backup_creates_no_temporary_volume_while_its_source_may_be_flattened(kind, transport, status, minutes):
+    simulation, parent = backup_with_parent(kind, transport)
+    parent.next = [(simulation.cloud.after(0), status), (simulation.cloud.after(1800), "gone")]
     began = simulation.clock.now()
     run(simulation, until=lambda it: {"CreateVolume", "StartTransfer"} & {*it.steps})
     assert (simulation.clock.now() - began) // timedelta(minutes=10) == minutes // 10
-    assert run(simulation).stored.record.memory.outcome.phase is Phase.COMPLETED
+    assert outcome_of(simulation).phase is Phase.COMPLETED
+
+
+@pytest.mark.parametrize("has_users_snapshot", [False, True])
+def test_a_backup_does_not_wait_for_the_flattening_for_ever(has_users_snapshot):
+    simulation, parent = backup_with_parent("temporary snapshot")
+    if has_users_snapshot:  # the backup then holds nothing in the cloud, so the general limit does not apply
+        given = snapshot_of(simulation, next(iter(simulation.cloud.volumes)), "given", {})
+        simulation.request(volume_id=None, snapshot_id=given.id)
+    parent.next = [(simulation.cloud.after(0), "deleting")]
+    run(simulation, until=lambda it: it.stored.reports and condition(it, "Stalled").status == "True")
+    assert simulation.stored.record.memory.outcome is None
+    outcome = outcome_of(simulation)
+    assert outcome.reason == "VolumeBusy" and parent.id in outcome.message and "reset" in outcome.message
+
+
+@pytest.mark.parametrize("status", ["deleting", "error_deleting", "gone"])
+@pytest.mark.parametrize("transport", ["Device", "Glance"])
+@pytest.mark.parametrize("kind", PARENTS)
+def test_a_backup_is_not_committed_if_the_parent_of_its_source_is_deleted_meanwhile(kind, transport, status):
+    simulation, parent = backup_with_parent(kind, transport)
+    after("CreateVolume", simulation)
+    parent.next = [(simulation.cloud.after(0), status)]
+    outcome = outcome_of(simulation)
+    assert outcome.reason == "VolumeFailed" and f"{parent.id}, whose deletion" in outcome.message
+    assert "DiscardSession" in simulation.steps
+
+
+def test_a_crash_or_a_fallback_from_ceph_does_not_hide_the_deletion_of_the_parent():
+    def start():
+        simulation, parent = backup_with_parent("old volume", "Auto")
+        simulation.transfers.ceph_failure = test_ceph.UNUSABLE
+        return simulation, parent
+
+    last_effect = after("CreateVolume", start()[0]).faults.begun
+    for point in crash_points(range(last_effect - 3, last_effect), 1):
+        simulation, parent = start()
+        simulation.faults.crashes = {point}
+        run(simulation, until=lambda it: len(it.cloud.volumes) == 3)
+        del simulation.cloud.volumes[parent.id]
+        assert outcome_of(simulation).reason == "VolumeFailed"
+
+
+def test_the_old_volume_may_be_used_during_a_backup():
+    simulation, parent = backup_with_parent("old volume")
+    after("CreateVolume", simulation)
+    parent.status = "in-use"
+    assert outcome_of(simulation).phase is Phase.COMPLETED

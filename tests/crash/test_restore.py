@@ -12,7 +12,7 @@ from cinderbank.facts import BackupId, BackupSelector, ChunkPresence, FreeQuota
 from cinderbank.lineage import restored_volume_metadata
 from cinderbank.restore.placement import PlacementRequest
 from cinderbank.restore.steps import OnDelete
-from cinderbank.runs.intents import RESTORE_TAG
+from cinderbank.runs.intents import PARENT_TAG, RESTORE_TAG
 from cinderbank.runs.state import Phase
 from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, RestoreSimulation, Simulation, again_after, crash_points, run
@@ -42,6 +42,7 @@ def assert_restored(simulation: RestoreSimulation) -> None:
         "app": "shop",
         RESTORE_TAG: "uid-1",
         **restored_volume_metadata(OLD.id, {}, volume.created_at),
+        **({PARENT_TAG: volume.copy_of} if volume.snapshot_id else {}),
     }
     assert volume.image_metadata == {}
     assert simulation.cloud.images == {}

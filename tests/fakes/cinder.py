@@ -58,6 +58,10 @@ class FakeCinder:
         volume = self.cloud.volumes.get(volume_id)
         return None if volume is None or volume.project != self.project else volume.facts()
 
+    def volume_status(self, volume_id: VolumeId) -> str | None:
+        volume = self.find_volume(volume_id)
+        return None if volume is None else volume.status
+
     def volumes_named(self, name: str) -> Sequence[VolumeFacts]:
         self._faults.read("volumes_named")
         shown = self.cloud.shown(self.cloud.volumes)

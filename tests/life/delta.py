@@ -2,16 +2,17 @@
 
 from functools import partial
 
+from cinderbank.api.view import VolumeRestore
 from cinderbank.errors import Conflict, Forbidden, OverQuota
 from cinderbank.facts import DELTA_NOT_USED, JobFailed
 from cinderbank.kube.paths import namespace_path
-from cinderbank.runs.intents import STANDBY_TAG
+from cinderbank.runs.intents import PARENT_TAG, STANDBY_TAG
 from tests.life.claim_commands import Shop
 from tests.life.clock import MINUTE
 from tests.life.forks import in_fork
 from tests.life.messages import mentions
 from tests.life.recovery_site import STANDBY, RecoverySite
-from tests.life.standby import CREATE, _at_every_effect, _back_up, _contents, _data, _synced
+from tests.life.standby import AS_IS, CREATE, _at_every_effect, _back_up, _contents, _data, _synced
 
 prepare = Shop
 ROLLBACK = "rollback", "-l", "app=db", "--yes"
@@ -52,6 +53,7 @@ def _assert_clones(site, old, text):
     volumes = _mounted(site)
     assert [each.content for each in volumes] == _data(text)
     assert [(it.copy_of, it.bootable, it.image_metadata) for it in volumes] == [(it.id, False, {}) for it in old]
+    assert all(it.metadata[PARENT_TAG] == it.copy_of for it in volumes if it.snapshot_id)
     return volumes
 
 
@@ -201,6 +203,38 @@ def a_standby_reports_a_snapshot_that_cinder_fails_to_delete(shop, site, old):
     stuck.status = "error"
     _synced(site, "third")
     assert site.standby.holds("CleanedUp") and not site.cloud.snapshots
+
+
+@_with_snapshots
+def a_standby_reports_a_snapshot_that_keeps_becoming_available(shop, site, old):
+    site.runs("standby", "--all-pvcs", "--delta")
+    site.until(lambda: len(site.cloud.volumes) == 4, step=0.1)
+    site.cloud.flattens_clones = False  # cinder-volume is older than the API
+    site.until(lambda: site.standby.condition("CleanedUp").reason == "CleanUpFailing", step=5)
+    for _ in range(40):
+        site.run(1)
+        assert site.standby.condition("CleanedUp").reason == "CleanUpFailing" and site.standby.holds("Ready")
+    assert any(each.id in site.standby.condition("Synced").message for each in old)
+    site.cloud.flattens_clones = True
+    _synced(site, "third")
+    assert site.standby.holds("CleanedUp") and not site.cloud.snapshots
+
+
+@_with_snapshots
+def a_restore_as_is_is_cleaned_up_only_after_the_flattening(shop, site, old):
+    def cleaned_up():
+        restores = [each for each in site.all("VolumeRestore") if each["spec"].get("standby") == "AsIs"]
+        return [VolumeRestore(each).holds("CleanedUp") for each in restores]
+
+    site.cloud.flatten_seconds = 12 * MINUTE
+    site.runs("standby", "--all-pvcs", "--delta")
+    site.until(lambda: site.standby.holds("Ready") and _is_flattening(site))
+    site.runs(*ROLLBACK, AS_IS)
+    _assert_clones(site, old, "third")
+    assert _is_flattening(site) and cleaned_up() == [False, False]
+    site.restart()
+    site.run(15 * MINUTE)
+    assert not site.cloud.snapshots and cleaned_up() == [True, True]
 
 
 @_with_snapshots

@@ -155,6 +155,9 @@ class VolumeBackupStatus(RunStatus):
     missed_change: Annotated[str, TruncateTo(1024)] | None = None
     """Set if the Ceph transport found changed data that Ceph had reported as unchanged. This backup then reads the whole
     volume. The text names the earlier backups that may contain outdated data."""
+    source_parent: Annotated[str, TruncateTo(1024)] | None = None
+    """For internal use. The snapshot or volume that the source was created from. If it is deleted while the backup uses
+    a temporary volume, the backup fails."""
     adopted: bool | None = None
     """True if this object adopted an existing backup in the bank instead of taking a snapshot."""
     ignores_delete: bool | None = None

@@ -1,37 +1,97 @@
-"""Delays the temporary volume of a backup while Cinder flattens its source after a delta restore.
+"""Protects a backup that reads a temporary volume from the flattening of its source.
 
-librbd does not notice that the parent of an open clone was flattened, and then reads zeros without an error (ADR 58).
-A job of the Ceph transport detects that itself. A hypervisor or cinder-volume does not.
+On Ceph, a volume from a snapshot shares the data of its parent: that snapshot or, once it is deleted, the snapshot's
+volume. Cinder flattens the volume to delete its parent. An open clone of the volume then reads zeros without an error
+(ADR 58). A job of the Ceph transport detects that itself. A hypervisor or cinder-volume does not.
+
+So a backup creates its temporary volume after such a deletion, and is not committed if one has begun or ended since.
+Cinder does not show whether a backend is Ceph, so this applies to all.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import timedelta
 
-from cinderbank.backup.steps import BackupObserved
+from cinderbank.backup.steps import BackupObserved, SourceParent
+from cinderbank.errors import ResourceFailed
+from cinderbank.facts import VolumeFacts, VolumeId
+from cinderbank.ports.cloud import Cinder
 from cinderbank.runs import intents
 from cinderbank.runs.retry import poll_seconds
 from cinderbank.runs.rules import age_seconds
+from cinderbank.runs.state import required
 from cinderbank.runs.steps import ReconcileContext, Wait
 from cinderbank.runs.transport.traits import traits_of
+from cinderbank.runs.wait_limits import BASE_LIMIT_SECONDS
 
 
-def with_parent_snapshot(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
-    """Add the snapshot that the source was created from, if the backup has yet to create a temporary volume."""
-    parent_id = o.memory.source.snapshot_id if o.memory.source else None
-    if parent_id is None or o.volumes or traits_of(o.memory.transport).opens_storage:
+def with_source_parent(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
+    """Add the source's parent before the first temporary volume, when it is also recorded, and before the commit."""
+    source = o.memory.source
+    if source is None or o.memory.transport is None or traits_of(o.memory.transport).opens_storage:
         return o
-    return replace(o, parent_snapshot=context.cinder.find_snapshot(parent_id))
+    # A later attempt may reuse what the first one has read, so the record never changes after the first request.
+    if intents.find(o.memory, intents.VOLUME) is None:
+        parent = _find_parent(source, context.cinder)
+        return replace(o, source_parent=parent, memory=replace(o.memory, source_parent=_describe(parent)))
+    if o.memory.source_parent and o.bank is not None and o.bank.manifest:
+        return replace(o, source_parent=_find_parent(source, context.cinder))
+    return o
+
+
+def _find_parent(source: VolumeFacts, cinder: Cinder) -> SourceParent | None:
+    if source.snapshot_id is None:
+        return None
+    if snapshot := cinder.find_snapshot(source.snapshot_id):
+        return SourceParent("snapshot", snapshot.id, snapshot.status, intents.is_delta_snapshot_name(snapshot.name))
+    volume_id = source.metadata.get(intents.PARENT_TAG)
+    if volume_id and (status := cinder.volume_status(VolumeId(volume_id))):
+        return SourceParent("volume", volume_id, status)
+    return None
+
+
+def _describe(parent: SourceParent | None) -> str | None:
+    """Return a text that changes with each stage of the parent's deletion, and with nothing else."""
+    if parent is None:
+        return None
+    if parent.status in ("deleting", "error_deleting"):
+        return f"{parent.kind} {parent.id} ({parent.status})"
+    return f"{parent.kind} {parent.id}"
 
 
 def wait_for_flattening(o: BackupObserved) -> Wait | None:
-    parent = o.parent_snapshot
-    if parent is None or not intents.is_delta_snapshot_name(parent.name):
+    """Return a wait while the parent is being deleted, or is about to be. Raise if that takes too long."""
+    parent = o.source_parent
+    if parent is None:
         return None
     age = age_seconds(o, intents.SESSION)
-    # The restore requests the deletion within seconds. A snapshot that it cannot delete must not stop all backups.
-    is_imminent = parent.status == "available" and age < o.request.timeouts.snapshot.total_seconds()
-    if parent.status != "deleting" and not is_imminent:
-        return None
-    message = f"waiting until snapshot {parent.id} of a delta restore is deleted, which may flatten the volume"
-    return Wait(poll_seconds(age), "VolumeBusy", message, lacks_timeout=True)
+    message = f"waiting until {parent.kind} {parent.id} is deleted, which may flatten the volume"
+    wait = Wait(poll_seconds(age), "VolumeBusy", message, lacks_timeout=True)
+    is_of_restore = parent.is_temporary or parent.kind == "volume"
+    if parent.status == "deleting" and is_of_restore:
+        # Reading now would be in vain or unsafe: a volume is still `deleting` while Ceph removes its data.
+        if age < BASE_LIMIT_SECONDS:
+            return wait
+        raise ResourceFailed(
+            f"{parent.kind} {parent.id}, from which the volume was created, is still deleting after"
+            f" {timedelta(seconds=BASE_LIMIT_SECONDS)}. If cinder-volume is not working on it, an administrator must"
+            " reset its status to error. Then create a new VolumeBackup",
+            reason="VolumeBusy",
+        )
+    # A restore requests the deletion within seconds, and a user's snapshot may have been `deleting` for months. Neither
+    # must stop all backups. If the snapshot does go later, `require_same_parent` notices.
+    may_go_soon = parent.status == "deleting" or (parent.is_temporary and parent.status == "available")
+    return wait if may_go_soon and age < o.request.timeouts.snapshot.total_seconds() else None
+
+
+def require_same_parent(o: BackupObserved) -> None:
+    """Raise if Cinder may have flattened the source since the backup requested its temporary volume."""
+    before = o.memory.source_parent
+    if before is not None and before != _describe(o.source_parent):
+        raise ResourceFailed(
+            f"volume {required(o.memory.source).id} was created from {before}, whose deletion began or ended during"
+            " this backup. On Ceph, the temporary volume can then read zeros, so the backup is not committed. The"
+            " volume itself is not affected; create a new VolumeBackup",
+            reason="VolumeFailed",
+        )

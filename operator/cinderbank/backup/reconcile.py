@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from cinderbank.backup.adoption import recorded_conditions, with_backup_to_adopt
-from cinderbank.backup.flattening import with_parent_snapshot
+from cinderbank.backup.flattening import with_source_parent
 from cinderbank.backup.freeze_hooks import holds_freeze, max_wait_seconds
 from cinderbank.backup.quota import reserve_initial_quota, reserve_step_quota
 from cinderbank.backup.root_disk import RootImage, with_root_disk, with_root_images
@@ -122,7 +122,7 @@ def _with_resources(
         o = _with_source(o, context)
     if o.given is None and not o.volumes:
         o = _with_user_snapshot(o, context)
-    o = with_parent_snapshot(o, context)
+    o = with_source_parent(o, context)
     o = with_updated_memory(replace(o, messages=fetch_messages(_suspect_resources(o), memory, context.cinder)))
     return reserve_step_quota(next_step(o), o, context)
 

@@ -22,7 +22,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | `handle_quota` | too little quota is free for the backup, or for its temporary volume | see quota.py |
 | `ensure_session` | the bank has no intent of this backup | OpenSession, or Conclude(Failed: SessionBroken) |
 | `ensure_transport` | no transport is chosen yet | ChooseTransport |
-| `commit_if_ready` | the manifest exists and no transfer runs | `Seal` (the commit), or Conclude(Failed) if the manifest is not ours |
+| `commit_if_ready` | the manifest exists and no transfer runs | `Seal` (the commit), or Conclude(Failed) if the manifest is not ours or may be wrong; see flattening.py |
 | `leaving_glance` | version 0.3.0 chose Glance although a device was possible | see compat.py |
 | `monitor_transfer` | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, DistrustStamps, GiveUpCeph, GiveUpDevice, Conclude(Failed) |
 | `prepare_transfer` | otherwise | the steps of the chosen transport, up to StartTransfer; see transport/, snapshot.py and root_disk.py |
@@ -38,6 +38,7 @@ from dataclasses import replace
 from cinderbank.backup.adoption import adopt_existing
 from cinderbank.backup.compat import leaving_glance
 from cinderbank.backup.encryption import check_encrypted_source, delete_key_first, own_image_ids
+from cinderbank.backup.flattening import require_same_parent
 from cinderbank.backup.quota import quota_step
 from cinderbank.backup.root_disk import DeleteRootImage, RootImage
 from cinderbank.backup.set_rules import next_member_step
@@ -272,6 +273,7 @@ def commit_if_ready(o: BackupObserved) -> Step | None:
     if o.bank.size_bytes is not None and size is not None and o.bank.size_bytes != size:
         message = f"the manifest in the bank describes {o.bank.size_bytes} bytes, but the volume has {size}; it is not committed"
         raise DataCorrupt(message, reason="ManifestSizeMismatch")
+    require_same_parent(o)
     return Seal()
 
 

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
-from typing import Any
+from typing import Any, Literal
 
 from cinderbank.backup.sets import SetFacts, SetMemory, SetRequest, member_tags
 from cinderbank.backup.source import NOT_DESCRIBED, SourceDetails
@@ -110,6 +110,18 @@ class BackupMemory(Memory):
     adopted: bool | None = None
     ignores_delete: bool | None = None
     missed_change: str | None = field(default=None, kw_only=True)
+    source_parent: str | None = field(default=None, kw_only=True)
+
+
+@dataclass(frozen=True, slots=True)
+class SourceParent:
+    """The snapshot or volume whose deletion may flatten the source of a backup; see flattening.py."""
+
+    kind: Literal["snapshot", "volume"]
+    id: str
+    status: str
+    is_temporary: bool = False
+    """True for the snapshot of a delta restore."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,8 +140,8 @@ class BackupObserved(RunObserved):
     given: SnapshotFacts | None = None
     """The snapshot `snapshot_id`. Observed only until a volume was created from it. It is never in `snapshots`."""
     snapshots: Sequence[SnapshotFacts] = ()
-    parent_snapshot: SnapshotFacts | None = field(default=None, kw_only=True)
-    """The snapshot that the source was created from. Observed only until the backup has a temporary volume."""
+    source_parent: SourceParent | None = field(default=None, kw_only=True)
+    """Observed only until the backup requests a temporary volume, and before the commit."""
     own_snapshot_ids: frozenset[SnapshotId] = field(default=frozenset(), kw_only=True)
     """The snapshots whose CREATOR_TAG names this object. Observed only just before a job reads from Ceph."""
     bank: BankFacts | None = field(default_factory=BankFacts)

@@ -82,6 +82,10 @@ class OpenStackCinder:
     def find_snapshot(self, snapshot_id: SnapshotId) -> SnapshotFacts | None:
         return self._find("snapshot", snapshot_id, SNAPSHOT_OWNER_KEY, read_snapshot)
 
+    def volume_status(self, volume_id: VolumeId) -> str | None:
+        volume = self.find_volume(volume_id)
+        return None if volume is None else volume.status
+
     def volumes_named(self, name: str) -> Sequence[VolumeFacts]:
         found = self._list_volumes({"name": name}, Call("list", f"volumes named {name!r}"))
         return [facts for facts in found if facts.name == name]

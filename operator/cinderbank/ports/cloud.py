@@ -48,6 +48,9 @@ class Cinder(Protocol):
     def find_volume(self, volume_id: VolumeId) -> VolumeFacts | None:
         """Return the volume, or None if this project has no volume with that id (404)."""
 
+    def volume_status(self, volume_id: VolumeId) -> str | None:
+        """Return the status of a volume of this project, or None. Unlike `find_volume`, it ignores who owns it."""
+
     def volumes_named(self, name: str) -> Sequence[VolumeFacts]:
         """Return all volumes of this project with exactly this name."""
 

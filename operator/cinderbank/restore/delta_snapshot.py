@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from cinderbank.errors import CinderbankError, Conflict, OverQuota, Permanent, Unavailable
-from cinderbank.facts import SNAPSHOT_NOT_USED, RunWarning, SnapshotFacts, VolumeFacts, VolumeId
+from cinderbank.facts import SNAPSHOT_NOT_USED, RunWarning, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
 from cinderbank.ports.cloud import Cinder
 from cinderbank.restore.placement import with_warning
 from cinderbank.restore.steps import CreateVolume, RestoreMemory, RestoreObserved
@@ -68,12 +68,25 @@ def with_delta_snapshots(seen: RestoreObserved, context: ReconcileContext) -> Re
     may_appear_late = intents.find(memory, intents.LOST + DELTA_SNAPSHOT) is not None
     if not (needs_snapshot(memory) or intents.has_delta_snapshot(memory) or may_appear_late):
         return seen
-    uid = seen.identity.uid
-    tagged = context.cinder.snapshots_tagged(RESTORE_TAG, uid)
-    # A user's snapshot of the restored volume may have copied our tag, so the name must match too.
-    own = [each for each in tagged if each.name == intents.delta_snapshot_name(uid)]
-    seen = replace(seen, delta_snapshots=own)
+    find = _own_snapshots if memory.standby is None else _inherited_snapshots
+    seen = replace(seen, delta_snapshots=find(seen, context.cinder))
     return replace(seen, memory=_record_snapshots(seen))
+
+
+def _own_snapshots(o: RestoreObserved, cinder: Cinder) -> list[SnapshotFacts]:
+    uid = o.identity.uid
+    # A user's snapshot of the restored volume may have copied our tag, so the name must match too.
+    return [each for each in cinder.snapshots_tagged(RESTORE_TAG, uid) if each.name == intents.delta_snapshot_name(uid)]
+
+
+def _inherited_snapshots(o: RestoreObserved, cinder: Cinder) -> list[SnapshotFacts]:
+    """Find the snapshot that came with a standby's volume. The standby deletes it too, unless that is gone."""
+    intent = intents.find(o.memory, DELTA_SNAPSHOT)
+    if intent is None or not intent.resource_id:
+        return []
+    found = cinder.find_snapshot(SnapshotId(intent.resource_id))
+    # The volume may instead be from the snapshot of a recovery point, which only the standby may delete.
+    return [found] if found and intents.is_delta_snapshot_name(found.name) else []
 
 
 def needs_snapshot(memory: RestoreMemory) -> bool:
@@ -153,8 +166,9 @@ class CloneSnapshot(Effect):
 
     def send(self, cinder: Cinder) -> VolumeFacts:
         it = self.wanted
+        metadata = {**it.metadata, intents.PARENT_TAG: self.snapshot.volume_id}
         return cinder.create_volume_from_snapshot(
-            self.snapshot, name=it.name, description=it.description, size_gib=it.size_gib, metadata=it.metadata
+            self.snapshot, name=it.name, description=it.description, size_gib=it.size_gib, metadata=metadata
         )
 
 

@@ -257,6 +257,10 @@ RESTORE_TAG = "cinderbank.io/restore-uid"
 """On the volume that a restore creates, and as a label on its PersistentVolume and PVC. It stays as provenance.
 Also on the snapshot of a delta restore."""
 
+PARENT_TAG = "cinderbank.io/parent-volume"
+"""On a restored volume that was created from a snapshot: the ID of the snapshot's volume. Cinder no longer shows that
+once the snapshot is deleted, but the two volumes may still share data."""
+
 DRILL_TAG = "cinderbank.io/drill"
 """On a drill's scratch volume, with `RESTORE_TAG`. The drill deletes that volume. The value is the backup's ID."""
 

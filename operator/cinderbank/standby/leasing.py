@@ -12,6 +12,7 @@ from cinderbank.facts import VolumeFacts
 from cinderbank.model import kubernetes_time
 from cinderbank.restore.standby_state import LEASE_TAG, StandbyMode
 from cinderbank.restore.steps import CreateVolume
+from cinderbank.runs.intents import PARENT_TAG
 from cinderbank.runs.state import required
 from cinderbank.standby.delta_snapshot import must_wait_for_flattening
 from cinderbank.standby.observed import StandbyObserved, WatchedRestore
@@ -125,7 +126,9 @@ def lease_as_is(
     if not o.has_verified_snapshot(entry) and not failover.allows_unverified:
         return with_refusal(entry, failover, unverified_message(entry)), None
     # Not every backend can revert a volume to a snapshot.
-    return _replace_volume(entry, CreateClone(snapshot, labels=next_labels(entry, o)), o)
+    labels = next_labels(entry, o)
+    labels["metadata"][PARENT_TAG] = snapshot.volume_id
+    return _replace_volume(entry, CreateClone(snapshot, labels=labels), o)
 
 
 def _skips_verification(entry: StandbyVolume, restore: WatchedRestore, o: StandbyObserved) -> bool:

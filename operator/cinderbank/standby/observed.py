@@ -137,6 +137,8 @@ class StandbyObserved:
     """True if Ceph and Cinder allow these clones to be made from temporary snapshots."""
     delta_snapshots: Sequence[SnapshotFacts] = ()
     """Those snapshots. They are not among `snapshots`."""
+    delete_requests: Mapping[str, int] = field(default_factory=dict)
+    """For each of them, how often this process has requested its deletion."""
 
     @cached_property
     def owned_volumes(self) -> Mapping[str, VolumeFacts]:

@@ -18,6 +18,8 @@ from cinderbank.standby.state import LEASED_TO_FAILOVER, EntryState, copy_with, 
 
 _STALLED = (VolumeState.USED_UP, VolumeState.FAILED, VolumeState.IN_USE)
 _TRANSIENT_REASONS = ("Conflict", "KubernetesUnavailable", "OutcomeUnknown", "Unavailable")
+_MAX_QUIET_DELETES = 3
+"""A snapshot is reported once its deletion had to be requested more often."""
 _Summary = tuple[VolumeState, str, str]
 """The state that users see, the reason for the condition Ready, and a message."""
 
@@ -114,7 +116,8 @@ def conditions(entries: Sequence[StandbyVolume], o: StandbyObserved, garbage: Se
     if found:
         synced = Condition("Synced", "False", found[0].reason, found[0].message)
     elif behind or garbage:
-        synced = Condition("Synced", "False", "Updating", f"in progress: {format_names([*behind, *garbage])}")
+        parts = f"in progress: {format_names([*behind, *garbage])}", _why_cleanup_fails(o)
+        synced = Condition("Synced", "False", "Updating", "; ".join(filter(None, parts)))
     else:
         synced = Condition("Synced", "True", "Synced", f"every volume has the newest complete run{note}")
     kstatus = found or ready_conditions(
@@ -127,12 +130,22 @@ def _cleaned_up_condition(o: StandbyObserved, garbage: Sequence[str]) -> Conditi
     if not garbage:
         return Condition("CleanedUp", "True", "CleanedUp", "")
     remaining = f"remaining: {format_names(garbage)}"
+    if why := _why_cleanup_fails(o):
+        return Condition("CleanedUp", "False", "CleanUpFailing", f"{remaining}; {why}")
+    return Condition("CleanedUp", "False", "CleaningUp", remaining)
+
+
+def _why_cleanup_fails(o: StandbyObserved) -> str:
     for snapshot in (*o.delta_snapshots, *o.snapshots):
         if snapshot.status == "error_deleting":  # Cinder refuses to delete it again, so waiting does not help
             remedy = f"an administrator must reset it: openstack volume snapshot set --state error {snapshot.id}"
-            message = f"{remaining}; snapshot {snapshot.id} is {snapshot.status}, and {remedy}"
-            return Condition("CleanedUp", "False", "CleanUpFailing", message)
-    return Condition("CleanedUp", "False", "CleaningUp", remaining)
+            return f"snapshot {snapshot.id} is {snapshot.status}, and {remedy}"
+        if o.delete_requests.get(snapshot.id, 0) > _MAX_QUIET_DELETES:  # a busy one becomes `available` again
+            return (
+                f"snapshot {snapshot.id} still exists after repeated requests to delete it, and volume"
+                f" {snapshot.volume_id} cannot be deleted before it; `openstack volume message list` may show why"
+            )
+    return ""
 
 
 def _why_not_ready(

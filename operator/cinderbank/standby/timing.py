@@ -7,7 +7,7 @@ number. A change that is not written is not acted on, and the next reconciliatio
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from math import inf
 
@@ -18,6 +18,7 @@ from cinderbank.model import parse_duration
 from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.runs.intents import SETTLE_SECONDS
 from cinderbank.runs.retry import poll_seconds
+from cinderbank.runs.steps import DeleteSnapshot
 from cinderbank.standby.observed import StandbyObserved
 from cinderbank.standby.progress import with_targets
 from cinderbank.standby.requests import RECHECK_SECONDS
@@ -48,6 +49,18 @@ class StandbyTimers:
     unanswered_at: datetime | None = None
     round_started_at: datetime | None = None
     unwritten_since: datetime | None = None
+    delete_requests: dict[str, int] = field(default_factory=dict)
+    """How often the deletion of each snapshot of an old volume was requested."""
+
+    def with_delete_requests(self, o: StandbyObserved) -> StandbyObserved:
+        """Add those counts to the observation, and forget the snapshots that are gone."""
+        self.delete_requests = {each.id: self.delete_requests.get(each.id, 0) for each in o.delta_snapshots}
+        return replace(o, delete_requests=dict(self.delete_requests))
+
+    def record_sent(self, step: StandbyStep, now: datetime) -> None:
+        self.sent_at[step] = now
+        if isinstance(step, DeleteSnapshot) and step.resource_id in self.delete_requests:
+            self.delete_requests[step.resource_id] += 1
 
     def is_scan_due(self, entries: Sequence[StandbyVolume], o: StandbyObserved) -> bool:
         """True if the bank is to be read now. A slow bank must not delay a handover that does not depend on it."""

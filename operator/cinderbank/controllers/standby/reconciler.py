@@ -141,6 +141,7 @@ class StandbyReconciler:
         """Apply the rules, store the entries, and send their steps. Return the seconds until the next reconciliation."""
         cache = self._cache_for(o)
         timers = cache.timers
+        o = timers.with_delete_requests(o)
         entries = [progress.with_facts(each, o) for each in before.volumes]
         if is_spec_new := before.observed_generation != raw["metadata"].get("generation"):
             entries = [copy_with(each, failure=None) for each in entries]
@@ -164,7 +165,7 @@ class StandbyReconciler:
         has_new_step = any(step not in timers.sent_at for step in due)
         after = [*entries]
         for step in due:
-            timers.sent_at[step] = self._context.clock.now()
+            timers.record_sent(step, self._context.clock.now())
             error = self._send(step, o, cloud)
             if error and step in positions:  # a step of the cleanup has no entry, and is simply repeated
                 position = positions[step]

@@ -103,6 +103,9 @@ class CompleteHandover(Effect):
 
     def perform(self, o: RestoreObserved, context: ReconcileContext, memory: RestoreMemory) -> RestoreMemory:
         context.cinder.set_description(self.volume.id, self.description)
+        if snapshot_id := self.volume.snapshot_id:
+            # If that is the temporary snapshot of an old volume, the restore is not CleanedUp while it exists.
+            memory = intents.put(memory, StepIntent(intents.DELTA_SNAPSHOT, o.now, resource_id=snapshot_id, seen=True))
         return _with_standby(memory, stage=StandbyStage.TAKEN)
 
 

@@ -83,6 +83,12 @@ def test_the_owner_is_read_again_before_a_change(change):
     assert not has_effect(volumes, change)
 
 
+def test_the_deletion_of_an_old_volume_is_visible_after_its_persistent_volume_has_gone():
+    volumes = project(tag="")
+    volumes.cinder.delete_volume("v")
+    assert volumes.find_volume("v") is None and volumes.volume_status("v") == "deleting"
+
+
 def test_a_backup_needs_a_bound_pvc():
     with pytest.raises(SourceGone):
         project("team").create_snapshot("v", metadata={BACKUP_TAG: "1"}, **NAMED)
