@@ -129,9 +129,9 @@ def restore(arguments: argparse.Namespace) -> int:
     if is_local(arguments) and (found := used_flags(arguments, *NEED_CLUSTER)):
         raise InvalidSpec(f"{label_of(found[0])} needs a cluster, and cannot be used with a bank configuration file")
     if name := _cluster_bank_of(arguments):
-        from cinderbank.cli.restore.all_namespaces import ClusterRestore  # only this mode needs the S3 client
+        from cinderbank.cli.restore.all_namespaces import restore_cluster  # only this mode needs the S3 client
 
-        return ClusterRestore(cluster_of(arguments), name, arguments).run()
+        return restore_cluster(cluster_of(arguments), name, arguments)
     for option, handler in _MODE_HANDLERS.items():
         if used_flags(arguments, option):
             return handler(OperatorBackend(cluster_of(arguments), arguments), arguments)

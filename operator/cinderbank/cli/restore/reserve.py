@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import argparse
+import sys
 import time
 from dataclasses import replace
 
 from cinderbank.cli.backends.in_cluster import OperatorBackend, watch
 from cinderbank.cli.backends.select import request_of
+from cinderbank.cli.cluster import print_labeled, problem_lines
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.progress import report_results
 from cinderbank.cli.restore.confirm import print_reminders, review_plan
 from cinderbank.client.advice import has_succeeded, is_stalled
 from cinderbank.client.cluster import Cluster, title
+from cinderbank.client.pvc.all_namespaces import problem_of
 from cinderbank.client.pvc.existing_data import OTHER_BACKUP
-from cinderbank.client.pvc.plan_reservations import assess_readiness, plan_reservations
+from cinderbank.client.pvc.plan_reservations import assess_readiness, plan_reservations, with_readiness_problems
 from cinderbank.client.restore.plan import RestorePlan, start_plan
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest
 from cinderbank.errors import CinderbankError, format_names
@@ -25,19 +28,25 @@ from cinderbank.kube.objects import Raw
 def reserve(backend: OperatorBackend, arguments: argparse.Namespace) -> int:
     request = request_of(ReserveRequest if arguments.claim else AllPvcsRequest, arguments)
     plan = plan_reservations(backend, request)
-    shown = replace(plan, problems={**plan.problems, **assess_readiness(plan.namespaces, request).problems})
+    shown = with_readiness_problems(plan, request)
     if (code := review_plan(shown, arguments, asks=bool(plan.rows))) is not None:
         return code
+    return run_reservations(backend.cluster, plan, request, arguments)
+
+
+def run_reservations(
+    cluster: Cluster, plan: RestorePlan, request: ReserveRequest, arguments: argparse.Namespace
+) -> int:
     code, parts = FAILED if plan.problems else OK, {}
     for namespace, part in plan.namespaces.items():
         restores = dict(part.existing)
         try:
-            restores.update(zip(part.objects, start_plan(Cluster(backend.cluster.api, namespace), part), strict=True))
+            restores.update(zip(part.objects, start_plan(Cluster(cluster.api, namespace), part), strict=True))
         except CinderbankError as error:
-            say(f"Namespace {namespace} is not complete: {error.reason}: {error.message}")
+            print_labeled([("Not possible:", f"namespace {namespace}"), *problem_lines(problem_of(error))], sys.stderr)
             code = FAILED
         parts[namespace] = replace(part, existing=restores)
-    return report_readiness(backend.cluster, replace(plan, namespaces=parts), request, arguments, code)
+    return report_readiness(cluster, replace(plan, namespaces=parts), request, arguments, code)
 
 
 def report_readiness(

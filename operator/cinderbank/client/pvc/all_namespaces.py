@@ -10,14 +10,15 @@ from dataclasses import replace
 from cinderbank.api.cluster_backup_bank import NamespaceSelector
 from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank
 from cinderbank.bank.catalog.name_resolution import MAX_ORIGINAL_LAG
-from cinderbank.client.advice import ObjectProblem
+from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.cluster import Cluster, default_banks
 from cinderbank.client.restore.plan import RestorePlan
-from cinderbank.errors import Conflict, InvalidSpec, Unavailable, format_names
+from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, Unavailable, format_names
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK
 from cinderbank.kube.paths import namespace_path
 
 ACCEPT_TIMEOUT_SECONDS = 120.0
+BANKS_TIMEOUT_SECONDS = 900.0
 IDLE_TIMEOUT_SECONDS = 180.0
 """If no further bank gets ready for this long, the others no longer wait for the rest."""
 
@@ -71,6 +72,32 @@ def check_namespace(cluster: Cluster, selector: NamespaceSelector, operator_name
 
 def _new_labels(name: str, selector: NamespaceSelector) -> dict[str, str]:
     return {**selector.match_labels, "kubernetes.io/metadata.name": name}
+
+
+def prepare_namespaces(
+    cluster: Cluster, name: str, namespaces: Collection[str], deadline: float
+) -> dict[str, ObjectProblem]:
+    """Create the missing namespaces, and wait until the ClusterBackupBank `name` has given each a BackupBank with its
+    catalog. That needs a PVC in the namespace, or its bank in the bucket. Return the problem of each namespace that is
+    not ready at the monotonic time `deadline`. `check_namespace` is the dry run."""
+    spec, home = cluster.cluster_bank(name)
+    problems = {}
+    for namespace in namespaces:
+        inside = Cluster(cluster.api, namespace)
+        try:
+            if not check_namespace(inside, spec.namespace_selector, home.namespace):
+                create_namespace(inside, spec.namespace_selector)
+        except CinderbankError as error:
+            problems[namespace] = problem_of(error)
+    existing = [each for each in namespaces if each not in problems]
+    for namespace, cause in wait_for_banks(cluster, name, existing, deadline).items():
+        problems[namespace] = explain_reason("BankNotReady", f"BackupBank {name}: {cause}")
+    return problems
+
+
+def problem_of(error: CinderbankError) -> ObjectProblem:
+    """Explain an error of the client's own request. Nothing repeats that, so waiting does not help."""
+    return replace(explain_reason(error.reason, error.message), passes=False)
 
 
 def create_namespace(cluster: Cluster, selector: NamespaceSelector) -> None:

@@ -372,6 +372,11 @@ def assess_readiness(parts: Mapping[str, RestorePlan], request: ReserveRequest) 
     return readiness
 
 
+def with_readiness_problems(plan: RestorePlan, request: ReserveRequest) -> RestorePlan:
+    """Return the plan as the user sees it: also with the problems that prevent no restore."""
+    return replace(plan, problems={**plan.problems, **assess_readiness(plan.namespaces, request).problems})
+
+
 def _plan_namespace(backend: ClusterBackend, planner: _ReservationPlanner) -> None:
     planner.add_bank(backend)
     others = sorted(planner.in_banks.keys() - {backend.namespace})

@@ -1,0 +1,189 @@
+"""Plans the restore of all namespaces of a ClusterBackupBank.
+
+`plan_reservations` runs twice for each namespace. The preview reads the bank directly, because the namespace may not
+exist, and because each dry run costs Cinder requests. After the confirmation, the operator's dry runs check the rest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from contextlib import closing
+from dataclasses import replace
+from functools import partial
+from typing import Protocol
+
+from cinderbank.api.backup_bank import is_read_only
+from cinderbank.bank import layout
+from cinderbank.bank.bank import StoredBank, find_header
+from cinderbank.bank.catalog.selector import Point
+from cinderbank.bank.metadata import state
+from cinderbank.bank.store.interface import has_stale_listings, is_empty, map_parallel
+from cinderbank.client.advice import ObjectProblem
+from cinderbank.client.catalog.cached_store import CachedStore
+from cinderbank.client.catalog.from_bank import history_in_bank
+from cinderbank.client.pvc import all_namespaces
+from cinderbank.client.pvc.all_namespaces import merge_plans, refused_plan
+from cinderbank.client.pvc.namespace_backends import NamespaceBackend, PreviewBackend, is_of_namespace
+from cinderbank.client.pvc.plan_reservations import COLUMNS, plan_reservations
+from cinderbank.client.restore.backend import ClusterBackend
+from cinderbank.client.restore.dry_run import quota_warning
+from cinderbank.client.restore.plan import RestorePlan
+from cinderbank.client.restore.requests import AllPvcsRequest
+from cinderbank.errors import InvalidSpec, format_names
+from cinderbank.runs.retry import as_cinderbank_error
+from cinderbank.stores.namespace_banks import list_namespace_banks
+from cinderbank.stores.opening import Store
+
+
+class Bucket(Protocol):
+    """The bucket of a ClusterBackupBank, as the user's machine reaches it."""
+
+    def store(self, prefix: str) -> Store: ...
+
+    def bank(self, store: Store) -> StoredBank:
+        """Return the read-only bank in this store, not yet opened."""
+
+
+class ClusterRestorePlanner:
+    """Call `preview`, and after the confirmation `prepare`. An error in a namespace becomes a problem in the plan, and
+    holds back no other. `name` is that of an accepted ClusterBackupBank."""
+
+    def __init__(self, backend: ClusterBackend, name: str, request: AllPvcsRequest) -> None:
+        self._backend = backend
+        self._name = name
+        self._request = replace(request, bank=name, all_namespaces=False)
+        self._spec, self._home = backend.cluster.cluster_bank(name)
+        self._plans: dict[str, RestorePlan] = {}
+        self._points: dict[str, list[Point]] = {}
+        self._missing: set[str] = set()
+
+    def preview(self, bucket: Bucket, excluded: Collection[str]) -> RestorePlan:
+        """Return the plan to confirm, and create nothing. Raises InvalidSpec if the bucket has nothing to restore."""
+        with closing(bucket.store(self._spec.bank.s3.prefix or "")) as store:
+            names = list_namespace_banks(store)
+            where = store.where()
+        if names and (unknown := sorted(set(excluded).difference(names))):
+            raise InvalidSpec(f"--exclude-namespace: {where} has no bank of {format_names(unknown)}")
+        self._update([each for each in names if each not in excluded], partial(self._preview_namespace, bucket))
+        self._plans = all_namespaces.with_age_warnings(self._plans)
+        plan = self._merged()
+        if not plan.namespaces and all(it.reason == "NoBackupFits" for it in plan.problems.values()):
+            sites: set[str] = set()
+            for points in self._points.values():
+                sites.update(each.key.site for each in points)
+            raise InvalidSpec(
+                f"{where} has no backup of a PVC to restore; check the bucket and prefix of ClusterBackupBank"
+                f" {self._name}, and --site. The sites with backups are: {format_names(sorted(sites)) or 'none'}",
+                reason="BankNotFound",
+            )
+        return plan
+
+    def new_namespaces(self) -> list[str]:
+        return [name for name in self._with_restores() if name in self._missing]
+
+    def notes(self) -> list[str]:
+        notes = ["volume types, zones, quotas, standbys and the backups' chunks are checked after the confirmation"]
+        if is_read_only(self._spec.bank) or not self._spec.policy or self._spec.policy.suspend:
+            notes.append(
+                f"ClusterBackupBank {self._name} is read-only or has no active policy, so it starts no backups"
+            )
+        if own := all_namespaces.own_banks(self._home):
+            notes.append(f"these BackupBanks are not read; --bank NAME restores from them: {format_names(own)}")
+        return notes
+
+    def prepare(self, deadline: float, report: Callable[[str], None]) -> RestorePlan:
+        """Create the missing namespaces, and return the plan to start, with the backups that `preview` has shown."""
+        report("Waiting for the BackupBanks of the namespaces.")
+        problems = all_namespaces.prepare_namespaces(self._home, self._name, self._with_restores(), deadline)
+        for name, problem in problems.items():
+            self._plans[name] = refused_plan(name, problem)
+        self._update(self._with_restores(), partial(self._check, report))
+        return self._merged()
+
+    def _merged(self) -> RestorePlan:
+        plan = merge_plans(COLUMNS, self._plans.values())
+        # The namespaces share one project, so only the sum of their needs is of interest.
+        of_parts = {quota_warning(each.dry_runs) for each in self._plans.values()}
+        warnings = [each for each in plan.warnings if each not in of_parts]
+        return replace(plan, warnings=[*warnings, *filter(None, [quota_warning(plan.dry_runs)])])
+
+    def _with_restores(self) -> list[str]:
+        return [name for name, plan in self._plans.items() if plan.objects]
+
+    def _update(self, namespaces: Collection[str], step: Callable[[ClusterBackend], RestorePlan]) -> None:
+        """Run `step` for the namespaces in parallel, and keep the plans that it returns."""
+
+        def attempt(name: str) -> RestorePlan:
+            try:
+                return step(self._backend.for_bank(name, self._name))
+            except Exception as error:  # noqa: BLE001 - no data of a team may stop the recovery of the others
+                return refused_plan(name, all_namespaces.problem_of(as_cinderbank_error(error)))
+
+        self._plans.update(zip(namespaces, map_parallel(attempt, namespaces), strict=True))
+
+    def _preview_namespace(self, bucket: Bucket, operator: ClusterBackend) -> RestorePlan:
+        name = operator.namespace
+        with closing(bucket.store(self._spec.bank_for(self._name, name).s3.prefix or "")) as store:
+            bank = bucket.bank(store)
+            bank.store = CachedStore(bank.store)
+            if find_header(bank.store) is None:
+                return RestorePlan("", [], [f"folder {name} is skipped: it is not a bank"])
+            bank.open()
+            found = {each.key: each for each in history_in_bank(bank, None)}
+            if self._request.as_of:
+                found |= {each.key: each for each in history_in_bank(bank, self._request.as_of)}
+            points = self._points[name] = [each for each in found.values() if is_of_namespace(each, name)]
+            notes = []
+            if len(points) < len(found):
+                notes.append(f"namespace {name}: backups that name another namespace are ignored")
+            if has_stale_listings(store):
+                _require_listed_backups(bank, points, name)
+                notes.append(
+                    f"namespace {name}: listings of this store can be stale; check that the plan has every PVC"
+                )
+            if not _has_pvcs(points, self._request.site, name):
+                return RestorePlan("", [], [*notes, f"namespace {name} is skipped: its bank has no PVC"])
+            if not all_namespaces.check_namespace(
+                operator.cluster, self._spec.namespace_selector, self._home.namespace
+            ):
+                self._missing.add(name)
+            plan = plan_reservations(PreviewBackend(operator, self._name, points, bank, self._request), self._request)
+        return replace(plan, warnings=[*notes, *plan.warnings])
+
+    def _check(self, report: Callable[[str], None], operator: ClusterBackend) -> RestorePlan:
+        name = operator.namespace
+        report(f"Checking the restores of namespace {name}.")
+        plan = plan_reservations(NamespaceBackend(operator, self._name, self._points[name]), self._request)
+        confirmed = {row["claim"]: row["backupID"] for row in self._plans[name].rows}
+        if changed := [it["claim"] for it in plan.rows if confirmed.get(it["claim"]) not in (None, it["backupID"])]:
+            message = f"these PVCs would get other backups than you confirmed: {format_names(changed)}"
+            action = "Run this command again. If the other site still makes backups, add --as-of."
+            return refused_plan(name, ObjectProblem("Conflict", message, "The bank has changed.", action))
+        return plan
+
+
+def _has_pvcs(points: Collection[Point], site: str | None, namespace: str) -> bool:
+    """Return True if the site has backups of PVCs. Raises InvalidSpec if only others have, or if none can be read."""
+    of_pvcs = [each for each in points if each.last_claim or each.unreadable]
+    if not of_pvcs:
+        return False
+    wanted = [each for each in of_pvcs if site in (None, each.key.site)]
+    if not wanted:
+        sites = format_names(sorted({each.key.site for each in of_pvcs}))
+        raise InvalidSpec(
+            f"its PVCs have backups only of {sites}; omit --site, or add --exclude-namespace {namespace}",
+            reason="NoBackupFits",
+        )
+    if (first := wanted[0].unreadable) and all(each.unreadable for each in wanted):
+        raise InvalidSpec(first.message, reason=first.reason)
+    return True
+
+
+def _require_listed_backups(bank: StoredBank, points: Collection[Point], namespace: str) -> None:
+    """Refuse a stale listing that has only deleted backups. Retention may have deleted them in favor of unlisted ones."""
+    if not points and not is_empty(bank.store, *map(layout.backups_prefix, state.list_sites(bank.store))):
+        raise InvalidSpec(
+            "its bank lists only deleted or unfinished backups, but listings of this store can be stale; try"
+            f" again later, or add --exclude-namespace {namespace}",
+            reason="NoBackupFits",
+        )
