@@ -176,3 +176,4 @@ nav:
     - adr/0057-stale-listings.md
     - adr/0058-delta-restore-from-a-snapshot.md
     - adr/0059-suspension-and-divergence.md
+    - adr/0060-live-pvcs-first.md

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 4946f62bef82cc60
+    cinderbank.io/schema-hash: f5db29c0717e74db
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1050,6 +1050,10 @@ spec:
                         - message: set at least one label; an empty map would match no or all PVCs by
                             mistake
                           rule: self.size() > 0
+                  excludeEphemeral:
+                    description: If true, generic ephemeral volumes need no backup either. These are the
+                      PVCs that a Pod owns.
+                    type: boolean
             x-kubernetes-validations:
             - message: bank.clusterBank is set only by the operator; remove it
               rule: '!has(self.bank.clusterBank)'

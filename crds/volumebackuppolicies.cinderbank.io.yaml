@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: bd41ec0ab342ce2e
+    cinderbank.io/schema-hash: e02db6cb746a77dc
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -342,6 +342,10 @@ spec:
                         and servers
                       rule: has(self.volumeIDs) || has(self.volumeNames) || has(self.metadata) || has(self.persistentVolumeClaims)
                         || has(self.servers)
+                  excludeEphemeral:
+                    description: 'If true, leaves out the generic ephemeral volumes of this namespace:
+                      the PVCs that a Pod owns.'
+                    type: boolean
                 x-kubernetes-validations:
                 - message: set at least one of volumeIDs, volumeNames, metadata, persistentVolumeClaims
                     and servers, or remainingPVCs

@@ -21,7 +21,7 @@ metadata:
 automountServiceAccountToken: false  # the Pod asks for it; nothing else that runs as this account gets one
 ---
 # Source: cinderbank/templates/running.yaml
-# The operator records the number of unfinished backups and restores here.
+# The operator records the number of unfinished backups and restores, and of ClusterBackupBanks, here.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -2089,7 +2089,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 4946f62bef82cc60
+    cinderbank.io/schema-hash: f5db29c0717e74db
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -3131,6 +3131,10 @@ spec:
                         - message: set at least one label; an empty map would match no or all PVCs by
                             mistake
                           rule: self.size() > 0
+                  excludeEphemeral:
+                    description: If true, generic ephemeral volumes need no backup either. These are the
+                      PVCs that a Pod owns.
+                    type: boolean
             x-kubernetes-validations:
             - message: bank.clusterBank is set only by the operator; remove it
               rule: '!has(self.bank.clusterBank)'
@@ -3890,7 +3894,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: bd41ec0ab342ce2e
+    cinderbank.io/schema-hash: e02db6cb746a77dc
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4224,6 +4228,10 @@ spec:
                         and servers
                       rule: has(self.volumeIDs) || has(self.volumeNames) || has(self.metadata) || has(self.persistentVolumeClaims)
                         || has(self.servers)
+                  excludeEphemeral:
+                    description: 'If true, leaves out the generic ephemeral volumes of this namespace:
+                      the PVCs that a Pod owns.'
+                    type: boolean
                 x-kubernetes-validations:
                 - message: set at least one of volumeIDs, volumeNames, metadata, persistentVolumeClaims
                     and servers, or remainingPVCs

@@ -21,6 +21,7 @@ _SUITE_OF_FILE = {
 EXTENDED_FILES = tuple(name for name, suite in _SUITE_OF_FILE.items() if suite == "extended")
 _RULE_TABLES = (
     "tests/unit/backup/test_root_disk.py",
+    "tests/unit/bank/catalog/test_retirement.py",
     "tests/unit/restore/test_delta.py",
     *(f"tests/unit/controllers/cluster_bank/test_{it}.py" for it in ("children", "overview", "protection", "rules")),
     *(f"tests/unit/standby/test_{it}.py" for it in ("cleanup", "holds", "progress", "rules", "status", "timing")),

@@ -2,7 +2,7 @@
 # Successor: deploy/cinderbank.yaml, or the chart.
 ---
 # Source: cinderbank/templates/running.yaml
-# The operator records the number of unfinished backups and restores here.
+# The operator records the number of unfinished backups and restores, and of ClusterBackupBanks, here.
 apiVersion: v1
 kind: ConfigMap
 metadata:

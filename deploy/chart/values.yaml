@@ -85,7 +85,8 @@ webIdentity:
 # Uninstalling the chart keeps the CRDs and all custom resources.
 crds: true
 
-# `helm uninstall` warns while backups or restores run. It needs Kubernetes 1.30, for a ValidatingAdmissionPolicy.
+# `helm uninstall` warns while backups or restores run, or a ClusterBackupBank exists.
+# It needs Kubernetes 1.30, for a ValidatingAdmissionPolicy.
 uninstallWarning: true
 
 # Name of a ConfigMap in the operator's namespace whose key `ca-bundle.crt` contains the CA certificates (PEM) to trust.

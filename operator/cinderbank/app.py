@@ -211,7 +211,7 @@ class Operator:
         self._periodic_tasks = {
             ORPHANS_TASK.name: VanishedRuns(context, backups.ledger).clean,
             "running": ActiveRunPublisher(
-                api, own_namespace(), context.inventory, context.claim_restores.count_swapping
+                api, own_namespace(), context.inventory, context.claim_restores.count_swapping, cluster_banks.parents
             ).publish,
         }
         for name in self._periodic_tasks:

@@ -261,19 +261,30 @@ def test_others_are_not_limited(operator: Installed) -> None:
     assert "deleted" in operator.team.run("delete", "pod", "web", "--dry-run=server")
 
 
-def test_an_uninstallation_warns_of_a_swap(operator: Installed) -> None:
+def _uninstall_warnings(operator: Installed, **counts: str | None) -> str:
     kubectl = f"kubectl --namespace {operator.home.name}"
+    data = json.dumps({"data": counts})
+    return shell(
+        f"{kubectl} patch configmap cinderbank-running --type=merge --patch '{data}'\n"
+        f"{kubectl} delete configmap cinderbank-running --dry-run=server 2>&1",
+        ROOT,
+        operator.home.kubectl,
+        KUBECONFIG=str(operator.home.kubeconfig),
+    )
+
+
+def test_an_uninstallation_warns_of_a_swap(operator: Installed) -> None:
     for swaps, is_told in ((None, False), ("0", False), ("2", True)):  # an earlier release does not count them
-        data = json.dumps({"data": {"backups": "0", "restores": "3", "swaps": swaps}})
-        said = shell(
-            f"{kubectl} patch configmap cinderbank-running --type=merge --patch '{data}'\n"
-            f"{kubectl} delete configmap cinderbank-running --dry-run=server 2>&1",
-            ROOT,
-            operator.home.kubectl,
-            KUBECONFIG=str(operator.home.kubeconfig),
-        )
+        said = _uninstall_warnings(operator, backups="0", restores="3", swaps=swaps)
         assert "(backups: 0, restores: 3)" in said
         assert ("being replaced (2) may stay Terminating" in said) == is_told
+
+
+def test_an_uninstallation_warns_of_a_cluster_bank(operator: Installed) -> None:
+    for count, is_told in ((None, False), ("1", True), ("0", False)):
+        said = _uninstall_warnings(operator, backups="0", restores="0", swaps="0", clusterBanks=count)
+        assert ("delete cbank" in said) == is_told
+        assert "unfinished operations" not in said
 
 
 def test_the_api_server_finds_no_mistake_in_a_policy(operator: Installed) -> None:

@@ -31,7 +31,7 @@ ADMITTED = {
 }
 """The kinds that the control plane acts on, and what the API server adds to a new object."""
 SPECS = {each.kind: structural_schema(each.spec) for each in ALL_RESOURCES}
-LISTS = {*PLURALS, "persistentvolumeclaims", "pods", "events", "clusterbackupbanks", "namespaces"}
+LISTS = {*PLURALS, "persistentvolumeclaims", "pods", "events", "clusterbackupbanks", "namespaces", "resourcequotas"}
 
 
 class Killed(BaseException):
@@ -222,7 +222,8 @@ def serve(cluster):
         try:
             status, text = 200, cluster.answer(verb, url.path, dict(parse_qsl(url.query)), json.loads(body or "{}"))
         except CinderbankError as error:
-            status, text = 404 if isinstance(error, SourceGone) else 409, json.dumps({"message": error.message})
+            status = error.status_code or (404 if isinstance(error, SourceGone) else 409)
+            text = json.dumps({"message": error.message})
         return urllib3.HTTPResponse(io.BytesIO(text.encode()), status=status, preload_content=False)
 
     urllib3.PoolManager.urlopen = urlopen

@@ -198,7 +198,8 @@ def init_creates_the_bank_and_is_safe_to_repeat(site):
         site.admin(f"bank key generate {site.folder}/new.key")
         line = f"{_init(s3, 'new')} --key-file {site.folder}/new.key"
         key_path = secret_path(site.operator_namespace, "cluster-key")
-        assert yaml.safe_load(site.admin(f"{line} --dry-run").out)["spec"]["policy"]["rpo"] == "26h"
+        policy = yaml.safe_load(site.admin(f"{line} --dry-run").out)["spec"]["policy"]
+        assert policy["rpo"] == "26h" and policy["excludeEphemeral"]
         for wrong in ("-n team", "--set policy.schedule=never", "--set polcy.rpo=1h", "--credentials cluster:a", "-A"):
             site.admin(f"{line} {wrong}", 64)
         assert not (site.all(PARENT) or site.kube.get(key_path))

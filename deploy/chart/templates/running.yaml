@@ -1,4 +1,4 @@
-# The operator records the number of unfinished backups and restores here.
+# The operator records the number of unfinished backups and restores, and of ClusterBackupBanks, here.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -27,13 +27,17 @@ spec:
       resourceNames: ["cinderbank-running"]
       operations: ["DELETE"]
   validations:
-  - expression: "!has(oldObject.data) || oldObject.data.all(kind, oldObject.data[kind] == '0')"
+  - expression: "!has(oldObject.data) || oldObject.data.all(kind, kind == 'clusterBanks' || oldObject.data[kind] == '0')"
     messageExpression: >-
       'cinderbank is being uninstalled with unfinished operations (backups: ' + oldObject.data.backups + ', restores: '
       + oldObject.data.restores + '). Their snapshots, volumes and images stay in the cloud, and they cannot finish or be deleted.'
       + (oldObject.data.?swaps.orValue('0') == '0' ? '' : ' PVCs that are being replaced (' + oldObject.data.swaps
       + ') may stay Terminating, and their applications down.')
       + ' Reinstall cinderbank to resume them. To list them: kubectl get vbk,vrs -A'
+  - expression: "!has(oldObject.data) || oldObject.data.?clusterBanks.orValue('0') == '0'"
+    message: >-
+      cinderbank is being uninstalled while a ClusterBackupBank exists, which cannot be deleted without the operator.
+      To remove it, reinstall cinderbank, run kubectl delete cbank --all, and uninstall again. The backups are kept.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

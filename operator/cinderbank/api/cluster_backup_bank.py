@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Annotated, Literal
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import Field, create_model
 
@@ -29,6 +29,7 @@ from cinderbank.model import (
     condition_path,
     rule,
 )
+from cinderbank.runs.pvc.creator import creator_tags, is_owned_by_pod
 
 CLUSTER_BANK_LABEL = f"{GROUP}/cluster-bank"
 """On the BackupBanks and policies that a ClusterBackupBank maintains. Teams can write it, so it grants nothing."""
@@ -100,6 +101,15 @@ class DefaultPolicy(_PolicyFields):
 
     exclude: PvcPattern | None = None
     """PVCs that need no backup, such as caches."""
+    exclude_ephemeral: bool | None = None
+    """If true, generic ephemeral volumes need no backup either. These are the PVCs that a Pod owns."""
+
+    def excludes(self, metadata: Mapping[str, Any]) -> bool:
+        """Return True if the PVC with this ObjectMeta needs no backup."""
+        if self.exclude_ephemeral and is_owned_by_pod(creator_tags(metadata)):
+            return True
+        labels = metadata.get("labels") or {}
+        return self.exclude is not None and self.exclude.match_labels.items() <= labels.items()
 
 
 class ClusterBackupBankSpec(ApiModel):
@@ -139,7 +149,11 @@ class ClusterBackupBankSpec(ApiModel):
             return None
         fields = self.policy.dump()
         exclude = {"persistentVolumeClaims": fields.pop("exclude")} if self.policy.exclude else None
-        fields["selector"] = {"remainingPVCs": True, "exclude": exclude}
+        fields["selector"] = {
+            "remainingPVCs": True,
+            "exclude": exclude,
+            "excludeEphemeral": self.policy.exclude_ephemeral,
+        }
         fields["template"] = {"spec": {"bankRef": {"name": name}, "cloudCredentialsRef": {"clusterBank": name}}}
         return VolumeBackupPolicySpec.read(fields, "spec.policy")
 

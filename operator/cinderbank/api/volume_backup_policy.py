@@ -340,10 +340,14 @@ class VolumeSelector(VolumePattern):
     ClusterBackupBank comes last, and also selects the PVCs whose policy misses the cluster's objective."""
     exclude: VolumePattern | None = None
     """Volumes to leave out, even if other fields match them."""
+    exclude_ephemeral: bool | None = None
+    """If true, leaves out the generic ephemeral volumes of this namespace: the PVCs that a Pod owns."""
 
     def digest(self) -> str:
         """Hash the selector without exclude. Defaults are omitted, so a release's new field is not seen as an edit."""
-        criteria = self.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"exclude"})
+        criteria = self.model_dump(
+            mode="json", by_alias=True, exclude_defaults=True, exclude={"exclude", "exclude_ephemeral"}
+        )
         return trigger_digest(json.dumps(criteria, sort_keys=True))
 
 

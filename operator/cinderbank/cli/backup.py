@@ -17,13 +17,13 @@ from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import Row, print_json, say
 from cinderbank.cli.restore.confirm import print_plan
 from cinderbank.cli.volume_lookup import VolumeLookup, find_volumes, project_if_reachable
-from cinderbank.client.advice import ObjectProblem
+from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.cluster import new_object, value_at
-from cinderbank.client.pvc.lookup import select_by_labels
+from cinderbank.client.pvc.lookup import select_by_labels, unbound_pvcs
 from cinderbank.client.restore.plan import PlanTable
 from cinderbank.client.run_specs import UserBackupRequest, backup_spec, backup_specs
 from cinderbank.client.spec_overrides import deep_merge
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import InvalidSpec, SourceGone, format_names
 from cinderbank.facts import GIB, VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.lineage import BATCH_TAG, RUN_SIZE_TAG, root_disk_id
@@ -35,7 +35,7 @@ MAX_BACKUP_TAGS = 32
 @options(
     Option("volumes", nargs="*", metavar="VOLUME", help="name or ID of a Cinder volume"),
     list_option("--pvc", "back up the volume of this PersistentVolumeClaim (PVC)", was="--claim"),
-    Option("-l", "--selector", metavar="LABELS", help="back up the PVCs with these labels, such as app=db"),
+    Option("-l", "--selector", metavar="LABELS", help="back up the bound PVCs with these labels, such as app=db"),
     list_option(
         "--server",
         "back up all volumes of the Nova server with this name or ID together, or of each that matches a"
@@ -79,14 +79,17 @@ def backup(arguments: argparse.Namespace) -> int:
     if vars(arguments).get("root_disk") and not arguments.server:
         raise InvalidSpec("--root-disk needs --server")
     with open_backend(arguments) as backend:
+        unusable: dict[str, ObjectProblem] = {}
         if arguments.selector is not None:
-            arguments.claim = [*arguments.claim, *_selected_pvcs(backend, arguments.selector)]
+            selected, unusable = _selected_pvcs(backend, arguments.selector)
+            arguments.claim = [*arguments.claim, *selected]
         request, bank, credentials = request_of(UserBackupRequest, arguments), backend.bank_name, backend.credentials
         specs = backup_specs(request, bank, credentials)
         if not (has_names or arguments.all):
             raise InvalidSpec("name what to back up, or use --all-volumes; `cinderbank backup --help` has examples")
         backend.require_writable(backup_spec(request, {}, bank, credentials))
         of_servers, skipped = _plan_servers(backend, arguments) if arguments.server else ({}, {})
+        skipped |= unusable
         for label, fields in of_servers.items():
             specs[label] = fields | backup_spec(request, fields["source"], bank, credentials)
         lookup = _look_up_sources(backend, arguments)
@@ -197,9 +200,25 @@ def _plan_row(label: str, volume: VolumeFacts | None, spec: Raw) -> Row:
     return {"volume": volume.name, "volumeID": volume.id, "sizeBytes": volume.size_gib * GIB, "claim": None}
 
 
-def _selected_pvcs(backend: Backend, labels: str) -> list[str]:
+def _selected_pvcs(backend: Backend, labels: str) -> tuple[list[str], dict[str, ObjectProblem]]:
+    """Return the bound PVCs with these labels, and the problems of others that may have data. The backup of an unbound
+    PVC would keep the run incomplete, so that a restore of one run skips it."""
     if not labels:
         raise InvalidSpec("--selector is empty; give labels such as app=db")
     if not isinstance(backend, OperatorBackend):
         raise InvalidSpec("--selector needs a cluster to find the PVCs; without one, name the volumes")
-    return [*select_by_labels(backend.cluster, labels).names]
+    names = select_by_labels(backend.cluster, labels).names
+    unbound = unbound_pvcs(backend.cluster, labels)
+    bound = [name for name in names if name not in unbound]
+    if not bound:
+        message = f"no PVC with the labels {labels!r} is bound: {format_names(names)}; `kubectl describe pvc` shows why"
+        raise SourceGone(message, reason="ClaimNotBound")
+    problems = {}
+    for name, volume in unbound.items():
+        if volume:
+            message = f"PVC {name} is not backed up: it names PersistentVolume {volume}, but is not bound to it"
+            problems[f"claim/{name}"] = explain_reason("ClaimNotBound", message)
+        else:
+            message = f"PVC {name} is not backed up: it has no volume yet"
+        say(f"Warning: {message}.")
+    return bound, problems

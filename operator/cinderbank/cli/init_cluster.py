@@ -31,6 +31,7 @@ DEFAULT_POLICY = {
     "jitter": "2h",
     "rpo": "26h",
     "retention": {"keepDaily": 7, "keepWeekly": 4},
+    "excludeEphemeral": True,
 }
 NEW_BANK_AGE = timedelta(seconds=90)
 """A namespace's first validation, and the report of it, take less than this."""
@@ -99,6 +100,8 @@ def parent_spec(arguments: argparse.Namespace, name: str, bank: Raw, old: Raw | 
             f"The default policy runs {schedule_in_words(policy.schedule)} ({policy.time_zone}), with a jitter of"
             f" {policy.jitter or '0s'}. RPO: {spec['policy'].get('rpo', 'none')}. It keeps: {retention_in_words(policy.retention)}."
         )
+        if policy.volumes.exclude_ephemeral:
+            say("It leaves out generic ephemeral volumes; --set policy.excludeEphemeral=false includes them.")
     return spec
 
 

@@ -40,6 +40,7 @@ from cinderbank.client.cluster import describe_credentials, new_object, parse_cr
 from cinderbank.client.policy.descriptions import retention_in_words, schedule_in_words, selection_in_words
 from cinderbank.client.policy.specs import (
     DAILY_SCHEDULE,
+    EXCLUSION_FIELDS,
     default_rpo,
     next_runs,
     parse_labels,
@@ -256,12 +257,13 @@ def _new_spec(selector: Raw, backend: OperatorBackend | None, arguments: argpars
 
 def _changed_spec(old: Raw, selector: Raw, backend: OperatorBackend, arguments: argparse.Namespace) -> Raw:
     before = _with_root_disks(old["spec"], choice=None)
-    selected = {field: it for field, it in before.get("selector", {}).items() if it and field != "exclude"}
+    exclusions = {field: before.get("selector", {}).get(field) for field in EXCLUSION_FIELDS}
+    selected = {field: it for field, it in before.get("selector", {}).items() if it and field not in exclusions}
     if selector and selector != selected and not arguments.name:
         raise InvalidSpec(f"{title(old)} exists, and selects other volumes; name the new policy with --name")
     spec = dict(before)
     if selector:
-        spec["selector"] = deep_merge(selector, {"exclude": before.get("selector", {}).get("exclude")})
+        spec["selector"] = deep_merge(selector, exclusions)
     spec = _with_root_disks(spec, choice=value_at(old["spec"], _ROOT_DISKS))
     template = {"bankRef": arguments.bank and {"name": backend.bank_name}, "cloudCredentialsRef": arguments.credentials}
     if template["bankRef"] or arguments.credentials:
@@ -313,7 +315,8 @@ def _print_yaml(name: str, selector: Raw, arguments: argparse.Namespace) -> int:
 def _print_policy(body: Raw, runs: list[datetime], lookup: VolumeLookup) -> None:
     spec = VolumeBackupPolicySpec.read(body["spec"], "spec")
     selector, volumes = spec.volumes, ""
-    if lookup.project and not (selector.persistent_volume_claims or selector.remaining_pvcs or selector.servers):
+    needs_pvcs = selector.persistent_volume_claims or selector.remaining_pvcs or selector.exclude_ephemeral
+    if lookup.project and not (needs_pvcs or selector.servers):
         found = select_volumes(lookup.project.volumes, pattern_of(selector), pattern_of(selector.exclude)).volumes
         volumes = format_names([each.name or each.id for each in found]) or "none matches now"
     cloud = spec.template.spec.cloud_credentials_ref

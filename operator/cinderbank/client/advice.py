@@ -43,6 +43,8 @@ _PAGE = "reasons.md"
 _LOCAL = "without Kubernetes"
 """Follows the reason in a row that is for the CLI without a cluster."""
 
+_REFUSED_BY_KUBERNETES = re.compile(r"Kubernetes API: \S+ \S+: (403 |4.*(admission webhook|ValidatingAdmissionPolicy))")
+"""Matches `kube.client.api_error` for RBAC, a quota or an admission check. OpenStack's refusals have the same reasons."""
 _INIT = re.compile("`cinderbank init[^`]*")
 _NEEDS_ADMINISTRATOR = re.compile(
     r"`cinderbank (init|bank|files)|`openstack |\b(Secret|bucket|store|project|chart|helm|PersistentVolume|BackupBank)s?\b"
@@ -99,6 +101,8 @@ def _link_as_text(link: re.Match[str]) -> str:
 
 
 def explain_reason(reason: str, message: str, of: str = "") -> ObjectProblem:
+    if reason in ("Forbidden", "InvalidConfiguration") and _REFUSED_BY_KUBERNETES.search(message):
+        of = "Kubernetes request"
     row = advice_for(reason, of) or Advice("", "")
     return ObjectProblem(reason, message, row.meaning, row.action, classify_reason(reason) is StatusVerdict.WAITS)
 

@@ -39,7 +39,7 @@ from cinderbank.kube.objects import (
     VOLUME_STANDBY,
     Raw,
 )
-from cinderbank.kube.paths import GROUP_VERSION_PATH, kind_path, object_path, secret_path
+from cinderbank.kube.paths import GROUP_VERSION_PATH, kind_path, namespace_path, object_path, secret_path
 from cinderbank.model import API_VERSION, GROUP, CloudCredentialsRef
 
 CLOUD_ANNOTATION = f"{GROUP}/cloud"
@@ -211,11 +211,23 @@ class Cluster:
         specs = {each: BackupBank(raw).spec for each, raw in banks.items()}
         usual = default_banks({each: spec for each, spec in specs.items() if not spec.cluster_bank} or specs)
         name = name or (usual[0] if len(usual) == 1 else "main")
+        if name not in banks and self._is_terminating():
+            raise InvalidSpec(
+                f"namespace {self.namespace} is Terminating, so its BackupBank is gone. Wait until"
+                " the namespace is deleted, and create it again",
+                reason="BankNotFound",
+            )
         if name not in banks:
             hint = f"choose one with --bank: {', '.join(banks)}" if banks else "create it with `cinderbank init`"
             hint += "" if banks else ". A ClusterBackupBank creates one when a selected namespace gets its first PVC"
             raise InvalidSpec(f"namespace {self.namespace} has no BackupBank {name!r}; {hint}", reason="BankNotFound")
         return banks[name]
+
+    def _is_terminating(self) -> bool:
+        try:
+            return AnyKind(self.api.get(namespace_path(self.namespace))).is_deleting
+        except Forbidden:  # cinderbank's own roles do not allow it
+            return False
 
     def cluster_bank(self, name: str) -> tuple[ClusterBackupBankSpec, Cluster]:
         """Return the spec of a ClusterBackupBank, and the namespace of its Secrets. Raises InvalidSpec, Forbidden."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime
 
+from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.view import EPOCH, ClusterBackupBank
 from cinderbank.client.advice import FIRST_STATUS_TIMEOUT, ObjectProblem, explain_reason, with_cluster_init
 from cinderbank.client.staleness import why_cluster_bank_is_stale
@@ -22,6 +23,12 @@ def is_working(raw: Raw) -> bool:
     return bool(parent.holds("Ready")) and not why_cluster_bank_is_stale(parent, datetime.now(UTC))
 
 
+def _selects_nothing(parent: ClusterBackupBank) -> bool:
+    """Return True if the default policy has no PVC to protect, as after a typing error in the selector."""
+    is_meant_to_protect = parent.spec.policy is not None and not is_read_only(parent.spec.bank)
+    return is_meant_to_protect and parent.condition("Protected").reason == "NothingSelected"
+
+
 def cluster_bank_problems(raw: Raw) -> list[ObjectProblem]:
     """Return why the status is out of date or the bank is not ready, why PVCs are unprotected, and the problems of its namespaces."""
     parent = ClusterBackupBank(raw)
@@ -29,11 +36,11 @@ def cluster_bank_problems(raw: Raw) -> list[ObjectProblem]:
         is_new = datetime.now(UTC) - (parent.metadata.creation_timestamp or EPOCH) <= FIRST_STATUS_TIMEOUT
         return [ObjectProblem("NotSeen", "no operator has written a status", "", f"{ENABLE_ADVICE}.", is_new)]
     failed = [] if parent.holds("Ready") else ["Ready"]
-    if parent.holds("Protected") is False:
+    if parent.holds("Protected") is False or _selects_nothing(parent):
         failed.append("Protected")
     stale = why_cluster_bank_is_stale(parent, datetime.now(UTC))
     found = [explain_reason("NotSeen", stale)] if stale else []
-    found += [explain_reason(it.reason, it.message) for it in map(parent.condition, failed)]
+    found += [explain_reason(it.reason, it.message, "ClusterBackupBank") for it in map(parent.condition, failed)]
     found += [
         explain_reason(it.reason, f"namespace {it.namespace}: {it.message}") for it in parent.status.problems or ()
     ]

@@ -1,10 +1,10 @@
-"""Writes into a ConfigMap how many backups and restores are not finished. An admission policy of the chart, which
-cannot read other namespaces itself, uses it to warn whoever uninstalls the operator."""
+"""Writes into a ConfigMap how many backups and restores are not finished, and how many ClusterBackupBanks exist. An
+admission policy of the chart, which cannot read them itself, uses it to warn whoever uninstalls the operator."""
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 
 from cinderbank.errors import Forbidden, SourceGone
 from cinderbank.kube.client import KubeApi
@@ -24,10 +24,16 @@ class ActiveRunPublisher:
     """Keeps the ConfigMap in the operator's namespace up to date. Not thread-safe."""
 
     def __init__(
-        self, api: KubeApi, namespace: str, inventory: ResourceInventory, count_swaps: Callable[[], int] = lambda: 0
+        self,
+        api: KubeApi,
+        namespace: str,
+        inventory: ResourceInventory,
+        count_swaps: Callable[[], int] = lambda: 0,
+        list_cluster_banks: Callable[[], Collection[str]] = tuple,
     ) -> None:
         """`count_swaps` counts the rollbacks: the restores that are replacing their PVC."""
         self._count_rollbacks = count_swaps
+        self._list_cluster_banks = list_cluster_banks
         self._api = api
         self._path = f"{namespace_path(namespace)}/configmaps/{CONFIG_MAP_NAME}"
         self._inventory = inventory
@@ -38,6 +44,7 @@ class ActiveRunPublisher:
         or permission, but raise other API errors."""
         data = {"backups": self._count_unfinished(VOLUME_BACKUP), "restores": self._count_unfinished(VOLUME_RESTORE)}
         data["swaps"] = str(self._count_rollbacks())
+        data["clusterBanks"] = str(len(self._list_cluster_banks()))
         if data != self._written:
             self._written = None  # a request that fails may have had its effect
             try:

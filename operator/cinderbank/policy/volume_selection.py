@@ -49,6 +49,8 @@ class PvcVolumes:
     """True if more than `MAX_SELECTED_PVCS` PVCs match, so that `volumes` is truncated."""
     names: Mapping[VolumeId, str] = field(default_factory=dict)
     """The PVC of each volume, as namespace/name."""
+    ephemeral: frozenset[VolumeId] = frozenset()
+    """The volumes whose PVC a Pod owns."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -86,17 +86,26 @@ class BankScan:
     """The run of each target. It is the same only for volumes that must advance together."""
     held_back: Mapping[str, str]
     """Why a source does not get the newest run."""
+    retired: frozenset[str] = frozenset()
+    """The PVCs that later complete runs of their policy lack."""
 
 
 def selects(selector: StandbySelector, namespace: str, source: str, volume_id: str, volume_name: str) -> bool:
-    volume = {volume_id, volume_name}
-    pvc = {source, source.removeprefix(f"{namespace}/")} if "/" in source else set()
-    if not (volume | pvc).isdisjoint(selector.exclude):
+    if not {volume_id, volume_name, *_pvc_spellings(namespace, source)}.isdisjoint(selector.exclude):
         return False
     if not (selector.volumes or selector.pvcs or selector.namespaces):
         return True
-    is_named = not volume.isdisjoint(selector.volumes) or not pvc.isdisjoint(selector.pvcs)
-    return is_named or source.rpartition("/")[0] in selector.namespaces
+    is_in_namespaces = source.rpartition("/")[0] in selector.namespaces
+    return is_in_namespaces or is_named(selector, namespace, source, volume_id, volume_name)
+
+
+def is_named(selector: StandbySelector, namespace: str, source: str, volume_id: str, volume_name: str) -> bool:
+    is_named_pvc = not _pvc_spellings(namespace, source).isdisjoint(selector.pvcs)
+    return is_named_pvc or volume_id in selector.volumes or volume_name in selector.volumes
+
+
+def _pvc_spellings(namespace: str, source: str) -> set[str]:
+    return {source, source.removeprefix(f"{namespace}/")} if "/" in source else set()
 
 
 def _digest(*parts: str) -> str:

@@ -9,7 +9,7 @@ from typing import Any
 
 from cinderbank.client.cluster import value_at
 from cinderbank.client.policy.descriptions import format_labels
-from cinderbank.client.policy.specs import parse_labels
+from cinderbank.client.policy.specs import EXCLUSION_FIELDS, parse_labels
 from cinderbank.client.policy.updates import with_schedule
 from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import InvalidSpec
@@ -74,7 +74,9 @@ def with_form(spec: Raw, form: Mapping[str, str]) -> Raw:
         spec = deep_merge(spec, _nest_at_path(path, None))  # old labels must not be merged with the new ones
         if text:
             spec = deep_merge(spec, _nest_at_path(path, parse(text)))
-    if "selector" in spec and not any(value for field, value in spec["selector"].items() if field != "exclude"):
+    if "selector" in spec and not any(
+        value for field, value in spec["selector"].items() if field not in EXCLUSION_FIELDS
+    ):
         raise InvalidSpec("the policy would select nothing; give PVC labels, volume names or volume IDs")
     return spec
 

@@ -18,7 +18,7 @@ def test_unfinished_runs_are_counted_and_written_when_they_change() -> None:
         PATH, {"kind": "ConfigMap", "metadata": {"name": CONFIG_MAP_NAME}, "data": {"backups": "7", "restores": "7"}}
     )
     assert running.publish() == PUBLISH_SECONDS
-    assert kube.get(PATH)["data"] == {"backups": "0", "restores": "0", "swaps": "0"}
+    assert kube.get(PATH)["data"] == {"backups": "0", "restores": "0", "swaps": "0", "clusterBanks": "0"}
 
     phases = {VOLUME_BACKUP: ["Cloning", "Queued", "Completed", "Failed"], VOLUME_RESTORE: ["CleaningUp", "Canceled"]}
     for kind, name in ((kind, each) for kind, names in phases.items() for each in names):
@@ -26,7 +26,7 @@ def test_unfinished_runs_are_counted_and_written_when_they_change() -> None:
         inventory.see(kube.put(object_path(kind, "team", name), body))
     running.publish()
     written = kube.get(PATH)
-    assert written["data"] == {"backups": "2", "restores": "1", "swaps": "0"}
+    assert written["data"] == {"backups": "2", "restores": "1", "swaps": "0", "clusterBanks": "0"}
     running.publish()
     assert kube.get(PATH) == written
 
@@ -42,3 +42,10 @@ def test_restores_that_may_hold_a_claim_are_counted_as_swaps() -> None:
         restores.see(key_of(raw), raw)
     ActiveRunPublisher(kube, "home", ResourceInventory(), restores.count_swapping).publish()
     assert kube.get(PATH)["data"]["swaps"] == "3"
+
+
+def test_cluster_banks_are_counted() -> None:
+    kube = FakeKube()
+    kube.put(PATH, {"kind": "ConfigMap", "metadata": {"name": CONFIG_MAP_NAME}})
+    ActiveRunPublisher(kube, "home", ResourceInventory(), list_cluster_banks=lambda: ["cluster", "offsite"]).publish()
+    assert kube.get(PATH)["data"]["clusterBanks"] == "2"

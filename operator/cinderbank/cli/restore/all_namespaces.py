@@ -20,6 +20,7 @@ from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc.all_namespaces import BANKS_TIMEOUT_SECONDS, wait_until_accepted
 from cinderbank.client.pvc.plan_cluster_restore import ClusterRestorePlanner
 from cinderbank.client.pvc.plan_reservations import with_readiness_problems
+from cinderbank.client.pvc.preflight import read_preflight
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.requests import AllPvcsRequest
 from cinderbank.errors import format_count
@@ -45,7 +46,10 @@ def restore_cluster(cluster: Cluster, name: str, arguments: argparse.Namespace) 
     request = request_of(AllPvcsRequest, arguments)
     timeout_seconds = arguments.timeout or BANKS_TIMEOUT_SECONDS
     parent = wait_until_accepted(cluster, name, time.monotonic() + timeout_seconds)
-    planner = ClusterRestorePlanner(OperatorBackend(cluster, arguments), name, request)
+    # If nobody reads the preview, its checks would only delay those of the operator.
+    is_reviewed = arguments.dry_run or not arguments.yes
+    preflight = read_preflight(cluster, name, request.standby) if is_reviewed else None
+    planner = ClusterRestorePlanner(OperatorBackend(cluster, arguments), name, request, preflight)
     # No namespace has this UID as its name, so the configuration comes only from the ClusterBackupBank.
     with open_store(ClusterBank(name, parent.metadata.uid, arguments.context, arguments.kubeconfig)) as (file, _):
         plan = planner.preview(_Bucket(file), arguments.exclude_namespace)

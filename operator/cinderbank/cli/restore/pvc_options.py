@@ -55,6 +55,7 @@ PVC_OPTIONS = (
     _flag("--same-run", text="use the newest complete run of each policy, if it is at most two runs back"),
     _flag("--mixed-runs", text="use the newest backup of each volume, even from different runs; overrides --same-run"),
     _flag("-A", "--all-namespaces", text="with --all-pvcs: restore every namespace, each from its own BackupBank"),
+    _flag("--skip-retired", text="with --all-pvcs: leave out the PVCs that later complete runs of their policy lack"),
     *MAPPING_OPTIONS,
 )
 
@@ -68,6 +69,7 @@ _NEEDS = {
     "--claims": ("--all",),
     "--reserve": ("--pvc",),
     "--all-namespaces": ("--all-pvcs",),
+    "--skip-retired": ("--all-pvcs",),
     "--map-namespace": ("--pvc", "--all-pvcs", "--replace"),
 }
 """Each key requires at least one of the listed options."""

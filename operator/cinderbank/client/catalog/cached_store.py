@@ -17,16 +17,17 @@ class CachedStore:
 
     def __init__(self, store: ObjectStore) -> None:
         self._store = store
-        self._objects: dict[str, bytes] = {}
+        self._objects: dict[str, bytes | None] = {}
         self._listings: dict[tuple[str, str, str], list[ListingRow]] = {}
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._store, name)
 
     def get(self, key: str, max_bytes: int) -> bytes | None:
-        if (body := self._objects.get(key)) is None or len(body) > max_bytes:
+        body = self._objects.get(key)
+        if key not in self._objects or len(body or b"") > max_bytes:
             body = self._store.get(key, max_bytes)
-        if body is not None and len(body) <= MAX_OBJECT_BYTES and len(self._objects) < MAX_ENTRIES:
+        if len(body or b"") <= MAX_OBJECT_BYTES and len(self._objects) < MAX_ENTRIES:
             self._objects[key] = body
         return body
 

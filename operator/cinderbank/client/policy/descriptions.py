@@ -94,7 +94,10 @@ def format_labels(labels: Mapping[str, str]) -> str:
 def selection_in_words(spec: VolumeBackupPolicySpec) -> str:
     if spec.selector is None:
         return f"the volumes of Cinder group {spec.group.group_id}" if spec.group else "nothing"
-    excluded = " and ".join(_describe_pattern(spec.selector.exclude)) if spec.selector.exclude else ""
+    exceptions = [*_describe_pattern(spec.selector.exclude)] if spec.selector.exclude else []
+    if spec.selector.exclude_ephemeral:
+        exceptions.append("generic ephemeral volumes")
+    excluded = " and ".join(exceptions)
     remaining = ["the PVCs that no other policy selects"] if spec.selector.remaining_pvcs else []
     selected = " and ".join([*remaining, *_describe_pattern(spec.selector)]) or "nothing"
     if (servers := spec.selector.servers) and servers.root_disks is not None:

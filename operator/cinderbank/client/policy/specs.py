@@ -20,6 +20,8 @@ from cinderbank.kube.objects import VOLUME_BACKUP_POLICY, Raw
 from cinderbank.model import API_VERSION, parse_duration
 from cinderbank.policy.volume_selection import POLICY_LABEL, REPEAT_LABEL, RUN_LABEL, VOLUME_LABEL, Pattern
 
+EXCLUSION_FIELDS = ("exclude", "excludeEphemeral")
+"""The fields of a selector that select nothing."""
 DAILY_SCHEDULE = "0 2 * * *"
 RPO_MARGIN = timedelta(hours=2)
 """Extra time for a backup to complete, and for the day on which the clocks go back."""
@@ -102,6 +104,8 @@ def policies_by_volume(
         for each in volumes:
             if is_root_disk(each.id, each.name):
                 is_selected = each.id in selected and selector and selector.servers and selector.servers.root_disks
+            elif selector and selector.exclude_ephemeral:
+                is_selected = each.id in selected  # Cinder does not show who owns a PVC
             else:
                 is_selected = each.id in selected or include.matches(each)
             if is_selected and not exclude.matches(each):

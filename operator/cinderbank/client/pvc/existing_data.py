@@ -49,6 +49,12 @@ class ExistingData:
     catalog: Sequence[Point] = ()
     """The backups of the PVC that the catalog lists."""
 
+    @property
+    def is_original(self) -> bool:
+        """True if all backups are of the PVC's own volume. A PVC that was created empty may have been backed up too,
+        but its name then also has the backups of another volume."""
+        return not self.is_restored and {each.key.volume_id for each in self.catalog} == {self.volume_id}
+
 
 def read_existing(
     cluster: Cluster, history: RestoreHistory, pvc: str, volume: str, catalog: Sequence[Point]
@@ -56,7 +62,11 @@ def read_existing(
     """Return the data that a PVC has or will get, or None if it has neither a volume nor a running restore."""
     found = ExistingData(volume, history.at_work(pvc), catalog=catalog)
     if volume and not disaster_recovery.is_restored(history, pvc, volume):
-        return replace(found, is_restored=False)
+        # A team may not read PersistentVolumes. But the CSI driver gives a volume the name of its PersistentVolume.
+        volume_id = next((each.key.volume_id for each in catalog if each.name == volume), "")
+        with suppress(Forbidden):
+            volume_id = value_at(cluster.api.get(persistent_volume_path(volume)), "spec.csi.volumeHandle") or ""
+        return replace(found, is_restored=False, volume_id=volume_id)
     if restore := found.running or (disaster_recovery.find_creating_restore(history, pvc, volume) if volume else None):
         status, named = restore.view.status, or_empty(restore.view.spec.source.bank, BankSource)
         if it := status.resolved:
@@ -92,7 +102,7 @@ def find_conflict(
     """Return why the data is not what `plan` and `chosen` would give a new PVC. The caller adds the commands."""
     history = plan.history if plan else []
     if not data.is_restored:
-        return disaster_recovery.other_volume_problem(data.volume, "", data.running)
+        return unrestored_problem(data, "")
     sources = {each.volume_id for each in (*history[:1], chosen) if each}
     if data.volume_id and data.volume_id in sources and not request.as_of:
         return None  # the backup is of the PVC's own volume
@@ -112,6 +122,48 @@ def find_conflict(
         else:
             return plan.problem
     return explain_reason(OTHER_BACKUP, f"{summary}, {reason}") if reason else None
+
+
+def continuing_site(data: ExistingData) -> str:
+    """Return the site that has backed up a restored copy of the PVC's volume under the PVC's name, or ""."""
+    if not (data.volume and data.volume_id):
+        return ""
+    own_sites = {each.key.site for each in data.catalog if each.key.volume_id == data.volume_id}
+    for each in sorted(data.catalog, key=lambda each: each.rank, reverse=True):
+        is_descendant = data.volume_id in (each.origin, each.metadata.get(lineage.RESTORED_FROM))
+        if is_descendant and each.key.site not in own_sites:
+            return each.key.site
+    return ""
+
+
+def move_advice(site: str, namespace: str) -> str:
+    return (
+        f"If the application runs at site {site}, `cinderbank move --from CONTEXT --to CONTEXT -n {namespace}` brings"
+        " its current data here (docs/failback.md)."
+    )
+
+
+def unrestored_problem(data: ExistingData, rollback: str) -> ObjectProblem:
+    """Explain a PVC whose volume no restore has created: it is outdated, the original, or was created too early."""
+    problem = disaster_recovery.other_volume_problem(data.volume, rollback, data.running)
+    bound = f"the PVC is bound to its original PersistentVolume {data.volume}"
+    cancel = f"cancel {data.running.title}. Then " if data.running else ""
+    replaces = f"{cancel}{rollback} replaces the volume and retains the current one."
+    if site := continuing_site(data):
+        return replace(
+            problem,
+            message=f"{bound}, whose data has since been restored at site {site}",
+            meaning="The PVC is outdated, unless that restore was a rehearsal.",
+            action=f"If that site is lost, {replaces}",
+        )
+    if data.is_original:
+        return replace(
+            problem,
+            message=f"{bound}, so nothing is restored",
+            meaning="The backups were made from the volume that the PVC still has.",
+            action=f"If its data is right, nothing is needed. Otherwise, {replaces}",
+        )
+    return problem
 
 
 def _is_kept_by_as_of(data: ExistingData, request: UserRestoreRequest, plan: PlannedRestore) -> bool:

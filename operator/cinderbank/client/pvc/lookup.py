@@ -57,6 +57,16 @@ def select_by_labels(cluster: Cluster, selector: str) -> SelectedPvcs:
     return SelectedPvcs(names)
 
 
+def unbound_pvcs(cluster: Cluster, selector: str) -> dict[str, str]:
+    """Return the matching PVCs that are not bound, with the PersistentVolume that each names, if any."""
+    found = {}
+    for pvc in cluster.api.list_all(pvc_path(cluster.namespace), selector):
+        volume = value_at(pvc, "spec.volumeName") or ""
+        if not volume or value_at(pvc, "status.phase") in ("Pending", "Lost"):
+            found[value_at(pvc, "metadata.name")] = volume
+    return found
+
+
 def select_by_stateful_set(cluster: Cluster, name: str, existing: Iterable[str]) -> SelectedPvcs:
     """Return the PVCs of a StatefulSet. Raises Forbidden, and SourceGone if it does not exist or has no PVCs."""
     namespace = quote(cluster.namespace, safe="")

@@ -8,10 +8,12 @@ from dataclasses import asdict, dataclass, replace
 from cinderbank.api.volume_restore import ResolvedStatus, RestoreSelector
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog.selector import Point
+from cinderbank.client.cluster import value_at
+from cinderbank.client.pvc.preflight import Preflight
 from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.dry_run import PlannedRestore, with_excluded_warnings
 from cinderbank.client.restore.requests import AllPvcsRequest
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.facts import BackupSelector, RunWarning, SelectionFailure, size_gib
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 
@@ -69,6 +71,7 @@ class PreviewBackend(NamespaceBackend):
 
     bank: StoredBank
     request: AllPvcsRequest
+    preflight: Preflight | None
 
     def history(self) -> list[Point]:
         return self.points
@@ -93,16 +96,31 @@ class PreviewBackend(NamespaceBackend):
         if "selector" in source:
             wanted = RestoreSelector.read(source["selector"], "selector").to(BackupSelector)
             if isinstance(selection := self.bank.select(replace(wanted, with_history=True)), SelectionFailure):
-                return {"phase": "Failed", "conditions": [{"type": "Ready", "status": "False", **asdict(selection)}]}
+                return _failed_status(selection.reason, selection.message)
             source, chosen = {"backupID": selection.backup_id, "site": selection.site}, selection
         if (found := self.bank.find(source["backupID"], source["site"])) is None:
             raise InvalidSpec(f"backup {source['backupID']} was just deleted", reason="BackupNotFound")
         named = {"backup_id": found.backup_id, "site": found.site, "snapshot_at": found.snapshot_at}
         fields = {**(asdict(chosen) if chosen else named), "bank_name": self.bank_name, "reason": "NewestThatFits"}
         resolved = ResolvedStatus.read(fields, "backup").dump()
-        return {
+        status: Raw = {
             "conditions": [{"type": "Ready", "status": "True"}],
             "resolved": resolved,
             "source": {"id": found.volume_id, "name": found.volume_name, "metadata": dict(found.volume_metadata)},
-            "plan": {"sizeGiB": size_gib(found.size_bytes), "warnings": resolved.get("warnings")},
         }
+        plan: Raw = {"sizeGiB": size_gib(found.size_bytes), "warnings": []}
+        # A dry run without a PVC only looks up the backup of one that exists.
+        if self.preflight and value_at(spec, "target.persistentVolumeClaim"):
+            try:
+                plan = self.preflight.check(self.bank, found, spec).dump()
+            except CinderbankError as error:  # it concerns only this PVC
+                return status | _failed_status(error.reason, error.message)
+        plan["warnings"] = [*resolved.get("warnings", ()), *plan["warnings"]]
+        return status | {"plan": plan}
+
+
+def _failed_status(reason: str, message: str) -> Raw:
+    return {
+        "phase": "Failed",
+        "conditions": [{"type": "Ready", "status": "False", "reason": reason, "message": message}],
+    }

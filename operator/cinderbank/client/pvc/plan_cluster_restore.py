@@ -25,6 +25,7 @@ from cinderbank.client.pvc import all_namespaces
 from cinderbank.client.pvc.all_namespaces import merge_plans, refused_plan
 from cinderbank.client.pvc.namespace_backends import NamespaceBackend, PreviewBackend, is_of_namespace
 from cinderbank.client.pvc.plan_reservations import COLUMNS, plan_reservations
+from cinderbank.client.pvc.preflight import Preflight
 from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.dry_run import quota_warning
 from cinderbank.client.restore.plan import RestorePlan
@@ -48,7 +49,10 @@ class ClusterRestorePlanner:
     """Call `preview`, and after the confirmation `prepare`. An error in a namespace becomes a problem in the plan, and
     holds back no other. `name` is that of an accepted ClusterBackupBank."""
 
-    def __init__(self, backend: ClusterBackend, name: str, request: AllPvcsRequest) -> None:
+    def __init__(
+        self, backend: ClusterBackend, name: str, request: AllPvcsRequest, preflight: Preflight | None
+    ) -> None:
+        self._preflight = preflight
         self._backend = backend
         self._name = name
         self._request = replace(request, bank=name, all_namespaces=False)
@@ -82,7 +86,7 @@ class ClusterRestorePlanner:
         return [name for name in self._with_restores() if name in self._missing]
 
     def notes(self) -> list[str]:
-        notes = ["volume types, zones, quotas, standbys and the backups' chunks are checked after the confirmation"]
+        notes = [self._preflight.unchecked] if self._preflight else []
         if is_read_only(self._spec.bank) or not self._spec.policy or self._spec.policy.suspend:
             notes.append(
                 f"ClusterBackupBank {self._name} is read-only or has no active policy, so it starts no backups"
@@ -147,7 +151,9 @@ class ClusterRestorePlanner:
                 operator.cluster, self._spec.namespace_selector, self._home.namespace
             ):
                 self._missing.add(name)
-            plan = plan_reservations(PreviewBackend(operator, self._name, points, bank, self._request), self._request)
+            plan = plan_reservations(
+                PreviewBackend(operator, self._name, points, bank, self._request, self._preflight), self._request
+            )
         return replace(plan, warnings=[*notes, *plan.warnings])
 
     def _check(self, report: Callable[[str], None], operator: ClusterBackend) -> RestorePlan:

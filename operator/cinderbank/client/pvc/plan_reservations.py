@@ -10,10 +10,11 @@ from datetime import datetime
 from functools import partial
 
 from cinderbank.api.view import BackupBank
+from cinderbank.bank.catalog.retirement import PvcActivity, activity_of_pvcs
 from cinderbank.bank.catalog.run_choice import RunChoice, choose_backups
 from cinderbank.bank.catalog.selector import Point, divergence_warnings, has_tags, is_in_time
 from cinderbank.client.advice import ObjectProblem, explain_reason
-from cinderbank.client.pvc import disaster_recovery, existing_data, operator_managed
+from cinderbank.client.pvc import disaster_recovery, existing_data, operator_managed, recovery_order
 from cinderbank.client.pvc.lookup import owners_of_pvcs, volumes_of_pvcs
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
 from cinderbank.client.restore.backend import ClusterBackend
@@ -58,6 +59,8 @@ class _NamespacePlan:
     """The restores that are already running, and that the command waits for."""
     created: list[Raw] = field(default_factory=list)
     """The restores that have ended, and have created their PVCs."""
+    activity: Mapping[str, PvcActivity] = field(default_factory=dict)
+    left_out: Sequence[str] = ()
 
     def keep(self, label: str, data: existing_data.ExistingData) -> str:
         """Accept what the PVC has, and return the note for the plan."""
@@ -108,8 +111,26 @@ class _NamespacePlan:
             for each in possible
         ]
         objects = {each.label: disaster_recovery.build_reservation(self.history, each) for each in possible}
+        warnings = []
+        if shortage := recovery_order.resource_quota_warning(self.backend, possible):
+            warnings.append(shortage)
+        if retired := [label for label, each in self.activity.items() if each.is_retired and label in objects]:
+            warnings.append(
+                "these PVCs are retired, because later complete runs of their policy lack them. They are restored"
+                f" last, and --skip-retired leaves them out: {format_names(retired)}"
+            )
         return RestorePlan(
-            COLUMNS, rows, [], objects=objects, dry_runs=self.plans, existing=self.restores, completed=self.created
+            COLUMNS,
+            rows,
+            warnings,
+            objects=objects,
+            dry_runs=self.plans,
+            existing=self.restores,
+            completed=self.created,
+            activity=self.activity,
+            exceeds_resource_quota=bool(shortage),
+            left_out=self.left_out,
+            originals=[label for label, each in self.existing.items() if each.is_original],
         )
 
 
@@ -167,18 +188,52 @@ class _ReservationPlanner:
         forks = divergence_warnings(each for each in every if request.site and each.at <= (request.as_of or each.at))
         self.notes += [each.message for (site, _), each in forks.items() if site == request.site]
         if sources:
-            self.add_pvcs(backend, sources, disaster_recovery.last_backup_by_site(points, request.as_of), other_banks)
-            unbound = disaster_recovery.pvcs_never_seen_bound(points)
-            self._drop_gone(self.parts[-1], {f"{namespace}/{name}" for name, it in sources.items() if it in unbound})
-            if _checks_creators(request):
-                self._create_for_controllers(self.parts[-1], points)
+            self._add_found_pvcs(backend, sources, points, other_banks)
 
-    def _create_for_controllers(self, part: _NamespacePlan, points: Sequence[Point]) -> None:
+    def _add_found_pvcs(
+        self,
+        backend: ClusterBackend,
+        sources: Mapping[str, tuple[str, str]],
+        points: Sequence[Point],
+        other_banks: Mapping[str, str],
+    ) -> None:
+        """Plan the PVCs that the bank has. The user has named none of them, so those that are gone may be left out."""
+        request = self.request
+        wanted = BackupSelector(tags=dict(request.tag), as_of=request.as_of)
+        allowed = [each for each in points if is_in_time(each, wanted) and has_tags(each, wanted)]
+        by_label = {f"{backend.namespace}/{name}": source for name, source in sources.items()}
+        # A Pod that came and went after --as-of has no allowed backup, and its PVC is not missing either.
+        ended = {pvc: it for pvc, it in activity_of_pvcs(points).items() if recovery_order.has_ended_with_pod(it)}
+        known = ended | activity_of_pvcs(allowed)
+        activity = {label: known[source] for label, source in by_label.items() if source in known}
+        left_out = self._leave_out(activity)
+        remaining = {name: it for name, it in sources.items() if f"{backend.namespace}/{name}" not in left_out}
+        self.add_pvcs(backend, remaining, disaster_recovery.last_backup_by_site(points, request.as_of), other_banks)
+        part = self.parts[-1]
+        part.activity = activity
+        part.left_out = left_out
+        unbound = disaster_recovery.pvcs_never_seen_bound(points)
+        self._drop_gone(part, {label for label, source in by_label.items() if source in unbound})
+        if _checks_creators(request):
+            self._create_for_controllers(part, allowed)
+
+    def _leave_out(self, activity: Mapping[str, PvcActivity]) -> list[str]:
+        """Return the labels of the PVCs that are not restored, and note them. Their backups stay in the bank."""
+        ephemeral = [label for label, each in activity.items() if recovery_order.has_ended_with_pod(each)]
+        retired = []
+        if isinstance(self.request, AllPvcsRequest) and self.request.skip_retired:
+            retired = [label for label, each in activity.items() if each.is_retired and label not in ephemeral]
+        for labels, cause in ((ephemeral, "Pods owned them, and later runs lack them"), (retired, "they are retired")):
+            if labels:
+                self.notes.append(
+                    f"these PVCs are not restored, because {cause}; --pvc NAME restores one: {format_names(labels)}"
+                )
+        return [*ephemeral, *retired]
+
+    def _create_for_controllers(self, part: _NamespacePlan, allowed: Sequence[Point]) -> None:
         """Change the plans of the PVCs that must exist before their controller starts."""
         if not any(map(operator_managed.must_create_pvc, part.plans)):
             return
-        wanted = BackupSelector(tags=dict(self.request.tag), as_of=self.request.as_of)
-        allowed = [each for each in points if is_in_time(each, wanted) and has_tags(each, wanted)]
         owners, plans = owners_of_pvcs(part.backend.cluster), []
         for each in part.plans:
             if not operator_managed.must_create_pvc(each):
@@ -298,12 +353,14 @@ class _ReservationPlanner:
             options = existing_data.options_to_keep(data, self.request, part.choice.backups.get(label), times)
             keep, action = f"repeat this command with {options}{mixed} to keep it", problem.action
             if not data.is_restored:
-                action = disaster_recovery.other_volume_problem(data.volume, command, data.running).action
+                action = existing_data.unrestored_problem(data, command).action
             elif problem.reason == existing_data.OTHER_BACKUP:
                 cancel = part.backend.suggest("cancel", data.running.title) if data.running else ""
                 action = existing_data.conflict_advice(data, keep, cancel, command)
             elif problem.reason == NO_COMMON_RUN:
                 action = f"If the PVC has the right data, {keep}. {action}"
+            if site := existing_data.continuing_site(data):
+                action = f"{existing_data.move_advice(site, part.backend.namespace)} {action}"
             self.problems[label] = replace(problem, action=action)
         part.hold_groups([label for label, each in conflicts.items() if each.reason == existing_data.OTHER_BACKUP])
 
@@ -346,6 +403,8 @@ def plan_reservations(backend: ClusterBackend, request: ReserveRequest) -> Resto
     rows = [row for part in parts.values() for row in part.rows]
     dry_runs = [each for part in parts.values() for each in part.dry_runs]
     notes = [*dict.fromkeys(planner.notes), *assess_readiness(parts, request).notes()]
+    for part in parts.values():
+        notes += part.warnings
     plan = RestorePlan.of(COLUMNS, rows, dry_runs, notes, planner.problems)
     lookups = [each for part in planner.parts for each in part.lookups.values()]
     warnings = [*dict.fromkeys([*plan.warnings, *reminders_of(lookups)])]

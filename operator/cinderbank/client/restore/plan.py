@@ -10,6 +10,7 @@ from typing import Any, Self
 
 from cinderbank.api.view import or_empty
 from cinderbank.api.volume_restore import PlacementStatus
+from cinderbank.bank.catalog.retirement import PvcActivity
 from cinderbank.bank.catalog.run_choice import RUNS_DIFFER
 from cinderbank.bank.catalog.selector import MAX_WARNINGS, NEWER_SKIPPED
 from cinderbank.client.advice import ObjectProblem
@@ -104,6 +105,13 @@ class RestorePlan(PlanTable):
     """The specs before backups were chosen, by label. Without a cluster, they identify an interrupted restore."""
     namespaces: Mapping[str, RestorePlan] = field(default_factory=dict)
     """The parts of a reservation. Each is started in its own namespace."""
+    activity: Mapping[str, PvcActivity] = field(default_factory=dict)
+    """In a part of --all-pvcs: what the backups show about each PVC, by label."""
+    exceeds_resource_quota: bool = False
+    originals: Sequence[str] = ()
+    """In a part: the labels of the PVCs that still have the volume that was backed up."""
+    left_out: Sequence[str] = ()
+    """In a part of --all-pvcs: the labels of the retired and ephemeral PVCs that are not restored."""
 
 
 def start_plan(cluster: Cluster, plan: RestorePlan) -> Iterator[Raw]:

@@ -57,6 +57,7 @@ class AllPvcsRequest(ReserveRequest):
     """--all-pvcs: restores and reserves the volume of every PVC in the bank."""
 
     all_namespaces: bool = False
+    skip_retired: bool = False
 
 
 def require_one_volume(labels: Collection[str], arguments: UserRestoreRequest) -> None:

@@ -82,8 +82,7 @@ def _add_pvc(
 ) -> None:
     """Add a PVC to its namespace. `volumes` are the Cinder volumes by the uid of their PVC."""
     metadata = AnyKind(raw).metadata
-    exclude = spec.policy.exclude if spec.policy else None
-    is_excluded = exclude is not None and exclude.match_labels.items() <= metadata.labels.items()
+    is_excluded = spec.policy is not None and spec.policy.excludes(raw["metadata"])
     phase = (raw.get("status") or {}).get("phase")
     if phase != "Bound":
         state.needs_bank = True

@@ -51,6 +51,7 @@ from cinderbank.policy.volume_selection import (
     run_label,
     trigger_digest,
 )
+from cinderbank.runs.pvc.creator import creator_tags, is_owned_by_pod
 from cinderbank.runs.pvc.interface import CSI_DRIVER, PersistentVolumeFacts
 from cinderbank.runs.transport.traits import traits_of
 
@@ -187,6 +188,7 @@ class PolicyObjects:
             cached = {} if last is None else last.volume_ids
             volume_ids, is_truncated = dict[PvcVersion, VolumeId | None](), False
             names: dict[VolumeId, str] = {}
+            ephemeral: set[VolumeId] = set()
             for number, pvc in enumerate(self._api.list_all(pvc_path(namespace), selector)):
                 if number == MAX_SELECTED_PVCS:
                     is_truncated = True
@@ -201,7 +203,9 @@ class PolicyObjects:
                         volume_ids[version] = VolumeId(found.volume_handle)
                 if (volume_id := volume_ids.get(version)) is not None:
                     names[volume_id] = f"{namespace}/{pvc['metadata']['name']}"
-            return _CachedPvcs(volume_ids, PvcVolumes(frozenset(names), is_truncated, names))
+                    if is_owned_by_pod(creator_tags(pvc["metadata"])):
+                        ephemeral.add(volume_id)
+            return _CachedPvcs(volume_ids, PvcVolumes(frozenset(names), is_truncated, names, frozenset(ephemeral)))
 
         return self._pvcs.get((namespace, selector), read, lambda _: now).selection
 

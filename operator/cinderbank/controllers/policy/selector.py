@@ -34,9 +34,14 @@ class PolicySelector:
         selector = state.spec.volumes
         include, included = self._resolve_pattern(state, selector, is_fresh)
         exclude, excluded = self._resolve_pattern(state, selector.exclude, is_fresh)
+        all_pvcs = PvcVolumes()
+        if selector.remaining_pvcs or selector.exclude_ephemeral:
+            all_pvcs = self._objects.claimed(state.key.namespace, {}, now=is_fresh)
+        if selector.exclude_ephemeral:  # either list may be the newer one
+            exclude = replace(exclude, ids=exclude.ids | all_pvcs.ephemeral | included.ephemeral)
         floor = Floor()
         if selector.remaining_pvcs:
-            included = self._objects.claimed(state.key.namespace, {}, now=is_fresh)
+            included = all_pvcs
             working = self._working_policies(state, is_fresh)
             if is_default_policy(state.raw) and not (state.spec.suspend or state.suspended_site):
                 pvcs = {each: name for each, name in included.names.items() if each not in exclude.ids}
@@ -94,9 +99,8 @@ class PolicySelector:
         """Read the PVCs again, and return True if that changes the selection. With a cached list, a run would miss a
         new PVC, or back up the volume that a PVC had before a rollback."""
         selector = state.spec.volumes
-        has_pvcs = selector.remaining_pvcs or any(
-            it and it.persistent_volume_claims for it in (selector, selector.exclude)
-        )
+        has_labels = any(it and it.persistent_volume_claims for it in (selector, selector.exclude))
+        has_pvcs = selector.remaining_pvcs or selector.exclude_ephemeral or has_labels
         return has_pvcs and self.select(state, is_fresh=True)[1] != selection
 
     def _working_policies(self, state: ValidPolicy, is_fresh: bool) -> list[tuple[ValidPolicy, Selection]]:

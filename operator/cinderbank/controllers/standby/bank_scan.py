@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime
 from itertools import islice
@@ -12,15 +12,17 @@ from cinderbank import lineage
 from cinderbank.api.volume_standby import MAX_STANDBY_VOLUMES, VolumeStandbySpec
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import listing, volume_listing
+from cinderbank.bank.catalog.retirement import activity_of_pvcs
 from cinderbank.bank.catalog.run_choice import choose_backups
 from cinderbank.bank.catalog.run_history import HistoryReader, RunMember
-from cinderbank.bank.catalog.selector import lineage_metadata
+from cinderbank.bank.catalog.selector import Point, lineage_metadata
 from cinderbank.bank.stored_catalog import LIST_SECONDS, StoredCatalog
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import MAX_HISTORY, PointKey
 from cinderbank.ports.bank import BackupDescription, ReadableBackup, UnreadableBackup
 from cinderbank.restore.standby_state import source_name
-from cinderbank.standby.observed import BankScan, selects
+from cinderbank.runs.pvc.creator import is_owned_by_pod
+from cinderbank.standby.observed import BankScan, is_named, selects
 from cinderbank.standby.run_names import name_runs
 
 _MAX_UNREADABLE = 8
@@ -33,8 +35,16 @@ class BankScanner:
     def __init__(self) -> None:
         self._read: dict[PointKey, tuple[BackupDescription, RunMember] | UnreadableBackup | None] = {}
 
-    def scan(self, bank: StoredBank, spec: VolumeStandbySpec, namespace: str, now: datetime) -> BankScan:
-        """Choose the target of each selected source. After BankTooSlow, the next call reads the remaining manifests."""
+    def scan(
+        self,
+        bank: StoredBank,
+        spec: VolumeStandbySpec,
+        namespace: str,
+        now: datetime,
+        provisioned: Collection[str] = (),
+    ) -> BankScan:
+        """Choose the target of each selected source. After BankTooSlow, the next call reads the remaining manifests.
+        `provisioned` are the sources that have a standby volume."""
         bank_id, catalog, store = bank.open().bank_id, StoredCatalog(bank), bank.within(LIST_SECONDS)
         damaged, future = bank.damaged_backups(), listing.first_id(now + listing.MAX_ID_CLOCK_SKEW)
         site = volume_listing.list_site(store, spec.site, now)
@@ -66,7 +76,8 @@ class BankScanner:
             keys = [PointKey(*each) for each in islice(volume.newest_first(future), MAX_HISTORY)]
             last = next((backup for backup, _ in read_backups(keys[:_MAX_UNREADABLE])), None)
             source, name = (source_name(last), last.volume_name) if last else ("", "")
-            if keys and selects(spec.selector, namespace, source, volume.volume_id, name):
+            is_left_out = last and source not in provisioned and _is_unwanted_ephemeral(last, spec, namespace)
+            if keys and not is_left_out and selects(spec.selector, namespace, source, volume.volume_id, name):
                 selected[source] += keys if last else []
                 if isinstance(first := self._read[keys[0]], UnreadableBackup):
                     unreadable = replace(first, message=f"backup {keys[0].backup_id}: {first.message}")
@@ -75,6 +86,8 @@ class BankScanner:
         reader = HistoryReader(lambda _: site, undamaged_backups)
         histories = {source: reader.history(matching_keys(source, keys)) for source, keys in sources.items()}
         self._read, choice = {key: self._read[key] for key in used}, choose_backups(histories)
+        activity = activity_of_pvcs(map(Point.of, by_id.values()))
+        retired = frozenset("/".join(pvc) for pvc, each in activity.items() if each.is_retired)
         return BankScan(
             bank_id,
             newest={source: by_id[history[0].backup_id] for source, history in histories.items()},
@@ -82,7 +95,15 @@ class BankScanner:
             unreadable=unreadable,
             runs=name_runs(choice),
             held_back={source: each.message for each in choice.held_back for source in each.names},
+            retired=retired,
         )
+
+
+def _is_unwanted_ephemeral(backup: BackupDescription, spec: VolumeStandbySpec, namespace: str) -> bool:
+    """Return True for a Pod's own PVC that the selector does not name. A standby deletes no volume by itself, so those
+    of short-lived Pods would fill the quota."""
+    names = source_name(backup), backup.volume_id, backup.volume_name
+    return is_owned_by_pod(backup.tags) and not is_named(spec.selector, namespace, *names)
 
 
 def check_volume_limit(count: int) -> None:

@@ -36,7 +36,7 @@ def with_placements(
     entries: Sequence[StandbyVolume], o: StandbyObserved, context: Context, cloud: CloudClients
 ) -> StandbyObserved:
     """Choose type and zone of each missing volume. The quota must cover all of them, and a snapshot of every volume."""
-    missing = [each for each in entries if not each.volume_id and o.is_due(each) and not o.new_volume(each)]
+    missing = [each for each in _next_in_line(entries, o) if o.is_due(each) and not o.new_volume(each)]
     if not missing:
         return o
     found: dict[str, VolumePlacement | CinderbankError] = {}
@@ -62,10 +62,19 @@ def with_placements(
     without_snapshot = (each for each in o.owned_volumes.values() if not _holds_snapshot_quota(each, o))
     snapshots = [QuotaNeed(each.size_gib, each.volume_type, volume=Allocation.NONE) for each in without_snapshot]
     if shortage := find_shortage(quota, [*new.values(), *snapshots]):
-        found |= dict.fromkeys(
-            new, quota_too_small_error(shortage, "a standby needs a volume and a snapshot for each source")
-        )
+        advice = "a standby needs a volume and a snapshot for each source"
+        if new.keys() <= required(o.scan).retired:
+            advice = "or add this PVC to spec.selector.exclude, because it is retired"
+        found |= dict.fromkeys(new, quota_too_small_error(shortage, advice))
     return replace(o, placements=found, delta_sources=sources, may_use_delta_snapshots=may_use_snapshots)
+
+
+def _next_in_line(entries: Sequence[StandbyVolume], o: StandbyObserved) -> list[StandbyVolume]:
+    """Return the entries that lack a volume. Retired PVCs get only the quota that all others have left."""
+    lacking = [each for each in entries if not (each.volume_id or each.handover)]
+    retired = o.scan.retired if o.scan else ()
+    live = [each for each in lacking if each.source not in retired]
+    return live or lacking
 
 
 def _holds_snapshot_quota(volume: VolumeFacts, o: StandbyObserved) -> bool:

@@ -205,7 +205,8 @@ class StandbyReconciler:
         try:
             bank = self._context.open_bank(o.key.namespace, o.spec.bank_ref.name)
             require_same_owner(bank, bool(o.spec.cloud_credentials_ref.cluster_bank))
-            cache.scan = cache.scanner.scan(bank.bank, o.spec, o.key.namespace, o.now)
+            provisioned = {each.source for each in entries if each.volume_id or each.handover}
+            cache.scan = cache.scanner.scan(bank.bank, o.spec, o.key.namespace, o.now, provisioned)
             cache.bank_error = None
             check_volume_limit(len({*cache.scan.newest, *(each.source for each in entries)}))
         except CinderbankError as error:

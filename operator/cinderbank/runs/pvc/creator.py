@@ -86,6 +86,11 @@ def recorded_owner(tags: Mapping[str, str]) -> str:
     return "" if owner == NO_OWNER else _make_printable(owner)
 
 
+def is_owned_by_pod(tags: Mapping[str, str]) -> bool:
+    """Return True for the `creator_tags` of a generic ephemeral volume, which Kubernetes deletes with its Pod."""
+    return recorded_owner(tags).startswith(_POD)
+
+
 def infer_creator(tags: Mapping[str, str], metadata: PvcMetadata | None) -> Creator:
     """Infer what created a PVC. Labels count least, because controllers copy them from their custom resources."""
     if metadata is None or (metadata.left_out and not metadata.labels and OWNER_TAG not in tags):
@@ -94,7 +99,7 @@ def infer_creator(tags: Mapping[str, str], metadata: PvcMetadata | None) -> Crea
     managed_by = metadata.labels.get(MANAGED_BY, "")
     names_controller = bool(managed_by) and not _TOOL.match(managed_by)
     is_deployed = bool(_TOOL.match(manager)) if manager else _is_tracked_by_tool(metadata) and not names_controller
-    if owner.startswith(_POD):
+    if is_owned_by_pod(tags):
         return Creator(CreatorKind.POD, f"owner {owner}")
     if owner.startswith(_STATEFUL_SET):
         return Creator(CreatorKind.MANIFEST, f"owner {owner}")

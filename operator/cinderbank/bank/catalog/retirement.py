@@ -1,0 +1,76 @@
+"""Infers from backups alone which PVCs no longer existed at the end. Pure functions."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from cinderbank import lineage
+from cinderbank.bank.catalog.membership import Membership, read_membership
+from cinderbank.bank.catalog.selector import Point
+
+
+@dataclass(frozen=True, slots=True)
+class PvcActivity:
+    last_backup: Point
+    has_missed_run: bool
+    """True if the policy that backed it up last has had a run since the PVC's last backup of any kind."""
+    is_retired: bool
+    """True if such a run is complete. So the PVC was deleted or deselected, and its backups have not merely failed."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Run:
+    site: str
+    first_snapshot_at: datetime
+    is_complete: bool
+    has_restored_volume: bool
+
+
+def activity_of_pvcs(points: Iterable[Point]) -> dict[tuple[str, str], PvcActivity]:
+    """Return the activity of each PVC, by namespace and name. `points` may be a sample with the newest backup of each
+    volume. A run of which it lacks a part counts as incomplete, so a sample never retires a live PVC."""
+    readable = sorted((each for each in points if not each.unreadable), key=lambda each: each.rank)
+    last_backups: dict[tuple[str, str], Point] = {}
+    last_policies: dict[tuple[str, str], str] = {}
+    by_run: dict[tuple[str, str, str], list[Point]] = defaultdict(list)
+    for point in readable:
+        member = _membership(point)
+        if member.policy:
+            by_run[member.policy, member.owner, member.original_run].append(point)
+        if point.claim:
+            last_backups[point.claim] = point
+        if point.claim and member.policy:
+            last_policies[point.claim] = member.policy
+    runs: dict[str | None, list[_Run]] = defaultdict(list)
+    for (policy, _, _), backups in by_run.items():
+        runs[policy].append(_describe_run(backups))
+    found = {}
+    for pvc, last in last_backups.items():
+        missed = [each for each in runs[last_policies.get(pvc)] if _follows(each, last)]
+        found[pvc] = PvcActivity(last, bool(missed), any(each.is_complete for each in missed))
+    return found
+
+
+def _membership(point: Point) -> Membership:
+    """Ignore consistency groups: a complete group says nothing about the other PVCs of its run."""
+    return replace(read_membership(point.key, point.backup_name, point.tags, None), group="", group_size=0)
+
+
+def _describe_run(backups: Sequence[Point]) -> _Run:
+    members = [*map(_membership, backups)]
+    return _Run(
+        site=backups[0].key.site,
+        first_snapshot_at=backups[0].at,
+        is_complete=members[0].knows_its_size and members[0].is_complete_with(members),
+        has_restored_volume=any(lineage.RESTORED_FROM in each.metadata for each in backups),
+    )
+
+
+def _follows(run: _Run, backup: Point) -> bool:
+    """Return True for a later run of the same applications. Two independent sites may have policies of one name, so
+    that of another site counts only after a failover."""
+    is_same_installation = run.site == backup.key.site or run.has_restored_volume
+    return is_same_installation and run.first_snapshot_at > backup.at

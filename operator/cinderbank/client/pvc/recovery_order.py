@@ -1,0 +1,95 @@
+"""Decides which PVCs of a recovery get the quota first.
+
+The operator serves restores in no fixed order, and a restored volume never gives its quota back. So a client starts the
+restores in waves, each after the previous one has ended.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+
+from cinderbank.bank.catalog.name_resolution import MAX_ORIGINAL_LAG
+from cinderbank.bank.catalog.retirement import PvcActivity
+from cinderbank.client.restore.backend import ClusterBackend
+from cinderbank.client.restore.dry_run import PlannedRestore, quota_warning
+from cinderbank.client.restore.plan import RestorePlan
+from cinderbank.controllers.context.namespace_quota import read_storage_limits
+from cinderbank.errors import CinderbankError
+from cinderbank.facts import size_gib
+from cinderbank.runs.pvc.creator import is_owned_by_pod
+
+_NEEDS_NO_VOLUME = ("ClaimOutdated", "NoBackupFits")
+"""The problems of PVCs that get no volume, however often the command is repeated."""
+
+
+def has_ended_with_pod(activity: PvcActivity) -> bool:
+    """Return True for the ephemeral PVC of a Pod that is gone. An incomplete run is evidence enough, because Pods that
+    end during their backup may keep all runs incomplete."""
+    return activity.has_missed_run and is_owned_by_pod(activity.last_backup.tags)
+
+
+def retired_labels(plan: RestorePlan) -> set[str]:
+    return {label for label, each in _activity(plan).items() if each.is_retired}
+
+
+def original_labels(plan: RestorePlan) -> set[str]:
+    return set[str]().union(*(part.originals for part in plan.namespaces.values()))
+
+
+def unplanned_live_labels(plan: RestorePlan) -> set[str]:
+    """Return the live PVCs and the namespaces that will need quota once their problem is solved."""
+    unplanned = {label for label, it in plan.problems.items() if it.reason not in _NEEDS_NO_VOLUME}
+    return unplanned - retired_labels(plan) - original_labels(plan)
+
+
+def in_waves(plan: RestorePlan) -> list[set[str]]:
+    """Group the labels of the new and the running restores. Retired PVCs are last, and never share a wave with others."""
+    activity = _activity(plan)
+    parts = plan.namespaces.values()
+    is_short = bool(quota_warning(plan.dry_runs)) or any(each.exceeds_resource_quota for each in parts)
+    newest_at = max((each.last_backup.at for each in activity.values()), default=None)
+
+    def rank(label: str) -> tuple[bool, bool, int]:
+        own = activity.get(label)
+        if own is None or newest_at is None:
+            return False, False, 0  # the user has named it, or nothing is known
+        if not is_short:
+            return own.is_retired, False, 0  # further waves would only take longer
+        # A PVC that was deleted with its policy or namespace has no later runs. Only its age tells it from a live one.
+        lag = newest_at - own.last_backup.at
+        return own.is_retired, is_owned_by_pod(own.last_backup.tags), lag // MAX_ORIGINAL_LAG
+
+    waves = defaultdict(set)
+    for part in parts:
+        for label in (*part.existing, *part.objects):
+            waves[rank(label)].add(label)
+    return [waves[each] for each in sorted(waves)]
+
+
+def _activity(plan: RestorePlan) -> Mapping[str, PvcActivity]:
+    found: dict[str, PvcActivity] = {}
+    for part in plan.namespaces.values():
+        found.update(part.activity)
+    return found
+
+
+def resource_quota_warning(backend: ClusterBackend, plans: Iterable[PlannedRestore]) -> str | None:
+    """Return a warning if the restores together exceed a ResourceQuota. Each dry run checks only its own volume."""
+    sizes_gib = [size_gib(each.row["sizeBytes"]) for each in plans if not each.problem]
+    if not sizes_gib or "clusterBank" not in backend.credentials:
+        return None  # with a team's own credentials, a reserved volume is not charged to the namespace
+    try:
+        limits = read_storage_limits(backend.cluster.api, backend.namespace)
+    except CinderbankError:
+        return None  # a team may lack this permission, and the operator enforces the quota anyway
+    for name, needed, unit in (
+        ("requests.storage", sum(sizes_gib), "GiB"),
+        ("persistentvolumeclaims", len(sizes_gib), "volumes"),
+    ):
+        if needed > limits.get(name, needed):
+            return (
+                f"the restores of namespace {backend.namespace} need {needed} {unit}, and its ResourceQuota {name}"
+                f" allows {limits[name]}; some fail unless it is raised"
+            )
+    return None
