@@ -98,7 +98,8 @@ nav:
     - Restores and the catalog: reference/restore.md
     - PVCs: reference/pvcs.md
     - Rollback: reference/rollback.md
-    - Disaster recovery and failback: reference/recovery.md
+    - Disaster recovery: reference/recovery.md
+    - Move and failback: reference/move.md
     - Runs and consistency groups: reference/runs.md
     - Warm standby: reference/standby.md
     - Transports: reference/transports.md
@@ -177,3 +178,4 @@ nav:
     - adr/0058-delta-restore-from-a-snapshot.md
     - adr/0059-suspension-and-divergence.md
     - adr/0060-live-pvcs-first.md
+    - adr/0061-move.md

@@ -31,7 +31,16 @@ ADMITTED = {
 }
 """The kinds that the control plane acts on, and what the API server adds to a new object."""
 SPECS = {each.kind: structural_schema(each.spec) for each in ALL_RESOURCES}
-LISTS = {*PLURALS, "persistentvolumeclaims", "pods", "events", "clusterbackupbanks", "namespaces", "resourcequotas"}
+LISTS = {
+    *PLURALS,
+    "persistentvolumeclaims",
+    "pods",
+    "events",
+    "clusterbackupbanks",
+    "namespaces",
+    "statefulsets",
+    "resourcequotas",
+}
 
 
 class Killed(BaseException):
@@ -194,7 +203,7 @@ class Cluster(FakeKube):
         if self.requests_left < 0:
             raise Killed
         if verb == "POST":
-            return json.dumps(self.create(path, body))
+            return json.dumps(self.create(f"{path}?dryRun=All" if "dryRun" in query else path, body))
         if verb == "PATCH" and isinstance(body, list):  # of this JSON patch, only new values of the spec are modeled
             body = {"spec": next(each["value"] for each in body if each["path"] == "/spec")}
         if verb == "PATCH":

@@ -11,6 +11,7 @@ CASES = {
     "Incremental backups": ["e2e/test_incremental.py"],
     "Policies": ["e2e/test_policy.py", "e2e/test_failback.py", "e2e/test_server_policy.py"],
     "Disaster recovery": ["e2e/test_disaster.py", "e2e/test_failback.py"],
+    "Failback and planned moves": ["e2e/test_failback.py"],
     "Warm standby": ["e2e/test_standby.py::test_an_update_and_a_failover"],
     "Rollback": ["e2e/test_pvcs.py::test_a_claim_is_replaced", "e2e/test_failback.py"],
     "Delta restore": ["e2e/test_delta.py", "contract/ceph/test_delta.py"],

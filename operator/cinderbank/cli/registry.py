@@ -23,6 +23,7 @@ SECTIONS = {
         "backup": CliCommand("backup", "back up volumes, PVCs or servers"),
         "restore": CliCommand("restore.command", "restore backups as new volumes or PVCs"),
         "rollback": CliCommand("restore.rollback", "roll PVCs back to a backup in place, or undo a rollback"),
+        "move": CliCommand("move.command", "move the PVCs of namespaces to another site, as in a failback"),
         "schedule": CliCommand("schedule", "create or change a backup schedule and its retention"),
         "suspend": CliCommand("suspend", "suspend all scheduled backups of a namespace at this site"),
         "resume": CliCommand("resume", "resume the scheduled backups of a suspended namespace"),

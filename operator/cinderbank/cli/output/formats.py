@@ -21,7 +21,15 @@ ROWS_PER_BLOCK = 1000
 _SUFFIX = re.compile("(ID|At|Bytes)$")
 BAR_CHARACTERS = 30
 REDRAW_SECONDS = 0.2
-_HEADINGS = {"claim": "PVC", "sealed": "COMMITTED", "begun": "STARTED", "keptAt": "RETAINED", "storedBytes": "ADDED"}
+_HEADINGS = {
+    "claim": "PVC",
+    "sealed": "COMMITTED",
+    "begun": "STARTED",
+    "keptAt": "RETAINED",
+    "storedBytes": "ADDED",
+    "sourceBackupAt": "SOURCE-BACKUP",
+    "targetBackupAt": "TARGET-BACKUP",
+}
 """The table headings that differ from their JSON keys."""
 
 Row = Mapping[str, Any]

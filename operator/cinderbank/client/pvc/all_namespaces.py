@@ -100,10 +100,11 @@ def problem_of(error: CinderbankError) -> ObjectProblem:
     return replace(explain_reason(error.reason, error.message), passes=False)
 
 
-def create_namespace(cluster: Cluster, selector: NamespaceSelector) -> None:
+def create_namespace(cluster: Cluster, selector: NamespaceSelector, *, dry_run: bool = False) -> None:
     metadata = {"name": cluster.namespace, "labels": _new_labels(cluster.namespace, selector)}
+    path = "/api/v1/namespaces?dryRun=All" if dry_run else "/api/v1/namespaces"
     with suppress(Conflict):
-        cluster.api.create("/api/v1/namespaces", {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+        cluster.api.create(path, {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
 
 
 def wait_for_banks(cluster: Cluster, name: str, namespaces: Collection[str], deadline: float) -> dict[str, str]:

@@ -21,11 +21,9 @@ from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.paths import persistent_volume_path, pvc_path
 from cinderbank.kube.pvc.client import KubePvcs, csi_of, zone_affinity
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
-from cinderbank.model import GROUP
 from cinderbank.ports.cloud import Cinder
-from cinderbank.runs.pvc.interface import CSI_DRIVER
+from cinderbank.runs.pvc.interface import CSI_DRIVER, DEVICE_LABEL
 
-DEVICE_LABEL = f"{GROUP}/device"
 PVC_KEY, PV_KEY = "persistentvolumeclaim", "persistentvolume"
 MAX_NODES_CHECKED = 3
 """More than one, because the server of a node may have just been deleted."""

@@ -21,6 +21,8 @@ from cinderbank.runs.pvc.metadata import PvcMetadata, metadata_from_tags, metada
 from cinderbank.runs.pvc.storage_class import DriverOptions, StorageClassFacts
 
 CSI_DRIVER = "cinder.csi.openstack.org"
+DEVICE_LABEL = "cinderbank.io/device"
+"""Marks the temporary PVC and PersistentVolume through which a Job attaches a volume."""
 
 FileSystem = Literal["ext2", "ext3", "ext4", "xfs", "btrfs"]
 """The file systems that a PersistentVolume may name: those on a block device that the driver can create and mount. The

@@ -154,6 +154,7 @@ ROWS = {
     ),
     "backup": Row(f"v0 {LOCAL}", "Completed", World.is_backed_up),
     "restore": Row(f"v0 --yes {LOCAL}", "Completed", lambda world: world.cloud.made_of, World.back_up_the_volume),
+    "move": Row("--from=same --to=same", "", code=64),
     "rollback": Row(f"--undo restore/none --yes {CLUSTER}", "", code=65),
     "files list": Row("db", "", code=64),
     "files get": Row("db /etc/fstab --to -", "", code=64),

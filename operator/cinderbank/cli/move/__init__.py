@@ -1,0 +1,1 @@
+"""The command `cinderbank move`, and its output."""

@@ -1,0 +1,118 @@
+"""Plans a move of one namespace or of all. It changes nothing, and works while the applications run."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+
+from cinderbank.bank.store.interface import map_parallel
+from cinderbank.client.advice import ObjectProblem, explain_reason, is_reserved
+from cinderbank.client.cluster import Cluster
+from cinderbank.client.move.model import NamespacePlan
+from cinderbank.client.move.plan_namespace import plan_namespace
+from cinderbank.client.move.projects import Projects
+from cinderbank.client.move.request import MoveRequest, names_pvc
+from cinderbank.client.move.sides import is_temporary_pvc
+from cinderbank.client.pvc.all_namespaces import problem_of
+from cinderbank.client.pvc.rollbacks import PvcRestore
+from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone, prefix_errors
+from cinderbank.kube.objects import VOLUME_RESTORE
+from cinderbank.kube.paths import namespace_path, pvc_path
+from cinderbank.runs.quota import QuotaNeed, find_shortage
+
+
+@dataclass(slots=True)
+class MovePlan:
+    """A move starts only if its plan has no problem, because the applications of several namespaces may be one system."""
+
+    namespaces: list[NamespacePlan] = field(default_factory=list)
+    already_moved: list[str] = field(default_factory=list)
+    left_out: list[str] = field(default_factory=list)
+    """NAMESPACE/NAME of the PVCs that the user has excluded."""
+    only_at_target: list[str] = field(default_factory=list)
+    only_reserved: list[str] = field(default_factory=list)
+    """The PVCs that do not exist at the source, although a volume waits for them there."""
+    problems: dict[str, ObjectProblem] = field(default_factory=dict)
+
+
+def plan_move(source: Cluster, target: Cluster, request: MoveRequest, projects: Projects) -> MovePlan:
+    """Return the plan. Raises InvalidSpec or SourceGone if the request selects nothing, or names what does not exist."""
+    for cluster in (source, target):
+        with prefix_errors(f"context {cluster.api.context}"):
+            cluster.require_installed()
+    plan = MovePlan()
+    selected = []
+    at_source = _find_pvcs(source, request)
+    for namespace, pvcs in at_source.items():
+        is_excluded = namespace in request.exclude_namespace
+        left_out = [each for each in pvcs if is_excluded or names_pvc(request.exclude_pvc, namespace, each)]
+        plan.left_out += [f"{namespace}/{each}" for each in left_out]
+        if len(left_out) < len(pvcs):
+            selected.append(namespace)
+    if not selected:
+        raise InvalidSpec("every PVC is excluded, so there is nothing to move")
+
+    def attempt(namespace: str) -> NamespacePlan | CinderbankError:
+        try:
+            return plan_namespace(Cluster(source.api, namespace), Cluster(target.api, namespace), request, projects)
+        except CinderbankError as error:
+            return error
+
+    for namespace, result in zip(selected, map_parallel(attempt, selected), strict=True):
+        if isinstance(result, CinderbankError):
+            plan.problems[f"namespace {namespace}"] = problem_of(result)
+        elif result.has_moved:
+            plan.already_moved.append(namespace)
+        else:
+            plan.namespaces.append(result)
+            plan.problems |= result.problems
+    plan.problems |= _quota_problems(plan.namespaces)
+
+    def lacking(pvcs: Iterable[tuple[str, str]]) -> list[str]:
+        skipped = {*request.exclude_namespace, *plan.already_moved}
+        return sorted(f"{it}/{name}" for it, name in pvcs if it not in skipped and name not in at_source.get(it, ()))
+
+    reservations = map(PvcRestore, filter(is_reserved, source.all(VOLUME_RESTORE, everywhere=request.all_namespaces)))
+    plan.only_reserved = lacking((each.view.metadata.namespace, each.claim) for each in reservations)
+    plan.only_at_target = lacking(_list_pvcs(target, request))
+    return plan
+
+
+def _list_pvcs(cluster: Cluster, request: MoveRequest) -> Iterator[tuple[str, str]]:
+    path = "/api/v1/persistentvolumeclaims" if request.all_namespaces else pvc_path(cluster.namespace)
+    for pvc in cluster.api.list_all(path):
+        if not is_temporary_pvc(pvc):
+            yield pvc["metadata"]["namespace"], pvc["metadata"]["name"]
+
+
+def _find_pvcs(source: Cluster, request: MoveRequest) -> dict[str, list[str]]:
+    found: dict[str, list[str]] = defaultdict(list)
+    unmatched = list(request.exclude_pvc)
+    for namespace, name in _list_pvcs(source, request):
+        found[namespace].append(name)
+        unmatched = [each for each in unmatched if not names_pvc([each], namespace, name)]
+    if not found:
+        where = "any namespace" if request.all_namespaces else f"namespace {source.namespace}"
+        raise SourceGone(f"context {source.api.context} has no PVC in {where}; check --from and --namespace")
+    # A misspelled exclusion would move what the user wants to stay.
+    for namespace in request.exclude_namespace:
+        if namespace not in found and source.api.get(namespace_path(namespace)) is None:
+            raise InvalidSpec(f"--exclude-namespace {namespace}: the source has no such namespace")
+    if unmatched:
+        raise InvalidSpec(f"--exclude-pvc {unmatched[0]}: no PVC of the source matches; write NAME or NAMESPACE/NAME")
+    return dict(sorted(found.items()))
+
+
+def _quota_problems(plans: Sequence[NamespacePlan]) -> dict[str, ObjectProblem]:
+    """Check the new volumes of all namespaces together, because those usually share a project."""
+    projects = {each.target.project.name: each.target.project for each in plans}
+    needs: dict[str, list[QuotaNeed]] = defaultdict(list)
+    for each in plans:
+        needs[each.target.project.name] += each.quota_needs
+    problems = {}
+    for name, project in projects.items():
+        if shortage := find_shortage(project.quota, needs[name]):
+            message = f"the target keeps its old volumes, and needs quota for the new ones: {shortage.message}"
+            problems[name] = explain_reason("QuotaTooSmall", message)
+    return problems

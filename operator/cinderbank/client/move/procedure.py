@@ -1,0 +1,368 @@
+"""Carries out the move of one namespace. Every step can be repeated, so the same command continues after a kill.
+
+| step | at | after a failure |
+|---|---|---|
+| wait until the volumes are detached, and record the attempt | source | |
+| suspend the scheduled backups, and make the final run | source | the source is resumed |
+| restore exactly those backups | target | the same, with the restores canceled, unless a PVC has changed |
+| resume the scheduled backups, and start a run | target | the source stays suspended |
+| record the volumes as moved | source | |
+"""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
+from functools import partial
+from typing import TypeVar
+
+from cinderbank.api.view import AnyKind, VolumeBackup
+from cinderbank.client.advice import ObjectProblem, explain_reason, find_problems, has_succeeded, is_stalled
+from cinderbank.client.cancellation import cancel
+from cinderbank.client.cluster import title, value_at
+from cinderbank.client.creation import create_once
+from cinderbank.client.move import backups
+from cinderbank.client.move.model import NamespacePlan
+from cinderbank.client.move.plan_namespace import PVC_IN_USE
+from cinderbank.client.move.record import Attempt, MovedVolume, is_detached, is_untouched, read_record, write_record
+from cinderbank.client.move.restores import TargetState, is_ready_for_pods, order_of, restored_volume_id
+from cinderbank.client.move.sides import list_pvcs
+from cinderbank.client.move.workloads import workloads_using
+from cinderbank.client.pvc.all_namespaces import problem_of
+from cinderbank.client.pvc.lookup import volumes_of_pvcs
+from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
+from cinderbank.client.restore.dry_run import PlannedRestore, plan_restores
+from cinderbank.client.suspension import resume_backups, suspend_backups, wait_for_policies
+from cinderbank.errors import (
+    CinderbankError,
+    Conflict,
+    OutcomeUnknown,
+    ResourceFailed,
+    SourceGone,
+    Unavailable,
+    format_names,
+)
+from cinderbank.facts import VolumeFacts
+from cinderbank.kube.objects import VOLUME_RESTORE, Raw
+from cinderbank.runs.state import required
+
+SOURCE_CHANGED = "SourceChanged"
+MAX_DETACH_SECONDS = 600
+"""Kubernetes detaches the volumes of a dead node after six minutes."""
+MAX_OUTAGE_SECONDS = 300
+MAX_STALLED_SECONDS = 120
+MAX_CANCEL_SECONDS = 600
+
+T = TypeVar("T")
+Steps = Generator[None, None, T]
+"""Work that yields whenever it has to wait, so that one thread can move all namespaces at once."""
+
+
+class NamespaceMove:
+    def __init__(self, plan: NamespacePlan) -> None:
+        self.plan = plan
+        self.backups: dict[str, Raw] = {}
+        self.restores: dict[str, PvcRestore] = {}
+        self.problem: ObjectProblem | None = None
+        self.is_completed = False
+        self.is_reverted = False
+        """True if the move has failed, no PVC of the target has changed, and the source is as it was before."""
+        self._source = plan.source.cluster
+        self._target = plan.target.cluster
+        self._attempt = plan.interrupted
+        self._may_have_restores = plan.interrupted is not None
+        self._stalled_since: dict[str, float] = {}
+
+    @property
+    def objects(self) -> list[Raw]:
+        """The backups or restores that show the progress."""
+        return [each.raw for each in self.restores.values()] or [*self.backups.values()]
+
+    def run(self) -> Steps[None]:
+        """Move the namespace. A failure becomes `problem`."""
+        try:
+            attempt = yield from self._begin()
+            yield from self._back_up(attempt)
+            yield from self._restore()
+        except CinderbankError as error:
+            yield from self.give_up(problem_of(error))
+            return
+        try:
+            yield from _retry(partial(self._hand_over, attempt))
+        except CinderbankError as error:
+            self.problem = problem_of(error)  # the target has all data, which no later failure may throw away
+
+    def check_again(self) -> Steps[None]:
+        """Set `problem` if the source of this completed move has been used meanwhile."""
+        try:
+            yield from _retry(self._verify_source)
+        except CinderbankError as error:
+            self.problem = problem_of(error)
+
+    def _begin(self) -> Steps[Attempt]:
+        attempt = self._attempt
+        if attempt is None or not self.plan.reuses_run:
+            # The restores of an earlier attempt have outdated data now, and must not reach a PVC.
+            yield from self._cancel_restores(keep=())
+            volumes = yield from self._wait_until_detached()
+            attempt = self.plan.new_attempt(secrets.token_hex(8), volumes)
+            yield from _retry(partial(write_record, self._source, self.plan.record.with_attempt(attempt)))
+            self._attempt = attempt
+        yield from _retry(partial(suspend_backups, self._source, self.plan.source.site))
+        yield  # the operator confirms all namespaces at once
+        wait_for_policies(self._source, suspended=True)
+        return attempt
+
+    def _wait_until_detached(self) -> Steps[dict[str, VolumeFacts]]:
+        """A node unmounts a volume only after its Pod is gone, and may write to it until then."""
+        deadline = time.monotonic() + MAX_DETACH_SECONDS
+        while True:
+            volumes = yield from _retry(self._read_volumes)
+            attached = [f"{pvc} ({each.status})" for pvc, each in volumes.items() if not is_detached(each)]
+            if not attached:
+                return volumes
+            if time.monotonic() > deadline:
+                message = f"no Pod uses these PVCs, but Cinder has not detached them: {format_names(attached)}"
+                raise ResourceFailed(message, reason=PVC_IN_USE)
+            yield from self._pause()
+
+    def _back_up(self, attempt: Attempt) -> Steps[None]:
+        for body in self.plan.final_backups(attempt.run).values():
+            yield from _retry(partial(create_once, self._source, body))
+        while True:
+            self.backups = yield from _retry(partial(backups.read_run, self._source, attempt.run))
+            if missing := self.plan.pvcs.keys() - self.backups.keys():
+                raise SourceGone(f"the final VolumeBackup of {format_names(sorted(missing))} was deleted")
+            for raw in self.backups.values():
+                if backups.is_unusable(raw) or self._is_stuck(raw):
+                    raise _failure_of(raw, self.plan.source.site)
+            if all(map(has_succeeded, self.backups.values())):
+                return
+            yield from self._pause()
+
+    def _restore(self) -> Steps[None]:
+        yield from _retry(self._require_own_attempt)
+        state = yield from _retry(self._read_target)
+        self.restores = state.restores_of(self.backups)
+        yield from self._cancel_restores(keep=[each.name for each in self.restores.values()])
+        dry_runs = yield from _retry(self._plan_missing_restores)
+        yield from _retry(self._verify_source)
+        yield from _retry(self._require_no_pods)
+        state = yield from _retry(self._read_target)
+        self._may_have_restores = True
+        for body in state.build(dry_runs):
+            restore = PvcRestore((yield from _retry(partial(create_once, self._target, body))))
+            self.restores[restore.claim] = restore
+        while not (yield from _retry(self._are_restored)):
+            yield from self._pause()
+        yield from _retry(self._verify_source)
+
+    def _plan_missing_restores(self) -> list[PlannedRestore]:
+        specs = {}
+        for pvc in sorted(self.plan.pvcs.keys() - self.restores.keys()):
+            status = VolumeBackup(self.backups[pvc]).status
+            specs[pvc] = self.plan.restore_spec(pvc, required(status.site), required(status.backup_id))
+        dry_runs = plan_restores(self._target, specs) if specs else []
+        for each in dry_runs:
+            if problem := each.problem:
+                raise ResourceFailed(
+                    f"the target cannot restore {each.label}: {problem.message}", reason=problem.reason
+                )
+        return dry_runs
+
+    def _are_restored(self) -> bool:
+        state = self._read_target()
+        site = self.plan.target.site
+        for pvc, earlier in self.restores.items():
+            if earlier.name not in state.history.by_name:
+                raise SourceGone(f"{earlier.title} was deleted at {site}")
+            self.restores[pvc] = state.history.by_name[earlier.name]
+        failing = [each.raw for each in self.restores.values() if each.is_given_up or self._is_stuck(each.raw)]
+        if failing:
+            errors = [_failure_of(raw, site) for raw in failing]
+            raise ResourceFailed(format_names([each.message for each in errors], "; ", 3), reason=errors[0].reason)
+        if not all(has_succeeded(each.raw) for each in self.restores.values()):
+            return False
+        if other := self.plan.pvcs.keys() - state.restores_of(self.backups).keys():
+            message = f"these PVCs of the target do not have their restored volumes: {format_names(sorted(other))}"
+            raise ResourceFailed(message, reason="ClaimHasOtherVolume")
+        # A PVC that is waiting for a volume could still get an empty one, and belongs in the first run.
+        return all(each.is_completed for pvc, each in self.restores.items() if pvc in state.volumes)
+
+    def _is_stuck(self, raw: Raw) -> bool:
+        """Return True if the object stays Stalled. The cause may have ended while no command was running."""
+        found = AnyKind(raw)
+        waits_for_others = found.condition("Stalled").reason == "WaitingForSet"
+        if not is_stalled(raw) or has_succeeded(raw) or waits_for_others:
+            self._stalled_since.pop(found.metadata.uid, None)
+            return False
+        since = self._stalled_since.setdefault(found.metadata.uid, time.monotonic())
+        return time.monotonic() - since > MAX_STALLED_SECONDS
+
+    def _hand_over(self, attempt: Attempt) -> None:
+        resume_backups(self._target)
+        originals = {pvc: each.volume for pvc, each in self.plan.pvcs.items()}
+        present = {name: pvc for name, pvc in list_pvcs(self._target).items() if name in originals}
+        bound = {name: pvc for name, pvc in present.items() if value_at(pvc, "spec.volumeName")}
+        backups.start_first_run(self._target, attempt.run, bound, originals)
+        moved = dict(self.plan.record.moved)
+        for pvc, volume in originals.items():
+            snapshot_at = required(self.restores[pvc].view.status.resolved).snapshot_at
+            moved[volume.id] = MovedVolume(updated_at=attempt.volumes[volume.id], snapshot_at=snapshot_at)
+        write_record(self._source, self.plan.record.model_copy(update={"attempt": None, "moved": moved}))
+        self.is_completed = True
+
+    # What must hold until the end.
+
+    def _pause(self) -> Steps[None]:
+        yield
+        yield from _retry(self._require_no_pods)
+
+    def _require_no_pods(self) -> None:
+        self._require_no_source_pods()
+        known: Mapping[str, PvcRestore] = self.restores or self.plan.underway
+        ready = [pvc for pvc, each in known.items() if is_ready_for_pods(each)]
+        if users := workloads_using(self._target, self.plan.pvcs.keys() - ready):
+            message = f"these workloads have started at the target before their data: {', '.join(users)}"
+            raise ResourceFailed(message, reason=PVC_IN_USE)
+
+    def _require_no_source_pods(self) -> None:
+        if users := workloads_using(self._source, self.plan.pvcs):
+            raise _source_changed(f"these workloads have started at the source: {', '.join(users)}")
+
+    def _verify_source(self) -> None:
+        """Raise unless the final backups have all data of the source. Cinder also shows a Pod that has come and gone."""
+        before = required(self._attempt).volumes
+        self._require_no_source_pods()
+        planned = {(pvc, self.plan.source.volume_name(pvc)) for pvc in self.plan.pvcs}
+        pvcs = list_pvcs(self._source)
+        present = {(name, value_at(pvc, "spec.volumeName")) for name, pvc in pvcs.items() if self.plan.selects(name)}
+        if changed := sorted({name for name, _ in planned ^ present}):
+            raise _source_changed(f"these PVCs were created, deleted or rebound at the source: {format_names(changed)}")
+        if used := [pvc for pvc, each in self._read_volumes().items() if not is_untouched(each, before[each.id])]:
+            raise _source_changed(f"Cinder shows that these PVCs may have been attached: {format_names(used)}")
+
+    def _require_own_attempt(self) -> None:
+        stored = read_record(self._source, self.plan.source.site)
+        if stored is None or stored.attempt != self._attempt:
+            raise Conflict("another `move` command has taken over this namespace")
+
+    def _read_volumes(self) -> dict[str, VolumeFacts]:
+        found = {}
+        for pvc, move in self.plan.pvcs.items():
+            volume = self.plan.source.project.cinder.find_volume(move.volume.id)
+            if volume is None:
+                raise SourceGone(f"volume {move.volume.id} of the PVC {pvc} was deleted at the source")
+            found[pvc] = volume
+        return found
+
+    def _read_target(self) -> TargetState:
+        history = RestoreHistory(self._target.all(VOLUME_RESTORE))
+        return TargetState(order_of(self.plan.source.site), history, volumes_of_pvcs(self._target))
+
+    # After a failure.
+
+    def give_up(self, problem: ObjectProblem) -> Steps[None]:
+        """Record the failure, and make the source the live site again unless a PVC of the target has changed."""
+        self.problem = problem
+        try:
+            self.is_reverted = yield from self._revert(problem.reason)
+        except CinderbankError as error:
+            self.problem = explain_reason(
+                problem.reason, f"{problem.message}. Then the clean-up failed: {error.message}"
+            )
+
+    def _revert(self, reason: str) -> Steps[bool]:
+        attempt = self._attempt
+        if attempt is None:
+            return True  # nothing was written
+        self._require_own_attempt()
+        for raw in backups.read_run(self._source, attempt.run).values():
+            cancel(self._source, raw)
+        # Before the first restore, an outage of the target does not keep the source suspended.
+        if self._may_have_restores:
+            keep = self._worth_finishing(reason) if self._has_target_changed(attempt) else []
+            yield from self._cancel_restores(keep)
+            if self._has_target_changed(attempt):  # a rollback may have been past the point of no return
+                return False
+        if not attempt.was_suspended:
+            resume_backups(self._source)
+        write_record(self._source, self.plan.record.with_attempt(None))
+        return True
+
+    def _worth_finishing(self, reason: str) -> list[str]:
+        """Return the restores that may go on after a failure, so that the same command has less to do."""
+        if reason == SOURCE_CHANGED:
+            return []  # their data is outdated
+        healthy = [each for each in (self.restores or self.plan.underway).values() if not is_stalled(each.raw)]
+        if reason == PVC_IN_USE:
+            return [each.name for each in healthy if not each.is_swap]  # a rollback would delete the new Pods
+        return [each.name for each in healthy]
+
+    def _has_target_changed(self, attempt: Attempt) -> bool:
+        state = self._read_target()
+        moved = self.plan.record.moved
+        for restore in filter(state.is_in_force, state.own()):
+            volume_id = restored_volume_id(restore)
+            snapshot_at = required(restore.view.status.resolved).snapshot_at
+            is_of_completed_move = volume_id in moved and snapshot_at <= moved[volume_id].snapshot_at
+            if volume_id in attempt.volumes and not is_of_completed_move:
+                return True
+        return False
+
+    def _cancel_restores(self, keep: Collection[str]) -> Steps[None]:
+        """Cancel our unfinished restores, and wait for their end. That deletes only volumes that no PVC has had."""
+        deadline = time.monotonic() + MAX_CANCEL_SECONDS
+        while True:
+            state = yield from _retry(self._read_target)
+            unwanted = [each for each in self._unfinished(state) if each.name not in keep]
+            if not unwanted:
+                return
+            if time.monotonic() > deadline:
+                raise Unavailable(f"the target has not canceled {format_names([each.title for each in unwanted])}")
+            for each in unwanted:
+                if not each.view.spec.cancel:
+                    cancel(self._target, each.raw)
+            yield
+
+    def _unfinished(self, state: TargetState) -> Iterator[PvcRestore]:
+        """Yield the running restores of these PVCs and of the attempt. Other reservations are of completed moves."""
+        attempted = self._attempt.volumes if self._attempt else {}
+        for each in state.own():
+            is_affected = each.is_swap or each.claim in self.plan.pvcs or restored_volume_id(each) in attempted
+            if is_affected and not each.has_ended:
+                yield each
+
+
+def advance(moves: Sequence[Steps[None]]) -> list[Steps[None]]:
+    """Let each move work until it has to wait. Return those that have not ended."""
+    waiting = []
+    for each in moves:
+        try:
+            next(each)
+        except StopIteration:
+            continue
+        waiting.append(each)
+    return waiting
+
+
+def _retry(step: Callable[[], T]) -> Steps[T]:
+    """Repeat an idempotent step through a short outage, which must not throw away hours of transfer."""
+    deadline = time.monotonic() + MAX_OUTAGE_SECONDS
+    while True:
+        try:
+            return step()
+        except (Unavailable, OutcomeUnknown):
+            if time.monotonic() > deadline:
+                raise
+        yield
+
+
+def _failure_of(raw: Raw, site: str) -> CinderbankError:
+    problem = next(iter(find_problems(raw)), None) or explain_reason("Canceled", "it was canceled or deleted")
+    return ResourceFailed(f"{title(raw)} at {site}: {problem.message}", reason=problem.reason)
+
+
+def _source_changed(message: str) -> CinderbankError:
+    return ResourceFailed(message, reason=SOURCE_CHANGED)
