@@ -4,27 +4,36 @@ from __future__ import annotations
 
 import json
 import os
+import re
 from pathlib import Path
 
 import pytest
 
 from tests.e2e.test_rebuild import TABLE, serving, write
 from tests.stage.docs import bank_variables, blocks, cli_program, shell
-from tests.stage.namespace import Object
+from tests.stage.namespace import Object, condition
 from tests.stage.person import Person
 from tests.stage.shop import Shop
 from tests.stage.site import Stage
 
 pytestmark = [pytest.mark.timeout(3600), pytest.mark.alone, pytest.mark.pods, pytest.mark.usefixtures("shared_nodes")]
-STOP_TARGET, CREATE_STANDBY, STOP_SOURCE, ROLL_BACK, RESERVE, START_TARGET, REVERSE_STANDBY = blocks("docs/failback.md")
-[LIST_RETAINED] = blocks("docs/reference/recovery.md")
+STOP_TARGET, CREATE_STANDBY, PLAN, STOP_SOURCE, MOVE, START_TARGET, REVERSE_STANDBY = blocks("docs/failback.md")
+[LIST_RETAINED] = blocks("docs/reference/move.md")
 
 
 def move_variables(to: str) -> dict[str, str]:
-    """The variables of docs/failback.md, except the namespace, for a move of the shop to site "a" or "b"."""
+    """The variables of docs/failback.md, except the namespace, for a move to site "a" or "b"."""
     source = "b" if to == "a" else "a"
     sites = {"FROM": source, "TO": to, "FROM_SITE": f"site-{source}", "TO_SITE": f"site-{to}"}
-    return sites | {"LABELS": "app=shop", "POLICY": "shop", "REPLICAS": "1"}
+    return sites | {"REPLICAS": "1"}
+
+
+def forced_move(refusal: str, namespace: str, pvcs: list[str]) -> str:
+    """The manual's `move` with the options that a refusal has printed, which must name exactly these PVCs."""
+    assert "TargetMayBeNewer" in refusal and "No later backup shows another change" in " ".join(refusal.split())
+    options = re.findall(r"--force-pvc=\S+", refusal)
+    assert sorted(options) == [f"--force-pvc={namespace}/{each}" for each in sorted(pvcs)]
+    return " ".join([MOVE.strip(), *options])
 
 
 def restore_statuses(shop: Shop) -> dict[str, Object]:
@@ -57,8 +66,8 @@ def test_a_gets_the_last_rows_of_b_and_is_protected_again(stage: Stage, tmp_path
         variables = bank_variables(b, name) | move_variables(to="a")
         variables |= {"KUBECONFIG": str(kubeconfig), "SITE_B": "site-b", "NAMESPACE": name}
 
-        def follow(block: str) -> str:
-            said = shell(f"exec 2>&1\n{block}", at_b.folder, first.home.kubectl, program, **variables)
+        def follow(block: str, code: int = 0) -> str:
+            said = shell(f"exec 2>&1\n{block}", at_b.folder, first.home.kubectl, program, code=code, **variables)
             print(block, said)
             return said
 
@@ -88,10 +97,15 @@ def test_a_gets_the_last_rows_of_b_and_is_protected_again(stage: Stage, tmp_path
         refusal = at_a.runs(*rollback, code=1)
         assert "at site-b has changed" in refusal and "--site site-a or --site site-b" in refusal
 
+        follow(STOP_TARGET)
+        refusal = follow(PLAN, code=1)  # A has backed up row 2, which B lacks
+        assert "deployment/web" in refusal and "statefulset/db" in refusal
         write(second, 4)
         first.expect_run()
-        # These operators have only Glance, so there is no standby, and --delta falls back to a full restore.
-        *_, retained = map(follow, (STOP_TARGET, STOP_SOURCE, ROLL_BACK, START_TARGET, LIST_RETAINED))
+        follow(STOP_SOURCE)
+        follow(forced_move(refusal, name, first.claims))
+        follow(START_TARGET)
+        # These operators have only Glance, so there is no standby, and the move cannot use clones.
         for status in restore_statuses(first).values():
             [warning] = (each for each in status["placement"]["warnings"] if each["reason"] == "DeltaNotUsed")
             assert "Glance" in warning["message"] and not status.get("deltaFrom")
@@ -99,8 +113,9 @@ def test_a_gets_the_last_rows_of_b_and_is_protected_again(stage: Stage, tmp_path
         assert first.databases[0].rows() == [1, 3, 4]
         assert first.in_web("cat /data/numbers").split() == ["1", "3", "4"]
         first.wait_until_protected()
-        assert not first.home.get("vbp", "shop")["spec"].get("suspend")
-        assert {line.split()[-1] for line in retained.splitlines()} == {*old_volumes.values()}
+        assert not condition(first.home.get("vbp", "shop"), "Suspended")
+        assert condition(second.home.get("vbp", "shop"), "Suspended")["status"] == "True"
+        assert {line.split()[-1] for line in follow(LIST_RETAINED).splitlines()} == {*old_volumes.values()}
         assert {a.cloud.volume(each).status for each in old_volumes.values()} == {"available"}
         made = {it["status"]["backupID"]: it["status"]["source"]["volumeID"] for it in first.home.items("vbk")}
         plan = json.loads(at_a.runs(*rollback, "-o", "json"))["plan"]

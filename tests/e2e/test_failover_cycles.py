@@ -13,11 +13,12 @@ from cinderbank.ui.object_cache import to_cached_object
 from tests.e2e.test_failback import (
     CREATE_STANDBY,
     LIST_RETAINED,
+    PLAN,
     REVERSE_STANDBY,
-    ROLL_BACK,
     START_TARGET,
     STOP_SOURCE,
     STOP_TARGET,
+    forced_move,
     restore_statuses,
 )
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
@@ -37,7 +38,7 @@ from tests.e2e.test_standby_application import (
 from tests.stage.cloud import until
 from tests.stage.databases import allow_hooks
 from tests.stage.gate import Hold
-from tests.stage.shop import LIMIT_SECONDS
+from tests.stage.shop import LIMIT_SECONDS, wait_for_backups
 
 pytestmark = [
     pytest.mark.timeout(5400),
@@ -105,15 +106,18 @@ def fail_back(shops, number, *, with_standby):  # noqa: F811
     """B writes once more. A's operator finishes the interrupted run of the old volumes while the guide is followed."""
     first, second = shops.first, shops.second
     expected, old_volumes = change(second, number), first.volumes()
-    shops.follow(STOP_TARGET)
     shops.operator_a.start()
+    shops.follow(STOP_TARGET)
     wait_until_detached(first)
     if with_standby:
         shops.follow(CREATE_STANDBY)
         assert_standby_is_cloned(first)
         ready = standby_volumes(first)
+    wait_for_backups(first.home)
+    refusal = shops.follow(PLAN, code=1)  # the interrupted run has data that B never got
     shops.follow(STOP_SOURCE)
-    shops.follow(ROLL_BACK)
+    shops.follow(forced_move(refusal, first.home.name, first.claims))
+    assert {*first.volumes().values()} <= wait_for_backups(first.home)
     if with_standby:
         assert first.volumes() == ready
     else:
@@ -121,11 +125,10 @@ def fail_back(shops, number, *, with_standby):  # noqa: F811
             assert status.get("deltaFrom") == old_volumes[pvc], status
             assert_mostly_reused(status)
     assert digests_of_volumes(first) == digests_of_volumes(second)
-    first.expect_run()
     shops.follow(START_TARGET)
     first.wait_until_up()
     assert data_of(first) == expected
-    first.wait_until_protected()
+    back_up(first, f"with hooks after row {number}")
     shops.follow(REVERSE_STANDBY)
     assert_standby_is_cloned(second)
     assert {*old_volumes.values()} <= {*shops.follow(LIST_RETAINED).split()}
@@ -166,11 +169,10 @@ def test_two_cycles_give_the_data_of_the_last_complete_run(stage, gate, shops): 
     [rollback] = {*re.findall(r"`(cinderbank rollback [^`]+)`", refusal)}
     shops.follow(f"{rollback} --delta --yes")
     assert MAY_SYNC in shops.follow(RESTORE)
-    second.expect_run()
+    shops.follow('cinderbank resume -n "$NAMESPACE"')
     shops.follow(START_TARGET, to="b")
     second.wait_until_up()
     assert (data_of(second), second.volumes()) == (expected, clones)
-    second.wait_until_protected()
     second.expect_run()
     shops.follow(PROTECT)
     second.wait_until_protected()

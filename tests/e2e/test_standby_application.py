@@ -9,9 +9,9 @@ import pytest
 
 from tests.e2e.test_failback import (
     CREATE_STANDBY,
-    RESERVE,
+    MOVE,
+    PLAN,
     REVERSE_STANDBY,
-    ROLL_BACK,
     START_TARGET,
     STOP_SOURCE,
     STOP_TARGET,
@@ -19,7 +19,7 @@ from tests.e2e.test_failback import (
     move_variables,
 )
 from tests.e2e.test_pvc_lifecycle import nodes  # noqa: F401  a fixture
-from tests.e2e.test_rebuild import TABLE, serving, write
+from tests.e2e.test_rebuild import TABLE, bank_id, serving, write
 from tests.e2e.test_standby import LIMIT_SECONDS, holds
 from tests.rig.up import up
 from tests.stage.cloud import until
@@ -134,13 +134,16 @@ def site_a_killed(stage):
 
 def test_a_planned_move_and_its_way_back_lose_no_row(shops):
     first, second, at_b = shops.first, shops.second, standby_volumes(shops.second)
+    second.site.furnish(second.home, prefix=second.home.name, maintenance={"suspend": True})
+    assert bank_id(second.home) == bank_id(first.home)
+    shops.follow(PLAN, to="b")
     write(first, 1)
     shops.follow(STOP_SOURCE, to="b")
-    shops.follow(RESERVE, to="b")
+    shops.follow(MOVE, to="b")
     second.helm("install")
     second.wait_until_up()
     assert second.volumes() == at_b and second.databases[0].rows() == [1]
-    shops.follow(PROTECT)
+    second.start_run("first")
     second.wait_until_protected()
     shops.follow(REVERSE_STANDBY, to="b")
     assert_standby_is_cloned(first)
@@ -149,7 +152,7 @@ def test_a_planned_move_and_its_way_back_lose_no_row(shops):
     at_a = standby_volumes(first)
     write(second, 2)
     first.expect_run()
-    for block in (STOP_TARGET, CREATE_STANDBY, STOP_SOURCE, ROLL_BACK, START_TARGET):
+    for block in (STOP_TARGET, CREATE_STANDBY, PLAN, STOP_SOURCE, MOVE, START_TARGET):
         shops.follow(block)
     first.wait_until_up()
     assert first.volumes() == at_a and first.databases[0].rows() == [1, 2]

@@ -98,6 +98,13 @@ class Shop:
         self.home.wait("vbp", "shop", is_green, seconds=LIMIT_SECONDS)
 
 
+def wait_for_backups(home: Namespace) -> set[str]:
+    """Wait until all VolumeBackups of the namespace are Completed, and return the IDs of their volumes."""
+    names = [each["metadata"]["name"] for each in home.items("vbk")]
+    done = [home.wait_phase("vbk", name, "Completed", seconds=LIMIT_SECONDS) for name in names]
+    return {each["status"]["source"]["volumeID"] for each in done}
+
+
 def delete_with_volumes(home: Namespace) -> None:
     """Delete the namespace, and let the driver delete its volumes, kept ones too."""
 
