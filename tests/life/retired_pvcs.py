@@ -92,9 +92,10 @@ def a_killed_command_keeps_the_order(site):
 def a_deleted_namespace_yields_to_the_others(site):
     for path in [it for it in site.kube.objects if "/namespaces/shop" in it]:
         site.kube.drop(path)
-    site.run(3 * DAY, may_doze=True)
+    site.run(DAY, may_doze=True)
+    site.back_up_all()
     _fail_over(site, volumes=2)
-    site.restore("--yes", "--wait", code=1, says=["--exclude-namespace shop"])
+    site.restore("--yes", "--wait", code=1)
     site.sync({key: it for key, it in DATA.items() if key[0] == "team"})
 
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
+from datetime import timedelta
 
-from cinderbank.bank.catalog.name_resolution import MAX_ORIGINAL_LAG
 from cinderbank.bank.catalog.retirement import PvcActivity
 from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.dry_run import PlannedRestore, quota_warning
@@ -19,6 +19,8 @@ from cinderbank.errors import CinderbankError
 from cinderbank.facts import size_gib
 from cinderbank.runs.pvc.creator import is_owned_by_pod
 
+_AGE_STEP = timedelta(hours=12)
+"""Separates a PVC that has missed one daily run from the others, in spite of the jitter."""
 _NEEDS_NO_VOLUME = ("ClaimOutdated", "NoBackupFits")
 """The problems of PVCs that get no volume, however often the command is repeated."""
 
@@ -58,7 +60,7 @@ def in_waves(plan: RestorePlan) -> list[set[str]]:
             return own.is_retired, False, 0  # further waves would only take longer
         # A PVC that was deleted with its policy or namespace has no later runs. Only its age tells it from a live one.
         lag = newest_at - own.last_backup.at
-        return own.is_retired, is_owned_by_pod(own.last_backup.tags), lag // MAX_ORIGINAL_LAG
+        return own.is_retired, is_owned_by_pod(own.last_backup.tags), lag // _AGE_STEP
 
     waves = defaultdict(set)
     for part in parts:
