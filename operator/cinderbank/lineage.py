@@ -40,6 +40,8 @@ CONSISTENT_TAG = "cinderbank.io/consistent"
 GROUP_TAG = "cinderbank.io/group"
 BATCH_TAG = "cinderbank.io/batch"
 """Tag of a backup: the same for all volumes of one `cinderbank backup`."""
+MOVED_TO_TAG = "cinderbank.io/moved-to"
+"""Tag of the final backups of a move: the name of the target site. The move may have failed afterwards."""
 _POLICY_RUN_NAME = re.compile("(.+)-[0-9a-f]{8}-[0-9a-f]{4}-([0-9]{14})")
 """Matches the name of a policy's backup or set: the policy's name, the start of a volume ID, and the run's time."""
 

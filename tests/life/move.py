@@ -309,7 +309,12 @@ def a_namespace_that_is_new_to_the_target_is_created(sites):
     a, b = sites.a, sites.b
     b.add_pvc("wiki", "pages", "never backed up")
     sites.run(2 * MINUTE)
-    sites.runs(f"{BACK} -n wiki --dry-run --map-type ssd=missing", "VolumeTypeNotFound", code=1)
+    sites.runs(
+        f"{BACK} -n wiki --dry-run --map-type ssd=missing --map-class fast=gold",
+        "VolumeTypeNotFound",
+        "no StorageClass gold",
+        code=1,
+    )
     assert not a.kube.get(namespace_path("wiki"))
     sites.runs(f"{BACK} -n wiki --yes", "Reserved")
     a.add_pvc("wiki", "pages")
@@ -408,6 +413,63 @@ def a_refused_last_step_keeps_the_reserved_volumes(sites):
     sites.before_request = lambda *_: None
     sites.runs(words)
     assert len(sites.a.restores()) == 1
+
+
+def a_disaster_right_after_the_move_restores_the_final_backups(sites):
+    a, b = sites.a, sites.b
+    expected = b.data()
+    sites.runs("resume -n shop --context a")
+    sites.back_up(a)
+    sites.runs(f"{ALL} --force-pvc files")
+
+    def recover(backed_up, keeps_pvcs, options):
+        done = {a.volume(*each.split("/")).id for each in backed_up}
+        a.jobs["transfer"].failure_of = lambda it: None if it.source.id in done else JobFailed("DataCorrupt", "", False)
+        for label in () if keeps_pvcs else expected:
+            b.kube.remove(pvc_path(*label.split("/")))
+        sites.run(2 * MINUTE)
+        for namespace in ("shop", "team", "shop"):
+            words = f"restore --all-pvcs --context b -n {namespace} --same-run --yes --wait {options}"
+            sites.runs(words, "The sync may begin", "cinderbank resume")
+        for label in () if keeps_pvcs else expected:
+            b.add_pvc(*label.split("/"), volumeMode="Block" if label == "team/wal" else "Filesystem")
+        sites.run(20)
+        assert b.data() == expected
+
+    for case in (
+        ([], True, "--site site-a"),
+        ([], False, "--site site-a"),
+        ([], False, ""),
+        (["shop/files", "shop/old", "team/data"], False, "--site site-a"),
+        (["shop/files", "shop/old"], False, "--skip-retired"),
+    ):
+        in_fork(partial(recover, *case))
+
+
+def outdated_roles_of_a_database_are_refused(sites):
+    def own(site, name, role):
+        owner = {"apiVersion": "db.example.com/v1", "kind": "Cluster", "name": "pg", "uid": "1", "controller": True}
+        site.kube.merge_patch(
+            pvc_path("shop", name), {"metadata": {"labels": {"role": role}, "ownerReferences": [owner]}}
+        )
+
+    own(sites.b, "files", "replica")
+    own(sites.b, "new", "primary")
+    own(sites.a, "files", "primary")
+    own(sites.a, "old", "replica")
+    _changes_nothing(sites, f"{SHOP} --force-pvc *", "role=primary instead of replica", "the outdated PVC old")
+    own(sites.a, "files", "replica")
+    sites.a.kube.remove(pvc_path("shop", "old"))
+    sites.run(10)
+    sites.runs(SHOP)
+    assert sites.a.kube.get(pvc_path("shop", "new"))["metadata"]["labels"]["role"] == "primary"
+
+
+def a_pvc_that_is_created_too_early_fails_the_move(sites):
+    sites.when(sites.b.final_backups, lambda: sites.a.add_pvc("shop", "new"))
+    sites.runs(SHOP, "other volumes at the target during the move: new", "--force-pvc", code=1)
+    sites.runs(f"{SHOP} --force-pvc new")
+    _has_moved(sites, "shop")
 
 
 def _kill_and_repeat(sites, requests, pause_seconds, writer):

@@ -13,6 +13,7 @@ SLOW = [
     "*detachment*",
     "*an_hour*",
     "writes_at*",
+    "*too_early*",
 ]
 
 

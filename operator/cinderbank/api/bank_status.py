@@ -8,6 +8,7 @@ from pydantic import Field
 
 from cinderbank.api.protection_status import NamespaceProtection
 from cinderbank.api.selection_status import SelectionStatus
+from cinderbank.errors import format_count
 from cinderbank.model import ApiModel, BackupULID, Conditions, Count, ObjectName, Time
 
 SYNC_ANNOTATION = "cinderbank.io/sync-request"
@@ -191,7 +192,7 @@ class DivergenceStatus(ApiModel):
 
 def summarize_divergence(found: DivergenceStatus, most: int) -> str:
     """Return a message with the state of each side for the first `most` PVCs."""
-    parts = [f"{found.count} PVCs have volumes that were backed up in two places"]
+    parts = [f"the volumes of {format_count(found.count, 'PVC')} were backed up in two places"]
     parts += (f"PVC {each.name}: {each.message}" for each in found.pvcs[:most])
     return ". ".join(parts)
 

@@ -14,7 +14,7 @@ from cinderbank.api.bank_status import SYNC_ANNOTATION
 from cinderbank.api.suspension import SUSPEND_ANNOTATION, annotated_site, reports_suspension, sites_of
 from cinderbank.api.view import BackupBank, VolumeBackupPolicy
 from cinderbank.client.cluster import Cluster, title
-from cinderbank.errors import Forbidden, InvalidSpec, SourceGone, Unavailable, format_names
+from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, SourceGone, Unavailable, format_names
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
 from cinderbank.kube.paths import namespace_path
 
@@ -26,6 +26,14 @@ CONFIRMATION_SECONDS = 60.0
 def suspended_site(cluster: Cluster) -> str | None:
     """Return the site that the switch names. It has no effect unless that is the site of this cluster."""
     return annotated_site(cluster.api.get(namespace_path(cluster.namespace)))
+
+
+def is_suspended_here(cluster: Cluster) -> bool:
+    """Return True if the switch is known to name this site. It is for hints, and never raises."""
+    with suppress(CinderbankError):
+        site = suspended_site(cluster)
+        return site is not None and site_to_suspend(cluster, site) == site
+    return False
 
 
 def site_to_suspend(cluster: Cluster, wanted: str | None = None) -> str:

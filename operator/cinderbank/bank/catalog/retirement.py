@@ -72,5 +72,7 @@ def _describe_run(backups: Sequence[Point]) -> _Run:
 def _follows(run: _Run, backup: Point) -> bool:
     """Return True for a later run of the same applications. Two independent sites may have policies of one name, so
     that of another site counts only after a failover."""
+    if backup.tags.get(lineage.MOVED_TO_TAG) == run.site:
+        return False  # the target's runs lack a moved PVC for as long as its volume is only reserved
     is_same_installation = run.site == backup.key.site or run.has_restored_volume
     return is_same_installation and run.first_snapshot_at > backup.at

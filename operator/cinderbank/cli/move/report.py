@@ -6,14 +6,14 @@ import argparse
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import redirect_stdout
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import TextIO
 
 from cinderbank.api.view import VolumeBackup
 from cinderbank.cli.cluster import print_labeled, problem_lines
 from cinderbank.cli.output.formats import Row, print_json, print_table, say
 from cinderbank.cli.restore.confirm import FIRST_BACKUP_IS_FULL
-from cinderbank.cli.suggestions import shell_line
+from cinderbank.cli.suggestions import complete_commands, shell_line
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.move.plan import MovePlan
@@ -31,10 +31,12 @@ def print_move_plan(plan: MovePlan, source: Cluster, target: Cluster, arguments:
     """Print the plan, to stdout in a dry run and otherwise to stderr."""
     rows: list[Row] = []
     subjects: dict[str, list[str]] = {}
+    problems = dict(plan.problems)
     for each in plan.namespaces:
+        problems |= {label: _for_side(it, each.target, arguments) for label, it in each.problems.items()}
         rows += each.rows
         for label, text in each.warnings:
-            subjects.setdefault(text, []).append(label)
+            subjects.setdefault(_with_context(text, each.target, arguments), []).append(label)
     subjects["exists only at the target, and stays unchanged"] = plan.only_at_target
     subjects["its volume is only reserved at the source, and does not move"] = plan.only_reserved
     warnings = [f"{', '.join(labels)}: {text}" for text, labels in subjects.items() if labels]
@@ -53,7 +55,7 @@ def print_move_plan(plan: MovePlan, source: Cluster, target: Cluster, arguments:
             ("Left out:", ", ".join(plan.left_out)),
         ]
         print_labeled([*lines, *(("Warning:", text) for text in warnings)])
-        print_problems(plan.problems, sys.stdout)
+        print_problems(problems, sys.stdout)
         if doubtful := [label for label, each in plan.problems.items() if each.reason == TARGET_MAY_BE_NEWER]:
             print_labeled([("To override:", f"add {shell_line(f'--force-pvc={each}' for each in doubtful)}")])
 
@@ -91,7 +93,7 @@ def print_refusal(plan: MovePlan, given_up: Sequence[NamespaceMove], arguments: 
     if arguments.output == "json":
         print_json({"items": [], "unfinished": []} | _summary(plan, plan.problems, arguments))
     for move in given_up:
-        _print_failure(move)
+        _print_failure(move, arguments)
     for each in plan.namespaces:
         if each.interrupted and not each.is_outdated:
             say(f"An earlier move of namespace {each.namespace} is unfinished. {_how_to_go_on(each.source)}")
@@ -119,7 +121,7 @@ def print_results(plan: MovePlan, moves: Sequence[NamespaceMove], arguments: arg
     if plan.already_moved:
         say(f"These namespaces had already moved, and were not changed: {', '.join(plan.already_moved)}.")
     for each in moves:
-        _print_failure(each)
+        _print_failure(each, arguments)
     for each in unfinished:
         say(f"The move of namespace {each.plan.namespace} is unfinished. {_how_to_go_on(each.plan.source)}")
     if plan.only_reserved:
@@ -151,7 +153,8 @@ def _next_steps(move: NamespaceMove) -> Lines:
             readiness.add(f"{plan.namespace}/{pvc}", restore)
     yield from (("Note:", text) for text in readiness.notes())
     if replaced := [each for each in move.restores.values() if each.swap.old_volume]:
-        yield "To undo:", _command(plan.target, "cinderbank", "rollback", "--undo", replaced[0].title)
+        undo = _command(plan.target, "cinderbank", "rollback", "--undo", replaced[0].title)
+        yield "Old volumes:", f"{undo} gives them back to the target's PVCs. To return to the source, move back instead"
     if standbys := sorted({it.name for each in move.restores.values() if (it := each.view.status.standby)}):
         yield "Used up:", _command(plan.target, "kubectl", "delete", "volumestandby", *standbys)
     reverse = _command(plan.source, "cinderbank", "standby", "--all-pvcs", "--delta", f"--site={plan.target.site}")
@@ -162,7 +165,8 @@ def _print_success(moved: Sequence[NamespaceMove], arguments: argparse.Namespace
     scope = "--all-namespaces" if len(moved) > 1 else f"--namespace={moved[0].plan.namespace}"
     overview = shell_line(["cinderbank", "get", f"--context={arguments.to_context}", scope])
     clean_up = (
-        f"after you have checked the applications, `{overview}` lists the retained volumes with the commands that delete"
+        f"once the applications work and are backed up at the target, `{overview}`"
+        " lists the retained volumes with the commands that delete"
         " them. They may have data that is in no backup. Then delete the moved PVCs at the source (docs/failback.md)"
     )
     print_labeled([("Clean up:", clean_up)], sys.stderr)
@@ -174,22 +178,40 @@ def _print_success(moved: Sequence[NamespaceMove], arguments: argparse.Namespace
     )
 
 
-def _print_failure(move: NamespaceMove) -> None:
+def _print_failure(move: NamespaceMove, arguments: argparse.Namespace) -> None:
     if move.problem is None:
         return
     if move.is_reverted:
         state = "No PVC of the target has changed, and the scheduled backups of the source are as before the move."
     else:
         state = f"PVCs of the target may have changed. {_how_to_go_on(move.plan.source)}"
-    lines = [("Not moved:", f"namespace {move.plan.namespace}"), *problem_lines(move.problem), ("State:", state)]
+    lines = [
+        ("Not moved:", f"namespace {move.plan.namespace}"),
+        *problem_lines(_for_side(move.problem, move.working_at, arguments)),
+        ("State:", state),
+    ]
     print_labeled(lines, sys.stderr)
 
 
 def _how_to_go_on(source: Side) -> str:
     return (
-        "Do not start its applications; run the same command to continue. To stay at the source instead, run"
-        f" {_command(source, 'cinderbank', 'resume')}."
+        "Do not start its applications; run the same command to continue. To stay at the source instead, cancel the"
+        f" restores at the target, and run {_command(source, 'cinderbank', 'resume')}."
     )
+
+
+def _for_side(problem: ObjectProblem, side: Side, arguments: argparse.Namespace) -> ObjectProblem:
+    message = _with_context(problem.message, side, arguments)
+    return replace(problem, message=message, action=_with_context(problem.action, side, arguments))
+
+
+def _with_context(text: str, side: Side, arguments: argparse.Namespace) -> str:
+    """Direct the commands in an operator's advice to its cluster, because the current context may be the other one."""
+    cluster = side.cluster
+    where = argparse.Namespace(
+        context=cluster.api.context, namespace=cluster.namespace, kubeconfig=arguments.kubeconfig
+    )
+    return complete_commands(text, where)
 
 
 def _command(side: Side, *words: str) -> str:

@@ -24,6 +24,7 @@ from cinderbank.client.pvc.existing_data import OTHER_BACKUP
 from cinderbank.client.pvc.plan_reservations import assess_readiness, plan_reservations, with_readiness_problems
 from cinderbank.client.restore.plan import RestorePlan, start_plan
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest
+from cinderbank.client.suspension import is_suspended_here
 from cinderbank.errors import CinderbankError, Unavailable, format_names
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 
@@ -125,6 +126,12 @@ class _Recovery:
         if failure := self._describe_failure():
             say(failure)
             return FAILED
+        if suspended := [name for name in plan.namespaces if is_suspended_here(Cluster(self._api, name))]:
+            scope = " --all-namespaces" if self._arguments.all_namespaces else ""
+            say(
+                f"The scheduled backups of these namespaces are suspended here: {format_names(suspended)}. If their"
+                f" applications are going to run here, run `cinderbank resume{scope}`."
+            )
         scope = " This applies only to the PVCs that you named." if request.claim else ""
         say(f"Every volume is reserved for its PVC, or bound to it. {readiness.verdict()}{scope}")
         return FAILED if readiness.problems else OK

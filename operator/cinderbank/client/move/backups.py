@@ -18,9 +18,11 @@ from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
 
 
-def build_run(pvcs: Collection[str], run: str, bank: str, credentials: Raw, description: str) -> dict[str, Raw]:
+def build_run(
+    pvcs: Collection[str], run: str, bank: str, credentials: Raw, request: UserBackupRequest
+) -> dict[str, Raw]:
     """Return the VolumeBackups of one run, by PVC. Their names follow from `run`, so none can be created twice."""
-    request = UserBackupRequest(tag=[(lineage.BATCH_TAG, run)], description=description)
+    request = replace(request, tag=[*request.tag, (lineage.BATCH_TAG, run)])
     bodies = {}
     for pvc in pvcs:
         spec = backup_spec(request, {"persistentVolumeClaim": {"name": pvc}}, bank, credentials)
@@ -94,6 +96,6 @@ def start_first_run(cluster: Cluster, run: str, bound: Mapping[str, Raw], origin
             continue
         # Hooks fail without Pods, and a stopped application needs none.
         credentials = dict(raw_json(template.cloud_credentials_ref))
-        description = "First backup after a move"
-        for body in build_run(pvcs, digest(run, name), template.bank_ref.name, credentials, description).values():
+        request = UserBackupRequest(description="First backup after a move")
+        for body in build_run(pvcs, digest(run, name), template.bank_ref.name, credentials, request).values():
             create_once(cluster, body)

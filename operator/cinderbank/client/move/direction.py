@@ -113,7 +113,8 @@ def _change_since(fork: Parent, backups: Sequence[Point]) -> str:
     if all(_differs(changed[0], each) is False for each in changed[1:]):
         return (
             f"{taken}, but the target's backup of {format_time(changed[0].at)} {verb}. No later backup shows another"
-            " change, which is usual for a site that has come back after a crash"
+            " change. That fits a target that has come back after a crash, but also a live one if the source is only a"
+            " rehearsal"
         )
     return (
         f"{taken}, but the target's backup of {format_time(changed[0].at)} {verb}, and later backups differ again. So"

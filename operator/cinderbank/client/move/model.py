@@ -16,9 +16,10 @@ from cinderbank.client.move.restores import TargetState, order_of
 from cinderbank.client.move.sides import Side
 from cinderbank.client.pvc.disaster_recovery import with_reserve_mode
 from cinderbank.client.pvc.rollbacks import PvcRestore, with_replace_mode
-from cinderbank.client.run_specs import restore_spec
+from cinderbank.client.run_specs import UserBackupRequest, restore_spec
 from cinderbank.facts import VolumeFacts
 from cinderbank.kube.objects import Raw
+from cinderbank.lineage import MOVED_TO_TAG
 from cinderbank.runs.quota import QuotaNeed
 
 
@@ -110,7 +111,8 @@ class NamespacePlan:
 
     def final_backups(self, run: str) -> dict[str, Raw]:
         description = f"Final backup before the move to {self.target.site}"
-        return backups.build_run(self.pvcs, run, self.source.bank.name, self.source.bank.credentials, description)
+        request = UserBackupRequest(tag=[(MOVED_TO_TAG, self.target.site)], description=description)
+        return backups.build_run(self.pvcs, run, self.source.bank.name, self.source.bank.credentials, request)
 
     def restore_spec(self, pvc: str, site: str, backup_id: str) -> Raw:
         move = self.pvcs[pvc]

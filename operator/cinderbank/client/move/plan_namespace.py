@@ -19,9 +19,9 @@ from cinderbank.client.move.restores import is_ready_for_pods, restored_volume_i
 from cinderbank.client.move.sides import Side
 from cinderbank.client.pvc.plan_rollback_and_undo import require_one_set
 from cinderbank.client.suspension import resume_backups, suspend_backups
-from cinderbank.errors import SourceGone
+from cinderbank.errors import SourceGone, format_names
 from cinderbank.facts import VolumeFacts
-from cinderbank.kube.objects import VOLUME_BACKUP
+from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.kube.paths import kind_path
 from cinderbank.runs.quota import QuotaNeed, find_shortage
 
@@ -55,6 +55,7 @@ def _fill(plan: NamespacePlan) -> None:
     for name in plan.pvcs:
         if name not in plan.underway:
             _check_target(plan, name)
+            _check_roles(plan, name)
     require_one_set([name for name, each in plan.pvcs.items() if each.old_volume])
     _check_workloads(plan)
     _check_permissions(plan)
@@ -124,6 +125,33 @@ def _check_target(plan: NamespacePlan, name: str) -> None:
         plan.refuse(label, _NOT_MOVABLE, message)
     elif move.old_volume:
         _check_direction(plan, name, move.volume.id, plan.target.cinder_id(move.old_volume))
+
+
+def _check_roles(plan: NamespacePlan, name: str) -> None:
+    """A database operator chooses its primary by the labels of PVCs, and the target's PVCs keep theirs."""
+    owner = _operator_of(plan.source.pvcs[name])
+    if not owner:
+        return
+    wanted = AnyKind(plan.source.pvcs[name]).metadata.labels
+    present = AnyKind(plan.target.pvcs.get(name)).metadata.labels
+    differences = [
+        f"the label {key}={it} instead of {wanted[key]}" for key, it in present.items() if wanted.get(key, it) != it
+    ]
+    for other in sorted(plan.target.pvcs.keys() - plan.source.pvcs.keys()):
+        if _operator_of(plan.target.pvcs[other]) == owner:
+            differences.append(f"the outdated PVC {other}")
+    if differences:
+        plan.refuse(
+            plan.label(name), "ClaimRolesDiffer", f"{owner} owns it, and the target has {format_names(differences)}"
+        )
+
+
+def _operator_of(pvc: Raw) -> str:
+    """Return KIND/NAME of the custom resource that controls a PVC, or ""."""
+    owner = workloads.controller_of(pvc)
+    if owner is None or owner["kind"] in ("Pod", "StatefulSet"):
+        return ""
+    return f"{owner['kind'].lower()}/{owner['name']}"
 
 
 def _check_direction(plan: NamespacePlan, name: str, source_id: str, target_id: str) -> None:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Any
+from urllib.parse import quote
 
 from cinderbank.bank.catalog.selector import Point
+from cinderbank.client.cluster import value_at
 from cinderbank.client.move.model import NamespacePlan
 from cinderbank.client.pvc.all_namespaces import problem_of
 from cinderbank.client.restore.dry_run import PlannedRestore, plan_restores
@@ -102,14 +104,27 @@ def _add_row(plan: NamespacePlan, name: str, dry_run: PlannedRestore | None) -> 
         plan.quota_needs.append(QuotaNeed(row["sizeBytes"] // GIB, volume_type, Allocation.NONE, stays=True))
 
 
+def _check_storage_class(plan: NamespacePlan, name: str, mapping: Mapping[str, str]) -> None:
+    original = value_at(plan.source.pvcs[name], "spec.storageClassName")
+    if not original or name in plan.target.pvcs:
+        return  # an existing PVC keeps its class
+    wanted = mapping.get(original, original)
+    if plan.target.cluster.api.get(f"/apis/storage.k8s.io/v1/storageclasses/{quote(wanted, safe='')}") is None:
+        plan.warn(plan.label(name), f"the target has no StorageClass {wanted}; create it, or add --map-class")
+
+
 def _place_without_operator(plan: NamespacePlan, name: str) -> dict[str, str]:
     request = plan.request
-    types, zones = dict(request.map_type), dict(request.map_zone)
+    types = dict(request.map_type)
+    zones = dict(request.map_zone)
+    classes = dict(request.map_class)
     if parent := plan.target.bank.credentials.get("clusterBank"):
         spec, _ = plan.target.cluster.cluster_bank(parent)
         if spec.mappings:
             types = spec.mappings.volume_type | types
             zones = spec.mappings.availability_zone | zones
+            classes = (spec.mappings.storage_class or {}) | classes
+    _check_storage_class(plan, name, classes)
     wanted = PlacementRequest(None, None, types, zones)
     try:
         placed = choose_placement(wanted, plan.pvcs[name].volume, plan.target.project.offered)

@@ -24,7 +24,7 @@ from cinderbank.client.cluster import title, value_at
 from cinderbank.client.creation import create_once
 from cinderbank.client.move import backups
 from cinderbank.client.move.model import NamespacePlan
-from cinderbank.client.move.plan_namespace import PVC_IN_USE
+from cinderbank.client.move.plan_namespace import PVC_IN_USE, TARGET_MAY_BE_NEWER
 from cinderbank.client.move.record import Attempt, MovedVolume, is_detached, is_untouched, read_record, write_record
 from cinderbank.client.move.restores import TargetState, is_ready_for_pods, order_of, restored_volume_id
 from cinderbank.client.move.sides import list_pvcs
@@ -68,6 +68,8 @@ class NamespaceMove:
         self.is_completed = False
         self.is_reverted = False
         """True if the move has failed, no PVC of the target has changed, and the source is as it was before."""
+        self.working_at = plan.source
+        """The side whose backups or restores are in progress."""
         self._source = plan.source.cluster
         self._target = plan.target.cluster
         self._attempt = plan.interrupted
@@ -143,6 +145,7 @@ class NamespaceMove:
 
     def _restore(self) -> Steps[None]:
         yield from _retry(self._require_own_attempt)
+        self.working_at = self.plan.target
         state = yield from _retry(self._read_target)
         self.restores = state.restores_of(self.backups)
         yield from self._cancel_restores(keep=[each.name for each in self.restores.values()])
@@ -179,14 +182,17 @@ class NamespaceMove:
                 raise SourceGone(f"{earlier.title} was deleted at {site}")
             self.restores[pvc] = state.history.by_name[earlier.name]
         failing = [each.raw for each in self.restores.values() if each.is_given_up or self._is_stuck(each.raw)]
+        if early := [
+            PvcRestore(raw).claim for raw in failing if _failure_of(raw, site).reason == "ClaimHasOtherVolume"
+        ]:
+            raise _created_early(early)
         if failing:
             errors = [_failure_of(raw, site) for raw in failing]
             raise ResourceFailed(format_names([each.message for each in errors], "; ", 3), reason=errors[0].reason)
         if not all(has_succeeded(each.raw) for each in self.restores.values()):
             return False
         if other := self.plan.pvcs.keys() - state.restores_of(self.backups).keys():
-            message = f"these PVCs of the target do not have their restored volumes: {format_names(sorted(other))}"
-            raise ResourceFailed(message, reason="ClaimHasOtherVolume")
+            raise _created_early(sorted(other))
         # A PVC that is waiting for a volume could still get an empty one, and belongs in the first run.
         return all(each.is_completed for pvc, each in self.restores.items() if pvc in state.volumes)
 
@@ -246,7 +252,7 @@ class NamespaceMove:
     def _require_own_attempt(self) -> None:
         stored = read_record(self._source, self.plan.source.site)
         if stored is None or stored.attempt != self._attempt:
-            raise Conflict("another `move` command has taken over this namespace")
+            raise Conflict("another command has continued or ended this move; run this one again to see the result")
 
     def _read_volumes(self) -> dict[str, VolumeFacts]:
         found = {}
@@ -362,6 +368,11 @@ def _retry(step: Callable[[], T]) -> Steps[T]:
 def _failure_of(raw: Raw, site: str) -> CinderbankError:
     problem = next(iter(find_problems(raw)), None) or explain_reason("Canceled", "it was canceled or deleted")
     return ResourceFailed(f"{title(raw)} at {site}: {problem.message}", reason=problem.reason)
+
+
+def _created_early(pvcs: Sequence[str]) -> CinderbankError:
+    message = f"these PVCs have got other volumes at the target during the move: {format_names(pvcs)}"
+    return ResourceFailed(message, reason=TARGET_MAY_BE_NEWER)
 
 
 def _source_changed(message: str) -> CinderbankError:

@@ -54,7 +54,7 @@ def is_untouched(volume: VolumeFacts, updated_at: str) -> bool:
 
 
 def is_detached(volume: VolumeFacts) -> bool:
-    return volume.status == "available" and not volume.attachment_ids
+    return volume.status == "available" and not volume.is_attached
 
 
 def read_record(cluster: Cluster, site: str) -> MoveRecord | None:

@@ -16,11 +16,13 @@ from cinderbank.bank.catalog.selector import Point, divergence_warnings, has_tag
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.pvc import disaster_recovery, existing_data, operator_managed, recovery_order
 from cinderbank.client.pvc.lookup import owners_of_pvcs, volumes_of_pvcs
+from cinderbank.client.pvc.moved_pvcs import belongs_to_site, newer_final_backup
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
 from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.choice import (
     NO_COMMON_RUN,
     apply_choice,
+    as_of_option,
     choice_mode_of,
     histories_of,
     with_refusals,
@@ -61,6 +63,8 @@ class _NamespacePlan:
     """The restores that have ended, and have created their PVCs."""
     activity: Mapping[str, PvcActivity] = field(default_factory=dict)
     left_out: Sequence[str] = ()
+    finals: dict[str, Point] = field(default_factory=dict)
+    """The PVCs that get the final backup of a move, whichever site the request names."""
 
     def keep(self, label: str, data: existing_data.ExistingData) -> str:
         """Accept what the PVC has, and return the note for the plan."""
@@ -154,7 +158,7 @@ class _ReservationPlanner:
     def add_bank(self, backend: ClusterBackend, *, may_be_empty: bool = False) -> None:
         request, namespace = self.request, backend.namespace
         every = backend.history()
-        points = [each for each in every if request.site in (None, each.key.site)]
+        points = [each for each in every if belongs_to_site(each, request.site)]
         may_be_empty |= self._report_standby_only(backend, points)
         if points or backend.gaps() or not may_be_empty:
             # Called only to refuse a catalog that may lack volumes, and a site that the bank does not have.
@@ -314,7 +318,7 @@ class _ReservationPlanner:
                 self.problems[label] = explain_reason("ClaimInOtherBank", reason)
             else:
                 specs[label] = disaster_recovery.with_reserve_mode(spec, pvc)
-        plans = backend.plan(specs) if specs else []
+        plans = self._with_final_backups(part, specs, backend.plan(specs) if specs else [])
         managed = {it.label for it in plans if _checks_creators(request) and operator_managed.must_create_pvc(it)}
 
         def command(labels: Sequence[str], option: str) -> str:
@@ -323,7 +327,10 @@ class _ReservationPlanner:
             reserve = ["--reserve"] if managed.isdisjoint(labels) else []
             return part.command(request, ["restore", *reserve, "--wait"], labels, option)
 
-        choice = choose_backups(histories_of(plans), choice_mode_of(request))
+        histories = histories_of(plans)
+        named = {label: histories.pop(label)[0] for label in part.finals.keys() & histories.keys()}
+        choice = choose_backups(histories, choice_mode_of(request))
+        choice = replace(choice, backups={**choice.backups, **named})
         plans, part.choice = with_refusals(plans, choice, command), choice
         part.lookups = {it.label: it for it in with_warnings(plans, choice, request) if it.label in part.existing}
         new = backend.with_lost([it for it in plans if it.label not in part.existing])
@@ -331,13 +338,39 @@ class _ReservationPlanner:
         part.plans = part.with_advice_for_missing(request, disaster_recovery.with_source_warnings(new, last_at))
         self.parts.append(part)
 
+    def _with_final_backups(
+        self, part: _NamespacePlan, specs: Mapping[str, Raw], plans: list[PlannedRestore]
+    ) -> list[PlannedRestore]:
+        """Plan again where the choice would go back behind a move."""
+        backend = part.backend
+        chosen = choose_backups(histories_of(plans), choice_mode_of(self.request)).backups
+        by_id = {}
+        for label, spec in specs.items():
+            listed = self.catalog.get((backend.namespace, part.sources[label.partition("/")[2]]), ())
+            if final := newer_final_backup(listed, chosen.get(label), self.request):
+                part.finals[label] = final
+                source = {"selector": None, "site": final.key.site, "backupID": final.key.backup_id}
+                by_id[label] = deep_merge(spec, {"source": {"bank": source}})
+        if not by_id:
+            return plans
+        self.notes.append(
+            "the final backup of a move is chosen for these PVCs, because their new site has no later one to restore:"
+            f" {format_names(by_id)}"
+        )
+        again = {each.label: each for each in backend.plan(by_id)}
+        return [again.get(each.label, each) for each in plans]
+
     def check_existing(self, part: _NamespacePlan) -> None:
         """Report each PVC that has other data than a first run of the command would give it. Call it after all
         namespaces are planned, because one --as-of has to keep the data of all."""
         conflicts, notes = {}, []
         for label, data in part.existing.items():
-            if problem := existing_data.find_conflict(
-                data, self.request, part.lookups.get(label), part.choice.backups.get(label)
+            final = part.finals.get(label)
+            request = replace(self.request, site=None) if final else self.request
+            if final and final.key.volume_id == data.volume_id and not data.running:
+                notes.append(f"{label} is skipped: it still has the volume that was moved")
+            elif problem := existing_data.find_conflict(
+                data, request, part.lookups.get(label), part.choice.backups.get(label)
             ):
                 conflicts[label] = problem
             else:
@@ -346,6 +379,12 @@ class _ReservationPlanner:
         rollback = partial(part.command, self.request, ["rollback"])
         bound = {label: it for label, it in part.lookups.items() if label in conflicts and part.existing[label].volume}
         rollbacks = dict(existing_data.rollback_commands(bound, part.choice.backups, rollback))
+        moved = sorted(part.finals.keys() & bound.keys())
+        for label in moved:
+            from_source = replace(self.request, site=part.finals[label].key.site)
+            rollbacks[label] = part.command(
+                from_source, ["rollback"], moved, as_of_option(max(part.finals[it].at for it in moved))
+            )
         times = [it.snapshot_at for each in self.parts for it in each.existing.values()] if conflicts else []
         mixed = " --mixed-runs" if existing_data.has_mixed_runs(part.existing, part.lookups, part.choice) else ""
         for label, problem in conflicts.items():
