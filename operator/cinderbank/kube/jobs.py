@@ -34,6 +34,7 @@ from operator import attrgetter
 from signal import Signals
 from typing import Any, Protocol
 
+from cinderbank import velero
 from cinderbank.errors import CinderbankError, Conflict, Permanent, Unavailable
 from cinderbank.facts import Device, JobAbsent, JobFailed, JobRunning, TransferProgress
 from cinderbank.jobs.credential_renewal import job_file_with_new_keys, new_keys
@@ -408,7 +409,7 @@ class KubeJobs:
         # The PodTemplate owns the Jobs, so an uninstall deletes them and their Secrets.
         owner = {"apiVersion": "v1", "kind": "PodTemplate", "name": TEMPLATE, "uid": template["metadata"]["uid"]}
         template = copy.deepcopy(template["template"])
-        labels = {KIND_LABEL: self._kind.name, NAMESPACE_LABEL: key.namespace}
+        labels = velero.with_exclusion({KIND_LABEL: self._kind.name, NAMESPACE_LABEL: key.namespace})
         template.setdefault("metadata", {}).setdefault("labels", {}).update(labels)
         pod = template["spec"]
         pod |= {"restartPolicy": "Never", "automountServiceAccountToken": False, "enableServiceLinks": False}

@@ -11,6 +11,7 @@ from functools import partial
 from itertools import chain, islice
 from typing import Any
 
+from cinderbank import velero
 from cinderbank.api.backup_bank import MAX_CATALOG_ENTRIES, BackupBankSpec
 from cinderbank.api.bank_status import BackupBankStatus, CatalogStatus, CountsStatus
 from cinderbank.api.recovery_point import (
@@ -344,7 +345,8 @@ class KubeRecoveryPoints:
     def create(self, name: str, key: PointKey, found: ReadableBackup | UnreadableBackup, degraded: bool) -> bool:
         """Create a RecoveryPoint and write its status. Return False if an object with that name exists already."""
         spec = {"bankRef": {"name": self._bank}, "backupID": key.backup_id, "site": key.site, "volumeID": key.volume_id}
-        labels, owners = point_labels(self._bank, key, found), [owner_reference(self._bank, self._bank_uid)]
+        labels = velero.with_exclusion(point_labels(self._bank, key, found))
+        owners = [owner_reference(self._bank, self._bank_uid)]
         try:
             created = create_object(
                 self._api, RECOVERY_POINT, self._namespace, name, spec, labels=labels, ownerReferences=owners

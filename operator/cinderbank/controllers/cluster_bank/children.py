@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 
+from cinderbank import velero
 from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL
 from cinderbank.api.view import AnyKind, BackupBank, VolumeBackupPolicy, raw_json
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
@@ -53,7 +54,8 @@ def ensure_policy(
 
 def ensure_child(api: KubeApi, key: Key, spec: ApiModel, raw: Raw | None, annotations: Mapping[str, str]) -> Raw:
     """Give the object `raw` this spec, or create it, and return it. Raises InvalidSpec (ChildNameTaken) and API errors."""
-    metadata = {"labels": {CLUSTER_BANK_LABEL: key.name}, "annotations": dict(annotations)}
+    labels = velero.with_exclusion({CLUSTER_BANK_LABEL: key.name})
+    metadata = {"labels": labels, "annotations": dict(annotations)}
     if raw is None:
         return create_object(api, key.kind, key.namespace, key.name, spec.dump(), **metadata)
     if not is_child(raw) or AnyKind(raw).is_deleting:
@@ -62,8 +64,10 @@ def ensure_child(api: KubeApi, key: Key, spec: ApiModel, raw: Raw | None, annota
             " its deletion; delete it, or give the ClusterBackupBank another name",
             reason="ChildNameTaken",
         )
+    present = AnyKind(raw).metadata
+    has_metadata = labels.items() <= present.labels.items() and annotations.items() <= present.annotations.items()
     with suppress(InvalidSpec):
-        if spec.read(raw["spec"], "spec") == spec and annotations.items() <= AnyKind(raw).metadata.annotations.items():
+        if has_metadata and spec.read(raw["spec"], "spec") == spec:
             return raw
     version = {"resourceVersion": raw["metadata"]["resourceVersion"]}
     patch = {"metadata": {**metadata, **version}, "spec": _replacement_patch(raw["spec"], spec.dump())}

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import islice
 
+from cinderbank import velero
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import CloudClients, csi_trust_problem
 from cinderbank.controllers.context.cluster_access import unrestricted
@@ -89,7 +90,7 @@ class KubeDevices:
         labels, size = {DEVICE_LABEL: key.uid}, {"storage": f"{volume.size_gib}Gi"}
         metadata = {
             "name": name,
-            "labels": labels,
+            "labels": velero.with_exclusion(labels),
             "annotations": {OBJECT_ANNOTATION: f"{key.kind} {key.namespace}/{key.name}"},
         }
         shared = {"storageClassName": "", "accessModes": ["ReadWriteOnce"], "volumeMode": "Block"}

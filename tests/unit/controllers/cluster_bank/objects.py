@@ -14,7 +14,8 @@ def parent(**bank_fields):
 
 
 def _child(kind, spec, metadata):
-    usual = {"name": NAME, "namespace": "shop", "uid": kind, "labels": {CLUSTER_BANK_LABEL: NAME}}
+    labels = {CLUSTER_BANK_LABEL: NAME, "velero.io/exclude-from-backup": "true"}
+    usual = {"name": NAME, "namespace": "shop", "uid": kind, "labels": labels}
     fields = {name: value for name, value in spec.items() if value is not None}
     return {"kind": kind, "metadata": usual | (metadata or {}), "spec": fields}
 

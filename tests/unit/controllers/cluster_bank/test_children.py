@@ -42,6 +42,7 @@ def ensure_bank(api, raw):
 BANKS = {
     "missing": (None, ["create"]),
     "as wanted": (bank(), []),
+    "with the labels of version 0.5.0": (bank({"labels": {"cinderbank.io/cluster-bank": NAME}}), ["patch"]),
     "a changed field": (bank(chunkSizeMiB=8), ["patch"]),
     "an added field": (bank(copyTo={"name": "other"}), ["patch"]),
     "an invalid field": (bank(chunkSizeMiB="many"), ["patch"]),

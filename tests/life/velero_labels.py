@@ -1,0 +1,39 @@
+"""Scenes about the objects that carry Velero's exclusion label, and those that must never inherit it."""
+
+from cinderbank.kube.paths import pvc_path
+from tests.life.cluster_bank import _OWN_POLICY, BACKUP, BANK, POLICY, RESTORE, _restore, _roll_back
+from tests.life.shared_cluster import SharedCluster
+
+LABEL = "velero.io/exclude-from-backup"
+
+
+def prepare(clock, folder):
+    site = SharedCluster(clock, folder)
+    site.add_pvc("team", "data", "orders", {"app": "db", LABEL: "true"})
+    site.install()
+    site.back_up_all()
+    return site
+
+
+def _values(objects):
+    return [each["metadata"].get("labels", {}).get(LABEL) for each in objects]
+
+
+def children_and_recovery_points_are_excluded_but_no_backup_is(site):
+    site.run(600)
+    assert _values(site.all(BANK, POLICY, "RecoveryPoint")) == ["true"] * 3
+    template = {"metadata": {"labels": {LABEL: "true"}}}
+    site.create(POLICY, "team", "db", _OWN_POLICY | {"template": template, "trigger": "now"}, labels={LABEL: "true"})
+    site.run(120)
+    assert _values(site.all(BACKUP)) == [None, None]
+
+
+def a_restored_pvc_is_not_excluded_even_if_its_original_was(site):
+    _restore(site, "copy")
+    _roll_back(site)
+    for name in ("copy", "data"):
+        pvc = site.kube.get(pvc_path("team", name))
+        assert pvc["metadata"]["labels"]["app"] == "db"
+        assert _values([pvc, site.plane.volume_of(name)]) == [None, None]
+    for restore in site.all(RESTORE):
+        assert LABEL in str(restore["status"]["placement"]["warnings"]), restore["status"]
