@@ -34,6 +34,7 @@ nav:
   - Copy to another bank: copies.md
   - Back up directly from Ceph: ceph.md
   - Use GitOps: gitops.md
+  - Use with Velero: velero.md
 - How to back up:
   - Back up and restore as a team: teams.md
   - Schedules and retention: policies.md

@@ -93,6 +93,8 @@ ALONE = {
     "rebuild": pytest("-s", "tests/e2e/test_rebuild.py"),
     "cluster-bank": pytest("-s", "tests/e2e/test_cluster_bank.py", "tests/e2e/test_cluster_bank_tasks.py"),
     "cloudnative-pg": pytest("-s", "tests/e2e/test_cloudnative_pg.py"),
+    "flux": pytest("-s", "tests/e2e/test_flux.py"),
+    "velero": pytest("-s", "tests/e2e/test_velero.py"),
     "failback": pytest("-s", "tests/e2e/test_failback.py"),
     "delta": pytest("-s", "tests/e2e/test_delta.py", "tests/e2e/test_delta_cleanup.py"),
     "standby": pytest("-s", "tests/e2e/test_standby.py"),

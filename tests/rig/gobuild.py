@@ -74,6 +74,14 @@ CSI_PROVISIONER = Program(
 CSI_ATTACHER = Program("csi-sidecars", {"csi-attacher": f"{_SIDECARS}/external-attacher/v4/cmd/csi-attacher"})
 CSI_REGISTRAR = Program("csi-sidecars", {"csi-registrar": "./registrar"})
 CLOUDNATIVE_PG = Program("cloudnative-pg", {"cloudnative-pg": "github.com/cloudnative-pg/cloudnative-pg/cmd/manager"})
+FLUX = Program("flux", {"kustomize-controller": "github.com/fluxcd/kustomize-controller"})
+VELERO = Program(
+    "velero",
+    {
+        "velero": "github.com/vmware-tanzu/velero/cmd/velero",
+        "velero-plugin-for-aws": "github.com/vmware-tanzu/velero-plugin-for-aws/velero-plugin-for-aws",
+    },
+)
 
 
 def build(program: Program, cache: Path, say: Say = print) -> Path:
@@ -94,7 +102,7 @@ def build(program: Program, cache: Path, say: Say = print) -> Path:
 
 
 def source_of(program: Program, module: str, cache: Path) -> Path:
-    """The folder in Go's module cache with the pinned version of one of the program's modules."""
+    """The folder in Go's module cache with the pinned version of one of the program's modules, or with MODULE@VERSION."""
     command = [str(find_go(program, cache).command), "mod", "download", "-json", module]
     found = subprocess.run(command, check=True, cwd=program.module, env=_environment(), capture_output=True)
     return Path(json.loads(found.stdout)["Dir"])

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import socket
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 from tests.rig import gobuild
+from tests.stage.controllers import installed_crds, running
 from tests.stage.namespace import Namespace
 from tests.stage.site import Site
 
@@ -20,9 +20,7 @@ def controller(site: Site, home: Namespace, folder: Path) -> Iterator[None]:
     """It serves only this namespace. At the end its CRDs are deleted, and with them its Clusters."""
     rig = site.stage.rig
     binary = gobuild.build(gobuild.CLOUDNATIVE_PG, rig.cache, rig.say) / "cloudnative-pg"
-    crds = str(gobuild.source_of(gobuild.CLOUDNATIVE_PG, MODULE, rig.cache) / "config/crd/bases")
-    home.run("apply", "--server-side", "-f", crds)
-    home.run("wait", "--for=condition=Established", "--timeout=200s", "-f", crds)
+    crds = gobuild.source_of(gobuild.CLOUDNATIVE_PG, MODULE, rig.cache) / "config/crd/bases"
     (folder / "operator").mkdir(parents=True)
     (folder / "operator/manager_amd64").symlink_to(binary)
     settings = {
@@ -35,12 +33,8 @@ def controller(site: Site, home: Namespace, folder: Path) -> Iterator[None]:
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = unused.getsockname()[1]
     command = [str(binary), "controller", "--metrics-bind-address=0", f"--webhook-port={port}"]
-    with rig.log(f"cloudnative-pg-{site.letter}").open("wb") as log:
-        process = subprocess.Popen(command, cwd=folder, env=settings, stdout=log, stderr=log)
-    try:
-        yield
-    finally:
-        process.kill()
-        process.wait()
-        print(home.run("get", "clusters.postgresql.cnpg.io,job,pod,pvc"))
-        home.run("delete", "-f", crds)
+    with installed_crds(home, crds), running(site, command, folder, settings):
+        try:
+            yield
+        finally:
+            print(home.run("get", "clusters.postgresql.cnpg.io,job,pod,pvc"))

@@ -93,7 +93,7 @@ def administrator(site: Site, folder: Path, namespaces: list[str], values: Objec
 
 
 @contextmanager
-def site_down(site: Site) -> Iterator[None]:
+def site_down(site: Site, optional_part: str = "devices") -> Iterator[None]:
     """Kill the site's cloud, its cluster and its node with all Pods, but not the shared registry. Restarts them at the end."""
     supervisor = site.stage.rig.supervisor
     for name in supervisor.recorded():
@@ -103,4 +103,4 @@ def site_down(site: Site) -> Iterator[None]:
         yield
     finally:
         up()
-        up(only=("devices",))
+        up(only=(optional_part,))
