@@ -47,7 +47,13 @@ from cinderbank.policy.volume_selection import (
     Selection,
     newest_good_backups,
 )
-from cinderbank.runs.conditions import error_conditions, ready_conditions, retrying_conditions, stalled_conditions
+from cinderbank.runs.conditions import (
+    error_conditions,
+    ready_conditions,
+    reconciling_conditions,
+    retrying_conditions,
+    stalled_conditions,
+)
 
 # Conditions of a policy. No message has an age or the current time, or the status would be written again and again.
 # | situation | Ready | Reconciling | Stalled | kstatus says |
@@ -55,10 +61,11 @@ from cinderbank.runs.conditions import error_conditions, ready_conditions, retry
 # | on schedule, suspended | True | False | False | Current |
 # | a run is active | True | False | False | Current |
 # | a backup failed once or is lost; hooks failed; a team's policy is late (the reason says so) | True | False | False | Current |
-# | cloud, bank, Secret or PVCs cannot be read | False | True | False | InProgress |
+# | cloud, bank, Secret or PVCs cannot be read; a new policy has no bound PVC yet | False | True | False | InProgress |
 # | invalid schedule or time zone; a read-only bank; no or too many volumes selected; a volume lost, or attached in a suspended namespace; backups rejected, not started, Stalled or failing again | False | False | True | Failed |
 
 NO_STATUS_TIMEOUT = timedelta(minutes=10)
+FIRST_PVC_TIMEOUT = timedelta(minutes=5)
 NOTHING_SELECTED = (
     "the selector matches no volume of the project; compare spec.selector with the output of `openstack"
     " volume list --long` or `openstack server list --long`, using the credentials of"
@@ -340,6 +347,20 @@ def _history_fields(outcome: PolicyResult) -> dict[str, object]:
     return fields
 
 
+def _awaits_first_pvc(state: ValidPolicy, selection: Selection) -> bool:
+    """Return True for a policy that may have been applied together with its PVCs, which take a while to be bound."""
+    if state.spec.volumes.persistent_volume_claims is None or selection.volumes or selection.claims_cut:
+        return False
+    return state.now - state.since < FIRST_PVC_TIMEOUT and not has_nothing_remaining(state.spec, selection)
+
+
+def _baseline_conditions(state: ValidPolicy, selection: Selection, left_out: int) -> tuple[Condition, ...]:
+    if _awaits_first_pvc(state, selection):
+        # Flux fails the whole sync as soon as one object is Stalled, and tries again only after its interval.
+        return reconciling_conditions("NothingSelected", "no bound Cinder PVC has the labels of spec.selector yet")
+    return selection_conditions(state.spec, selection, left_out)
+
+
 def _health_conditions(
     state: ValidPolicy, outcome: PolicyResult, selection: Selection, verified: VerifiedBackups
 ) -> list[Condition]:
@@ -353,7 +374,7 @@ def _health_conditions(
         rejection = rejection or _previous_condition(state.before, "BackupsMade")
     stuck = [c.name for c in state.children if c.no_status_since and state.now - c.no_status_since > NO_STATUS_TIMEOUT]
     readiness: tuple[Condition, ...]
-    baseline = selection_conditions(state.spec, selection, outcome.left_out or 0)
+    baseline = _baseline_conditions(state, selection, outcome.left_out or 0)
     if rejection is not None and ids:
         readiness = (*stalled_conditions(rejection.reason, rejection.message), rejection)
     elif stuck:

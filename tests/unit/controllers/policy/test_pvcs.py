@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from cinderbank.controllers.policy.objects import EVICT_SECONDS, MAX_AGE_SECONDS, PolicyObjects
+from cinderbank.controllers.policy.status import FIRST_PVC_TIMEOUT
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.objects import key_of
 from cinderbank.policy import volume_selection
@@ -168,6 +169,16 @@ def test_a_policy_that_is_installed_before_its_claims_are_bound_finds_them_soon(
     house.settle()
     assert house.condition("Ready")[0] == "True"
     assert len(house.children()) == len(trigger)
+
+
+def test_a_policy_without_pvcs_is_stalled_only_after_they_had_time_to_be_bound() -> None:
+    house = House(selector={"persistentVolumeClaims": {"matchLabels": LABELS}})
+    house.tick()
+    assert house.condition("Reconciling") == ("True", "NothingSelected")
+    assert house.condition("Stalled")[0] == "False"
+    house.clock.advance(FIRST_PVC_TIMEOUT.total_seconds())
+    house.tick()
+    assert house.condition("Stalled") == ("True", "NothingSelected")
 
 
 @pytest.mark.parametrize("listed", [[], [volume(2, status="creating")]], ids=["absent", "creating"])
