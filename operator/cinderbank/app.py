@@ -180,7 +180,9 @@ class Operator:
             VOLUME_RESTORE: partial(errors.run, restores.reconcile),
             BANK_CHECK: partial(errors.run, CheckReconciler(context).reconcile),
         }
-        set_defaults = partial(errors.run, partial(set_default_references, api))
+        set_defaults = partial(
+            errors.run, partial(set_default_references, api, context.clock, cluster_banks.exists_any)
+        )
         self._reconcilers: dict[str, Work] = dict.fromkeys(
             reconcilers, lambda key, raw: (set_defaults if missing_references(raw) else reconcilers[key.kind])(key, raw)
         )

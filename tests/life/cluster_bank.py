@@ -2,6 +2,7 @@
 
 from collections import Counter
 
+from cinderbank.api.view import AnyKind
 from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import namespace_path, object_path, pvc_path
 from tests.life.clock import HOUR
@@ -86,6 +87,21 @@ def a_team_restores_and_rolls_back_without_naming_a_bank(site):
     site.back_up_all()
     assert site.reason(POLICY, "team") == "OnSchedule"
     assert _counts(site) == {"protected": 3}, site.summary
+
+
+def a_policy_that_arrives_before_its_bank_is_not_stalled_at_once(site):
+    def is_stalled(namespace):
+        return AnyKind(site.get(POLICY, namespace, "db")).holds("Stalled")
+
+    for namespace in ("late", "empty"):
+        site.add_namespace(namespace)
+        site.create(POLICY, namespace, "db", _OWN_POLICY)
+    site.run(90)
+    assert not is_stalled("late")
+    site.add_pvc("late", "data", "new", {"app": "db"})
+    site.run(300)
+    assert site.reason(POLICY, "late", "db") == "OnSchedule"
+    assert is_stalled("empty")
 
 
 def two_banks_are_no_default(site):

@@ -6,12 +6,13 @@ no existing object.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from datetime import timedelta
 from functools import reduce
 
 from cinderbank.api.backup_bank import BackupBankSpec
-from cinderbank.api.view import BackupBank
-from cinderbank.errors import InvalidSpec, format_names
+from cinderbank.api.view import EPOCH, AnyKind, BackupBank
+from cinderbank.errors import InvalidSpec, Unavailable, format_names
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import (
     BACKUP_BANK,
@@ -25,6 +26,9 @@ from cinderbank.kube.objects import (
 )
 from cinderbank.kube.paths import kind_path, object_path
 from cinderbank.kube.work_queue import CONFLICT_SECONDS
+from cinderbank.ports.clock import Clock
+
+FIRST_BANK_TIMEOUT = timedelta(minutes=5)
 
 _PATHS = {
     VOLUME_BACKUP: ("spec.bankRef", "spec.cloudCredentialsRef"),
@@ -43,8 +47,11 @@ def missing_references(raw: Raw) -> list[str]:
     return [each for each in paths if not _value_at(raw, each)]
 
 
-def set_default_references(api: KubeApi, key: Key, raw: Raw) -> float | None:
-    """Complete the spec, and return the seconds until it is reconciled. Raises InvalidSpec without a single choice."""
+def set_default_references(
+    api: KubeApi, clock: Clock, has_cluster_bank: Callable[[], bool], key: Key, raw: Raw
+) -> float | None:
+    """Complete the spec, and return the seconds until it is reconciled. Raises InvalidSpec without a single choice,
+    and Unavailable while a ClusterBackupBank may still provide one."""
     if "deletionTimestamp" in raw["metadata"]:
         return None
     missing = missing_references(raw)
@@ -52,6 +59,11 @@ def set_default_references(api: KubeApi, key: Key, raw: Raw) -> float | None:
     banks = {it.metadata.name: it.spec for it in map(BackupBank, api.list_all(kind_path(BACKUP_BANK, key.namespace)))}
     named = _value_at(raw, paths[0]).get("name") or _value_at(raw, paths[-1]).get("clusterBank")
     choices = _candidate_banks(banks, named)
+    age = clock.now() - (AnyKind(raw).metadata.creation_timestamp or EPOCH)
+    if not choices and has_cluster_bank() and age < FIRST_BANK_TIMEOUT:
+        # GitOps applies a policy together with its namespace and its PVCs, moments before they get their bank.
+        message = "waiting for the BackupBank that a ClusterBackupBank creates in a selected namespace with a PVC"
+        raise Unavailable(message, reason="BankNotReady")
     if len(choices) != 1 or not banks[choices[0]].cluster_bank:
         raise InvalidSpec(
             f"set {' and '.join(missing)}: there is a default only if a ClusterBackupBank provides the namespace's only"
