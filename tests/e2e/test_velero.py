@@ -3,7 +3,7 @@
 import base64
 import os
 import shutil
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 
 import pytest
 
@@ -111,9 +111,7 @@ def test_a_namespace_comes_back_with_its_objects_and_its_data(stage, bucket, tmp
     shop, own, prefix = unique("shop", "own", "velero")
     lost = a.namespace(shop)
     home = b.namespace(shop)
-    with ExitStack() as stack:
-        admin_a = stack.enter_context(administrator(a, tmp_path / "a", [shop, own], **bucket))
-        stack.enter_context(other_namespaces_excluded(admin_a.home))
+    with administrator(a, tmp_path / "a", [shop, own], **bucket) as admin_a, other_namespaces_excluded(admin_a.home):
         written = run_application(a, admin_a, lost)
         admin_a.runs(CREATE_OWN_BANK, NAMESPACE=own)
         admin_a.runs(f"cinderbank suspend -n {shop}")
@@ -126,9 +124,9 @@ def test_a_namespace_comes_back_with_its_objects_and_its_data(stage, bucket, tmp
         assert_no_credentials(velero.stored_bytes(store, prefix), secrets)
         assert_only_derived_objects_are_skipped(velero.stored_objects(store, prefix, backup), lost)
 
-        admin_b = stack.enter_context(administrator(b, tmp_path / "b", [shop, own], **bucket))
+    # A's namespaces and volumes are deleted by now.
+    with administrator(b, tmp_path / "b", [shop, own], **bucket) as admin_b, site_down(a, "csi"):
         shutil.copy(admin_a.folder / "bank.key", admin_b.folder)
-        stack.enter_context(site_down(a, "csi"))
         with velero.server(b, admin_b.folder, prefix, "ReadOnly") as velero_b:
             recover(admin_b, velero_b, home, backup)
         assert digests(b, home, *written) == written

@@ -21,6 +21,8 @@ from tests.stage.site import Site
 
 MODULE = "github.com/vmware-tanzu/velero"
 PLUGIN = "velero-plugin-for-aws"
+DEPLOYMENT = ("deployment", "velero", "--image=localhost/velero", "--replicas=0")
+"""Every restore reads the name of Velero's image from its Deployment."""
 
 
 @contextmanager
@@ -45,6 +47,8 @@ def server(site: Site, folder: Path, prefix: str, access_mode: str) -> Iterator[
         stack.enter_context(installed_crds(home, *crds))
         stack.callback(remove_finalizers, home, "restores.velero.io")
         home.apply(home.body, _storage_location(site, prefix, access_mode))
+        home.run("create", *DEPLOYMENT)
+        stack.callback(home.delete, "deployment", "velero")
         stack.enter_context(running(site, [str(binaries / "velero"), "server", *options], folder, environment))
         home.wait_phase("backupstoragelocations.velero.io", "default", "Available", seconds=240)
         yield home
