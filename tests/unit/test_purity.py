@@ -15,6 +15,7 @@ RULES = [
     "errors",
     "facts",
     "lineage",
+    "velero",
     "ports/bank",
     "ports/ceph",
     "ports/clock",
