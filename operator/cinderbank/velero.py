@@ -1,7 +1,7 @@
 """The label that keeps an object out of Velero's backups; see docs/velero.md.
 
 Objects that the operator recreates by itself have it, because a restored copy would be stale or would expose
-credentials. Restored PVCs and VolumeBackups never get it, because Velero may be the only backup of these objects.
+credentials. We never add it to a restored PVC or a VolumeBackup, because Velero may have the only backup of these.
 """
 
 from __future__ import annotations
@@ -13,7 +13,3 @@ EXCLUSION_LABEL = "velero.io/exclude-from-backup"
 
 def with_exclusion(labels: Mapping[str, str]) -> dict[str, str]:
     return {**labels, EXCLUSION_LABEL: "true"}
-
-
-def without_exclusion(labels: Mapping[str, str]) -> dict[str, str]:
-    return {key: value for key, value in labels.items() if key != EXCLUSION_LABEL}

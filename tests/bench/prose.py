@@ -316,6 +316,7 @@ operator are real. The tables show the operator's CPU time, its memory, and its 
 - The **idle** time includes one catalog sync of each bank, one list of all objects, and any validations that are due.
   It excludes the daily garbage collection and the weekly check. Each PVC has one backup.
 - The **restore plan** is `cinderbank restore --all-pvcs --all-namespaces --dry-run`, after all PVCs have been deleted.
+  The figure does not include the plan's checks of the chunks and the cloud.
   Its requests to S3 include those of the CLI.
 
 Growth is the cost of the setup and the run with 200 namespaces, divided by that with 20. Linear growth is 10. The

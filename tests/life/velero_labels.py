@@ -1,7 +1,7 @@
 """Scenes about the objects that carry Velero's exclusion label, and those that must never inherit it."""
 
 from cinderbank.kube.paths import pvc_path
-from tests.life.cluster_bank import _OWN_POLICY, BACKUP, BANK, POLICY, RESTORE, _restore, _roll_back
+from tests.life.cluster_bank import _OWN_POLICY, BACKUP, BANK, POLICY, _restore, _roll_back
 from tests.life.shared_cluster import SharedCluster
 
 LABEL = "velero.io/exclude-from-backup"
@@ -9,7 +9,7 @@ LABEL = "velero.io/exclude-from-backup"
 
 def prepare(clock, folder):
     site = SharedCluster(clock, folder)
-    site.add_pvc("team", "data", "orders", {"app": "db", LABEL: "true"})
+    site.add_pvc("team", "data", "orders", {"app": "db"})
     site.install()
     site.back_up_all()
     return site
@@ -22,18 +22,21 @@ def _values(objects):
 def children_and_recovery_points_are_excluded_but_no_backup_is(site):
     site.run(600)
     assert _values(site.all(BANK, POLICY, "RecoveryPoint")) == ["true"] * 3
-    template = {"metadata": {"labels": {LABEL: "true"}}}
-    site.create(POLICY, "team", "db", _OWN_POLICY | {"template": template, "trigger": "now"}, labels={LABEL: "true"})
+    site.create(POLICY, "team", "db", _OWN_POLICY | {"trigger": "now"}, labels={LABEL: "true"})
     site.run(120)
     assert _values(site.all(BACKUP)) == [None, None]
 
 
-def a_restored_pvc_is_not_excluded_even_if_its_original_was(site):
+def a_restored_pvc_is_not_excluded(site):
     _restore(site, "copy")
     _roll_back(site)
     for name in ("copy", "data"):
         pvc = site.kube.get(pvc_path("team", name))
         assert pvc["metadata"]["labels"]["app"] == "db"
         assert _values([pvc, site.plane.volume_of(name)]) == [None, None]
-    for restore in site.all(RESTORE):
-        assert LABEL in str(restore["status"]["placement"]["warnings"]), restore["status"]
+
+
+def a_rollback_keeps_the_label_that_a_user_has_set(site):
+    site.kube.merge_patch(pvc_path("team", "data"), {"metadata": {"labels": {LABEL: "true"}}})
+    _roll_back(site)
+    assert _values([site.kube.get(pvc_path("team", "data"))]) == ["true"]

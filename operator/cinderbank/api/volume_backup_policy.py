@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import Field, ValidationError, create_model
 
-from cinderbank import velero
 from cinderbank.api.compat import DrillCounts, HistoryLimit, PolicyVerify, VerifyStatus, VolumeGroup
 from cinderbank.api.volume_backup import VolumeBackupSpec
 from cinderbank.api.volume_restore import EmptyIfNone, Mappings
@@ -396,8 +395,7 @@ class BackupTemplate(ApiModel):
 
     def to_labels(self) -> dict[str, str]:
         """Return the template's labels without forbidden ones, in case the policy was stored without validation."""
-        allowed = {key: v for key, v in self.metadata.labels.items() if not is_reserved_label(key)}
-        return velero.without_exclusion(allowed)
+        return {key: v for key, v in self.metadata.labels.items() if not is_reserved_label(key)}
 
 
 class RetentionSpec(ApiModel):

@@ -18,7 +18,6 @@ from urllib.parse import quote
 
 from kubernetes.utils.quantity import parse_quantity
 
-from cinderbank import velero
 from cinderbank.api.view import parse_time_or_none
 from cinderbank.cache import Cache
 from cinderbank.errors import BrokenInvariant, Forbidden, SourceGone, Unavailable
@@ -407,8 +406,7 @@ def pvc_body(wanted: NewPvc) -> dict[str, Any]:
     # Filter the labels and annotations: they come from a status, which others can write.
     kept = portable_metadata(given.labels, given.annotations, in_place=bool(wanted.fields)) or PvcMetadata()
     carried = json.loads(wanted.fields or "{}")
-    labels = velero.without_exclusion(kept.labels) | {RESTORE_TAG: wanted.restore_uid}
-    metadata: dict[str, Any] = {"name": pvc.name, "labels": labels}
+    metadata: dict[str, Any] = {"name": pvc.name, "labels": {**kept.labels, RESTORE_TAG: wanted.restore_uid}}
     if kept.annotations:
         metadata["annotations"] = dict(kept.annotations)
     if owners := carried.get("ownerReferences"):

@@ -18,7 +18,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from cinderbank import lineage, velero
+from cinderbank import lineage
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, ResourceFailed
 from cinderbank.facts import GIB, RunWarning, VolumeFacts
 from cinderbank.restore.image_properties import restorable_metadata
@@ -295,8 +295,6 @@ def _describe_missing_metadata(old: PvcMetadata, planned: PvcMetadata, existing:
     if keys:
         cause = "it exists and is not changed" if existing else "the tool that owns the original could prune a copy"
         yield f"{', '.join(sorted(keys)[:MAX_OMITTED_KEYS])}{', ...' * (len(keys) > MAX_OMITTED_KEYS)}, because {cause}"
-    if existing is None and velero.EXCLUSION_LABEL in planned.labels:
-        yield f"{velero.EXCLUSION_LABEL}, because Velero would then leave the PVC out of its backups"
     if old.left_out:
         yield f"labels or annotations that were too large or invalid ({', '.join(old.left_out)})"
 
