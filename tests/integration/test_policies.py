@@ -291,7 +291,7 @@ def test_a_claim_that_is_not_bound_selects_nothing(api: KubeApi, namespace: Name
         claims = {"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}
         namespace.apply(policy(selector=claims))
         found = Operator(api, namespace).settle()
-        assert condition(found, "Stalled")["reason"] == "NothingSelected"
+        assert condition(found, "Ready")["reason"] == "NothingSelected"
     finally:
         namespace.run("delete", "pv", name, "--wait=false")
 
