@@ -97,7 +97,8 @@ class Alert:
 
     def states(self) -> list[str]:
         summary = RULES[self.name]["annotations"]["summary"]
-        labels = {"namespace": self.home.name, "name": NAME}
+        is_namespaced = "$labels.namespace" in summary  # a ClusterBackupBank is not called NAME
+        labels = {"namespace": self.home.name, "name": NAME} if is_namespaced else {}
         about = {label: value for label, value in labels.items() if f"$labels.{label} " in summary}
         return [each["state"] for each in self.monitored.prometheus.alerts(alertname=self.name, **about)]
 

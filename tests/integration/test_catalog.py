@@ -130,7 +130,8 @@ def test_what_is_hostile_is_inert_and_told(home: Namespace, operator: OperatorPr
     assert len(strange["status"]["volumeName"]) == 255
     assert strange["status"]["tags"] == {"argocd.argoproj.io/instance": "x"}
     labels = strange["metadata"]["labels"]
-    assert all(name.startswith("cinderbank.io/") for name in labels)
+    foreign = {name: value for name, value in labels.items() if not name.startswith("cinderbank.io/")}
+    assert foreign == {"velero.io/exclude-from-backup": "true"}
     assert "cinderbank.io/volume-name" not in labels
     assert "phase" not in found[BROKEN]["status"]
     assert condition(found[BROKEN], "Stalled")["reason"] == "DataCorrupt"
