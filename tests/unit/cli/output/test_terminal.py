@@ -16,8 +16,8 @@ from cinderbank.cli.progress import ProgressDisplay
 @pytest.mark.parametrize(
     ("typed", "offered"),
     [
-        ("re", "restore retry"),
-        ("-n shop res", "restore"),
+        ("re", "restore resume retry"),
+        ("-n shop res", "restore resume"),
         ("--context=paris -n shop restore --dr", "--dry-run"),
         ("-n ", ""),
         ("nothing ", ""),
