@@ -96,6 +96,7 @@ ALONE = {
     "flux": pytest("-s", "tests/e2e/test_flux.py"),
     "velero": pytest("-s", "tests/e2e/test_velero.py"),
     "failback": pytest("-s", "tests/e2e/test_failback.py"),
+    "move": pytest("-s", "tests/e2e/test_move.py"),
     "delta": pytest("-s", "tests/e2e/test_delta.py", "tests/e2e/test_delta_cleanup.py"),
     "standby": pytest("-s", "tests/e2e/test_standby.py"),
     "standby-etcd": pytest("-s", "tests/integration/test_standby_etcd.py"),

@@ -28,9 +28,9 @@ class User:
         self.home, self.folder = home, folder
         self.variables = {"KUBECONFIG": str(home.kubeconfig), "OS_CLIENT_CONFIG_FILE": "", **variables}
 
-    def runs(self, commands: str, **variables: str) -> str:
+    def runs(self, commands: str, *, code: int = 0, **variables: str) -> str:
         began_at, programs = time.monotonic(), (cli_program(self.folder), self.home.kubectl)
-        output = shell(f"exec 2>&1\n{commands}", self.folder, *programs, **(self.variables | variables))
+        output = shell(f"exec 2>&1\n{commands}", self.folder, *programs, code=code, **(self.variables | variables))
         print(f"$ {commands}\n{output}({time.monotonic() - began_at:.0f} s)")
         return output
 
