@@ -37,7 +37,8 @@ def print_move_plan(plan: MovePlan, source: Cluster, target: Cluster, arguments:
         rows += each.rows
         for label, text in each.warnings:
             subjects.setdefault(_with_context(text, each.target, arguments), []).append(label)
-    subjects["exists only at the target, and stays unchanged"] = plan.only_at_target
+    advice = "If the source has deleted it, delete it at the target first, or its outdated data gets new backups"
+    subjects[f"exists only at the target, and stays unchanged. {advice}"] = plan.only_at_target
     subjects["its volume is only reserved at the source, and does not move"] = plan.only_reserved
     warnings = [f"{', '.join(labels)}: {text}" for text, labels in subjects.items() if labels]
     new = [each.namespace for each in plan.namespaces if not each.target.bank.exists]
