@@ -61,7 +61,6 @@ def run_application(site, admin, home):
     written = write_data(site, home, *RECLAIM_POLICIES)
     home.patch("vbp", "db", {"spec": {"trigger": "at-a"}})
     wait_for_backups(home, "db", 2)
-    home.patch("vbp", "db", {"spec": {"trigger": None}})
     home.run("annotate", "--overwrite", "bank/cluster", f"{SYNC_ANNOTATION}=now")
     home.wait("bank", "cluster", lambda it: it["status"]["catalog"]["recoveryPoints"], seconds=LIMIT_SECONDS)
     return written
@@ -102,6 +101,7 @@ def recover(admin, velero_home, home, backup):
     assert admin.runs(CHECK).count("Completed") >= len(RECLAIM_POLICIES)
     assert names(home.items("vrs")) == reservations, "no old restore runs again"
     assert names(home.items("pv")) == reserved_volumes
+    assert "trigger" not in home.get("vbp", "db")["spec"]
     assert home.items("vbk") == []
 
 
