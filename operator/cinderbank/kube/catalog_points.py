@@ -10,14 +10,17 @@ from cinderbank.ports.bank import UnreadableBackup
 
 
 def read_recovery_point(point: RecoveryPoint) -> Point | None:
-    spec, status, ready = point.spec, point.status, point.condition("Ready")
-    key, snapshot_at = PointKey(spec.site, BackupId(spec.backup_id), VolumeId(spec.volume_id)), status.snapshot_time
+    spec = point.spec
+    status = point.status
+    ready = point.condition("Ready")
+    key = PointKey(spec.site, BackupId(spec.backup_id), VolumeId(spec.volume_id))
+    snapshot_at = status.snapshot_time
     if not all(key):
         return None
     if snapshot_at is None:
         return Point(
             key, begun_at(key.backup_id), unreadable=UnreadableBackup(ready.reason or "Pending", ready.message)
         )
-    fault, name = "" if ready.status == "True" else DAMAGED, status.volume_name or ""
-    details = name, status.backup_name or "", status.tags, status.lineage or {}
+    fault = "" if ready.status == "True" else DAMAGED
+    details = status.volume_name or "", status.backup_name or "", status.tags, status.lineage or {}
     return Point(key, snapshot_at, *details, fault=fault, fingerprint=status.fingerprint or "")

@@ -76,6 +76,7 @@ def move(arguments: argparse.Namespace) -> int:
     target = Cluster(_connect(arguments, arguments.to_context).api, source.namespace)
     if source.api.kubeconfig_warning:
         say(f"Warning: {source.api.kubeconfig_warning}")
+    say(f"Reading both sites. The operator of {arguments.to_context} plans the restores.")
     with ExitStack() as connections:
         plan = plan_move(source, target, request, Projects(connections))
         report.print_move_plan(plan, source, target, arguments)

@@ -68,7 +68,8 @@ def selecting_policies(
             return True
         return pattern_of(pattern).matches(restored)
 
-    directly, as_remaining = [], []
+    directly = []
+    as_remaining = []
     for policy in policies:
         selector = policy.spec.selector
         if policy.spec.suspend or policy.is_deleting or not selector or matches(selector.exclude):

@@ -92,12 +92,14 @@ class PreviewBackend(NamespaceBackend):
         ]
 
     def _status(self, spec: Raw) -> Raw:
-        source, chosen = spec["source"]["bank"], None
+        source = spec["source"]["bank"]
+        chosen = None
         if "selector" in source:
             wanted = RestoreSelector.read(source["selector"], "selector").to(BackupSelector)
             if isinstance(selection := self.bank.select(replace(wanted, with_history=True)), SelectionFailure):
                 return _failed_status(selection.reason, selection.message)
-            source, chosen = {"backupID": selection.backup_id, "site": selection.site}, selection
+            source = {"backupID": selection.backup_id, "site": selection.site}
+            chosen = selection
         if (found := self.bank.find(source["backupID"], source["site"])) is None:
             raise InvalidSpec(f"backup {source['backupID']} was just deleted", reason="BackupNotFound")
         named = {"backup_id": found.backup_id, "site": found.site, "snapshot_at": found.snapshot_at}
