@@ -6,7 +6,7 @@ Cinder, and images in bytes, as in Glance. Times are in UTC and have a time zone
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Generic, NamedTuple, NewType, TypeVar
@@ -158,6 +158,14 @@ class ServerFacts:
     disk_gib: int = field(default=0, compare=False, kw_only=True)
     """The flavor's root disk, or 0 if it is unknown or follows the image."""
     created_at: datetime | None = field(default=None, compare=False, kw_only=True)
+
+
+@dataclass(frozen=True, slots=True)
+class ServerList:
+    servers: Sequence[ServerFacts] = ()
+    """Those that Nova describes, sorted by name."""
+    unreachable_ids: tuple[str, ...] = ()
+    """The servers of cells that are down. They exist, and may have any name, metadata and volumes."""
 
 
 @dataclass(frozen=True, slots=True)

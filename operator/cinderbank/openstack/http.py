@@ -350,8 +350,16 @@ def _get(proxy: Proxy, path: str, call: Call, **options: Any) -> requests.Respon
 def list_items(
     proxy: Proxy, path: str, call: Call, *, key: str, params: Mapping[str, str], microversion: str | None = None
 ) -> Iterator[Mapping[str, Any]]:
-    """Yield all items of a list, page by page. The link to the next page is not followed, because behind a proxy its
-    host or scheme is often unreachable (Cinder's public_endpoint, Glance's enable_proxy_headers_parsing)."""
+    """Yield all items of a list, page by page."""
+    for page in list_pages(proxy, path, call, key=key, params=params, microversion=microversion):
+        yield from page
+
+
+def list_pages(
+    proxy: Proxy, path: str, call: Call, *, key: str, params: Mapping[str, str], microversion: str | None = None
+) -> Iterator[list[Mapping[str, Any]]]:
+    """Yield at least one page. The link to the next page is not followed, because behind a proxy its host or scheme is
+    often unreachable (Cinder's public_endpoint, Glance's enable_proxy_headers_parsing)."""
     marker: str | None = None
     seen_markers: set[str] = set()
     remaining_bytes = MAX_LISTING_BYTES
@@ -365,7 +373,7 @@ def list_items(
         items = body.get(key)
         if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
             raise protocol_error(call, f"`{key}` is not a list of objects")
-        yield from items
+        yield items
         if not items or not (body.get(f"{key}_links") or body.get("next")):
             return
         marker = items[-1].get("id")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from openstack.connection import Connection
@@ -19,8 +19,8 @@ from cinderbank.backup.server_metadata import (
     ServerDescription,
     is_first_disk,
 )
-from cinderbank.errors import CinderbankError, InvalidSpec, OverQuota, SourceGone
-from cinderbank.facts import Attachment, ImageId, ServerFacts, VolumeId
+from cinderbank.errors import CinderbankError, InvalidSpec, OverQuota, SourceGone, Unavailable, Unsupported
+from cinderbank.facts import Attachment, ImageId, ServerFacts, ServerList, VolumeId
 from cinderbank.openstack.cinder import OpenStackCinder
 from cinderbank.openstack.http import (
     Call,
@@ -29,6 +29,7 @@ from cinderbank.openstack.http import (
     error_for_response,
     is_uuid,
     list_items,
+    list_pages,
     optional_service,
     parse_created,
     read,
@@ -46,6 +47,8 @@ ATTACHED_VOLUMES_KEY = "os-extended-volumes:volumes_attached"
 TASK_STATE_KEY = "OS-EXT-STS:task_state"
 MICROVERSION = "2.47"
 """The first version in which a server shows the name and the size of its flavor."""
+_DOWN_CELL_MICROVERSION = "2.69"
+"""The first version that shows the servers of a cell that is down. Earlier ones omit them, or fail with 500."""
 
 
 class OpenStackNova:
@@ -89,6 +92,10 @@ class OpenStackNova:
         return ImageId(parse_created(response, call, lambda body: JsonBody(body, call).id("image_id")))
 
     def _find(self, server_id: str, microversion: str | None) -> ServerFacts | None:
+        server = self._read_server(server_id, microversion)
+        return None if server is None else _parse_server(server)
+
+    def _read_server(self, server_id: str, microversion: str | None) -> JsonBody | None:
         if not is_uuid(server_id):
             return None
         call = Call("read", f"server {server_id}")
@@ -96,12 +103,43 @@ class OpenStackNova:
             response = read(self._proxy, self._url(f"/servers/{server_id}", call), call, microversion=microversion)
         except SourceGone:
             return None
-        return _parse_server(JsonBody(response, call).inner("server"))
+        return JsonBody(response, call).inner("server")
 
     def servers(self) -> Sequence[ServerFacts]:
         call = Call("list", "the servers of the project")
         found = list_items(self._proxy, self._url("/servers/detail", call), call, key="servers", params={})
-        return sorted((_parse_server(JsonBody(each, call)) for each in found), key=lambda each: (each.name, each.id))
+        return _parse_server_list([JsonBody(each, call) for each in found]).servers
+
+    def list_servers(self, expected_ids: Collection[str] = ()) -> ServerList:
+        call = Call("list", "the servers of the project")
+        url = self._url("/servers/detail", call)
+        # Any parameter, even a limit, would make Nova omit the cells that are down.
+        pages = list_pages(self._proxy, url, call, key="servers", params={}, microversion=_DOWN_CELL_MICROVERSION)
+        try:
+            listed = [JsonBody(each, call) for each in next(pages)]
+        except Unsupported:  # 406 from a Nova before Stein
+            return ServerList(self.servers())
+        try:
+            later_pages = list(pages)
+        except CinderbankError:
+            # Nova may fail on a marker while a cell is down. But it gives that cell's servers only the room that all
+            # others leave on the first page. So if one is there, no server that it can describe is missing.
+            if not any(map(_is_unreachable, listed)):
+                raise
+            later_pages = [[]]
+        for page in later_pages:
+            listed += [JsonBody(each, call) for each in page]
+        if later_pages:
+            listed += self._read_unlisted({each.id() for each in listed}, expected_ids)
+        return _parse_server_list(listed)
+
+    def _read_unlisted(self, listed_ids: set[str], expected_ids: Collection[str]) -> list[JsonBody]:
+        """Return the unreachable servers for which the first page had no room, as far as their IDs are known."""
+        known_ids = set(expected_ids)
+        for volume in self._cinder.volumes():
+            known_ids.update(volume.server_ids)
+        found = [self._read_server(each, _DOWN_CELL_MICROVERSION) for each in sorted(known_ids - listed_ids)]
+        return [each for each in found if each is not None and _is_unreachable(each)]
 
     def attachment(self, server_id: str, volume_id: VolumeId, set_id: str) -> Attachment | None:
         server = self.find_server(server_id)
@@ -213,6 +251,26 @@ def _parse_ports(addresses: JsonBody, ids_by_mac: dict[str, str]) -> tuple[Port,
         Port(id=ids_by_mac.get(mac), network=network, mac_address=mac, addresses=tuple(ips[:MAX_LIST_ITEMS]))
         for (network, mac), ips in list(ports.items())[:MAX_SERVER_PORTS]
     )
+
+
+def unreachable_server_error(server_id: str) -> Unavailable:
+    return Unavailable(
+        f"Nova cannot describe server {server_id}, because its cell is down; try again later, or tell the cloud's"
+        " administrator"
+    )
+
+
+def _is_unreachable(server: JsonBody) -> bool:
+    """True for a server of a cell that is down. Others can be UNKNOWN too, but they have a name."""
+    return server.text("status") == "UNKNOWN" and not server.text("name")
+
+
+def _parse_server_list(listed: Sequence[JsonBody]) -> ServerList:
+    servers = [_parse_server(each) for each in listed if not _is_unreachable(each)]
+    servers.sort(key=lambda each: (each.name, each.id))
+    # If a cell fails while Nova reads it, some of its servers are listed in both ways.
+    unreachable_ids = {each.id() for each in listed} - {each.id for each in servers}
+    return ServerList(servers, tuple(sorted(unreachable_ids)))
 
 
 def _parse_server(server: JsonBody) -> ServerFacts:

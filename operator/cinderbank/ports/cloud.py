@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -15,6 +15,7 @@ from cinderbank.facts import (
     ImageFacts,
     ImageId,
     ServerFacts,
+    ServerList,
     SnapshotFacts,
     SnapshotId,
     UserMessage,
@@ -257,7 +258,11 @@ class Nova(Protocol):
         raises Conflict (the server's state or task), SourceGone, OverQuota."""
 
     def servers(self) -> Sequence[ServerFacts]:
-        """Return all servers of this project, sorted by name."""
+        """Return the servers of this project, sorted by name. Nova may leave out those of a cell that is down."""
+
+    def list_servers(self, expected_ids: Collection[str] = ()) -> ServerList:
+        """Return the servers of this project, and name those of cells that are down, if Nova has microversion 2.69.
+        If they do not fit into one page, only those in `expected_ids` or with a volume are certain to be named."""
 
     def attachment(self, server_id: str, volume_id: VolumeId, set_id: str) -> Attachment | None:
         """Return how the volume is attached to the server, or None if it is not or the server does not exist. `set_id`
