@@ -54,7 +54,7 @@ VOLUME_NAME_LABEL = f"{GROUP}/volume-name"
 DAMAGE_FOUND = "DamageFound"
 """Reason of the condition Ready of a damaged backup."""
 
-REVISION = 2
+REVISION = 3
 """Increment this for each new status field that existing RecoveryPoints need. Their backups are then read again."""
 
 MAX_TAGS = 32
@@ -62,7 +62,7 @@ MAX_TAG_NAME_LENGTH = 63
 MAX_TAGS_CHARACTERS = 4096
 """Limit for all tag names and values together, so that 10,000 RecoveryPoints fit into etcd whatever the bank holds."""
 MAX_SERVER_BYTES = 16 << 10
-"""A longer server description is omitted to save space in etcd. A server with 128 volumes takes 10 KiB."""
+"""A longer server description is cut or omitted to save space in etcd. A server with 128 volumes takes 10 KiB."""
 MAX_NAME_LENGTH = 255
 MAX_PVC_LENGTH = 63 + 1 + 253
 MAX_LINEAGE_LENGTH = 64
@@ -175,7 +175,7 @@ def point_status(
         volume_type=sanitize_text(backup.volume_type, MAX_NAME_LENGTH),
         bootable=backup.bootable,
         tags=sanitize_tags(backup.tags),
-        server=server if server and len(server.to_text().encode()) <= MAX_SERVER_BYTES else None,
+        server=server.within(MAX_SERVER_BYTES) if server else None,
         snapshot_time=backup.snapshot_at,
         size_gib=-(-backup.size_bytes >> 30),
         size_bytes=backup.size_bytes,

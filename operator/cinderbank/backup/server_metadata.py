@@ -6,6 +6,7 @@ It has neither user data nor metadata, because both often contain passwords. The
 from __future__ import annotations
 
 import re
+import unicodedata
 from collections.abc import Collection
 from typing import Annotated, Self
 
@@ -18,14 +19,20 @@ from cinderbank.model import ApiModel, CloudID, TruncateTo
 MAX_SERVER_VOLUMES = 128
 MAX_SERVER_PORTS = 32
 MAX_LIST_ITEMS = 16
+MAX_SECURITY_ITEMS = 128
 
 
 def is_first_disk(device: str) -> bool:
     return re.fullmatch("/dev/(xv|[vsh])da", device) is not None
 
 
+def _is_printable(character: str) -> bool:
+    """Unlike `str.isprintable`, accept all spaces, such as the wide one of a Japanese keyboard. Nova does too."""
+    return character.isprintable() or unicodedata.category(character) == "Zs"
+
+
 def _make_printable(text: str) -> str:
-    return "".join(each if each.isprintable() else "\N{REPLACEMENT CHARACTER}" for each in text)
+    return "".join(each if _is_printable(each) else "\N{REPLACEMENT CHARACTER}" for each in text)
 
 
 Name = Annotated[str, TruncateTo(255), AfterValidator(_make_printable)]
@@ -44,6 +51,26 @@ class Flavor(ApiModel):
     """Memory in MiB."""
 
 
+class AddressPair(ApiModel):
+    """An address that a port may use besides its own, such as a virtual IP."""
+
+    ip_address: Address
+    """IP address or CIDR."""
+    mac_address: Address | None = None
+    """MAC address. Unset if it is the port's own."""
+
+
+class PortSecurity(ApiModel):
+    """How Neutron filters the traffic of a port."""
+
+    enabled: bool
+    """False if port security is disabled, so that the port passes all traffic."""
+    groups: Annotated[tuple[Name, ...], Field(max_length=MAX_SECURITY_ITEMS)] = ()
+    """Names of the security groups. A group whose name is missing or ambiguous is listed by its ID."""
+    allowed_address_pairs: Annotated[tuple[AddressPair, ...], Field(max_length=MAX_SECURITY_ITEMS)] = ()
+    """The allowed address pairs."""
+
+
 class Port(ApiModel):
     """A network interface of a server."""
 
@@ -55,6 +82,8 @@ class Port(ApiModel):
     """MAC address."""
     addresses: Annotated[tuple[Address, ...], Field(max_length=MAX_LIST_ITEMS)] = ()
     """Fixed and floating IP addresses."""
+    security: PortSecurity | None = None
+    """Unset before version 0.6.0, if Neutron could not be read, or if a RecoveryPoint has no room for it."""
 
 
 class AttachedVolume(ApiModel):
@@ -91,9 +120,23 @@ class ServerDescription(ApiModel):
     key_name: Name | None = None
     """Name of the key pair."""
     security_groups: Annotated[tuple[Name, ...], Field(max_length=MAX_LIST_ITEMS)] = ()
-    """Names of the security groups."""
+    """Names of the security groups of all ports together."""
     ports: Annotated[tuple[Port, ...], Field(max_length=MAX_SERVER_PORTS)] = ()
     """The network interfaces."""
+    config_drive: bool | None = None
+    """True if the server has a config drive."""
+
+    @property
+    def size_bytes(self) -> int:
+        return len(self.to_text().encode())
+
+    def within(self, max_bytes: int) -> Self | None:
+        """Return the description, if necessary without the fields that a restore can do without. None if it is still
+        too long."""
+        ports = tuple(each.model_copy(update={"security": None}) for each in self.ports)
+        shorter = self.model_copy(update={"ports": ports})
+        shortest = shorter.model_copy(update={"config_drive": None})
+        return next((each for each in (self, shorter, shortest) if each.size_bytes <= max_bytes), None)
 
     @property
     def needed_volume_ids(self) -> tuple[str, ...]:

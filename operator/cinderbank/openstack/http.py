@@ -348,7 +348,7 @@ def _get(proxy: Proxy, path: str, call: Call, **options: Any) -> requests.Respon
 
 
 def list_items(
-    proxy: Proxy, path: str, call: Call, *, key: str, params: Mapping[str, str], microversion: str | None = None
+    proxy: Proxy, path: str, call: Call, *, key: str, params: Mapping[str, Any], microversion: str | None = None
 ) -> Iterator[Mapping[str, Any]]:
     """Yield all items of a list, page by page."""
     for page in list_pages(proxy, path, call, key=key, params=params, microversion=microversion):
@@ -356,7 +356,7 @@ def list_items(
 
 
 def list_pages(
-    proxy: Proxy, path: str, call: Call, *, key: str, params: Mapping[str, str], microversion: str | None = None
+    proxy: Proxy, path: str, call: Call, *, key: str, params: Mapping[str, Any], microversion: str | None = None
 ) -> Iterator[list[Mapping[str, Any]]]:
     """Yield at least one page. The link to the next page is not followed, because behind a proxy its host or scheme is
     often unreachable (Cinder's public_endpoint, Glance's enable_proxy_headers_parsing)."""

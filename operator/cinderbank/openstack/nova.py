@@ -37,6 +37,8 @@ from cinderbank.openstack.http import (
     translate_errors,
     write,
 )
+from cinderbank.openstack.neutron import OpenStackNeutron
+from cinderbank.openstack.port_description import describe_ports
 from cinderbank.openstack.token import Token
 from cinderbank.runs.intents import is_temporary
 
@@ -58,6 +60,7 @@ class OpenStackNova:
         self._proxy = optional_service(connection, "compute")
         self._glance = connection.image
         self._cinder = OpenStackCinder(connection)
+        self._neutron = OpenStackNeutron(connection)
         self._session = connection.session
 
     def find_server(self, server_id: str) -> ServerFacts | None:
@@ -162,6 +165,7 @@ class OpenStackNova:
                 ServerDescription(id=server.id, name=server.name, set_id=set_id, volumes=volumes),
                 False,
             )
+        details = describe_ports(self._neutron, details, server.project_id)
         in_cinder = []
         with suppress(CinderbankError):  # in doubt a volume is backed up
             for each in details.volumes:
@@ -205,6 +209,7 @@ class OpenStackNova:
             key_name=server.text("key_name") or None,
             security_groups=tuple(groups[:MAX_LIST_ITEMS]),
             ports=_parse_ports(server.inner("addresses"), port_ids),
+            config_drive="config_drive" in server.names() or None,
         )
         return details, bool(root)
 

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote
 
 from openstack.connection import Connection
 
+from cinderbank.backup.server_metadata import AddressPair
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.openstack.http import (
     Call,
@@ -24,12 +25,47 @@ from cinderbank.openstack.http import (
     translate_errors,
     write,
 )
+from cinderbank.openstack.neutron import Network, has_port_security
 
 MICROVERSION = "2.60"
 """The first version that accepts multi-attach volumes."""
 
 OWNER_FIELDS = {"network": "project_id", "image": "owner"}
 """By service: the field and filter that names the project of a resource."""
+
+_APIS = {
+    "flavor": ("compute", ""),
+    "image": ("image", "/v2"),
+    "network": ("network", "/v2.0"),
+    "security-group": ("network", "/v2.0"),
+}
+"""By kind of resource: its service, and the version in its path."""
+
+
+def address_pair_option(pair: AddressPair) -> str:
+    option = f"--allowed-address=ip-address={pair.ip_address}"
+    return f"{option},mac-address={pair.mac_address}" if pair.mac_address else option
+
+
+@dataclass(frozen=True, slots=True)
+class NewPort:
+    """A port that is created before its server."""
+
+    name: str
+    network: str
+    security_groups: Sequence[str]
+    port_security: bool | None
+    """None leaves it to the network."""
+    address_pairs: Sequence[AddressPair]
+
+    def command(self) -> str:
+        """Return the shell command that creates the port and prints its ID."""
+        options = [f"--network={self.network}"]
+        options += [f"--security-group={each}" for each in self.security_groups] or ["--no-security-group"]
+        if self.port_security is not None:
+            options.append("--enable-port-security" if self.port_security else "--disable-port-security")
+        options += map(address_pair_option, self.address_pairs)
+        return f"openstack port create {shlex.join([*options, '-f', 'value', '-c', 'id', self.name])}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +79,10 @@ class NewServer:
     networks: Sequence[str]
     security_groups: Sequence[str]
     key_name: str
+    ports: Sequence[NewPort] = ()
+    """Used instead of `networks` and `security_groups` if those cannot express the ports."""
+    config_drive: bool = False
+    metadata: Mapping[str, str] = field(default_factory=dict)
 
     def command(self, volume_ids: Sequence[str]) -> str:
         """Return the shell command that creates the server. No name can become an option or another command."""
@@ -51,13 +91,21 @@ class NewServer:
             f"--flavor={self.flavor}",
             f"--image={self.image}" if self.image else f"--volume={volume_ids[0]}",
             *(f"--block-device=uuid={each},source_type=volume,destination_type=volume" for each in data),
-            *([f"--network={each}" for each in self.networks] or ["--nic=none"]),
+            *(f"--network={each}" for each in self.networks),
+            *([] if self.networks or self.ports else ["--nic=none"]),
             *(f"--security-group={each}" for each in self.security_groups),
             *([f"--key-name={self.key_name}"] if self.key_name else []),
+            *(["--use-config-drive"] if self.config_drive else []),
+            *(f"--property={key}={value}" for key, value in self.metadata.items()),
         ]
-        return (
-            f"openstack --os-compute-api-version={MICROVERSION} server create {shlex.join([*options, '--', self.name])}"
-        )
+        parts = [
+            f"openstack --os-compute-api-version={MICROVERSION} server create {shlex.join(options)}",
+            # If a port cannot be created, the client refuses the empty option, and creates no server.
+            *(f'--port="$({each.command()})"' for each in self.ports),
+            shlex.join(["--", self.name]),
+        ]
+        separator = " \\\n    " if len(self.ports) > 1 else " "
+        return separator.join(parts)
 
 
 class ServerCreator:
@@ -70,25 +118,30 @@ class ServerCreator:
 
     def resolve(self, server: NewServer) -> dict[str, Any]:
         """Return the request for Nova, without volumes. Raises InvalidSpec for a name that this cloud lacks."""
-        networks = [{"uuid": self._find_id("network", "network", "/v2.0", it)} for it in server.networks]
-        groups = [{"name": self._find_id("security-group", "network", "/v2.0", it)} for it in server.security_groups]
+        networks = [{"uuid": self.find_id("network", it)} for it in server.networks]
+        group_ids = dict.fromkeys(self.find_id("security-group", it) for it in server.security_groups)
         request = {
             "name": server.name,
-            "flavorRef": self._find_id("flavor", "compute", "", server.flavor),
-            "imageRef": server.image and self._find_id("image", "image", "/v2", server.image),
+            "flavorRef": self.find_id("flavor", server.flavor),
+            "imageRef": server.image and self.find_id("image", server.image),
             "networks": networks or "none",
-            "security_groups": groups,
-            "key_name": server.key_name and self._require_key_pair(server.key_name),
+            "security_groups": [{"name": each} for each in group_ids],
+            "key_name": server.key_name and self.require_key_pair(server.key_name),
+            "config_drive": server.config_drive,
+            "metadata": dict(server.metadata),
         }
         return {key: value for key, value in request.items() if value}
 
-    def create(self, server: NewServer, volume_ids: Sequence[str]) -> str:
-        """Create the server and return its id without waiting. Not idempotent. The volumes outlive the server."""
+    def create(self, server: NewServer, volume_ids: Sequence[str], port_ids: Sequence[str] = ()) -> str:
+        """Create the server and return its id without waiting. Not idempotent. `port_ids` are those of
+        `server.ports`. They and the volumes outlive the server."""
         call = Call("create", f"server {server.name!r}", makes=True, bad_request=InvalidSpec)
         disks: list[dict[str, Any]] = [
             {"uuid": it, "source_type": "volume", "destination_type": "volume", "boot_index": -1} for it in volume_ids
         ]
         request = self.resolve(server)
+        if port_ids:
+            request["networks"] = [{"port": each} for each in port_ids]
         if server.image:
             disks.insert(0, {"uuid": request["imageRef"], "source_type": "image", "destination_type": "local"})
         disks[0]["boot_index"] = 0
@@ -105,30 +158,51 @@ class ServerCreator:
         fault = f": {server.inner('fault').text('message')}" if "fault" in server.names() else ""
         return sanitize(server.needed_text("status") + fault)
 
-    def _find_id(self, kind: str, service: str, version: str, name: str) -> str:
-        """Return the id of the only resource with this name or id. The project's own are preferred, because an
+    def project_id(self) -> str:
+        with translate_errors(Call("read", "the project of these credentials")):
+            return self._session.get_project_id() or ""
+
+    def find_id(self, kind: str, name: str) -> str:
+        """Return the ID of a flavor, image, network or security-group. Raises InvalidSpec unless exactly one matches."""
+        return JsonBody(self._find(kind, name), Call("find", f"{kind} {name!r}")).needed_text("id")
+
+    def find_network(self, name: str) -> Network:
+        call = Call("find", f"network {name!r}")
+        found = self._find("network", name)
+        auth: Any = self._session.auth
+        with translate_errors(call):
+            is_admin = "admin" in (auth.get_access(self._session).role_names or ())
+        return Network(
+            id=JsonBody(found, call).needed_text("id"),
+            has_port_security=has_port_security(found),
+            is_managed=is_admin or found.get("project_id") == self.project_id(),
+            has_subnet=found.get("subnets") != [],
+        )
+
+    def _find(self, kind: str, name: str) -> Mapping[str, Any]:
+        """Return the only resource with this name or id. The project's own are preferred, because an
         administrator sees those of all projects, and each has a security group `default`."""
         call = Call("find", f"{kind} {name!r}")
+        service, version = _APIS[kind]
         url = f"{self._endpoint(service, call).removesuffix(version)}{version}/{kind}s"
         # The id of a flavor may be any text.
         params = {} if kind == "flavor" else {"id" if is_uuid(name) else "name": name}
 
-        def list_ids(scope: dict[str, str]) -> list[str]:
+        def matches(scope: dict[str, str]) -> list[Mapping[str, Any]]:
             listed = list_items(
                 self._services[service], url, call, key=f"{kind.replace('-', '_')}s", params=params | scope
             )
-            matches = (it for it in listed if name in (it.get("id"), it.get("name")) and scope.items() <= it.items())
-            return [JsonBody(each, call).needed_text("id") for each in matches]
+            return [it for it in listed if name in (it.get("id"), it.get("name")) and scope.items() <= it.items()]
 
-        with translate_errors(call):
-            project = self._session.get_project_id() or ""
-        found = (list_ids({OWNER_FIELDS[service]: project}) if service in OWNER_FIELDS else []) or list_ids({})
+        own = matches({OWNER_FIELDS[service]: self.project_id()}) if service in OWNER_FIELDS else []
+        found = own or matches({})
         if len(found) != 1:
             amount = "more than one" if found else "no"
-            raise InvalidSpec(f"this project has {amount} {kind} {name!r}; choose one with --{kind}")
+            options = "--image" if kind == "image" else f"--map-{kind} or --{kind}"
+            raise InvalidSpec(f"this project has {amount} {kind} {name!r}; choose one with {options}")
         return found[0]
 
-    def _require_key_pair(self, name: str) -> str:
+    def require_key_pair(self, name: str) -> str:
         call = Call("find", f"key pair {name!r}")
         try:
             read(self._nova, f"{self._endpoint('compute', call)}/os-keypairs/{quote(name, safe='')}", call)

@@ -12,7 +12,7 @@ from itertools import islice
 from typing import Any
 
 from cinderbank.api.run_status import format_binary_size
-from cinderbank.cli.output.sanitize import Verbatim
+from cinderbank.cli.output.sanitize import Verbatim, to_printable
 
 JSON_VERSION = 1
 """The `version` in every JSON output. Within one version, fields are added and never changed."""
@@ -37,12 +37,19 @@ Row = Mapping[str, Any]
 
 def clean(text: str) -> str:
     """Replace control characters in a text from a bank, so that it cannot move the cursor of the terminal."""
-    return "".join(c if c.isprintable() else "?" for c in text)
+    return to_printable(text)
 
 
 def say(text: str) -> None:
     """Print a message that is not part of the result on stderr, with control characters replaced."""
     print(clean(text), file=sys.stderr, flush=True)
+
+
+def say_verbatim(text: str) -> None:
+    """Like `say`, for a text with names or a shell command: nothing in it is taken for advice and rewritten, and its
+    continuation lines are kept."""
+    continuation = " \\\n"
+    print(Verbatim(continuation.join(map(clean, text.split(continuation)))), file=sys.stderr, flush=True)
 
 
 def print_result(output: str, document: Row, columns: str, rows: Iterable[Row]) -> None:

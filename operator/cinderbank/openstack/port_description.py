@@ -1,0 +1,88 @@
+"""Adds what only Neutron knows to the description of a server: the security of each port, and their order."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping, Sequence
+
+from cinderbank.backup.server_metadata import MAX_SECURITY_ITEMS, Port, PortSecurity, ServerDescription
+from cinderbank.errors import CinderbankError, Unavailable, Unsupported
+from cinderbank.openstack.neutron import OpenStackNeutron, PortFacts
+
+log = logging.getLogger(__name__)
+
+_MAX_DESCRIPTION_BYTES = 128 << 10
+"""Half of what a manifest may hold."""
+
+
+def describe_ports(neutron: OpenStackNeutron, server: ServerDescription, project_id: str) -> ServerDescription:
+    """Return the description with the security of its ports. If that fails, warn and return it unchanged, because the
+    disks must still be backed up."""
+    if not server.ports:
+        return server
+    try:
+        return _read_ports(neutron, server, project_id)
+    except CinderbankError as error:
+        log.warning(
+            "server %s is backed up without the security groups that each port has in Neutron: %s", server.name, error
+        )
+        return server
+
+
+def _read_ports(neutron: OpenStackNeutron, server: ServerDescription, project_id: str) -> ServerDescription:
+    oldest_first = sorted(neutron.ports(device_id=server.id), key=lambda each: each.created_at)
+    names = neutron.group_names(project_id)
+    ports = [_with_security(each, _find_port(each, oldest_first), names) for each in server.ports]
+    ids_by_age = [each.id for each in oldest_first]
+    if left_out := sorted(set(ids_by_age) - {each.id for each in ports}):
+        log.warning(
+            "server %s is backed up without its ports %s: Nova shows no address for them, or it has too many",
+            server.name,
+            ", ".join(left_out),
+        )
+    described = server.model_copy(update={"ports": _in_guest_order(ports, ids_by_age)})
+    if described.size_bytes > _MAX_DESCRIPTION_BYTES:
+        raise Unsupported(f"they need more than {_MAX_DESCRIPTION_BYTES} bytes")
+    return described
+
+
+def _find_port(port: Port, in_neutron: Sequence[PortFacts]) -> PortFacts:
+    found = [each for each in in_neutron if each.mac_address == port.mac_address]
+    if len(found) > 1:  # a MAC address is unique only within its network
+        found = [each for each in found if each.addresses.intersection(port.addresses)]
+    if len(found) != 1:
+        raise Unavailable(f"it has {len(found)} ports with the MAC address {port.mac_address}")
+    return found[0]
+
+
+def _with_security(port: Port, facts: PortFacts, group_names: Mapping[str, str]) -> Port:
+    settings = facts.settings
+    if max(len(settings.group_ids), len(settings.address_pairs)) > MAX_SECURITY_ITEMS:
+        raise Unsupported(f"port {facts.id} has more than {MAX_SECURITY_ITEMS} groups or address pairs")
+    security = PortSecurity(
+        enabled=settings.has_port_security,
+        groups=tuple(sorted(group_names.get(each, each) for each in settings.group_ids)),
+        allowed_address_pairs=tuple(sorted(settings.address_pairs, key=str)),
+    )
+    return Port(
+        id=facts.id,
+        network=port.network or settings.network_id,
+        mac_address=port.mac_address,
+        addresses=port.addresses,
+        security=security,
+    )
+
+
+def _in_guest_order(ports: Sequence[Port], ids_by_age: Sequence[str | None]) -> tuple[Port, ...]:
+    """Undo Nova's grouping by network. No API shows a member the order of the interfaces. Nova's list gives the order
+    within each network, and that of the networks' first ports. Where that leaves a choice, the older port is first."""
+    waiting: dict[str, list[Port]] = {}
+    for port in ports:
+        waiting.setdefault(port.network, []).append(port)
+    ordered: list[Port] = []
+    while len(ordered) < len(ports):
+        begun_networks = len({each.network for each in ordered})
+        candidates = [queue[0] for queue in list(waiting.values())[: begun_networks + 1] if queue]
+        oldest = min(candidates, key=lambda each: ids_by_age.index(each.id))
+        ordered.append(waiting[oldest.network].pop(0))
+    return tuple(ordered)

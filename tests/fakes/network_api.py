@@ -1,0 +1,91 @@
+"""Neutron's API as a member sees it with the default policy. tests/contract/openstack/test_server_ports.py checks it."""
+
+from datetime import timedelta
+from itertools import count
+from uuid import uuid4
+
+from tests.fakes.clock import START
+from tests.unit.openstack.cloud import PROJECT, Answer
+
+OTHER_PROJECT = "f" * 32
+SECURITY = "port_security_enabled"
+PAIRS = "allowed_address_pairs"
+
+
+def refusal(status, kind):
+    return Answer(status, {"NeutronError": {"type": kind, "message": kind, "detail": ""}})
+
+
+def named(things, name):
+    return next(each for each in things.values() if name in (each["id"], each["name"]))
+
+
+def _add(things, fields):
+    made = {"id": str(uuid4()), "name": "", "description": "", "project_id": PROJECT} | fields
+    return things.setdefault(made["id"], made)
+
+
+class NetworkApi:
+    def __init__(self):
+        self.networks = {}
+        self.groups = {}
+        self.ports = {}
+        self._numbers = count(1)
+        self.add_group("default")
+
+    def add_network(self, name, **fields):
+        """With another `project_id`, it is a shared network."""
+        return _add(self.networks, {"name": name, SECURITY: True, "subnets": [str(uuid4())]} | fields)
+
+    def add_group(self, name, **fields):
+        return _add(self.groups, {"name": name} | fields)
+
+    def add_port(self, network, groups=None, **fields):
+        """Takes names or IDs. Each port is a second younger than the last."""
+        network = named(self.networks, network)
+        number = next(self._numbers)
+        port = {
+            "network_id": network["id"],
+            "device_id": "",
+            "mac_address": f"fa:16:3e:00:{number // 256:02x}:{number % 256:02x}",
+            "fixed_ips": [{"ip_address": f"10.0.{number // 256}.{number % 256}"}],
+            "created_at": f"{START + timedelta(seconds=number):%FT%TZ}",
+            SECURITY: network[SECURITY],
+        } | fields
+        if groups is None:
+            groups = ["default"] if port[SECURITY] else []
+        port["security_groups"] = [named(self.groups, each)["id"] for each in groups]
+        port[PAIRS] = [{"mac_address": port["mac_address"]} | each for each in fields.get(PAIRS, ())]
+        return _add(self.ports, port)
+
+    def answer(self, request):
+        kind, _, key = request.path.removeprefix("/network/v2.0/").partition("/")
+        things = {"networks": self.networks, "security-groups": self.groups, "ports": self.ports}.get(kind)
+        if things is None or (key and key not in things):
+            return refusal(404, "NotFound")
+        plural = kind.replace("-", "_")
+        if request.method == "POST":
+            return self._create_port(request.json["port"])
+        if request.method == "DELETE":
+            del things[key]
+            return Answer(204)
+        if request.method == "PUT":
+            things[key] |= request.json["port"]
+        if key:
+            return Answer(body={plural[:-1]: things[key]})
+        wanted = {name: value for name, value in request.query.items() if name != "fields"}
+        return Answer(body={plural: [each for _, each in sorted(things.items()) if wanted.items() <= each.items()]})
+
+    def _create_port(self, asked):
+        network = self.networks.get(asked.pop("network_id"))
+        groups = asked.pop("security_groups", None)
+        if network is None or not set(groups or ()) <= self.groups.keys():
+            return refusal(404, "NotFound")
+        if network["project_id"] != PROJECT and asked.keys() & {SECURITY, PAIRS}:
+            return refusal(403, "PolicyNotAuthorized")
+        if not asked.get(SECURITY, network[SECURITY]):
+            if asked.get(PAIRS):
+                return refusal(409, "AddressPairAndPortSecurityRequired")
+            if groups:
+                return refusal(400, "PortSecurityAndIPRequiredForSecurityGroups")
+        return Answer(201, {"port": self.add_port(network["id"], groups, **asked)})
