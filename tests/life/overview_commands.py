@@ -41,6 +41,18 @@ def lists_lead_with_the_namespace_and_the_pvc(site):
     assert "Omit --all-namespaces" in site.team("get -A", 66).text
 
 
+def a_team_checks_the_age_of_its_backups_without_the_cloud(site):
+    site.add_pvc("team", "logs", "lines")
+    site.run(2 * MINUTE)
+    assert "2 checked, 0 overdue" in site.team("get volumes --max-age 1h").text
+    text = site.team("get volumes --max-age 1m", 1).text
+    assert "PVC team/data" in text and "PVC team/logs" in text and "shop" not in text
+    site.team("get volumes --max-age 5m --exclude data")
+    for command in ("backup", "schedule"):
+        assert "protects only PVCs" in site.team(f"{command} --all-volumes --server *", 64).text
+    assert not site.refused, site.refused
+
+
 def diverged_pvcs_are_a_problem_of_a_cluster_that_stays_protected(site):
     (folder := site.folder / "b").mkdir()
     other = SharedCluster(site.clock, folder, seed=2)

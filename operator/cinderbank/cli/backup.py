@@ -6,7 +6,7 @@ import argparse
 import secrets
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import asdict
+from dataclasses import asdict, dataclass, field
 
 from cinderbank.cli import kube_context
 from cinderbank.cli.backends.in_cluster import OperatorBackend
@@ -19,17 +19,26 @@ from cinderbank.cli.restore.confirm import print_plan
 from cinderbank.cli.volume_lookup import VolumeLookup, find_volumes, project_if_reachable
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.cluster import new_object, value_at
+from cinderbank.client.exclusion import Exclusion
 from cinderbank.client.pvc.lookup import select_by_labels, unbound_pvcs
 from cinderbank.client.restore.plan import PlanTable
 from cinderbank.client.run_specs import UserBackupRequest, backup_spec, backup_specs
 from cinderbank.client.spec_overrides import deep_merge
-from cinderbank.errors import InvalidSpec, SourceGone, format_names
+from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone, Unavailable, format_names
 from cinderbank.facts import GIB, VolumeFacts
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw
 from cinderbank.lineage import BATCH_TAG, RUN_SIZE_TAG, root_disk_id
 from cinderbank.policy.volume_selection import Pattern, select_volumes
 
 MAX_BACKUP_TAGS = 32
+
+
+@dataclass(frozen=True, slots=True)
+class _Sources:
+    lookup: VolumeLookup
+    of_servers: dict[str, Raw] = field(default_factory=dict)
+    """See `ServerPlan.backups`."""
+    skipped: dict[str, ObjectProblem] = field(default_factory=dict)
 
 
 @options(
@@ -46,7 +55,12 @@ MAX_BACKUP_TAGS = 32
         action="store_true",
         help="with --server: also back up a root disk that is not a volume; some clouds suspend the guest for that",
     ),
-    Option("--all-volumes", was="--all", action="store_true", help="back up every volume of the project"),
+    Option(
+        "--all-volumes",
+        was="--all",
+        action="store_true",
+        help="back up every volume of the project; with --server, each that is not in the set of a server",
+    ),
     list_option(
         "--exclude",
         "with --all-volumes or --server: skip the volumes or servers with this ID, name or pattern, such as 'scratch-*'",
@@ -69,9 +83,9 @@ def backup(arguments: argparse.Namespace) -> int:
       cinderbank backup db logs --wait
       cinderbank backup --pvc data-postgres-0 --tag before=upgrade
       cinderbank backup --all-volumes --bank bank.yaml --os-cloud paris
-      cinderbank backup --server '*' --root-disk --bank bank.yaml
+      cinderbank backup --all-volumes --server '*' --root-disk --bank bank.yaml
     """
-    has_names = arguments.volumes or arguments.claim or arguments.selector or arguments.server
+    has_names = arguments.volumes or arguments.claim or arguments.selector
     if arguments.all and has_names:
         raise InvalidSpec("specify --all-volumes or names, not both")
     if arguments.exclude and not (arguments.all or arguments.server):
@@ -85,18 +99,19 @@ def backup(arguments: argparse.Namespace) -> int:
             arguments.claim = [*arguments.claim, *selected]
         request, bank, credentials = request_of(UserBackupRequest, arguments), backend.bank_name, backend.credentials
         specs = backup_specs(request, bank, credentials)
-        if not (has_names or arguments.all):
+        if not (has_names or arguments.all or arguments.server):
             raise InvalidSpec("name what to back up, or use --all-volumes; `cinderbank backup --help` has examples")
         backend.require_writable(backup_spec(request, {}, bank, credentials))
-        of_servers, skipped = _plan_servers(backend, arguments) if arguments.server else ({}, {})
-        skipped |= unusable
-        for label, fields in of_servers.items():
+        sources = _find_sources(backend, arguments)
+        lookup = sources.lookup
+        skipped = sources.skipped | unusable
+        for label, fields in sources.of_servers.items():
             specs[label] = fields | backup_spec(request, fields["source"], bank, credentials)
-        lookup = _look_up_sources(backend, arguments)
         if arguments.all:
-            specs = {key: backup_spec(request, {"volumeID": key}, bank, credentials) for key in lookup.volumes}
+            specs |= {key: backup_spec(request, {"volumeID": key}, bank, credentials) for key in lookup.volumes}
         problems = {label: it for label, it in lookup.problems.items() if not _is_resumable(backend, specs[label])}
-        if arguments.dry_run or problems:
+        has_work = specs or backend.has_interrupted_runs()
+        if arguments.dry_run or problems or not has_work:
             return _print_plan(specs, lookup, problems | skipped, arguments)
         kube_context.announce()
         if lookup.project:
@@ -117,8 +132,35 @@ def backup(arguments: argparse.Namespace) -> int:
         return backend.start_backups(orders, skipped) or (FAILED if skipped else OK)
 
 
-def _plan_servers(backend: Backend, arguments: argparse.Namespace) -> tuple[dict[str, Raw], dict[str, ObjectProblem]]:
-    """Return the fields of the servers' backups, and why others are skipped. Raise if there is nothing to do."""
+def _find_sources(backend: Backend, arguments: argparse.Namespace) -> _Sources:
+    if not arguments.server:
+        return _Sources(_look_up_sources(backend, arguments))
+    return _plan_project(backend, arguments) if arguments.all else _plan_servers(backend, arguments)
+
+
+def _plan_project(backend: Backend, arguments: argparse.Namespace) -> _Sources:
+    """Divide the project into the sets of servers and single volumes. Raises InvalidSpec if it has neither."""
+    from cinderbank.cli.server_backups import plan_project  # its SDK takes a second to load
+
+    cloud = backend.cloud()  # first, because it refuses the credentials of a ClusterBackupBank
+    project = backend.project()
+    plan = plan_project(
+        arguments.server,
+        cloud,
+        project.volumes,
+        Exclusion(arguments.exclude),
+        root_disk=bool(vars(arguments).get("root_disk")),
+        needs_named=not backend.is_local,
+    )
+    if not (plan.backups or plan.singles or plan.errors or backend.has_interrupted_runs()):
+        raise InvalidSpec(f"there is no volume and no server to back up in {project.whereabouts}")
+    lookup = VolumeLookup(project, {each.id: each for each in plan.singles}, {})
+    skipped = _report_skipped(plan.errors, "gets no set, so any volumes that it has are backed up singly")
+    return _Sources(lookup, plan.backups, skipped)
+
+
+def _plan_servers(backend: Backend, arguments: argparse.Namespace) -> _Sources:
+    """Plan the sets of the servers, and look up the other names. Raise if a mistake leaves nothing to do."""
     from cinderbank.cli.server_backups import plan_servers  # its SDK takes a second to load
 
     root_disk = bool(vars(arguments).get("root_disk"))
@@ -129,13 +171,24 @@ def _plan_servers(backend: Backend, arguments: argparse.Namespace) -> tuple[dict
         needs_named=not backend.is_local,
         excluded=arguments.exclude,
     )
-    if not (plan.backups or arguments.volumes or arguments.claim or backend.has_interrupted_runs()):
+    is_cell_down = any(isinstance(each, Unavailable) for each in plan.errors.values())
+    if not (plan.backups or is_cell_down or arguments.volumes or arguments.claim or backend.has_interrupted_runs()):
         raise next(iter(plan.errors.values()))
-    for name, error in plan.errors.items():
-        say(f"Warning: server {name} is not backed up: {error.message}.")
-    action = "Correct the server or --server, and run the command again."
-    problems = {f"server/{name}": ObjectProblem(it.reason, it.message, "", action) for name, it in plan.errors.items()}
-    return plan.backups, problems
+    skipped = _report_skipped(plan.errors, "is not backed up")
+    return _Sources(_look_up_sources(backend, arguments), plan.backups, skipped)
+
+
+def _report_skipped(errors: Mapping[str, CinderbankError], consequence: str) -> dict[str, ObjectProblem]:
+    """Warn of each skipped server now, and return the problems for the report at the end."""
+    problems = {}
+    for name, error in errors.items():
+        say(f"Warning: server {name} {consequence}: {error.message}.")
+        if isinstance(error, Unavailable):
+            action = "Run the command again when Nova works."
+        else:
+            action = "Correct the server or --server, and run the command again."
+        problems[f"server/{name}"] = ObjectProblem(error.reason, error.message, "", action)
+    return problems
 
 
 def _look_up_sources(backend: Backend, arguments: argparse.Namespace) -> VolumeLookup:
@@ -143,7 +196,7 @@ def _look_up_sources(backend: Backend, arguments: argparse.Namespace) -> VolumeL
     if arguments.all:
         project = backend.project()
         return VolumeLookup(project, _select_all_volumes(project, arguments.exclude), {})
-    if any(field.removeprefix("spec.").startswith(("source", "backupID", "cloudCred")) for field, _ in arguments.set):
+    if any(path.removeprefix("spec.").startswith(("source", "backupID", "cloudCred")) for path, _ in arguments.set):
         return VolumeLookup(None, {}, {})  # with --set, the names may be only labels, or belong to another project
     if arguments.volumes:
         lookup = find_volumes(backend, "backup", arguments.volumes)
@@ -193,7 +246,7 @@ def _plan_columns(rows: list[Row]) -> str:
 
 def _plan_row(label: str, volume: VolumeFacts | None, spec: Raw) -> Row:
     if volume is None:
-        source = spec["source"] if "server" in spec else {}
+        source = spec["source"] if "server" in spec or "rootDiskOf" in spec["source"] else {}
         volume_id = root_disk_id(source["rootDiskOf"]) if "rootDiskOf" in source else source.get("volumeID")
         pvc = value_at(spec, "source.persistentVolumeClaim.name")
         return {"volume": label, "volumeID": volume_id, "sizeBytes": None, "claim": pvc}

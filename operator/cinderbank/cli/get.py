@@ -17,7 +17,7 @@ from cinderbank.cli.cluster_banks import (
     show_cluster_banks,
     warn_if_operator_is_down,
 )
-from cinderbank.cli.command import CLUSTER, OUTPUT, Option, options
+from cinderbank.cli.command import CLUSTER, OUTPUT, Option, duration_arg, list_option, options
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.get_volumes import get_volumes, warn_of_root_disks
 from cinderbank.cli.object_lookup import (
@@ -60,6 +60,13 @@ class _Overview:
         "names", nargs="*", metavar="NAME", help="only objects with this name, or of the volume with this name or ID"
     ),
     Option("--problems", action="store_true", help="only objects that have failed or need attention"),
+    Option(
+        "--max-age",
+        type=duration_arg,
+        metavar="DURATION",
+        help="for volumes: fail if a volume or root disk has no good backup this recent, such as 26h",
+    ),
+    list_option("--exclude", "for volumes: leave out the volumes, PVCs and servers with this ID, name or pattern"),
     Option("-l", "--selector", default="", metavar="LABELS", help="only objects with these labels, as in kubectl"),
     Option("-A", "--all-namespaces", action="store_true", help="list the objects of all namespaces"),
     Option(
@@ -85,6 +92,7 @@ def get(arguments: argparse.Namespace) -> int:
     Examples:
       cinderbank get
       cinderbank get volumes
+      cinderbank get volumes --max-age 26h --exclude 'scratch-*'
       cinderbank get points db
     """
     word, _, name = (arguments.kind or "").partition("/")
@@ -94,6 +102,8 @@ def get(arguments: argparse.Namespace) -> int:
         raise InvalidSpec(
             "--bank, --os-cloud and --credentials are for `get volumes`; `cinderbank bank list` lists a bank"
         )
+    if vars(arguments).get("max_age") or vars(arguments).get("exclude"):
+        raise InvalidSpec("--max-age and --exclude are for `get volumes`")
     if word.lower() in CLUSTER_BANK_WORDS:
         return show_cluster_banks({name, *arguments.names} - {""}, arguments)
     kinds = [parse_kind(word)] if word else [kind for kind in KIND_WORDS if kind != RECOVERY_POINT]

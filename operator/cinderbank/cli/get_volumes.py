@@ -3,22 +3,34 @@
 from __future__ import annotations
 
 import argparse
+import sys
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from datetime import UTC, datetime
+from dataclasses import asdict, dataclass
+from datetime import UTC, datetime, timedelta
 
 from cinderbank.api.suspension import NAMESPACE_SUSPENDED, SUSPENDED_IN_USE, reports_suspension
 from cinderbank.api.view import BackupBank, RecoveryPoint, VolumeBackupPolicy
 from cinderbank.bank.catalog.selector import Point, group_by_volume
 from cinderbank.cli.backends.in_cluster import OperatorBackend
-from cinderbank.cli.backends.interface import Backend
+from cinderbank.cli.backends.interface import Backend, ProjectVolumes
 from cinderbank.cli.backends.select import open_backend
-from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import Row, print_json, print_table, say
 from cinderbank.cli.protection_report import print_retained
+from cinderbank.cli.volume_check import (
+    AgeVerdict,
+    Disks,
+    bank_problems,
+    judge_disks,
+    read_project_disks,
+    read_team_disks,
+)
 from cinderbank.cli.volume_lookup import project_if_reachable
+from cinderbank.client.advice import explain_reason
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin
 from cinderbank.client.cluster import Cluster, value_at
+from cinderbank.client.exclusion import Exclusion
 from cinderbank.client.protection import HARMLESS_STATES, best_verdicts
 from cinderbank.client.pvc.retained_volumes import Retained, find_retained
 from cinderbank.client.root_disks import is_root_disk, left_out_warning
@@ -30,47 +42,153 @@ from cinderbank.kube.pvc.client import quantity_bytes
 from cinderbank.lineage import source_pvc
 from cinderbank.runs.intents import is_temporary
 
-COLUMNS = "claim name volumeID sizeBytes status protection policies site newestAt origin"
+COLUMNS = "claim name volumeID sizeBytes status protection policies site newestAt overdue origin"
+_ROOT_DISK = "root disk"
+
+
+@dataclass
+class _Listing:
+    project: ProjectVolumes | None
+    history: Sequence[Point]
+    rows: list[Row]
+    disks: Disks
+    retained: Sequence[Retained] = ()
 
 
 def get_volumes(names: set[str], arguments: argparse.Namespace) -> int:
-    """Print the project's volumes, then those only in the bank. --problems selects those that lack a backup."""
+    """Print the project's volumes, then those only in the bank. --problems selects those that lack a backup. With
+    --max-age, succeed only if each existing disk is known to be new or to have a recent good backup."""
     if arguments.all_namespaces or arguments.selector:
         raise InvalidSpec("volumes belong to a project, and have no labels; omit --all-namespaces and --selector")
-    retained: list[Retained] = []
+    max_age: timedelta | None = vars(arguments).get("max_age")
+    exclusion = Exclusion(vars(arguments).get("exclude", ()))
     with open_backend(arguments) as backend:
-        project = project_if_reachable(backend)
-        present = [each for each in project.volumes if not is_temporary(each)] if project else []
-        rows = _build_rows(backend, present, is_complete=project is not None)
-        if isinstance(backend, OperatorBackend):
-            banks = list(backend.cluster.all(BACKUP_BANK))
-            retained = find_retained(backend.cluster, banks)
+        listing = _read_listing(backend, exclusion, is_check=max_age is not None)
+        rows = _select_rows(listing, names, exclusion)
+        if max_age:
+            _require_existing(names, listing)
+            return _check_ages(backend, listing, rows, max_age, arguments)
+    for gap in listing.disks.gaps.values():
+        say(f"Warning: --exclude may miss the volumes of servers: {gap.message}.")
+    _print_rows(listing, list(filter(_has_problem, rows)) if arguments.problems else rows, arguments, {})
+    return OK
+
+
+def _read_listing(backend: Backend, exclusion: Exclusion, *, is_check: bool) -> _Listing:
+    """Read the cloud and the bank. A list can do without one of them, but a check raises their errors."""
+    needs_cloud = is_check and "clusterBank" not in backend.credentials
+    project = backend.project() if needs_cloud else project_if_reachable(backend)
+    history = backend.history() if is_check else _load_history(backend)
+    present = [each for each in project.volumes if not is_temporary(each)] if project else []
+    disks = Disks(present)
+    if project and (is_check or exclusion.words):
+        disks = read_project_disks(backend, present, history, exclusion)
+    rows = _build_rows(backend, history, present, disks.root_disks if is_check else [], is_complete=project is not None)
+    retained: list[Retained] = []
+    if isinstance(backend, OperatorBackend):
+        banks = list(backend.cluster.all(BACKUP_BANK))
+        retained = find_retained(backend.cluster, banks)
+        if project is None:
+            rows = _without_cloud(backend, rows, banks, retained)
+        if is_check:
+            # From the same list as the rows, so that each PVC of its report has a row.
+            bank = BackupBank(next((raw for raw in banks if raw["metadata"]["name"] == backend.bank_name), None))
             if project is None:
-                rows = _without_cloud(backend, rows, banks, retained)
-            policies = list(backend.cluster.all(VOLUME_BACKUP_POLICY))
-            rows = _with_protection(rows, banks, policies)
-            say(backend.catalog_state())
-            warn_of_root_disks(policies)
-        for each in backend.gaps():
-            say(f"Warning: {each.message}")
-    rows = [row for row in rows if not names or names & _names_in_row(row)]
+                disks = read_team_disks(backend.cluster, bank, exclusion)
+            disks.gaps |= bank_problems(bank)
+        policies = list(backend.cluster.all(VOLUME_BACKUP_POLICY))
+        rows = _with_protection(rows, banks, policies)
+        say(backend.catalog_state())
+        warn_of_root_disks(policies)
+    for each in backend.gaps():
+        say(f"Warning: {each.message}")
+    return _Listing(project, history, rows, disks, retained)
+
+
+def _select_rows(listing: _Listing, names: set[str], exclusion: Exclusion) -> list[Row]:
+    """Return the rows with one of the names, or all, without the excluded ones. Raises SourceGone."""
+    rows = [row for row in listing.rows if not names or names & _names_in_row(row)]
+    _require_names(names, rows, "volume")
+    disks = listing.disks
+    if warning := exclusion.pvc_warning(disks.volumes, disks.servers):
+        say(f"Warning: {warning}")
+    of_servers = {each.id for each in exclusion.disks_of_servers(disks.all, disks.servers)}
+    return [row for row in rows if row["volumeID"] not in of_servers and not _is_excluded(row, exclusion)]
+
+
+def _require_names(names: set[str], rows: Iterable[Row], noun: str) -> None:
     if missing := names.difference(*map(_names_in_row, rows)):
-        raise SourceGone(f"no volume matches {', '.join(sorted(missing))}")
-    if arguments.problems:
-        rows = [row for row in rows if _has_problem(row)]
+        raise SourceGone(f"no {noun} matches {', '.join(sorted(missing))}")
+
+
+def _require_existing(names: set[str], listing: _Listing) -> None:
+    """Raise SourceGone for a name that only backups have, because its check would pass forever."""
+    if not listing.disks.gaps:
+        existing = {each.id for each in listing.disks.all}
+        _require_names(names, (row for row in listing.rows if row["volumeID"] in existing), "existing volume")
+
+
+def _is_excluded(row: Row, exclusion: Exclusion) -> bool:
+    names = _names_in_row(row) - {row["volumeID"], ""}  # a pattern such as 'db*' must not match an ID by chance
+    return exclusion.matches_id(row["volumeID"]) or any(map(exclusion.matches_name, names))
+
+
+def _check_ages(
+    backend: Backend, listing: _Listing, rows: Sequence[Row], max_age: timedelta, arguments: argparse.Namespace
+) -> int:
+    """Print the rows with their verdicts, name each problem, and return the exit code."""
+    shown = {row["volumeID"] for row in rows}
+    verdicts = judge_disks(backend, [each for each in listing.disks.all if each.id in shown], listing.history, max_age)
+    rows = [_with_verdict(row, verdicts.get(row["volumeID"])) for row in rows]
+    overdue = [row for row in rows if row["overdue"]]
+    problems = dict(listing.disks.gaps)
+    for row in overdue:
+        message = f"{_describe_disk(row)} {verdicts[row['volumeID']].why_overdue}"
+        problems[f"volume/{row['volumeID']}"] = explain_reason("NoRecentBackup", message)
+    report = {"problems": [{"name": name, **asdict(problem)} for name, problem in problems.items()]}
+    _print_rows(listing, overdue if arguments.problems else rows, arguments, report)
+    sys.stdout.flush()
+    for problem in problems.values():
+        say(f"Problem: {problem.message}.")
+    summary = f"Volumes and root disks: {len(verdicts)} checked, {len(overdue)} overdue."
+    say(f"{summary} The check is incomplete." if listing.disks.gaps else summary)
+    return FAILED if problems else OK
+
+
+def _with_verdict(row: Row, verdict: AgeVerdict | None) -> Row:
+    if verdict is None:
+        return {**row, "overdue": None}
+    good = verdict.newest_good
+    return {
+        **row,
+        "site": good.key.site if good else row["site"],
+        "newestAt": good and good.at,
+        "backupID": good and good.key.backup_id,
+        "overdue": bool(verdict.why_overdue),
+    }
+
+
+def _describe_disk(row: Row) -> str:
+    if row["claim"]:
+        return f"PVC {row['claim']} ({row['volumeID']})"
+    noun = _ROOT_DISK if row["status"] == _ROOT_DISK else "volume"
+    return f"{noun} {row['name']} ({row['volumeID']})" if row["name"] else f"{noun} {row['volumeID']}"
+
+
+def _print_rows(listing: _Listing, rows: Sequence[Row], arguments: argparse.Namespace, json_fields: Row) -> None:
+    project = listing.project
     if arguments.output == "json":
-        print_json({"cloud": project and project.whereabouts, "volumes": rows})
-        return OK
+        print_json({"cloud": project and project.whereabouts, "volumes": rows, **json_fields})
+        return
     if project:
         say(f"Cloud: {project.whereabouts}")
-    unused = {"claim", "status", "protection", "policies", "origin"}
+    unused = {"claim", "status", "protection", "policies", "overdue", "origin"}
     for row in rows:
-        unused = {name for name in unused if not row[name]}
+        unused = {name for name in unused if not row.get(name)}
     if not print_table(" ".join(name for name in COLUMNS.split() if name not in unused), rows):
         say("Nothing was found.")
     shown = {row["volumeID"] for row in rows}
-    print_retained([each for each in retained if each.volume_id in shown])
-    return OK
+    print_retained([each for each in listing.retained if each.volume_id in shown])
 
 
 def warn_of_root_disks(objects: Iterable[Raw]) -> None:
@@ -137,10 +255,20 @@ def _names_in_row(row: Row) -> set[str]:
     return {row["name"], row["volumeID"], row["claim"], row["claim"].partition("/")[2]}
 
 
-def _build_rows(backend: Backend, present: Sequence[VolumeFacts], *, is_complete: bool) -> list[Row]:
-    history = group_by_volume(_load_history(backend))
+def _build_rows(
+    backend: Backend,
+    points: Sequence[Point],
+    present: Sequence[VolumeFacts],
+    root_disks: Sequence[VolumeFacts],
+    *,
+    is_complete: bool,
+) -> list[Row]:
+    history = group_by_volume(points)
     by_id = {volume_id: own for (_, volume_id), own in sorted(history.items(), key=lambda it: it[1][0].rank)}
     disks = {key: own[0].name for key, own in by_id.items() if is_root_disk(key, own[0].name)}
+    for disk in root_disks:  # it may have no backup, or its server a new name
+        disks[disk.id] = disk.name
+        by_id.setdefault(disk.id, [])
     policies = backend.policies_of([*present, *(VolumeFacts(VolumeId(key), disks[key], "", 0) for key in disks)])
     rows = [
         _build_row(by_id.pop(each.id, []), each.name, source_pvc({}, each.metadata))
@@ -155,9 +283,9 @@ def _build_rows(backend: Backend, present: Sequence[VolumeFacts], *, is_complete
     ]
     status = "only in the bank" if is_complete else ""
     others = [
-        _build_row(own, own[0].name, None)
+        _build_row(own, disks.get(key) or own[0].name, None)
         | {"volumeID": key, "sizeBytes": None, "status": status, "policies": []}
-        | ({"status": "root disk", "policies": policies.get(key, [])} if key in disks else {})
+        | ({"status": _ROOT_DISK, "policies": policies.get(key, [])} if key in disks else {})
         for key, own in by_id.items()
     ]
     return [*rows, *sorted(others, key=lambda row: (row["name"], row["volumeID"]))]

@@ -95,7 +95,11 @@ OBJECT_NAME = text_arg(
         action="store_true",
         help="back up every volume of the project, including future ones",
     ),
-    list_option("--exclude", "skip the volumes with this name, ID or pattern", "VOLUME"),
+    list_option(
+        "--exclude",
+        "skip the volumes with this name, ID or pattern; with --all-volumes and --server, also such servers",
+        "VOLUME",
+    ),
     Option("--name", type=OBJECT_NAME, help="name of the policy (default: derived from what it selects)"),
     [
         Option(
@@ -140,6 +144,7 @@ def schedule(arguments: argparse.Namespace) -> int:
       cinderbank schedule db --daily-at 02:30 --keep-daily 7 --keep-weekly 4
       cinderbank schedule --statefulset db --keep-daily 7 --now
       cinderbank schedule --selector app=db --cron @hourly --keep-within 2d -o yaml > policy.yaml
+      cinderbank schedule --all-volumes --server '*' --root-disk --keep-daily 7
       cinderbank schedule --name db --set suspend=true --yes
     """
     if is_path_or_url(arguments.bank or ""):
@@ -187,17 +192,34 @@ def schedule(arguments: argparse.Namespace) -> int:
 def _build_selector(arguments: argparse.Namespace) -> Raw:
     selector = selector_of(arguments.volumes)
     if arguments.server:
-        ids = [each.lower() for each in arguments.server if is_uuid(each.lower())]
-        others = [each for each in arguments.server if each.lower() not in ids]
-        selector["servers"] = {field: it for field, it in (("ids", ids), ("names", others)) if it}
+        selector["servers"] = _server_pattern(arguments.server)
     selector = deep_merge(selector, {"metadata": dict(arguments.property) or None})
     labels = arguments.claims
     if stateful_set := vars(arguments).get("statefulset"):
         labels = labels_of_stateful_set(cluster_of(arguments), stateful_set)
     selector = deep_merge(selector, {"persistentVolumeClaims": labels and {"matchLabels": labels}})
-    if arguments.all and selector:
+    if arguments.all and selector.keys() - {"servers"}:
         raise InvalidSpec("specify --all-volumes or names, not both")
-    return {"volumeNames": ["*"]} if arguments.all else selector
+    return {"volumeNames": ["*"], **selector} if arguments.all else selector
+
+
+def _server_pattern(words: list[str]) -> Raw:
+    ids = [each.lower() for each in words if is_uuid(each.lower())]
+    names = [each for each in words if each.lower() not in ids]
+    return {field: it for field, it in (("ids", ids), ("names", names)) if it}
+
+
+def _with_exclusion(spec: Raw, arguments: argparse.Namespace) -> Raw:
+    """Replace selector.exclude. Command lines of version 0.5.0 exclude only volumes, and must not begin to leave out
+    servers. So that needs --all-volumes with --server, or a policy for a whole project that already excludes some."""
+    selector = spec.get("selector") or {}
+    exclude = selector_of(arguments.exclude)
+    is_whole_project = "*" in selector.get("volumeNames", ()) and selector.get("servers")
+    if is_whole_project and (arguments.all or value_at(selector, "exclude.servers")):
+        exclude["servers"] = _server_pattern(arguments.exclude)
+    elif is_whole_project:
+        say("Warning: --exclude matches only volumes here. For servers too, add --all-volumes and --server.")
+    return spec | {"selector": selector | {"exclude": exclude}}
 
 
 def _default_policy_name(arguments: argparse.Namespace) -> str:
@@ -214,12 +236,13 @@ def _cron_of(arguments: argparse.Namespace) -> str | None:
 
 
 def _with_options(spec: Raw, arguments: argparse.Namespace) -> Raw:
+    if arguments.exclude:
+        spec = _with_exclusion(spec, arguments)
     overrides = {
         "schedule": _cron_of(arguments),
         "timeZone": arguments.time_zone,
         "retention": retention_of(arguments) or None,
         "rpo": arguments.rpo and format_spec_duration(arguments.rpo),
-        "selector": {"exclude": selector_of(arguments.exclude)} if arguments.exclude else None,
         "trigger": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}" if arguments.now else None,
     }
     changed = deep_merge(spec, {field: value for field, value in overrides.items() if value is not None})
@@ -281,8 +304,6 @@ def _changed_spec(old: Raw, selector: Raw, backend: OperatorBackend, arguments: 
         raise InvalidSpec(f"{title(old)} has no bank or no credentials yet; add --bank NAME")
     if cron := _cron_of(arguments):
         spec = with_schedule(spec, cron)
-    if arguments.exclude:
-        spec = deep_merge(spec, {"selector": {"exclude": None}})
     spec = _with_options(spec, arguments)
     require_lasting_change(old, spec)
     return spec

@@ -232,10 +232,18 @@ class RunFolder:
             skipped = {run.set_name: busy[run.server_id] for run in new if run.server_id in busy}
             own, outdated = [it for it in new if it.set_name not in skipped], [it for it in earlier if not it.is_busy]
             self._lock_and_save([*outdated, *own])
-            for run in outdated:
-                if not (intents.has_created(run.memory) or intents.find(run.memory, intents.SNAPSHOT)):
-                    run.cancel()
+            _cancel_unless_begun(outdated)
             return CommandRuns(own, outdated, [*skipped.values()])
+
+    def take_single_backups(self, members: Sequence[FileRecords]) -> list[FileRecords]:
+        """Lock the interrupted backups that took the disks of these set members singly, because a volume was detached
+        or Nova failed. No command requests them any more, so their snapshots would stay."""
+        specs = []
+        for member in members:
+            specs.append({key: value for key, value in member.raw["spec"].items() if key not in ("server", "set")})
+        runs = self.take(lambda run: any(map(run.serves, specs)))
+        _cancel_unless_begun(runs)
+        return runs
 
     def retire(self, runs: Sequence[FileRecords]) -> None:
         """Delete the records of these locked runs, whose results must no longer be needed. Keep one that may still have
@@ -276,6 +284,13 @@ class RunFolder:
         with _open_folder(self._path) as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             yield [_load_run(path) for path in sorted(self._path.glob(f"*/{RECORD_FILE}"))]
+
+
+def _cancel_unless_begun(outdated: Sequence[FileRecords]) -> None:
+    """A backup without a snapshot or an image has no data that its successor lacks."""
+    for run in outdated:
+        if not (intents.has_created(run.memory) or intents.find(run.memory, intents.SNAPSHOT)):
+            run.cancel()
 
 
 def _allow_open_files(count: int) -> None:

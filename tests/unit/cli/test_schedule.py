@@ -63,6 +63,16 @@ def test_the_defaults(schedule):
             "selector",
             {"servers": {"ids": [ID], "names": ["web"], "rootDisks": True}, "metadata": {"backup": "yes"}},
         ),
+        (
+            f"--all-volumes --server '*' --root-disk --exclude old --exclude {ID}",
+            "selector",
+            {
+                "volumeNames": ["*"],
+                "servers": {"names": ["*"], "rootDisks": True},
+                "exclude": {"volumeIDs": [ID], "volumeNames": ["old"], "servers": {"ids": [ID], "names": ["old"]}},
+            },
+        ),
+        ("--all-volumes --exclude old", "selector", {"volumeNames": ["*"], "exclude": {"volumeNames": ["old"]}}),
         ("--server web --no-root-disk", "selector", {"servers": {"names": ["web"], "rootDisks": False}}),
         (
             "--server web --set selector.servers.rootDisks=false",

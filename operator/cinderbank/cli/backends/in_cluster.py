@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict
 from datetime import timedelta
@@ -145,6 +145,9 @@ class OperatorBackend:
 
     def history(self) -> list[Point]:
         return [each.point for each in self._list_backups()]
+
+    def recent_backups(self, volume_ids: Collection[str], max_age: timedelta) -> list[Point]:
+        return [each for each in self.history() if each.key.volume_id in volume_ids]
 
     def catalogue(self) -> BackupCandidates:
         return BackupCandidates(self._list_backups(), self._backups_elsewhere(), may_lag=True)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
+from datetime import timedelta
 from typing import NamedTuple, Protocol
 
 from cinderbank.bank.catalog.selector import Point
@@ -63,6 +64,9 @@ class Backend(PlanningBackend, Protocol):
 
     def server_backups(self, names: Sequence[str]) -> dict[str, Raw]:
         """Return the VolumeBackup fields `source`, `server` and `set` for each volume of these servers."""
+
+    def recent_backups(self, volume_ids: Collection[str], max_age: timedelta) -> list[Point]:
+        """Return at least the backups of these volumes up to this age. `history` may be only a sample."""
 
     def catalogue(self) -> BackupCandidates: ...
 

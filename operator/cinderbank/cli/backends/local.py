@@ -15,10 +15,10 @@ import shlex
 import signal
 import sys
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from itertools import islice
 from pathlib import Path
@@ -180,6 +180,9 @@ class LocalBackend:
     def history(self) -> list[Point]:
         return from_bank.history_in_bank(self._bank, vars(self._arguments).get("as_of"))
 
+    def recent_backups(self, volume_ids: Collection[str], max_age: timedelta) -> list[Point]:
+        return from_bank.recent_in_bank(self._bank, volume_ids, max_age)
+
     def catalogue(self) -> BackupCandidates:
         return BackupCandidates(from_bank.list_in_bank(self._bank, MAX_SERVER_MANIFESTS))
 
@@ -254,7 +257,8 @@ class LocalBackend:
         options = [vars(self._arguments).get(each) for each in ("server", "tag", "description", "full", "set")]
         sets = folder.begin_sets({"options": json.dumps(options)}, [it.body for it in wanted if "set" in it.asked])
         own, outdated, busy, _ = folder.begin_backups([it for it in wanted if "set" not in it.asked], datetime.now(UTC))
-        return CommandRuns([*own, *sets.own], [*outdated, *sets.outdated], [*busy, *sets.busy], skipped)
+        joined = folder.take_single_backups(sets.own) if vars(self._arguments).get("all") else []
+        return CommandRuns([*own, *sets.own], [*outdated, *joined, *sets.outdated], [*busy, *sets.busy], skipped)
 
     def has_interrupted_runs(self) -> bool:
         with suppress(InvalidSpec):  # there is no bank yet

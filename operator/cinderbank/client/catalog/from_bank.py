@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from datetime import datetime
+from collections.abc import Collection, Sequence
+from datetime import datetime, timedelta
 from itertools import compress
 from typing import NamedTuple
 
@@ -65,6 +65,18 @@ def history_in_bank(bank: StoredBank, until: datetime | None) -> list[Point]:
             keys += (volume.key(index) for index in sorted({0, count - 2, count - 1}) if 0 <= index < count)
     found = [row.point for row in read_rows(bank, keys)]
     return found + [row.point for row in read_rows(bank, sorted(keys_around_restores(found, listed).difference(keys)))]
+
+
+def recent_in_bank(bank: StoredBank, volume_ids: Collection[str], max_age: timedelta) -> list[Point]:
+    """Read the backups of these volumes up to this age, at all sites. An ID shows only when a backup began, which may
+    be hours before its snapshot, so one more day is read."""
+    now = bank.now()
+    keys: list[PointKey] = []
+    for site in state.list_sites(bank.store):
+        for key in volume_listing.list_site_keys(bank.store, site, now):
+            if key.volume_id in volume_ids and now - begun_at(key.backup_id) - timedelta(days=1) <= max_age:
+                keys.append(key)
+    return [row.point for row in read_rows(bank, keys)]
 
 
 def read_rows(bank: StoredBank, keys: Sequence[PointKey]) -> list[BackupRow]:

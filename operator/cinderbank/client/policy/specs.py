@@ -101,11 +101,14 @@ def policies_by_volume(
         ):
             selected |= runs[name][max(runs[name])] - {each.volume_id for each in policy.status.lost_volumes or ()}
         include, exclude = pattern_of(selector), pattern_of(selector and selector.exclude)
+        excludes_servers = selector and selector.exclude and selector.exclude.servers
         for each in volumes:
             if is_root_disk(each.id, each.name):
                 is_selected = each.id in selected and selector and selector.servers and selector.servers.root_disks
             elif selector and selector.exclude_ephemeral:
                 is_selected = each.id in selected  # Cinder does not show who owns a PVC
+            elif excludes_servers:
+                is_selected = each.id in selected  # nor the name of a server
             else:
                 is_selected = each.id in selected or include.matches(each)
             if is_selected and not exclude.matches(each):
