@@ -96,6 +96,7 @@ nav:
   - Backups and restores:
     - Policies, retention and ownership: reference/policies.md
     - Sets, servers and hooks: reference/hooks.md
+    - Ports of a restored server: reference/server-ports.md
     - Restores and the catalog: reference/restore.md
     - PVCs: reference/pvcs.md
     - Rollback: reference/rollback.md

@@ -30,17 +30,16 @@ def describe_ports(neutron: OpenStackNeutron, server: ServerDescription, project
 
 
 def _read_ports(neutron: OpenStackNeutron, server: ServerDescription, project_id: str) -> ServerDescription:
-    oldest_first = sorted(neutron.ports(device_id=server.id), key=lambda each: each.created_at)
+    in_neutron = neutron.ports(device_id=server.id)
     names = neutron.group_names(project_id)
-    ports = [_with_security(each, _find_port(each, oldest_first), names) for each in server.ports]
-    ids_by_age = [each.id for each in oldest_first]
-    if left_out := sorted(set(ids_by_age) - {each.id for each in ports}):
+    ports = [_with_security(each, _find_port(each, in_neutron), names) for each in server.ports]
+    if left_out := sorted({each.id for each in in_neutron} - {each.id for each in ports}):
         log.warning(
             "server %s is backed up without its ports %s: Nova shows no address for them, or it has too many",
             server.name,
             ", ".join(left_out),
         )
-    described = server.model_copy(update={"ports": _in_guest_order(ports, ids_by_age)})
+    described = server.model_copy(update={"ports": _in_guest_order(ports, in_neutron)})
     if described.size_bytes > _MAX_DESCRIPTION_BYTES:
         raise Unsupported(f"they need more than {_MAX_DESCRIPTION_BYTES} bytes")
     return described
@@ -73,9 +72,11 @@ def _with_security(port: Port, facts: PortFacts, group_names: Mapping[str, str])
     )
 
 
-def _in_guest_order(ports: Sequence[Port], ids_by_age: Sequence[str | None]) -> tuple[Port, ...]:
+def _in_guest_order(ports: Sequence[Port], in_neutron: Sequence[PortFacts]) -> tuple[Port, ...]:
     """Undo Nova's grouping by network. No API shows a member the order of the interfaces. Nova's list gives the order
     within each network, and that of the networks' first ports. Where that leaves a choice, the older port is first."""
+    # The order of Neutron's list, which is usually by ID, counts only if it shows no times.
+    created = {it.id: (it.created_at, 0 if it.created_at else number) for number, it in enumerate(in_neutron)}
     waiting: dict[str, list[Port]] = {}
     for port in ports:
         waiting.setdefault(port.network, []).append(port)
@@ -83,6 +84,6 @@ def _in_guest_order(ports: Sequence[Port], ids_by_age: Sequence[str | None]) -> 
     while len(ordered) < len(ports):
         begun_networks = len({each.network for each in ordered})
         candidates = [queue[0] for queue in list(waiting.values())[: begun_networks + 1] if queue]
-        oldest = min(candidates, key=lambda each: ids_by_age.index(each.id))
+        oldest = min(candidates, key=lambda each: created[each.id or ""])
         ordered.append(waiting[oldest.network].pop(0))
     return tuple(ordered)

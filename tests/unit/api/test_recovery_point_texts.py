@@ -13,7 +13,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cinderbank.api.backup_bank import CatalogSpec
-from cinderbank.api.recovery_point import RecoveryPointStatus, point_labels, point_status, sanitize_tags, sanitize_text
+from cinderbank.api.recovery_point import (
+    MAX_SERVER_BYTES,
+    RecoveryPointStatus,
+    point_labels,
+    point_status,
+    sanitize_tags,
+    sanitize_text,
+)
+from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.facts import PointKey, VolumeId
 from cinderbank.ports.bank import CatalogFilter, ReadableBackup, UnreadableBackup
 from tests.fakes.backups import BACKUP, NOW, SITE, VOLUME, describe
@@ -98,3 +106,16 @@ def test_the_description_of_a_server_is_harmless_or_left_out() -> None:
     huge = good | {"ports": [{"network": "🙂" * 255}] * 32}
     for text in ("[" * 100_000, "\ud800", "{}", json.dumps(good | {"id": "../x"}), json.dumps(huge)):
         assert shown(text) is None
+
+
+@pytest.mark.parametrize(("spare_bytes", "kept"), [(0, []), (20, ["configDrive"]), (4000, ["configDrive", "enabled"])])
+def test_the_fields_of_ports_never_cost_the_description(spare_bytes, kept):
+    ports = [{"network": "é" * 240}] * 24
+    server = {"id": "s", "name": "db", "setID": "one", "volumes": [], "ports": ports, "securityGroups": [""] * 16}
+    server["keyName"] = server["image"] = ""
+    free_bytes = MAX_SERVER_BYTES - spare_bytes - ServerDescription.model_validate(server).size_bytes
+    server["securityGroups"] = ["é" * (free_bytes // 32)] * 16
+    server["keyName"] = "k" * (free_bytes % 32)
+    server |= {"configDrive": True, "ports": [each | {"security": {"enabled": True}} for each in ports]}
+    status = point_status(ReadableBackup(replace(ABOUT, server=json.dumps(server)), False), False, None, 1, NOW)
+    assert [each for each in ("configDrive", "enabled") if each in json.dumps(status["server"])] == kept

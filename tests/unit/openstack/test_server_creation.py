@@ -1,4 +1,4 @@
-"""Tests the request that creates a server. The rig has no Neutron, so networks are tested only here."""
+"""Tests the request that creates a server."""
 
 from __future__ import annotations
 
