@@ -24,6 +24,8 @@ RESTORED_AT = "cinderbank.io/restored-at"
 CREATED_EMPTY = "cinderbank.io/created-empty"
 """Volume metadata, instead of the keys above: the UID of a VolumeRestore that found no backup of its PVC."""
 RESTORE_METADATA_KEYS = (RESTORE_UID, RESTORED_FROM, ORIGIN, RESTORED_AT)
+RESTORED_BACKUP_ID = "cinderbank.io/restored-backup-id"
+"""Metadata of a volume without a PVC: the backup that it gets in full. It is set before the data is written."""
 RESTORED_BACKUP = "cinderbank.io/restored-backup"
 """Annotation of a PersistentVolume: site, ID and snapshot time of its backup, separated by spaces."""
 

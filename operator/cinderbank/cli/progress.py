@@ -97,13 +97,18 @@ def _phase_of(raw: Raw) -> str:
     return str((rollback and rollback.stage) or run.status.phase or "")
 
 
-def report_results(objects: Sequence[Raw], output: str, skipped: Mapping[str, ObjectProblem] | None = None) -> int:
+def report_results(
+    objects: Sequence[Raw],
+    output: str,
+    skipped: Mapping[str, ObjectProblem] | None = None,
+    fields: Mapping[str, object] | None = None,
+) -> int:
     """Print the results to stdout, and each problem with its advice to stderr. Return the exit code for `objects`.
-    `skipped` has the reasons why other work was not started, by name."""
+    `skipped` has the reasons why other work was not started, by name. `fields` extend the JSON."""
     skipped = skipped or {}
     if output == "json":
         refused = [{"name": name, **asdict(problem)} for name, problem in skipped.items()]
-        print_json({"items": objects, **({"problems": refused} if refused else {})})
+        print_json({"items": objects, **({"problems": refused} if refused else {}), **(fields or {})})
     else:
         shows_namespace = len({run_of(raw).metadata.namespace for raw in objects}) > 1
         rows = list(map(_result_row, objects))

@@ -1,35 +1,35 @@
-"""Implements `--server` for `cinderbank restore`."""
+"""Shows and creates the servers of `cinderbank restore --server`. restore/project.py adds patterns."""
 
 from __future__ import annotations
 
 import sys
-import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import dataclass, field
 
 from cinderbank.api.view import VolumeRestore
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli.cluster import print_labeled
 from cinderbank.cli.exit_codes import FAILED, OK
-from cinderbank.cli.output.formats import say
+from cinderbank.cli.output.formats import say, say_verbatim
 from cinderbank.cli.server_backups import server_backups as server_backups
 from cinderbank.client.advice import is_ready
 from cinderbank.client.clouds import open_connection
-from cinderbank.client.cluster import POLL_SECONDS, title
+from cinderbank.client.cluster import title
 from cinderbank.client.restore.plan_volumes import ServerPlanner
 from cinderbank.client.restore.requests import ServerRequest
+from cinderbank.client.restore.server_build import BUILD_TIMEOUT_SECONDS as BUILD_TIMEOUT_SECONDS
+from cinderbank.client.restore.server_build import ServerBuilder
+from cinderbank.client.restore.server_plan import ServerOptions, ServerPlan, format_port, plan_server
 from cinderbank.client.restore.servers import ServerMember, ServerSet
-from cinderbank.errors import CinderbankError, OutcomeUnknown, Unavailable
+from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import Raw
 from cinderbank.openstack.nova import OpenStackNova
-from cinderbank.openstack.server_creation import NewServer, ServerCreator
-
-BUILD_TIMEOUT_SECONDS = 1800.0
 
 
 class ServerRestore(ServerPlanner):
-    """Shows and creates the servers of one `restore` command. Only --create-server calls `cloud`."""
+    """Shows and creates the servers that one `restore` command names. Only --create-server calls `cloud`."""
 
     def __init__(
         self,
@@ -39,72 +39,119 @@ class ServerRestore(ServerPlanner):
         among: Sequence[Point] = (),
     ) -> None:
         """Choose and print the sets, and check that --create-server can work. Raises SourceGone, InvalidSpec."""
-        super().__init__(arguments, members, among, _print_server)
+        super().__init__(arguments, members, among, print_server)
         self._cloud = cloud
-        if arguments.image and any(each.has_boot_volume for each in self._sets):
-            say("Warning: with --image, the restored boot volume is attached as a data volume.")
-        if arguments.create_server:
-            with open_connection(cloud()) as connection:
-                for server_set in self._sets:
-                    ServerCreator(connection).resolve(self._server_spec(server_set))
-                with suppress(CinderbankError):  # a warning must not prevent a restore
-                    for other in OpenStackNova(connection).servers():
-                        if any(other.name == each.server.name for each in self._sets):
-                            say(f"Warning: server {other.name} exists ({other.id}); the new one gets the same name.")
+        self._options = server_options(arguments)
+        plans = (
+            self._plan_in_cloud() if arguments.create_server else [plan_server(it, self._options) for it in self._sets]
+        )
+        problems = []
+        for server_set, plan in zip(self._sets, plans, strict=True):
+            print_server_plan(server_set, plan, arguments)
+            problems += [f"server {server_set.server.name}: {each}" for each in plan.problems]
+        if problems:  # nothing starts, because the corrected command would restore the other servers a second time
+            raise InvalidSpec(". ".join(problems))
+
+    def _plan_in_cloud(self) -> list[ServerPlan]:
+        with open_connection(self._cloud()) as connection:
+            with suppress(CinderbankError):  # a warning must not prevent a restore
+                for other in OpenStackNova(connection).servers():
+                    if any(other.name == each.server.name for each in self._sets):
+                        say(f"Warning: server {other.name} exists ({other.id}); the new one gets the same name.")
+            builder = ServerBuilder(connection)
+            return [builder.plan(each, self._options) for each in self._sets]
 
     def finish(self, restores: Sequence[Raw]) -> int:
         """Create each server whose volumes are restored, or print the command that does. Return the exit code."""
         by_backup = {bank.backup_id: raw for raw in restores if (bank := VolumeRestore(raw).spec.source.bank)}
         code = OK
+        orders = []
         for server_set in self._sets:
-            members, server = [by_backup[each.backup_id] for each in server_set.members], self._server_spec(server_set)
-            volume_ids = list(map(_volume_id_or_placeholder, members))
+            members = [by_backup[each.backup_id] for each in server_set.members]
+            order = ServerOrder(server_set, list(map(_volume_id_or_placeholder, members)))
             if not all(map(is_ready, members)):
-                say(f"Once all its volumes are restored, this creates server {server.name}:")
+                print_command("Once all its volumes are restored, this", order, self._options)
                 code = FAILED
-            elif not self._request.create_server:
-                say(f"This creates server {server.name}:")
-            elif self._create_server(server, volume_ids):
-                continue
+            elif self._request.create_server:
+                orders.append(order)
             else:
-                say(
-                    "The volumes are restored. Another restore would create them again. When they are available and the"
-                    " problem is solved, this creates the server:"
-                )
+                print_command("This", order, self._options)
+        for order, result in zip(orders, build_servers(self._cloud, orders, self._options), strict=True):
+            if not result.is_up:
+                say("The volumes are restored. Another restore would create them again.")
+                print_command("When they are available and the problem is solved, this", order, self._options)
                 code = FAILED
-            say(f"  {server.command(volume_ids)}")
         return code
 
-    def _server_spec(self, server_set: ServerSet) -> NewServer:
-        """Return the original server's settings with the options applied. "FLAVOR" and "IMAGE" are placeholders."""
-        request, old = self._request, server_set.server
-        networks = [name for name in request.network or [each.network for each in old.ports] if name]
-        return NewServer(
-            name=old.name,
-            flavor=request.flavor or (old.flavor.name if old.flavor else "FLAVOR"),
-            image=request.image or old.image or ("" if server_set.has_boot_volume else "IMAGE"),
-            networks=networks,
-            security_groups=[name for name in request.security_group or old.security_groups if name and networks],
-            key_name=(old.key_name or "") if request.key_name is None else request.key_name,
-        )
 
-    def _create_server(self, server: NewServer, volume_ids: Sequence[str]) -> bool:
-        try:
-            with open_connection(self._cloud()) as connection:
-                creator = ServerCreator(connection)
-                server_id, status = creator.create(server, volume_ids), "BUILD"
-                say(f"Nova is building server {server.name} with the ID {server_id}.")
-                deadline = time.monotonic() + BUILD_TIMEOUT_SECONDS
-                while status == "BUILD" and time.monotonic() < deadline:
-                    time.sleep(POLL_SECONDS)
-                    with suppress(Unavailable):
-                        status = creator.status(server_id)
-        except CinderbankError as error:
-            hint = "; `openstack server list` shows whether it exists" if isinstance(error, OutcomeUnknown) else ""
-            say(error.message + hint)
-            return False
-        say(f"Server {server.name} is {status}.")
-        return status == "ACTIVE"
+@dataclass(frozen=True, slots=True)
+class ServerOrder:
+    server_set: ServerSet
+    volume_ids: Sequence[str]
+    started_id: str | None = None
+    """The server that an earlier command has created. It may still be building."""
+
+
+@dataclass(slots=True)
+class BuildResult:
+    server_id: str | None
+    is_up: bool = False
+    messages: list[str] = field(default_factory=list)
+
+    def say(self, text: str) -> None:
+        self.messages.append(text)
+        say_verbatim(text)
+
+
+def build_servers(
+    cloud: Callable[[], JobCloud], orders: Sequence[ServerOrder], options: ServerOptions
+) -> list[BuildResult]:
+    """Request all servers, and then wait for them, so that one that fails or hangs does not hold up the others."""
+    if not orders:
+        return []
+    results = [BuildResult(each.started_id) for each in orders]
+    try:
+        with open_connection(cloud()) as connection:
+            builder = ServerBuilder(connection)
+            plans = [builder.plan(each.server_set, options) for each in orders]  # again, as hours may have passed
+            for order, plan, result in zip(orders, plans, results, strict=True):
+                result.server_id = order.started_id or builder.start(plan, order.volume_ids, result.say)
+            for plan, result in zip(plans, results, strict=True):
+                if result.server_id:
+                    result.is_up = builder.finish(plan, result.server_id, result.say)
+    except CinderbankError as error:  # the login has failed
+        for order, result in zip(orders, results, strict=True):
+            result.say(f"Server {order.server_set.server.name}: {error.message}")
+    return results
+
+
+def server_options(request: ServerRequest) -> ServerOptions:
+    given = vars(request)  # the callers of earlier releases pass only some options
+    return ServerOptions(
+        flavor=given.get("flavor"),
+        image=given.get("image"),
+        key_name=given.get("key_name"),
+        networks=given.get("network"),
+        security_groups=given.get("security_group"),
+        flavor_map=dict(given.get("map_flavor", ())),
+        network_map=dict(given.get("map_network", ())),
+        security_group_map=dict(given.get("map_security_group", ())),
+    )
+
+
+def print_command(lead: str, order: ServerOrder, options: ServerOptions) -> None:
+    say_verbatim(f"{lead} creates server {order.server_set.server.name}:")
+    say_verbatim(f"  {plan_server(order.server_set, options).command(order.volume_ids)}")
+
+
+def print_server_plan(server_set: ServerSet, plan: ServerPlan, request: ServerRequest) -> None:
+    name = server_set.server.name
+    for note in plan.notes:
+        say_verbatim(f"Server {name}: {note}")
+    for warning in plan.warnings:
+        say_verbatim(f"Warning: server {name}, {warning}")
+    if request.image and server_set.has_boot_volume:
+        say("Warning: with --image, the restored boot volume is attached as a data volume.")
 
 
 def _volume_id_or_placeholder(restore: Raw) -> str:
@@ -112,7 +159,7 @@ def _volume_id_or_placeholder(restore: Raw) -> str:
     return created if created and is_ready(restore) else f"VOLUME-OF-{title(restore)}"
 
 
-def _print_server(found: ServerSet) -> None:
+def print_server(found: ServerSet) -> None:
     server = found.server
     say(f"Server {server.name} ({server.id}) as it was at {found.site}, {found.snapshot_at:%Y-%m-%d %H:%M:%S}Z:")
     flavor = server.flavor and f"{server.flavor.name} ({server.flavor.vcpus} vCPUs, {server.flavor.ram_mib} MiB)"
@@ -121,7 +168,7 @@ def _print_server(found: ServerSet) -> None:
         ("Zone:", server.availability_zone),
         ("Key pair:", server.key_name),
         ("Groups:", ", ".join(server.security_groups)),
-        *(("Port:", " ".join((each.network, each.mac_address, *each.addresses))) for each in server.ports),
+        *(("Port:", format_port(each)) for each in server.ports),
         *(("Boot volume:" if each.boot else "Volume:", found.label_of(each)) for each in server.volumes),
         ("Root disk:", found.describe_root_disk()),
         *(("Warning:", text) for text in found.warnings()),

@@ -203,6 +203,14 @@ class RunFolder:
             self._lock_and_save(chosen)
             return chosen
 
+    def resume_or_begin(self, objects: Sequence[Raw]) -> list[FileRecords]:
+        """Like `begin`, but an object that has a name is an earlier run, and is never begun again."""
+        names = {each["metadata"].get("name") for each in objects} - {None}
+        resumed = self.take(lambda run: run.name in names)
+        if taken := names - {run.name for run in resumed}:
+            raise Conflict(f"another command on this machine has taken over {min(taken)}", reason="AlreadyRunning")
+        return [*resumed, *self.begin([(each["spec"], each) for each in objects if "name" not in each["metadata"]])]
+
     def begin_backups(self, wanted: Sequence[tuple[Raw, Raw]], now: datetime) -> CommandRuns:
         """Lock a run for each backup like `begin`, but reuse only fresh runs, and skip those that are busy."""
         with self._lock_and_list() as runs:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from cinderbank.errors import ResourceFailed
 from cinderbank.facts import ImageId, size_gib
+from cinderbank.lineage import RESTORED_BACKUP_ID
 from cinderbank.restore.delta import CloneVolume
 from cinderbank.restore.delta_snapshot import create_from_snapshot
 from cinderbank.restore.drill import as_scratch_volume
@@ -19,6 +20,10 @@ from cinderbank.runs.steps import Step
 def build_volume_request(o: RestoreObserved, image_id: ImageId | None) -> CreateVolume:
     source, placement = required(o.memory.source), required(o.memory.placement)
     description = o.request.description
+    metadata = {**source_metadata(o, source), **without_tags(o.request.metadata), RESTORE_TAG: o.identity.uid}
+    # A repeated command uses a marked volume instead of the backup, so it must be whole, stay, and belong to no PVC.
+    if not (o.request.salvage or o.request.drill or o.request.claim):
+        metadata[RESTORED_BACKUP_ID] = o.backup_id
     create = CreateVolume(
         image_id=image_id,
         name=volume_name(o, source),
@@ -26,7 +31,7 @@ def build_volume_request(o: RestoreObserved, image_id: ImageId | None) -> Create
         size_gib=o.memory.target_gib or o.request.size_gib or size_gib(required(o.memory.size_bytes)),
         volume_type=placement.volume_type,
         availability_zone=placement.availability_zone,
-        metadata={**source_metadata(o, source), **without_tags(o.request.metadata), RESTORE_TAG: o.identity.uid},
+        metadata=metadata,
     )
     return as_scratch_volume(o, create) if o.request.drill else create
 

@@ -38,10 +38,10 @@ from cinderbank.client.restore.dry_run import (
     with_excluded_warnings,
     with_lost_warnings,
 )
-from cinderbank.client.restore.plan import RestorePlan, start_plan
+from cinderbank.client.restore.plan import COMMAND_ANNOTATION, RestorePlan, start_plan
 from cinderbank.client.run_specs import with_team_defaults
 from cinderbank.client.standby import only_other_site
-from cinderbank.errors import Forbidden, InvalidSpec
+from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec
 from cinderbank.facts import BackupSelector, RunWarning, VolumeFacts
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Raw
@@ -158,7 +158,8 @@ class OperatorBackend:
 
     def gaps(self) -> list[RunWarning]:
         given = vars(self._arguments)
-        needs_only_volumes = "kind" in given or given.get("claims") or (given.get("all") and not given.get("as_of"))
+        takes_newest = given.get("all") and not given.get("as_of") and not given.get("server")
+        needs_only_volumes = "kind" in given or given.get("claims") or takes_newest
         bank, outdated = self._synced_bank
         return [*from_cluster.catalog_warnings(bank, newest_only=bool(needs_only_volumes)), *outdated]
 
@@ -214,6 +215,31 @@ class OperatorBackend:
 
     def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
         return _create_all(self.cluster, start_plan(self.cluster, plan), self._arguments, finish)
+
+    def restores(self) -> list[Raw]:
+        def is_into_this_cloud(raw: Raw) -> bool:
+            return self.credentials.items() <= (value_at(raw, "spec.cloudCredentialsRef") or {}).items()
+
+        return list(filter(is_into_this_cloud, self.cluster.all(VOLUME_RESTORE)))
+
+    def run_restores(self, restores: Sequence[Raw]) -> list[Raw]:
+        if not restores:
+            return []
+        try:
+            runs = [raw if "name" in raw["metadata"] else self.cluster.create(raw) for raw in restores]
+            return watch(self.cluster, runs, self._arguments, lambda raw: has_succeeded(raw) or is_stalled(raw))
+        except (KeyboardInterrupt, CinderbankError):
+            say("The restores that have begun continue in the cluster. Repeat this command for the rest.")
+            raise
+
+    def release_restores(self, restores: Sequence[Raw]) -> None:
+        marked = {title(raw): raw for raw in restores if COMMAND_ANNOTATION in raw["metadata"].get("annotations", {})}
+        for raw in marked.values():
+            change = {"metadata": {"uid": raw["metadata"]["uid"], "annotations": {COMMAND_ANNOTATION: None}}}
+            try:
+                self.cluster.api.merge_patch(self.cluster.path(raw), change)
+            except CinderbankError as error:
+                say(f"Warning: a repeat of this command will keep the backup of {title(raw)}: {error.message}.")
 
     def wait(self, names: Sequence[str]) -> int:
         return follow(self.cluster, find_runs(self.cluster, names), self._arguments, has_failed)

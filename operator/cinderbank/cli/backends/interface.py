@@ -34,6 +34,11 @@ class BackupCandidates(NamedTuple):
     may_lag: bool = False
     """True if the bank may have newer backups."""
 
+    @property
+    def points(self) -> list[Point]:
+        found = {each.key: each for each in self.elsewhere} | {row.point.key: row.point for row in self.listed}
+        return list(found.values())
+
 
 class ProjectVolumes(NamedTuple):
     whereabouts: str
@@ -87,6 +92,16 @@ class Backend(PlanningBackend, Protocol):
 
     def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
         """Start the restores of a plan in the same way as `start`."""
+
+    def restores(self) -> list[Raw]:
+        """Return the VolumeRestores into this cloud that the namespace, or this machine, still has."""
+
+    def run_restores(self, restores: Sequence[Raw]) -> list[Raw]:
+        """Create the restores that have no name yet, and wait for all while they can go on. Return their last state.
+        A repeated command finds them until `release_restores`. Ctrl-C raises KeyboardInterrupt."""
+
+    def release_restores(self, restores: Sequence[Raw]) -> None:
+        """Record that no command has to continue with these ended restores. Their volumes stay."""
 
     def wait(self, names: Sequence[str]) -> int:
         """Show the progress of the named runs until they have ended, and return the exit code."""

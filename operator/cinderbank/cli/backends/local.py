@@ -33,11 +33,11 @@ from cinderbank.cli.bank_config.file import BankFile, open_bank_in
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, parse_path_or_url
 from cinderbank.cli.ceph_options import ceph_files
 from cinderbank.cli.cluster import suggest
-from cinderbank.cli.exit_codes import BUG, INTERRUPTED, OK, TRY_AGAIN
+from cinderbank.cli.exit_codes import BUG, FAILED, INTERRUPTED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.progress import ProgressDisplay, report_results
 from cinderbank.cli.server_backups import server_backups
-from cinderbank.client.advice import ObjectProblem, explain_reason
+from cinderbank.client.advice import ObjectProblem, explain_reason, is_ready
 from cinderbank.client.catalog import from_bank
 from cinderbank.client.clouds import open_connection, read_cloud
 from cinderbank.client.cluster import new_object, title
@@ -85,6 +85,7 @@ class LocalBackend:
         self._arguments, self._stack = arguments, ExitStack()
         self._opened: tuple[Site, RunFolder] | None = None
         self._earlier_runs: list[FileRecords] | None = None
+        self._gaps: list[RunWarning] = []
         self._ceph = ceph_files(arguments)
         if self._ceph:
             _ = self._ceph.access  # otherwise a mistyped path would only lead to another transport
@@ -184,13 +185,14 @@ class LocalBackend:
         return from_bank.recent_in_bank(self._bank, volume_ids, max_age)
 
     def catalogue(self) -> BackupCandidates:
-        return BackupCandidates(from_bank.list_in_bank(self._bank, MAX_SERVER_MANIFESTS))
+        rows, self._gaps = from_bank.sample_bank(self._bank, MAX_SERVER_MANIFESTS, vars(self._arguments).get("as_of"))
+        return BackupCandidates(rows)
 
     def suggest(self, *words: str) -> str:
         return suggest(self._arguments, *words)
 
     def gaps(self) -> list[RunWarning]:
-        return []
+        return self._gaps
 
     def plan(self, specs: Mapping[str, Raw]) -> list[PlannedRestore]:
         site, _ = self._open()
@@ -232,7 +234,7 @@ class LocalBackend:
         return next((run.raw for run in self._earlier_runs if run.serves(spec)), None)
 
     def start(self, orders: Sequence[RunOrder], finish: Finish | None = None) -> int:
-        """Execute the runs. Call `finish` only if all complete, because repeating the command resumes the rest."""
+        """Execute the runs. Call `finish` only if all have ended, because repeating the command resumes the rest."""
         site, folder = self._open()
         if all(each.body["kind"] == VOLUME_BACKUP for each in orders):
             begun = self._begin_backups(orders)
@@ -240,7 +242,9 @@ class LocalBackend:
             begun = CommandRuns(folder.begin(orders))
         self._use_ceph([*begun.outdated, *begun.own])
         code = _run_and_report(site, folder, begun, self._arguments)
-        return code or (finish([run.raw for run in begun.own]) if finish else OK)
+        if finish and code in (OK, FAILED):
+            return finish([run.raw for run in begun.own]) or code
+        return code
 
     def start_backups(self, orders: Sequence[RunOrder], skipped: Mapping[str, ObjectProblem]) -> int:
         begun = self._begin_backups(orders)
@@ -268,6 +272,29 @@ class LocalBackend:
     def restore(self, plan: RestorePlan, finish: Finish | None) -> int:
         bodies = {**plan.existing, **plan.objects}
         return self.start([RunOrder(plan.requested[label], body) for label, body in bodies.items()], finish)
+
+    def restores(self) -> list[Raw]:
+        runs = [run for run in self._open()[1].all() if not run.is_backup]
+        # A retired restore cannot be continued. A failed one is listed, because it is about to delete its volume.
+        return [run.raw for run in runs if not (run.is_over and is_ready(run.raw))]
+
+    def run_restores(self, restores: Sequence[Raw]) -> list[Raw]:
+        site, folder = self._open()
+        runs = folder.resume_or_begin(restores)
+        self._use_ceph(runs)
+        if runs and _run_with_progress(site, runs, self._arguments.timeout or math.inf):
+            raise KeyboardInterrupt
+        return [run.raw for run in runs]
+
+    def release_restores(self, restores: Sequence[Raw]) -> None:
+        if not restores:
+            return
+        _, folder = self._open()
+        names = {raw["metadata"]["name"] for raw in restores}
+        folder.close()  # `take` leaves out the locked runs, even those of this process
+        folder.retire(folder.take(lambda run: run.name in names))
+        folder.close()
+        _report_unfinished([run for run in folder.idle() if not run.has_ended], self._arguments)
 
     def wait(self, names: Sequence[str]) -> int:
         runs = _take_named_runs(self._open()[1], names)

@@ -26,6 +26,7 @@ from cinderbank.cli.time_options import BUCKET_TIME
 from cinderbank.client.catalog.from_bank import read_row
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin
 from cinderbank.facts import PointKey
+from cinderbank.lineage import SERVER_ID_TAG, SERVER_NAME_TAG
 
 DEFAULT_LIMIT = 100
 _BY_ID = attrgetter("backup_id")
@@ -49,8 +50,8 @@ _BY_ID = attrgetter("backup_id")
 def ls(arguments: argparse.Namespace) -> int:
     """List the backups of all sites, newest first.
 
-    STATE is Degraded if a check has found damage. The volume and PVC names of
-    encrypted backups are shown only if you have the encryption key.
+    STATE is Degraded if a check has found damage. The volume, PVC and server
+    names of encrypted backups are shown only if you have the encryption key.
 
     Examples:
       cinderbank bank list --bank ./backups
@@ -73,7 +74,10 @@ def ls(arguments: argparse.Namespace) -> int:
         locks = " lockedUntil" if bank.lock or (not arguments.all and any(it.locked_until for it in found)) else ""
         first = list(islice(rows, formats.ROWS_PER_BLOCK))
         columns = "backupID begun site volumeID sizeBytes storedBytes state name claim" + locks
-        if not formats.print_table(columns + " origin" * any(row["origin"] for row in first), chain(first, rows)):
+        for optional in ("origin", "server"):
+            if any(row[optional] for row in first):
+                columns += f" {optional}"
+        if not formats.print_table(columns, chain(first, rows)):
             print("no backups", file=sys.stderr)
         if more:
             print(f"only the newest {arguments.limit} are shown; use --limit N for more", file=sys.stderr)
@@ -88,6 +92,8 @@ def _read_rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage
     def table_row(entry: CatalogEntry) -> formats.Row:
         listed = None if entry.problem else read_row(bank, PointKey(entry.site, entry.backup_id, entry.volume_id))
         point = listed.point if listed and not listed.point.unreadable else None
+        server = listed.server if listed else None
+        tags = point.tags if point else {}
         return {
             "backupID": entry.backup_id,
             "begun": entry.begun,
@@ -101,6 +107,8 @@ def _read_rows(bank: StoredBank, entries: Iterable[CatalogEntry], damage: Damage
             "claim": point and point.claim and "/".join(point.claim),
             "lockedUntil": entry.locked_until,
             "origin": point and describe_restore_origin(point.metadata),
+            "server": server.name if server else tags.get(SERVER_NAME_TAG),
+            "serverID": server.id if server else tags.get(SERVER_ID_TAG),
         }
 
     with closing(run_parallel((partial(table_row, each) for each in entries), listing.READERS)) as futures:

@@ -20,15 +20,25 @@ from cinderbank.cli.backends.select import (
 from cinderbank.cli.cluster import cluster_of, print_labeled
 from cinderbank.cli.command import CONFIRMATION, SITE_NAME, Option, int_arg, list_option, options, pair_option
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.output.formats import say
 from cinderbank.cli.restore.confirm import print_reminders, review_plan
 from cinderbank.cli.restore.in_place import roll_back, undo_rollback
-from cinderbank.cli.restore.pvc_options import NEED_CLUSTER, PVC_OPTIONS, check_pvc_options, label_of, used_flags
+from cinderbank.cli.restore.pvc_options import (
+    NEED_CLUSTER,
+    PVC_OPTIONS,
+    check_mappings,
+    check_pvc_options,
+    label_of,
+    mapping_option,
+    used_flags,
+)
 from cinderbank.cli.restore.reserve import reserve
 from cinderbank.cli.time_options import AS_OF_HELP, BUCKET_TIME, read_as_of
 from cinderbank.client.pvc.all_namespaces import default_cluster_bank
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.plan_volumes import plan_all, plan_named
 from cinderbank.client.restore.requests import AllVolumesRequest, ServerRequest
+from cinderbank.client.restore.server_selection import has_wildcard, patterns_among
 from cinderbank.client.restore.servers import members_of
 from cinderbank.client.run_specs import STANDBY_MODES, UserRestoreRequest, restore_specs
 from cinderbank.errors import CinderbankError, InvalidSpec
@@ -59,6 +69,9 @@ SERVER_OPTIONS = (
     Option("--key-name", metavar="NAME", help=f"{_OVERRIDE}; '' for none"),
     Option("--network", action="append", metavar="NAME", help=f"{_OVERRIDE}; '' for none; can be repeated"),
     Option("--security-group", action="append", metavar="NAME", help=f"{_OVERRIDE}; can be repeated"),
+    mapping_option("flavor", "a server's flavor"),
+    mapping_option("network", "a server's network"),
+    mapping_option("security-group", "a server's security group"),
 )
 BACKUP_OPTIONS = (
     Option("--as-of", action=_AsOfAction, metavar="TIME", help=AS_OF_HELP),
@@ -90,7 +103,9 @@ VOLUME_OPTIONS = (
     list_option(
         "--pvc", "restore this PersistentVolumeClaim (PVC) under the same name", "[NAMESPACE/]NAME", was="--claim"
     ),
-    list_option("--server", "restore all volumes of the server with this name or ID, and wait (docs/servers.md)"),
+    list_option(
+        "--server", "restore all volumes of the servers with this name, ID or pattern, and wait (docs/servers.md)"
+    ),
     Option(
         "--all-volumes", was="--all", action="store_true", help="restore every volume of one site in the bank's catalog"
     ),
@@ -120,6 +135,7 @@ def restore(arguments: argparse.Namespace) -> int:
       cinderbank restore db --as-of "yesterday 18:00" --name db-old --wait
       cinderbank restore --pvc data --to-pvc data-copy --wait
       cinderbank restore --all-volumes --site paris-1 --dry-run
+      cinderbank restore --server '*' --all-volumes --create-server
       cinderbank restore --all-pvcs --all-namespaces --same-run --wait
     """
     _check_server_options(arguments)
@@ -178,10 +194,11 @@ def _cluster_bank_of(arguments: argparse.Namespace) -> str | None:
 
 def _check_server_options(arguments: argparse.Namespace) -> None:
     if arguments.server:
-        if arguments.volumes or used_flags(arguments, "--pvc", "--all-volumes", "--to-pvc"):
-            raise InvalidSpec("--server cannot be combined with volumes, --pvc, --to-pvc, --all-volumes or --all-pvcs")
+        if arguments.volumes or used_flags(arguments, "--pvc", "--all-pvcs", "--to-pvc"):
+            raise InvalidSpec("--server cannot be combined with volumes, --pvc, --to-pvc or --all-pvcs")
         if any(field.endswith("drill") for field, _ in arguments.set):
             raise InvalidSpec("--server cannot be combined with a drill; name the volumes instead")
+        check_mappings(arguments, "--map-flavor", "--map-network", "--map-security-group")
     elif misplaced := used_flags(arguments, *(each.names[0] for each in SERVER_OPTIONS)):
         raise InvalidSpec(f"{misplaced[0]} needs --server")
 
@@ -191,12 +208,20 @@ def _warn(warnings: Iterable[RunWarning]) -> None:
 
 
 def _restore_servers(backend: Backend, request: ServerRequest, arguments: argparse.Namespace) -> int:
-    from cinderbank.cli.servers import ServerRestore  # its SDK takes a second to load
+    # Their SDK takes a second to load.
+    from cinderbank.cli.restore.project import restore_project
+    from cinderbank.cli.servers import ServerRestore
 
-    catalog, gaps = backend.catalogue(), backend.gaps()
-    points = {each.key: each for each in (*catalog.elsewhere, *(it.point for it in catalog.listed))}
+    catalog = backend.catalogue()
+    gaps = backend.gaps()
+    patterns = patterns_among(request.server, catalog.listed)
+    for name in request.server:
+        if has_wildcard(name) and name not in patterns:
+            say(f"Warning: a server is named {name!r}, so that is not used as a pattern.")
     try:
-        servers = ServerRestore(request, members_of(catalog.listed), backend.cloud, [*points.values()])
+        if patterns or request.all:
+            return restore_project(backend, request, catalog, arguments)
+        servers = ServerRestore(request, members_of(catalog.listed), backend.cloud, catalog.points)
     except CinderbankError:
         _warn(gaps)
         raise

@@ -16,7 +16,7 @@ def _parse_mapping(given: str) -> tuple[str, str]:
     return parse_pair(given)
 
 
-def _mapping_option(name: str, subject: str) -> Option:
+def mapping_option(name: str, subject: str) -> Option:
     text = f"use another name for {subject}; can be repeated"
     return Option(f"--map-{name}", type=_parse_mapping, action="append", default=[], metavar="OLD=NEW", help=text)
 
@@ -32,10 +32,10 @@ def _expand_all_pvcs(is_given: bool, arguments: argparse.Namespace) -> bool:
 
 
 MAPPING_OPTIONS = (
-    _mapping_option("namespace", "the namespace of the backed-up PVCs"),
-    _mapping_option("class", "a StorageClass"),
-    _mapping_option("type", "a volume type"),
-    _mapping_option("zone", "an availability zone"),
+    mapping_option("namespace", "the namespace of the backed-up PVCs"),
+    mapping_option("class", "a StorageClass"),
+    mapping_option("type", "a volume type"),
+    mapping_option("zone", "an availability zone"),
 )
 PVC_OPTIONS = (
     [
@@ -112,12 +112,16 @@ def check_pvc_options(arguments: argparse.Namespace) -> None:
     for option in used_flags(arguments, *_NEEDS):
         if not used_flags(arguments, *_NEEDS[option]):
             raise InvalidSpec(f"{option} needs {' or '.join(_NEEDS[option])}")
-    for option in _MAPPINGS:
+    check_mappings(arguments, *_MAPPINGS)
+    for action in used_flags(arguments, *_ACTIONS):
+        _check_pvc_selection(arguments, label_of(action))
+
+
+def check_mappings(arguments: argparse.Namespace, *options: str) -> None:
+    for option in used_flags(arguments, *options):
         pairs = vars(arguments)[option[2:].replace("-", "_")]
         if conflicts := [old for old, new in pairs if dict(pairs)[old] != new]:
             raise InvalidSpec(f"{option} gives {conflicts[0]!r} two new names; give one")
-    for action in used_flags(arguments, *_ACTIONS):
-        _check_pvc_selection(arguments, label_of(action))
 
 
 def _check_pvc_selection(arguments: argparse.Namespace, action: str) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
-from itertools import compress
+from itertools import compress, islice
 from typing import NamedTuple
 
 from cinderbank.backup.server_metadata import ServerDescription
@@ -12,14 +12,17 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog import volume_listing
 from cinderbank.bank.catalog.listing import READERS, begun_at, first_id, read_entry
 from cinderbank.bank.catalog.search import keys_around_restores
-from cinderbank.bank.catalog.selector import DAMAGED, Point
+from cinderbank.bank.catalog.selector import DAMAGED, NOT_ALL_SEARCHED, Point
 from cinderbank.bank.catalog.volume_listing import VolumeListing
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store.interface import map_parallel
 from cinderbank.bank.stored_catalog import StoredCatalog
 from cinderbank.errors import InvalidSpec, SourceGone
-from cinderbank.facts import PointKey, VolumeId
+from cinderbank.facts import PointKey, RunWarning, VolumeId
 from cinderbank.ports.bank import CatalogFilter, ReadableBackup
+
+SAMPLES_PER_VOLUME = 3
+"""The newest backup of a volume may be damaged, or be part of an incomplete set."""
 
 
 class BackupRow(NamedTuple):
@@ -31,6 +34,24 @@ class BackupRow(NamedTuple):
 def list_in_bank(bank: StoredBank, most: int) -> list[BackupRow]:
     """Read the newest `most` backups."""
     return read_rows(bank, StoredCatalog(bank).newest(CatalogFilter(most), frozenset(), bank.now()).keys)
+
+
+def sample_bank(bank: StoredBank, most: int, until: datetime | None) -> tuple[list[BackupRow], list[RunWarning]]:
+    """Read the newest `most` backups, and each volume's last few that began before `until`, so that no volume is
+    missed. Also return a warning if others are left out."""
+    newest = StoredCatalog(bank).newest(CatalogFilter(most), frozenset(), bank.now())
+    keys = dict.fromkeys(newest.keys)
+    if len(keys) < most:
+        return read_rows(bank, newest.keys), []
+    end = volume_listing.END_ID if until is None else first_id(until)
+    for site in state.list_sites(bank.store):
+        for volume in volume_listing.list_site(bank.store, site, bank.now()).volumes.values():
+            keys |= dict.fromkeys(islice(volume.newest_first(end), SAMPLES_PER_VOLUME))
+    message = (
+        f"only the newest {most:,} backups and the last {SAMPLES_PER_VOLUME} of each volume were searched; --as-of"
+        " finds earlier ones"
+    )
+    return read_rows(bank, list(keys)), [RunWarning(NOT_ALL_SEARCHED, message)] if newest.backups > len(keys) else []
 
 
 def volumes_in_bank(bank: StoredBank, site: str | None) -> list[tuple[str, str]]:

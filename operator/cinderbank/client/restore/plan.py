@@ -21,6 +21,9 @@ from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import Raw
 from cinderbank.restore.standby.plan import NOT_USED
 
+COMMAND_ANNOTATION = "cinderbank.io/unfinished-command"
+"""On a VolumeRestore until its command has ended: a digest of the options that select the backups."""
+
 
 @dataclass(frozen=True, slots=True)
 class PlanTable:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 
 from cinderbank.api.view import VolumeRestore
@@ -36,12 +36,15 @@ def plan_all(
         if not request.site:
             warn(dict.fromkeys(divergence_warnings(_points_as_of(backend.history(), request)).values()))
         raise
+    specs = {volume_id: newest_spec(backend, request, site, volume_id) for site, volume_id in volumes}
+    return plan_site_volumes(backend, request, specs)
 
+
+def plan_site_volumes(backend: PlanningBackend, request: AllVolumesRequest, specs: dict[str, Raw]) -> RestorePlan:
     def add_warnings(plans: list[PlannedRestore]) -> list[PlannedRestore]:
         plans = with_superseded(backend.with_known_backups(plans), backend.history(), request)
         return [each.noting(backend.gaps()) for each in plans]
 
-    specs = {volume_id: _newest_spec(backend, request, site, volume_id) for site, volume_id in volumes}
     return _build_plan(backend, request, specs, add_warnings)
 
 
@@ -68,9 +71,9 @@ class ServerPlanner:
         """Plan the restores of the sets. `gaps` and `may_lag` describe the catalog from which they were chosen."""
 
         def plan_newest(member: ServerMember) -> PlannedRestore:
-            return backend.plan(
-                {member.volume_id: _newest_spec(backend, self._request, member.site, member.volume_id)}
-            )[0]
+            return backend.plan({member.volume_id: newest_spec(backend, self._request, member.site, member.volume_id)})[
+                0
+            ]
 
         if may_lag:
             self.compare_with_bank(plan_newest)
@@ -81,37 +84,41 @@ class ServerPlanner:
     def sources(self, bank: str) -> dict[str, Raw]:
         """Return the spec.source of each VolumeRestore."""
         return {
-            each.backup_id: {"bank": {"bankRef": {"name": bank}, "backupID": each.backup_id, "site": each.site}}
+            each.backup_id: backup_source(bank, each.site, each.backup_id)
             for found in self._sets
             for each in found.members
         }
 
     def compare_with_bank(self, plan_newest: Callable[[ServerMember], PlannedRestore]) -> None:
-        """Add a warning to each set whose first volume has a newer backup in the bank than the catalog lists, as a
-        catalog lags by minutes. Raises InvalidSpec if that backup needs an encryption key."""
-        for number, found in enumerate(self._sets):
-            newest = plan_newest(found.members[0])
-            if newest.problem and newest.problem.reason in KEY_REASONS:
-                raise InvalidSpec(newest.problem.message, reason=newest.problem.reason)
-            if (resolved := VolumeRestore(newest.dry_run).status.resolved) is None:
-                continue
-            taken_at, more = (
-                resolved.snapshot_at,
-                [RunWarning(each.reason, each.message) for each in resolved.warnings],
-            )
-            if taken_at > found.snapshot_at and resolved.backup_id not in self._readable_ids:
-                message = (
-                    f"the newer backup {resolved.backup_id} of volume {found.members[0].volume_id}, of"
-                    f" {taken_at.isoformat()}, is skipped: the catalog does not have it. Wait for its next sync, or use a"
-                    " bank configuration file"
-                )
-                more.append(RunWarning(NEWER_SKIPPED, message))
-            self._sets[number] = replace(found, of_choice=(*more, *found.of_choice))
+        """Apply `with_catalog_lag` to each set."""
+        self._sets = [with_catalog_lag(each, plan_newest(each.members[0]), self._readable_ids) for each in self._sets]
 
     def noted(self, planned: PlannedRestore) -> PlannedRestore:
         """Return the plan with the warnings about what was skipped when its set was chosen."""
         own = (found for found in self._sets if any(each.backup_id == planned.label for each in found.members))
         return planned.noting(each for found in own for each in found.of_choice)
+
+
+def backup_source(bank: str, site: str, backup_id: str) -> Raw:
+    return {"bank": {"bankRef": {"name": bank}, "backupID": backup_id, "site": site}}
+
+
+def with_catalog_lag(found: ServerSet, newest: PlannedRestore, readable_ids: Collection[str]) -> ServerSet:
+    """Add a warning if `newest`, the plan for the set's first volume, has a backup that the catalog does not list, as a
+    catalog lags by minutes. Raises InvalidSpec if that backup needs an encryption key."""
+    if newest.problem and newest.problem.reason in KEY_REASONS:
+        raise InvalidSpec(newest.problem.message, reason=newest.problem.reason)
+    if (resolved := VolumeRestore(newest.dry_run).status.resolved) is None:
+        return found
+    more = [RunWarning(each.reason, each.message) for each in resolved.warnings]
+    if resolved.snapshot_at > found.snapshot_at and resolved.backup_id not in readable_ids:
+        message = (
+            f"the newer backup {resolved.backup_id} of volume {found.members[0].volume_id}, of"
+            f" {resolved.snapshot_at.isoformat()}, is skipped: the catalog does not have it. Wait for its next sync, or"
+            " use a bank configuration file"
+        )
+        more.append(RunWarning(NEWER_SKIPPED, message))
+    return replace(found, of_choice=(*more, *found.of_choice))
 
 
 def _build_plan(
@@ -155,7 +162,7 @@ def plan_from_dry_runs(dry_runs: Sequence[PlannedRestore], *, allow_partial: boo
     return replace(plan, objects=objects, dry_runs=dry_runs, keeps_new_volumes=is_kept)
 
 
-def _newest_spec(backend: PlanningBackend, request: UserRestoreRequest, site: str, volume_id: str) -> Raw:
+def newest_spec(backend: PlanningBackend, request: UserRestoreRequest, site: str, volume_id: str) -> Raw:
     source = selector_source(request, backend.bank_name, {"site": site, "volumeID": volume_id})
     return restore_spec(request, source, backend.credentials)
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from cinderbank.client.run_specs import RunRequest, UserRestoreRequest
 from cinderbank.errors import InvalidSpec
+from cinderbank.facts import BackupSelector
 
 
 class AllVolumesRequest(UserRestoreRequest):
@@ -25,6 +26,15 @@ class ServerRequest(UserRestoreRequest):
     key_name: str | None = None
     network: Sequence[str] | None = None
     security_group: Sequence[str] | None = None
+    map_flavor: Sequence[tuple[str, str]] = ()
+    map_network: Sequence[tuple[str, str]] = ()
+    map_security_group: Sequence[tuple[str, str]] = ()
+    all: bool = False
+    """--all-volumes: also restores the other volumes of the site."""
+
+    @property
+    def wanted(self) -> BackupSelector:
+        return BackupSelector(site=self.site, tags=dict(self.tag), as_of=self.as_of)
 
 
 @dataclass(kw_only=True)

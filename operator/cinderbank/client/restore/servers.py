@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from cinderbank.api.recovery_point import sanitize_text
 from cinderbank.backup.server_metadata import AttachedVolume, ServerDescription
@@ -29,6 +29,8 @@ from cinderbank.lineage import (
 )
 
 MAX_SERVER_MANIFESTS = 10_000
+MAX_SET_LAG = timedelta(days=1)
+"""A server whose newest set is further behind those of other servers has probably been deleted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,20 +116,34 @@ def choose_server_set(
     """Return the newest complete set of the server with this name or id, and warnings. With `incomplete` the newest
     set, whatever it lacks. Of `wanted` it uses site, tags and as_of. `among` are all backups, also those without a
     server. Raises SourceGone, InvalidSpec, also if a key would open a newer backup."""
-    among = [each for each in among if wanted.site in (None, each.key.site) and selector.is_in_time(each, wanted)]
+    found = choose_among_sets(matching_sets(members, wanted), name, wanted, incomplete=incomplete, among=among)
+    return found, [*(each.message for each in found.of_choice), *found.warnings()]
+
+
+def matching_sets(members: Iterable[ServerMember], wanted: BackupSelector) -> list[ServerSet]:
+    """Return the sets with the wanted site and tags, of any time."""
     matching = (
         each for each in members if wanted.site in (None, each.site) and wanted.tags.items() <= each.tags.items()
     )
-    all_sets = list(_group_into_sets(matching))
+    return list(_group_into_sets(matching))
+
+
+def choose_among_sets(
+    all_sets: Sequence[ServerSet], name: str, wanted: BackupSelector, *, incomplete: bool, among: Sequence[Point]
+) -> ServerSet:
+    """Like `choose_server_set`, for the result of `matching_sets`."""
+    among = [each for each in among if wanted.site in (None, each.key.site) and selector.is_in_time(each, wanted)]
     sets = [each for each in all_sets if wanted.as_of is None or each.snapshot_at <= wanted.as_of]
     late = _late_set_hints(all_sets, name, wanted.as_of)
-    if not any(_is_called(each.server, name) for each in sets):
+    if not any(is_called(each.server, name) for each in sets):
         raise _no_match_error(name, sets, among, wanted, late)
     sets.sort(key=lambda each: each.snapshot_at, reverse=True)
     sets_of: dict[tuple[str, str], list[ServerSet]] = defaultdict(list)
     for each in sets:
         sets_of[each.site, each.server.id].append(each)
     namesakes = _find_namesakes(name, sets_of)
+    former = _former_holders(name, namesakes, sets_of)
+    namesakes = [each for each in namesakes if each not in former]
     servers = {(each.site, each.id) for each in namesakes}
     remaining = namesakes
     tried: list[ServerSet] = []
@@ -138,13 +154,14 @@ def choose_server_set(
             warnings = selector.limit_warnings(
                 (
                     *selector.warn_if_followed(namesake, remaining, "server"),
+                    *_former_holder_warnings(name, former),
                     *_successor_warnings(namesake, [own for key, own in sets_of.items() if key not in servers]),
                     *_root_disk_warnings(found, own),
                     *(_skipped_set_warning(each, found) for each in newer),
                     *_skip_warnings(found, newer, among, wanted, late),
                 )
             )
-            return replace(found, of_choice=warnings), [*(each.message for each in warnings), *found.warnings()]
+            return replace(found, of_choice=warnings)
         # A restored server has had no complete set yet. The server that it came from has an earlier state of its data.
         tried += own
         remaining = [each for each in remaining if name_resolution.are_related(namesake, each)]
@@ -163,7 +180,7 @@ def _newest_set(newest_first: Sequence[ServerSet], *, allows_incomplete: bool) -
     return None
 
 
-def _is_called(server: ServerDescription, name: str) -> bool:
+def is_called(server: ServerDescription, name: str) -> bool:
     return name == server.name or name.lower() == server.id
 
 
@@ -173,8 +190,8 @@ def _find_namesakes(
     """Return the servers that the name may mean. `sets_of` has the sets of each site and server ID, newest first."""
     ever_called = []
     for key in sorted(sets_of):
-        if any(_is_called(each.server, name) for each in sets_of[key]):
-            ever_called.append(_to_namesake(sets_of[key]))
+        if any(is_called(each.server, name) for each in sets_of[key]):
+            ever_called.append(to_namesake(sets_of[key]))
     namesakes = name_resolution.link_lineages(ever_called)
     still_called = [each for each in namesakes if sets_of[each.site, each.id][0].server.name == name]
 
@@ -185,6 +202,35 @@ def _find_namesakes(
     return [each for each in namesakes if not has_passed_name_on(each)]
 
 
+def _former_holders(
+    name: str, namesakes: Sequence[name_resolution.Namesake], sets_of: Mapping[tuple[str, str], Sequence[ServerSet]]
+) -> list[name_resolution.Namesake]:
+    """Return the servers whose name has passed to a new, unrelated one in the same project."""
+
+    def has_taken_name(new: name_resolution.Namesake, old: name_resolution.Namesake) -> bool:
+        if name_resolution.are_related(new, old) or name_resolution.are_apart(new, old):
+            return False
+        new_times = [each.snapshot_at for each in sets_of[new.site, new.id] if each.server.name == name]
+        old_times = [each.snapshot_at for each in sets_of[old.site, old.id] if each.server.name == name]
+        if not new_times or not old_times:
+            return False
+        # Of two that had the name at once, the one whose backups have ended may be the one that the user has lost.
+        is_later = min(new_times) - max(old_times) > name_resolution.SAME_RUN_WINDOW
+        return is_later and max(new_times) - max(old_times) > MAX_SET_LAG
+
+    return [old for old in namesakes if any(has_taken_name(new, old) for new in namesakes)]
+
+
+def _former_holder_warnings(name: str, former: Sequence[name_resolution.Namesake]) -> Iterator[RunWarning]:
+    if former:
+        last = max(former, key=lambda each: each.last_at)
+        yield RunWarning(
+            selector.VOLUME_SUPERSEDED,
+            f"another server was called {name!r} before: {last.id}, last backed up at {last.last_at:%F %T}Z. If you"
+            " mean that one, give its id",
+        )
+
+
 def _late_set_hints(sets: Iterable[ServerSet], name: str, as_of: datetime | None) -> dict[str, str]:
     """Return a hint, by ID, for each backup before `as_of` whose set was completed after it. A root disk may be copied
     hours after the snapshots of its set."""
@@ -192,7 +238,7 @@ def _late_set_hints(sets: Iterable[ServerSet], name: str, as_of: datetime | None
         return {}
     hints = {}
     for each in sets:
-        if each.is_complete and _is_called(each.server, name):
+        if each.is_complete and is_called(each.server, name):
             for member in each.members:
                 if member.snapshot_at <= as_of < each.snapshot_at:
                     hints[member.backup_id] = f"its set is complete only with --as-of {each.snapshot_at.isoformat()}"
@@ -220,6 +266,9 @@ def _ambiguous_name_error(name: str, namesakes: Sequence[name_resolution.Namesak
     if len(rivals) > 1 and all(name_resolution.are_related(rivals[0], each) for each in rivals[1:]):
         options = divergence.format_choice_options(rivals) or "an id"
         message += f". {divergence.describe_divergence(rivals, 'server')}. Choose with {options}"
+    else:
+        for each in sorted(namesakes, key=lambda it: it.last_at, reverse=True)[:20]:
+            message += f". {each.id} has sets from {each.first_at:%F %T}Z to {each.last_at:%F %T}Z"
     return InvalidSpec(message)
 
 
@@ -242,7 +291,7 @@ def _describe_single_backups(name: str, among: Iterable[Point], wanted: BackupSe
     )
 
 
-def _to_namesake(own: Sequence[ServerSet]) -> name_resolution.Namesake:
+def to_namesake(own: Sequence[ServerSet]) -> name_resolution.Namesake:
     """Describe a server for name resolution from its sets, newest first. The oldest shows what it was created from."""
     first = own[-1]
     found = name_resolution.build_namesake(
@@ -265,7 +314,7 @@ def _successor_warnings(
     namesake: name_resolution.Namesake, others: Iterable[Sequence[ServerSet]]
 ) -> Iterator[RunWarning]:
     for own in others:
-        other = _to_namesake(own)
+        other = to_namesake(own)
         if name_resolution.have_diverged(other, namesake):
             text = divergence.describe_divergence(name_resolution.link_lineages((namesake, other)), "server")
             yield RunWarning(selector.DIVERGED, f"server {own[0].server.name!r} descends from the same data. {text}")

@@ -1,0 +1,237 @@
+"""Decides from a site's backups which servers and volumes a restore with patterns means. Pure functions."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from fnmatch import fnmatchcase
+
+from cinderbank.bank.catalog import name_resolution, selector
+from cinderbank.bank.catalog.listing import MAX_ID_CLOCK_SKEW
+from cinderbank.bank.catalog.selector import Point
+from cinderbank.client.catalog.from_bank import BackupRow
+from cinderbank.client.restore.requests import ServerRequest
+from cinderbank.client.restore.servers import (
+    MAX_SET_LAG,
+    ServerMember,
+    ServerSet,
+    choose_among_sets,
+    is_called,
+    matching_sets,
+    members_of,
+    to_namesake,
+)
+from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
+from cinderbank.facts import RunWarning
+from cinderbank.lineage import SERVER_ID_TAG, SERVER_NAME_TAG, is_root_disk_id
+
+KEEPS_BACKUPS = RunWarning(
+    selector.NEWER_SKIPPED,
+    "this continues an interrupted restore with its backups, although the bank has newer ones; another --as-of starts a"
+    " new restore",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class SelectedServer:
+    server_set: ServerSet
+    """The set to restore or, with an `error`, the newest one."""
+    is_named: bool = False
+    outdated: str = ""
+    """Why the server had probably been deleted before the site's last backups. Empty for a named server."""
+    error: CinderbankError | None = None
+
+
+@dataclass(slots=True)
+class ServerSelection:
+    servers: list[SelectedServer] = field(default_factory=list)
+    errors: dict[str, CinderbankError] = field(default_factory=dict)
+    """The names and patterns for which no set was found."""
+
+
+def patterns_among(names: Iterable[str], rows: Sequence[BackupRow]) -> list[str]:
+    """Return the values of --server that are patterns. What any backup has as its server's name is never one."""
+    known = {row.server.name if row.server else row.point.tags.get(SERVER_NAME_TAG) for row in rows}
+    return [name for name in names if name not in known and has_wildcard(name)]
+
+
+def has_wildcard(name: str) -> bool:
+    return any(sign in name for sign in "*?[")
+
+
+def _matches(name: str, patterns: Iterable[str]) -> bool:
+    return any(fnmatchcase(name, each) for each in patterns)
+
+
+class ServerCatalog:
+    """The backups that match the --as-of and --tag of a request, by server."""
+
+    def __init__(
+        self, request: ServerRequest, rows: Sequence[BackupRow], among: Sequence[Point], now: datetime
+    ) -> None:
+        """`among` are the backups of `rows`, and those that are only known of."""
+        self._request = request
+        self._patterns = patterns_among(request.server, rows)
+        self._latest_plausible = now + MAX_ID_CLOCK_SKEW
+        # The sets of other sites are never chosen, but show that a server has been restored there.
+        self._wanted = replace(request.wanted, site=None)
+        self._sets = matching_sets(members_of(rows), self._wanted)
+        self._points = [each for each in among if selector.is_in_time(each, self._wanted)]
+        self._readable_volumes = {each.volume for each in among if not each.unreadable}
+        self.newest_backups = {volume: own[0] for volume, own in selector.group_by_volume(self._usable()).items()}
+        """The newest good backup of each site and volume."""
+        self._sets_of: dict[tuple[str, str], list[ServerSet]] = defaultdict(list)
+        for each in sorted(self._sets, key=lambda it: it.snapshot_at, reverse=True):
+            if request.as_of is None or each.snapshot_at <= request.as_of:
+                self._sets_of[each.site, each.server.id].append(each)
+        self._namesakes = {key: to_namesake(own) for key, own in self._sets_of.items()}
+
+    def _usable(self) -> Iterator[Point]:
+        return (each for each in self._points if not each.problem and selector.has_tags(each, self._wanted))
+
+    def only_site(self) -> str:
+        """Return the site that has the requested servers. Raises InvalidSpec if several have, SourceGone if none."""
+        sites = set()
+        for newest, *_ in self._sets_of.values():
+            is_named = any(is_called(newest.server, name) for name in self._request.server)
+            if is_named or _matches(newest.server.name, self._patterns):
+                sites.add(newest.site)
+        if len(sites) > 1:
+            raise InvalidSpec(f"choose a site with --site; these have matching servers: {', '.join(sorted(sites))}")
+        return sites.pop() if sites else self._choose_named(None, self._request.server[0], ()).site
+
+    def select(self, site: str, begun_ids: Collection[str] = (), copy_ids: Collection[str] = ()) -> ServerSelection:
+        """Choose a set for each requested server. `begun_ids` are the backups that an interrupted run of this command
+        has chosen. `copy_ids` are the servers in the target project that a restore has created."""
+        selection = ServerSelection()
+        newest_sets = [own[0] for own in self._sets_of.values() if own[0].site == site]
+        found: dict[str, SelectedServer] = {}
+        for each in newest_sets:
+            if _matches(each.server.name, self._patterns):
+                found[each.server.id] = self._select_match(each, self._why_outdated(each, copy_ids), begun_ids)
+        for name in self._request.server:
+            if name in self._patterns and any(fnmatchcase(each.server.name, name) for each in newest_sets):
+                continue
+            try:
+                chosen = self._choose_named(site, name, begun_ids)
+                found[chosen.server.id] = SelectedServer(chosen, is_named=True)
+            except (InvalidSpec, SourceGone) as error:
+                selection.errors[name] = error
+        selection.servers = sorted(found.values(), key=lambda it: (bool(it.outdated), it.server_set.server.name))
+        selection.errors |= self._servers_without_set(site)
+        return selection
+
+    def _choose_named(self, site: str | None, name: str, begun_ids: Collection[str]) -> ServerSet:
+        sets = [each for each in self._sets if site in (None, each.site)]
+        wanted = replace(self._wanted, site=site)
+        chosen = choose_among_sets(sets, name, wanted, incomplete=self._request.allow_incomplete, among=self._points)
+        return self._begun_set_or(chosen, begun_ids)
+
+    def _select_match(self, newest: ServerSet, outdated: str, begun_ids: Collection[str]) -> SelectedServer:
+        own = self._sets_of[newest.site, newest.server.id]
+        # Retention may leave a part of a deleted server. It is not created, so its volumes need not be complete.
+        is_remnant = bool(outdated) and not any(each.is_complete for each in own)
+        sets = list(own)
+        for relative in self._relatives(newest):
+            sets += self._sets_of[relative.site, relative.id]
+        try:
+            chosen = choose_among_sets(
+                sets,
+                newest.server.id,
+                replace(self._wanted, site=newest.site),
+                incomplete=self._request.allow_incomplete or is_remnant,
+                among=self._points_about(own),
+            )
+        except (InvalidSpec, SourceGone) as error:
+            return SelectedServer(newest, outdated=outdated, error=error)
+        return SelectedServer(self._begun_set_or(chosen, begun_ids), outdated=outdated)
+
+    def _points_about(self, own: Sequence[ServerSet]) -> list[Point]:
+        """Return the backups that may be of this server's volumes. The others would only slow its choice down."""
+        server = self._namesakes[own[0].site, own[0].server.id]
+        volume_ids = set(server.origins).union(*(each.server.needed_volume_ids for each in own))
+
+        def may_be_its(point: Point) -> bool:
+            is_its = point.origin in volume_ids or point.tags.get(SERVER_ID_TAG) == server.id
+            return is_its or point.volume not in self._readable_volumes
+
+        return list(filter(may_be_its, self._points))
+
+    def _begun_set_or(self, chosen: ServerSet, begun_ids: Collection[str]) -> ServerSet:
+        """Prefer the set that an interrupted command has begun to restore. A newer one would duplicate its volumes."""
+        for each in self._sets_of[chosen.site, chosen.server.id]:
+            is_allowed = each.is_complete or self._request.allow_incomplete
+            if is_allowed and any(member.backup_id in begun_ids for member in each.members):
+                return chosen if each.snapshot_at >= chosen.snapshot_at else replace(each, of_choice=(KEEPS_BACKUPS,))
+        return chosen
+
+    def _relatives(self, newest: ServerSet) -> list[name_resolution.Namesake]:
+        """Return the other servers, at any site, that have had one of its volumes or a restored copy of one."""
+        server = self._namesakes[newest.site, newest.server.id]
+        return [each for each in self._namesakes.values() if each.id != server.id and each.origins & server.origins]
+
+    def _why_outdated(self, newest: ServerSet, copy_ids: Collection[str]) -> str:
+        server = self._namesakes[newest.site, newest.server.id]
+        date = f"its newest set is of {newest.snapshot_at:%F %T}Z"
+        for other in self._namesakes.values():
+            # Two projects may share a site name. If a recovery takes days, the backups of the servers that are back
+            # say nothing about those that are not.
+            is_recovered = other.id in copy_ids and name_resolution.are_apart(other, server)
+            is_evidence = other.site == server.site and other.last_at <= self._latest_plausible and not is_recovered
+            if is_evidence and other.last_at - server.last_at > MAX_SET_LAG:
+                return f"{date}, over a day older than the site's newest"
+        for other in self._relatives(newest):
+            if other.site == server.site and self._has_replaced(other, server):
+                return f"{date}, and server {other.id} has replaced it"
+        return ""
+
+    def _has_replaced(self, other: name_resolution.Namesake, server: name_resolution.Namesake) -> bool:
+        """Return True if `other` is the server restored under its name, or has since booted from its boot volume."""
+        new = self._sets_of[other.site, other.id][0].server
+        old = self._sets_of[server.site, server.id][0].server
+        if new.name == old.name and name_resolution.is_successor(other, server):
+            return True
+        boot_ids = {each.volume_id for each in old.volumes if each.boot}
+        return other.first_at > server.last_at and any(it.boot and it.volume_id in boot_ids for it in new.volumes)
+
+    def _servers_without_set(self, site: str) -> dict[str, CinderbankError]:
+        """Return an error for each matching server whose volumes the site's last day of backups has only singly."""
+        newest = [it for it in self.newest_backups.values() if it.key.site == site and it.at <= self._latest_plausible]
+        last_at = max((each.at for each in newest), default=name_resolution.NEVER)
+        errors: dict[str, CinderbankError] = {}
+        for each in newest:
+            server_id = each.tags.get(SERVER_ID_TAG)
+            name = each.tags.get(SERVER_NAME_TAG, "")
+            has_no_set = server_id is not None and (site, server_id) not in self._sets_of
+            if has_no_set and _matches(name, self._patterns) and last_at - each.at <= MAX_SET_LAG:
+                errors[str(server_id)] = SourceGone(
+                    f"server {name or server_id!r} has no set, because its volumes were backed up one by one; --all-volumes restores"
+                    " them, and you have to create the server"
+                )
+        return errors
+
+    def unreadable_volumes(self, site: str) -> list[Point]:
+        """Return a backup of each volume that has no readable one. Nothing shows whether a pattern means its server."""
+        found = {
+            it.volume: it for it in self._points if it.key.site == site and it.volume not in self._readable_volumes
+        }
+        return list(found.values())
+
+    def volumes_kept_by(self, server_set: ServerSet) -> set[str]:
+        """Return the volumes of this set that, by their newest backups, have not left the server since."""
+        in_sets: set[str] = set()
+        for each in self._sets_of[server_set.site, server_set.server.id]:
+            in_sets.update(member.backup_id for member in each.members)
+
+        def is_kept(member: ServerMember) -> bool:
+            newest = self.newest_backups.get((member.site, member.volume_id))
+            if newest is None or newest.key.backup_id in in_sets:
+                return True
+            # A volume is backed up singly on request, or on a night when Nova fails. If that has gone on for longer,
+            # the set is too old to stand for the volume.
+            is_attached = is_root_disk_id(member.volume_id) or newest.tags.get(SERVER_ID_TAG) == server_set.server.id
+            return is_attached and newest.at - server_set.snapshot_at < 2 * MAX_SET_LAG
+
+        return {each.volume_id for each in server_set.members if is_kept(each)}
