@@ -1,0 +1,99 @@
+"""Scenes of `restore --server PATTERN` in a cluster."""
+
+import json
+from contextlib import contextmanager
+from itertools import count
+
+from cinderbank.client.restore.plan import COMMAND_ANNOTATION
+from cinderbank.kube.paths import object_path
+from tests.fakes.compute_api import ComputeApi
+from tests.fakes.small_cloud import RestoringCloud
+from tests.life import root_disks
+from tests.life.root_disk_commands import _cli, _run
+
+ALL = "restore --server * --all-volumes --create-server --flavor small --yes"
+
+
+def prepare(clock, folder):
+    site = root_disks.prepare(clock, folder)
+    site.cloud.add_volume(site.cloud.new_id("volume"), name="spare")
+    _back_up(site)
+    site.original_ids = set(site.cloud.volumes)
+    return site
+
+
+def _back_up(site):
+    _run(site)
+    spare = next(each for each in site.cloud.volumes.values() if each.name == "spare")
+    _cli(site, f"backup {spare.id} --wait")
+
+
+def _restored(site):
+    return [each for each in site.cloud.volumes.values() if each.id not in site.original_ids]
+
+
+@contextmanager
+def _new_project(site):
+    """Serves the CLI a project without the original servers, in which it sees the volumes that the operator restores."""
+    with RestoringCloud([]) as cloud:
+        nova = ComputeApi(cloud)
+
+        def show_volumes(_request):
+            for each in _restored(site):
+                if not cloud.things["volumes"].get(each.id, {}).get("attachments"):
+                    shown = {"id": each.id, "name": each.name, "status": each.status, "metadata": each.metadata}
+                    boot = {"bootable": str(each.bootable).lower(), "volume_image_metadata": each.image_metadata}
+                    cloud._add("volumes", shown | boot)
+
+        nova.rule = show_volumes
+        clouds = {"clouds": {"openstack": cloud.clouds_yaml()["clouds"]["here"]}}
+        site.add_secret("team", "openstack", {"clouds.yaml": json.dumps(clouds).encode()})
+        yield nova
+
+
+def _assert_whole(site, nova):
+    assert sorted(each.name for each in _restored(site)) == ["dns-root", "spare", "web-data", "web-root"]
+    disks = []
+    for each in nova.created:
+        disks.append([site.cloud.volumes[disk["uuid"]].name for disk in each["block_device_mapping_v2"]])
+    assert disks == [["dns-root"], ["web-root", "web-data"]]
+    assert COMMAND_ANNOTATION not in str(site.all("VolumeRestore"))
+
+
+def _delete_restores(site):
+    for each in site.all("VolumeRestore"):
+        site.kube.delete(object_path("VolumeRestore", "team", each["metadata"]["name"]))
+    site.run(10)
+
+
+def a_repeat_creates_the_servers_although_the_bank_has_newer_backups(site):
+    with _new_project(site) as nova:
+        _cli(site, f"{ALL} --timeout 1s", 75)
+        _back_up(site)
+        assert "interrupted restore" in _cli(site, ALL)
+        _assert_whole(site, nova)
+        assert "another set" in _cli(site, f"{ALL} --dry-run", 1)
+
+
+def a_repeat_needs_no_volume_restores(site):
+    with _new_project(site) as nova:
+        _cli(site, "restore --server web --yes")
+        _delete_restores(site)
+        _cli(site, ALL)
+        _delete_restores(site)
+        assert "AlreadyRestored" in _cli(site, ALL)
+        _assert_whole(site, nova)
+
+
+def a_kill_at_any_request_leaves_exactly_the_project(site):
+    for requests in count(1):
+        with _new_project(site) as nova:
+            is_killed = site.command(*ALL.split(), requests=requests) is None
+            _cli(site, ALL)
+            _assert_whole(site, nova)
+        if not is_killed:
+            break
+        _delete_restores(site)
+        for each in _restored(site):
+            del site.cloud.volumes[each.id]
+    assert requests > 20

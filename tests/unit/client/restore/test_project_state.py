@@ -1,0 +1,98 @@
+"""What a repeated restore skips, continues and refuses."""
+
+from dataclasses import replace
+
+from cinderbank.api.run_status import SourceVolume
+from cinderbank.client.restore.plan import COMMAND_ANNOTATION
+from cinderbank.client.restore.project_state import ProjectState
+from cinderbank.client.restore.server_plan import RESTORED_FROM_KEY
+from cinderbank.errors import InvalidSpec
+from cinderbank.facts import ServerFacts, VolumeFacts
+from cinderbank.lineage import RESTORE_UID, RESTORED_BACKUP_ID
+from cinderbank.runs.intents import UNFINISHED
+from tests.tables import for_each_row
+from tests.unit.client.restore.test_server_selection import DB, catalog
+
+UEFI = {"hw_firmware_type": "uefi"}
+SOURCE = SourceVolume(id="db", size_gib=1, bootable=True, image_metadata=UEFI)
+MARKS = {RESTORED_BACKUP_ID: "db@0", RESTORE_UID: "uid"}
+VOLUME = VolumeFacts("v", "db", "available", 1, bootable=True, image_metadata=UEFI, metadata=MARKS)
+[MATCHED] = catalog(DB).select("a").servers
+NAMED = replace(MATCHED, is_named=True)
+OUTDATED = replace(MATCHED, outdated="old")
+ORIGINAL = ServerFacts("db", "renamed", "project", "SHUTOFF")
+
+
+def copy(mark="db/h0", **fields):
+    return ServerFacts("copy", "db", "project", metadata={RESTORED_FROM_KEY: mark}, volume_ids=("v",), **fields)
+
+
+def volume(**changes):
+    return replace(VOLUME, **changes)
+
+
+def restore(phase=None, command="other", **spec):
+    status = {"createdVolumeID": "v", "conditions": [{"type": "Ready", "status": str(phase == "Completed")}]}
+    return {
+        "kind": "VolumeRestore",
+        "metadata": {"name": "r", "uid": "uid", "annotations": {COMMAND_ANNOTATION: command}},
+        "spec": {"source": {"bank": {"backupID": "db@0"}}, **spec},
+        "status": status | ({"outcome": {"phase": phase}} if phase else {}),
+    }
+
+
+BEGUN = {"runs": [restore("Completed", "this")], "volumes": [VOLUME]}
+
+
+@for_each_row({
+    "nothing exists": (MATCHED, {}, "Create"),
+    "a name proves nothing": (MATCHED, {"servers": [copy("")]}, "Create"),
+    "nor does another server of the run": (MATCHED, {"servers": [copy("web/h0")]}, "Create"),
+    "the original exists": (MATCHED, {"servers": [ORIGINAL]}, "OriginalExists"),
+    "an outdated original exists": (OUTDATED, {"servers": [ORIGINAL]}, "OriginalExists"),
+    "the original's cell is down": (MATCHED, {"unreachable_ids": ["db"]}, "NotPossible"),
+    "restored from this set": (MATCHED, {"servers": [copy()]}, "AlreadyRestored"),
+    "its build has failed": (MATCHED, {"servers": [copy(status="ERROR")]}, "NotPossible"),
+    "but a second has not": (MATCHED, {"servers": [copy(status="ERROR"), copy()]}, "AlreadyRestored"),
+    "it is being deleted": (MATCHED, {"servers": [copy(task_state="deleting")]}, "NotPossible"),
+    "restored from another set": (MATCHED, {"servers": [copy("db/h9")]}, "NotPossible"),
+    "no complete set": (replace(MATCHED, error=InvalidSpec("none")), {}, "NotPossible"),
+    "outdated": (OUTDATED, {}, "Outdated"),
+    "named": (NAMED, {"servers": [ORIGINAL, copy()]}, "Create"),
+    "named, and created before a kill": (NAMED, {"servers": [copy()], **BEGUN}, "AlreadyRestored"),
+})
+def test_the_action_for_a_server(selected, state, expected):
+    assert ProjectState(command="this", **state).step_for(selected, creates=True).action == expected
+
+
+@for_each_row({
+    "marked": ([VOLUME], [], "v"),
+    "only the name is the same": ([volume(metadata={})], [], "new"),
+    "of another backup": ([volume(metadata={RESTORED_BACKUP_ID: "db@9"})], [], "new"),
+    "failed": ([volume(status="error")], [], "new"),
+    "half written by a job": ([volume(metadata=MARKS | {UNFINISHED: "true"})], [], "refused"),
+    "half written by Cinder": ([volume(status="downloading")], [], "refused"),
+    "not bootable yet": ([volume(bootable=False)], [], "refused"),
+    "without its firmware type yet": ([volume(image_metadata={})], [], "refused"),
+    "a free copy is preferred": ([volume(id="used", server_ids=("x",)), VOLUME], [], "v"),
+    "but a shared one even more": ([VOLUME, volume(id="shared", server_ids=("peer",))], [], "shared"),
+    "its restore still runs": ([VOLUME], [restore()], "continued"),
+    "its restore is canceled": ([VOLUME], [restore(cancel=True)], "new"),
+    "its restore has failed": ([VOLUME], [restore("Failed", "this")], "new"),
+    "completed before a kill": ([VOLUME], [restore("Completed", "this")], "continued"),
+    "completed, and deleted since": ([], [restore("Completed", "this")], "new"),
+    "a dry run": ([], [restore(dryRun=True)], "new"),
+    "a drill": ([], [restore(drill={})], "new"),
+    "a salvage": ([], [restore(salvage=True)], "new"),
+    "a standby's update": ([], [restore(standby="Update")], "new"),
+    "a PVC's restore": ([], [restore(target={"persistentVolumeClaim": {"name": "p"}})], "new"),
+})
+def test_what_stands_in_for_the_restore_of_a_backup(volumes, runs, expected):
+    work = ProjectState(volumes=volumes, runs=runs, command="this").earlier_work("db@0", SOURCE, sharers={"peer"})
+    found = (work.run and "continued") or (work.problem and "refused") or (work.volume and work.volume.id)
+    assert (found or "new") == expected
+
+
+def test_a_named_server_gets_only_the_volumes_of_its_own_command():
+    assert ProjectState(command="this", **BEGUN).earlier_work("db@0", SOURCE, is_named=True).volume == VOLUME
+    assert ProjectState(command="next", **BEGUN).earlier_work("db@0", SOURCE, is_named=True).volume is None
