@@ -97,6 +97,7 @@ nav:
     - Policies, retention and ownership: reference/policies.md
     - Sets, servers and hooks: reference/hooks.md
     - Ports of a restored server: reference/server-ports.md
+    - Restore of a whole project: reference/project-restore.md
     - Restores and the catalog: reference/restore.md
     - PVCs: reference/pvcs.md
     - Rollback: reference/rollback.md
@@ -181,3 +182,4 @@ nav:
     - adr/0059-suspension-and-divergence.md
     - adr/0060-live-pvcs-first.md
     - adr/0061-move.md
+    - adr/0063-repeatable-project-restore.md

@@ -9,7 +9,7 @@ import pytest
 
 from cinderbank.errors import Forbidden, InvalidSpec, OutcomeUnknown, Unsupported
 from cinderbank.facts import BackupId, BackupSelector, ChunkPresence, FreeQuota
-from cinderbank.lineage import restored_volume_metadata
+from cinderbank.lineage import RESTORED_BACKUP_ID, restored_volume_metadata
 from cinderbank.restore.placement import PlacementRequest
 from cinderbank.restore.steps import OnDelete
 from cinderbank.runs.intents import PARENT_TAG, RESTORE_TAG
@@ -41,6 +41,7 @@ def assert_restored(simulation: RestoreSimulation) -> None:
     assert volume.metadata == {
         "app": "shop",
         RESTORE_TAG: "uid-1",
+        RESTORED_BACKUP_ID: memory.backup_id,
         **restored_volume_metadata(OLD.id, {}, volume.created_at),
         **({PARENT_TAG: volume.copy_of} if volume.snapshot_id else {}),
     }

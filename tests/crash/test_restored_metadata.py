@@ -14,6 +14,8 @@ from tests.builders import BACKUP_ID
 from tests.crash.simulation import OLD, RestoreSimulation, run
 from tests.fakes.devices import FakeDevices
 
+MARKS = {*lineage.RESTORE_METADATA_KEYS, lineage.RESTORED_BACKUP_ID}
+
 
 @pytest.fixture(params=["Glance", "Device"])
 def restored(request):
@@ -40,19 +42,13 @@ def restored(request):
     ],
 )
 def test_a_volume_has_the_metadata_of_its_own_driver_only(restored, had, of_driver, wanted):
-    assert {
-        key: value for key, value in restored(had, of_driver).items() if key not in lineage.RESTORE_METADATA_KEYS
-    } == wanted
+    assert {key: value for key, value in restored(had, of_driver).items() if key not in MARKS} == wanted
 
 
 @pytest.mark.parametrize(("had", "origin"), [("", OLD.id), ("first", "first"), ("x" * 300, OLD.id)], ids=len)
 def test_a_volume_names_its_source_and_the_first_of_its_line(restored, had, origin):
     found = restored({lineage.ORIGIN: had, lineage.RESTORED_FROM: "earlier"})
-    assert (found[lineage.RESTORED_FROM], found[lineage.ORIGIN], set(found)) == (
-        OLD.id,
-        origin,
-        set(lineage.RESTORE_METADATA_KEYS),
-    )
+    assert (found[lineage.RESTORED_FROM], found[lineage.ORIGIN], set(found)) == (OLD.id, origin, MARKS)
 
 
 def warnings_of(site):

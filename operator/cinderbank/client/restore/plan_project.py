@@ -235,7 +235,13 @@ class ProjectPlanner:
         for step in (each for each in servers if each.action is ServerAction.ALREADY_RESTORED):
             of_choice += (each.message for each in step.server_set.of_choice)
         gaps = [each.message for each in self.backend.gaps()]
-        warnings = [*gaps, *table.warnings, *of_choice, *self._duplicate_warnings(servers, volumes)]
+        warnings = [
+            *gaps,
+            *table.warnings,
+            *of_choice,
+            *self._duplicate_warnings(servers, volumes),
+            *_multi_attach_warnings(servers),
+        ]
         return replace(table, warnings=list(dict.fromkeys(warnings)), problems=problems)
 
     def _duplicate_warnings(self, servers: Sequence[ServerStep], volumes: Sequence[VolumeStep]) -> Iterator[str]:
@@ -252,6 +258,15 @@ class ProjectPlanner:
         for name in new_names:
             if counts[name] > 1:
                 yield f"the project will have {counts[name]} servers named {name}"
+
+
+def _multi_attach_warnings(servers: Sequence[ServerStep]) -> Iterator[str]:
+    users: Counter[tuple[str, str]] = Counter()
+    for step in (each for each in servers if each.action is ServerAction.CREATE):
+        users.update((each.volume_id, each.backup_id) for each in step.server_set.members)
+    for (volume_id, _), count in users.items():
+        if count > 1:
+            yield f"{count} servers share volume {volume_id}, so its type needs multiattach; --map-type selects another"
 
 
 def _source_of(planned: PlannedRestore) -> SourceVolume:

@@ -136,7 +136,6 @@ def test_a_project_comes_back_under_other_names_and_only_once(project):
 
 
 @pytest.mark.sweep
-@pytest.mark.timeout(900)
 @pytest.mark.parametrize("has_effect", [True, False])
 def test_a_repeat_after_a_kill_at_any_request_leaves_exactly_the_project(project, has_effect):
     for number in count():

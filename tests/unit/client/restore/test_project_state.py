@@ -44,49 +44,53 @@ def restore(phase=None, command="other", **spec):
 BEGUN = {"runs": [restore("Completed", "this")], "volumes": [VOLUME]}
 
 
-@for_each_row({
-    "nothing exists": (MATCHED, {}, "Create"),
-    "a name proves nothing": (MATCHED, {"servers": [copy("")]}, "Create"),
-    "nor does another server of the run": (MATCHED, {"servers": [copy("web/h0")]}, "Create"),
-    "the original exists": (MATCHED, {"servers": [ORIGINAL]}, "OriginalExists"),
-    "an outdated original exists": (OUTDATED, {"servers": [ORIGINAL]}, "OriginalExists"),
-    "the original's cell is down": (MATCHED, {"unreachable_ids": ["db"]}, "NotPossible"),
-    "restored from this set": (MATCHED, {"servers": [copy()]}, "AlreadyRestored"),
-    "its build has failed": (MATCHED, {"servers": [copy(status="ERROR")]}, "NotPossible"),
-    "but a second has not": (MATCHED, {"servers": [copy(status="ERROR"), copy()]}, "AlreadyRestored"),
-    "it is being deleted": (MATCHED, {"servers": [copy(task_state="deleting")]}, "NotPossible"),
-    "restored from another set": (MATCHED, {"servers": [copy("db/h9")]}, "NotPossible"),
-    "no complete set": (replace(MATCHED, error=InvalidSpec("none")), {}, "NotPossible"),
-    "outdated": (OUTDATED, {}, "Outdated"),
-    "named": (NAMED, {"servers": [ORIGINAL, copy()]}, "Create"),
-    "named, and created before a kill": (NAMED, {"servers": [copy()], **BEGUN}, "AlreadyRestored"),
-})
+@for_each_row(
+    {
+        "nothing exists": (MATCHED, {}, "Create"),
+        "a name proves nothing": (MATCHED, {"servers": [copy("")]}, "Create"),
+        "nor does another server of the run": (MATCHED, {"servers": [copy("web/h0")]}, "Create"),
+        "the original exists": (MATCHED, {"servers": [ORIGINAL]}, "OriginalExists"),
+        "an outdated original exists": (OUTDATED, {"servers": [ORIGINAL]}, "OriginalExists"),
+        "the original's cell is down": (MATCHED, {"unreachable_ids": ["db"]}, "NotPossible"),
+        "restored from this set": (MATCHED, {"servers": [copy()]}, "AlreadyRestored"),
+        "its build has failed": (MATCHED, {"servers": [copy(status="ERROR")]}, "NotPossible"),
+        "but a second has not": (MATCHED, {"servers": [copy(status="ERROR"), copy()]}, "AlreadyRestored"),
+        "it is being deleted": (MATCHED, {"servers": [copy(task_state="deleting")]}, "NotPossible"),
+        "restored from another set": (MATCHED, {"servers": [copy("db/h9")]}, "NotPossible"),
+        "no complete set": (replace(MATCHED, error=InvalidSpec("none")), {}, "NotPossible"),
+        "outdated": (OUTDATED, {}, "Outdated"),
+        "named": (NAMED, {"servers": [ORIGINAL, copy()]}, "Create"),
+        "named, and created before a kill": (NAMED, {"servers": [copy()], **BEGUN}, "AlreadyRestored"),
+    }
+)
 def test_the_action_for_a_server(selected, state, expected):
     assert ProjectState(command="this", **state).step_for(selected, creates=True).action == expected
 
 
-@for_each_row({
-    "marked": ([VOLUME], [], "v"),
-    "only the name is the same": ([volume(metadata={})], [], "new"),
-    "of another backup": ([volume(metadata={RESTORED_BACKUP_ID: "db@9"})], [], "new"),
-    "failed": ([volume(status="error")], [], "new"),
-    "half written by a job": ([volume(metadata=MARKS | {UNFINISHED: "true"})], [], "refused"),
-    "half written by Cinder": ([volume(status="downloading")], [], "refused"),
-    "not bootable yet": ([volume(bootable=False)], [], "refused"),
-    "without its firmware type yet": ([volume(image_metadata={})], [], "refused"),
-    "a free copy is preferred": ([volume(id="used", server_ids=("x",)), VOLUME], [], "v"),
-    "but a shared one even more": ([VOLUME, volume(id="shared", server_ids=("peer",))], [], "shared"),
-    "its restore still runs": ([VOLUME], [restore()], "continued"),
-    "its restore is canceled": ([VOLUME], [restore(cancel=True)], "new"),
-    "its restore has failed": ([VOLUME], [restore("Failed", "this")], "new"),
-    "completed before a kill": ([VOLUME], [restore("Completed", "this")], "continued"),
-    "completed, and deleted since": ([], [restore("Completed", "this")], "new"),
-    "a dry run": ([], [restore(dryRun=True)], "new"),
-    "a drill": ([], [restore(drill={})], "new"),
-    "a salvage": ([], [restore(salvage=True)], "new"),
-    "a standby's update": ([], [restore(standby="Update")], "new"),
-    "a PVC's restore": ([], [restore(target={"persistentVolumeClaim": {"name": "p"}})], "new"),
-})
+@for_each_row(
+    {
+        "marked": ([VOLUME], [], "v"),
+        "only the name is the same": ([volume(metadata={})], [], "new"),
+        "of another backup": ([volume(metadata={RESTORED_BACKUP_ID: "db@9"})], [], "new"),
+        "failed": ([volume(status="error")], [], "new"),
+        "half written by a job": ([volume(metadata=MARKS | {UNFINISHED: "true"})], [], "refused"),
+        "half written by Cinder": ([volume(status="downloading")], [], "refused"),
+        "not bootable yet": ([volume(bootable=False)], [], "refused"),
+        "without its firmware type yet": ([volume(image_metadata={})], [], "refused"),
+        "a free copy is preferred": ([volume(id="used", server_ids=("x",)), VOLUME], [], "v"),
+        "but a shared one even more": ([VOLUME, volume(id="shared", server_ids=("peer",))], [], "shared"),
+        "its restore still runs": ([VOLUME], [restore()], "continued"),
+        "its restore is canceled": ([VOLUME], [restore(cancel=True)], "new"),
+        "its restore has failed": ([VOLUME], [restore("Failed", "this")], "new"),
+        "completed before a kill": ([VOLUME], [restore("Completed", "this")], "continued"),
+        "completed, and deleted since": ([], [restore("Completed", "this")], "new"),
+        "a dry run": ([], [restore(dryRun=True)], "new"),
+        "a drill": ([], [restore(drill={})], "new"),
+        "a salvage": ([], [restore(salvage=True)], "new"),
+        "a standby's update": ([], [restore(standby="Update")], "new"),
+        "a PVC's restore": ([], [restore(target={"persistentVolumeClaim": {"name": "p"}})], "new"),
+    }
+)
 def test_what_stands_in_for_the_restore_of_a_backup(volumes, runs, expected):
     work = ProjectState(volumes=volumes, runs=runs, command="this").earlier_work("db@0", SOURCE, sharers={"peer"})
     found = (work.run and "continued") or (work.problem and "refused") or (work.volume and work.volume.id)

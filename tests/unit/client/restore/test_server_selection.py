@@ -1,6 +1,5 @@
 """Which servers, sets and volumes a restore with patterns means."""
 
-from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -57,38 +56,50 @@ TWO_DISKS = backup("db", 0, volumes="r d")
 HALF = backup("db", 48, volumes="r d", lacks="d")
 
 
-@for_each_row({
-    "the newest set of each match": (DB + backup("db", 1) + backup("dns", 0) + backup("web", 1), "d*", "db h1, dns h0"),
-    "a server that two patterns match counts once": (DB, "d? [a-d]b", "db h0"),
-    "a name wins over a pattern": (DB + backup("web", 48), "* db", "db h0 named, web h48"),
-    "a server's name is no pattern": (backup("x", 0, "c[1]") + backup("c1", 0), "c[1]", "x h0 named"),
-    "nor is a former name": (backup("x", 0, "c?") + backup("x", 1) + backup("c1", 0), "c?", "x h1 named"),
-    "a pattern matches only the last name": (DB + backup("db", 1, "old"), "d*", "no d*"),
-    "what matches nothing is an error": (DB, "* x* y", "db h0, no x*, no y"),
-    "two servers with one name": (DB + backup("twin", 0, "db"), "*", "db h0, twin h0"),
-    "a day behind is not outdated": (DB + backup("web", 24), "*", "db h0, web h24"),
-    "over a day behind comes last": (DB + backup("web", 25), "*", "web h25, db h0 outdated"),
-    "the site's newest need not match": (DB + backup("web", 25), "d*", "db h0 outdated"),
-    "another site outdates nothing": (DB + restored("new", 48, "db", site="b"), "*", "db h0"),
-    "a time in the future outdates nothing": (DB + backup("web", 9000), "d*", "db h0"),
-    "an incomplete set shows that it is alive": (TWO_DISKS + HALF + backup("web", 48), "d*", "db h0"),
-    "without a complete set, only it is refused": (HALF + backup("web", 48), "*", "db h48 refused, web h48"),
-    "the rest of a deleted server is no error": (HALF + backup("web", 99), "d*", "db h48 outdated"),
-    "its restored copy replaces it at once": (DB + restored("new", 3, "db"), "*", "new h3, db h0 outdated"),
-    "so does the next server on its boot volume": (DB + backup("new", 3, volumes="db"), "*", "new h3, db h0 outdated"),
-    "but not one that got a data volume": (TWO_DISKS + backup("new", 3, volumes="n d"), "*", "db h0, new h3"),
-    "a server with only single backups is an error": (DB + single("v", 0, "web"), "*", "db h0, no web"),
-    "unless they ended long ago": (backup("db", 48) + single("v", 0, "web"), "*", "db h48"),
-})
+@for_each_row(
+    {
+        "the newest set of each match": (
+            DB + backup("db", 1) + backup("dns", 0) + backup("web", 1),
+            "d*",
+            "db h1, dns h0",
+        ),
+        "a server that two patterns match counts once": (DB, "d? [a-d]b", "db h0"),
+        "a name wins over a pattern": (DB + backup("web", 48), "* db", "db h0 named, web h48"),
+        "a server's name is no pattern": (backup("x", 0, "c[1]") + backup("c1", 0), "c[1]", "x h0 named"),
+        "nor is a former name": (backup("x", 0, "c?") + backup("x", 1) + backup("c1", 0), "c?", "x h1 named"),
+        "a pattern matches only the last name": (DB + backup("db", 1, "old"), "d*", "no d*"),
+        "what matches nothing is an error": (DB, "* x* y", "db h0, no x*, no y"),
+        "two servers with one name": (DB + backup("twin", 0, "db"), "*", "db h0, twin h0"),
+        "a day behind is not outdated": (DB + backup("web", 24), "*", "db h0, web h24"),
+        "over a day behind comes last": (DB + backup("web", 25), "*", "web h25, db h0 outdated"),
+        "the site's newest need not match": (DB + backup("web", 25), "d*", "db h0 outdated"),
+        "another site outdates nothing": (DB + restored("new", 48, "db", site="b"), "*", "db h0"),
+        "a time in the future outdates nothing": (DB + backup("web", 9000), "d*", "db h0"),
+        "an incomplete set shows that it is alive": (TWO_DISKS + HALF + backup("web", 48), "d*", "db h0"),
+        "without a complete set, only it is refused": (HALF + backup("web", 48), "*", "db h48 refused, web h48"),
+        "the rest of a deleted server is no error": (HALF + backup("web", 99), "d*", "db h48 outdated"),
+        "its restored copy replaces it at once": (DB + restored("new", 3, "db"), "*", "new h3, db h0 outdated"),
+        "so does the next server on its boot volume": (
+            DB + backup("new", 3, volumes="db"),
+            "*",
+            "new h3, db h0 outdated",
+        ),
+        "but not one that got a data volume": (TWO_DISKS + backup("new", 3, volumes="n d"), "*", "db h0, new h3"),
+        "a server with only single backups is an error": (DB + single("v", 0, "web"), "*", "db h0, no web"),
+        "unless they ended long ago": (backup("db", 48) + single("v", 0, "web"), "*", "db h48"),
+    }
+)
 def test_the_selected_servers(rows, names, expected):
     assert summary(catalog(rows, names).select("a")) == expected
 
 
-@for_each_row({
-    "as of": (DB + backup("web", 48), {"as_of": at(1)}, "db h0"),
-    "tag": (backup("db", 0, tags={"k": "v"}) + backup("web", 48), {"tag": [("k", "v")]}, "db h0"),
-    "incomplete": (TWO_DISKS + HALF, {"allow_incomplete": True}, "db h48"),
-})
+@for_each_row(
+    {
+        "as of": (DB + backup("web", 48), {"as_of": at(1)}, "db h0"),
+        "tag": (backup("db", 0, tags={"k": "v"}) + backup("web", 48), {"tag": [("k", "v")]}, "db h0"),
+        "incomplete": (TWO_DISKS + HALF, {"allow_incomplete": True}, "db h48"),
+    }
+)
 def test_options_select_the_sets(rows, options, expected):
     assert summary(catalog(rows, **options).select("a")) == expected
 
@@ -123,17 +134,19 @@ def test_a_backup_without_its_key_is_never_passed_over():
     assert [each.key.volume_id for each in catalog(rows).unreadable_volumes("a")] == ["unknown"]
 
 
-@for_each_row({
-    "all of its set": ([], "d r"),
-    "also after an incomplete set": (HALF, "d r"),
-    "also after a single backup while attached": (single("d", 25, "db"), "d r"),
-    "not after days of single backups": (single("d", 72, "db"), "r"),
-    "not one that was detached": (single("d", 1), "r"),
-    "unless that backup is damaged": (single("d", 1, fault="damaged"), "d r"),
-    "not one that has moved": (backup("web", 1, volumes="w d"), "r"),
-    "not one that only an older set has": (backup("db", 1, volumes="r"), "r"),
-    "a multi-attach volume": (backup("web", 0, volumes="w d"), "d r"),
-})
+@for_each_row(
+    {
+        "all of its set": ([], "d r"),
+        "also after an incomplete set": (HALF, "d r"),
+        "also after a single backup while attached": (single("d", 25, "db"), "d r"),
+        "not after days of single backups": (single("d", 72, "db"), "r"),
+        "not one that was detached": (single("d", 1), "r"),
+        "unless that backup is damaged": (single("d", 1, fault="damaged"), "d r"),
+        "not one that has moved": (backup("web", 1, volumes="w d"), "r"),
+        "not one that only an older set has": (backup("db", 1, volumes="r"), "r"),
+        "a multi-attach volume": (backup("web", 0, volumes="w d"), "d r"),
+    }
+)
 def test_the_volumes_that_a_set_stands_for(later, expected):
     found = catalog(TWO_DISKS + later, "d*")
     assert sorted(found.volumes_kept_by(found.select("a").servers[0].server_set)) == expected.split()
@@ -142,16 +155,18 @@ def test_the_volumes_that_a_set_stands_for(later, expected):
 NEW = backup("new", 24, "db") + backup("new", 48, "db")
 
 
-@for_each_row({
-    "replaced for over a day": (DB + NEW, "new h48 named"),
-    "renamed": (DB + backup("db", 48, "db-old") + NEW, "new h48 named"),
-    "replaced only just": (DB + NEW[:1], "no db"),
-    "both had the name at once": (DB + backup("db", 24) + NEW + backup("new", 99, "db"), "no db"),
-    "in two projects": (
-        backup("db", 0, tags={lineage.PROJECT_TAG: "1"}) + backup("new", 48, "db", tags={lineage.PROJECT_TAG: "2"}),
-        "no db",
-    ),
-})
+@for_each_row(
+    {
+        "replaced for over a day": (DB + NEW, "new h48 named"),
+        "renamed": (DB + backup("db", 48, "db-old") + NEW, "new h48 named"),
+        "replaced only just": (DB + NEW[:1], "no db"),
+        "both had the name at once": (DB + backup("db", 24) + NEW + backup("new", 99, "db"), "no db"),
+        "in two projects": (
+            backup("db", 0, tags={lineage.PROJECT_TAG: "1"}) + backup("new", 48, "db", tags={lineage.PROJECT_TAG: "2"}),
+            "no db",
+        ),
+    }
+)
 def test_a_name_passes_to_a_new_server_or_is_refused_with_dates(rows, expected):
     selection = catalog(rows, "db").select("a")
     assert summary(selection) == expected
