@@ -12,6 +12,7 @@ from tests.life import root_disks
 from tests.life.root_disk_commands import _cli, _run
 
 ALL = "restore --server * --all-volumes --create-server --flavor small --yes"
+PLAN = ALL.replace("--yes", "--dry-run")
 
 
 def prepare(clock, folder):
@@ -25,7 +26,10 @@ def prepare(clock, folder):
 def _back_up(site):
     _run(site)
     spare = next(each for each in site.cloud.volumes.values() if each.name == "spare")
-    _cli(site, f"backup {spare.id} --wait")
+    places = site.get(root_disks.POLICY, "team", "all")["spec"]["template"]["spec"]
+    name = f"spare-{len(site.all('VolumeBackup'))}"
+    site.create("VolumeBackup", "team", name, places | {"source": {"volumeID": spare.id}})
+    site.run(120)
 
 
 def _restored(site):
@@ -72,7 +76,7 @@ def a_repeat_creates_the_servers_although_the_bank_has_newer_backups(site):
         _back_up(site)
         assert "interrupted restore" in _cli(site, ALL)
         _assert_whole(site, nova)
-        assert "another set" in _cli(site, f"{ALL} --dry-run", 1)
+        assert "another set" in _cli(site, PLAN, 1)
 
 
 def a_repeat_needs_no_volume_restores(site):

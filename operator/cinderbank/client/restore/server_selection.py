@@ -135,7 +135,8 @@ class ServerCatalog:
         is_remnant = bool(outdated) and not any(each.is_complete for each in own)
         sets = list(own)
         for relative in self._relatives(newest):
-            sets += self._sets_of[relative.site, relative.id]
+            # They only cause warnings. One that is named after this server's ID would compete with it.
+            sets += [it for it in self._sets_of[relative.site, relative.id] if it.server.name != newest.server.id]
         try:
             chosen = choose_among_sets(
                 sets,

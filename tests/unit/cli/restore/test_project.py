@@ -17,6 +17,7 @@ from tests.unit.openstack.cloud import Answer, Reset
 
 MAPS = "--map-flavor small=m1 --map-network lan=private --map-security-group ssh=admin"
 ALL = "restore --server '*' --all-volumes --create-server --yes"
+PLAN = ALL.replace("--yes", "--dry-run")
 OPTIONS = "--bank ./bank -o json"
 WHOLE = {"servers": ["db", "web"], "volumes": ["db-0", "v0", "web-root"], "ports": 2, "images": 0}
 """The fixture `project`, restored."""
@@ -115,7 +116,7 @@ def test_a_project_comes_back_under_other_names_and_only_once(project):
     listed = {each["name"]: each["server"] for each in command("bank list")["backups"]}
     assert listed == {"web-root": "web", "db-0": "db", "v0": None}
     assert "SERVER" in ended("bank list --bank ./bank")[1]
-    plan = command(f"{ALL} --dry-run")
+    plan = command(PLAN)
     assert actions(plan) == {"db": "OriginalExists", "web": "OriginalExists"}
     assert [each["volume"] for each in plan["plan"]] == ["v0"]
 
@@ -123,7 +124,7 @@ def test_a_project_comes_back_under_other_names_and_only_once(project):
     project.flavors = ["m1"]
     for each in (*project.neutron.networks.values(), *project.neutron.groups.values()):
         each["name"] = {"lan": "private", "ssh": "admin"}.get(each["name"], each["name"])
-    db, web = command(f"{ALL} --dry-run", 1)["problems"]
+    db, web = command(PLAN, 1)["problems"]
     assert "'small'" in db["message"] and all(f"'{it}'" in web["message"] for it in ("small", "lan", "ssh"))
     assert "3 volumes, and create 2 servers" in command(f"{ALL.removesuffix('--yes')} {MAPS}", 1)
     assert not any(contents(project).values())
@@ -156,11 +157,11 @@ def test_a_newer_backup_duplicates_no_server(project, kind):
     undo = bring_back()
     back_up(1)
     undo()
-    assert "interrupted restore" in str(command(f"{ALL} --dry-run")["warnings"])
+    assert "interrupted restore" in str(command(PLAN)["warnings"])
     command(ALL)
     assert contents(project) == WHOLE
 
-    plan = command(f"{ALL} --dry-run", 1)
+    plan = command(PLAN, 1)
     assert set(actions(plan).values()) == {"NotPossible"} and "another set" in plan["problems"][0]["message"]
     assert [each["volume"] for each in plan["plan"]] == ["v0"] and "from other backups" in str(plan["warnings"])
 
@@ -236,7 +237,7 @@ def test_volumes_first_then_servers_and_a_named_one_again(project):
     code, _, err = ended("restore --server '*' --yes --bank ./bank")
     assert (code, err.count(" server create "), project.servers) == (0, 2, {}), err
     inspector = project.add("inspector", 0, [{"id": each} for each in project.cloud.things["volumes"]])
-    assert "is in use" in command(f"{ALL} --dry-run", 1)["problems"][0]["message"]
+    assert "is in use" in command(PLAN, 1)["problems"][0]["message"]
     project.delete(inspector["id"])
     command(ALL)
     assert contents(project) == WHOLE
@@ -268,7 +269,7 @@ def test_twins_share_their_multi_attach_volume_again(nova):
     nova.add("node", 1, shared, image="")
     back_up(1, "--server '*'")
     lose(nova)
-    assert "multiattach" in str(command(f"{ALL} --dry-run")["warnings"])
+    assert "multiattach" in str(command(PLAN)["warnings"])
     command(ALL, 1)
     for each in nova.cloud.things["volumes"].values():
         each["multiattach"] = True

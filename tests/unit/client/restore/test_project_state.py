@@ -32,7 +32,7 @@ def volume(**changes):
 
 
 def restore(phase=None, command="other", **spec):
-    status = {"createdVolumeID": "v", "conditions": [{"type": "Ready", "status": str(phase == "Completed")}]}
+    status = {"volumeID": "v", "conditions": [{"type": "Ready", "status": str(phase == "Completed")}]}
     return {
         "kind": "VolumeRestore",
         "metadata": {"name": "r", "uid": "uid", "annotations": {COMMAND_ANNOTATION: command}},
@@ -85,7 +85,7 @@ def test_the_action_for_a_server(selected, state, expected):
         "completed before a kill": ([VOLUME], [restore("Completed", "this")], "continued"),
         "completed, and deleted since": ([], [restore("Completed", "this")], "new"),
         "a dry run": ([], [restore(dryRun=True)], "new"),
-        "a drill": ([], [restore(drill={})], "new"),
+        "a drill": ([], [restore(drill=True)], "new"),
         "a salvage": ([], [restore(salvage=True)], "new"),
         "a standby's update": ([], [restore(standby="Update")], "new"),
         "a PVC's restore": ([], [restore(target={"persistentVolumeClaim": {"name": "p"}})], "new"),

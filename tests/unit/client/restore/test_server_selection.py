@@ -117,7 +117,7 @@ def test_the_backups_of_recovered_servers_do_not_outdate_the_others():
 
 
 def test_after_a_failover_the_user_chooses_the_site():
-    rows = DB + backup("web", 0) + restored("new", 48, "db", site="b")
+    rows = backup("old", 0, "db", volumes="db") + backup("web", 0) + restored("new", 48, "db", site="b")
     with pytest.raises(InvalidSpec, match=r"--site.*a, b"):
         catalog(rows).only_site()
     with pytest.raises(SourceGone, match="db, web"):
