@@ -49,6 +49,7 @@ nav:
   - Restore a PVC: restore-pvc.md
   - Restore individual files: files.md
   - Roll back a StatefulSet: rollback.md
+  - Roll back a server: server-rollback.md
   - Delta restore: delta.md
   - Disaster recovery: disaster-recovery.md
   - Restore all namespaces: cluster-recovery.md

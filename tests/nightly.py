@@ -81,6 +81,10 @@ ALONE = {
         "tests/contract/openstack/test_nova.py",
         *(f"tests/e2e/test_root_disk_{each}.py" for each in ("guest", "cli", "failures")),
     ),
+    "server-networks": pytest(
+        "-s", "tests/contract/openstack/test_server_ports.py", "tests/e2e/test_server_project.py"
+    ),
+    "servers-on-ceph": pytest("-s", "tests/e2e/test_servers_on_ceph.py"),
     "waits": pytest("-m", "nightly", "tests/integration/test_kubernetes_jobs.py", "tests/e2e/test_images_on_ceph.py"),
     "upgrade": pytest("tests/e2e/test_upgrade.py", "tests/integration/test_earlier_installations.py"),
     "in-cluster": pytest("-s", "tests/e2e/test_in_cluster.py"),

@@ -42,7 +42,7 @@ def _parser() -> argparse.ArgumentParser:
         "--only",
         action="append",
         default=[],
-        help="openstack, kubernetes, s3, peers, csi, barbican, node, nova, libvirt, devices, zed, a part",
+        help="openstack, kubernetes, s3, peers, csi, barbican, node, nova, networks, libvirt, devices, zed, a part",
     )
     commands.add_parser("down", help="end the rig and remove its state")
     status = commands.add_parser("status", help="what runs, with process, ports and log")

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests.rig import namespace, node, ports
-from tests.rig.openstack import nova
+from tests.rig.openstack import hypervisor, nova
 from tests.rig.paths import STATE
 from tests.rig.service import Supervisor
 from tests.rig.up import alone
@@ -31,6 +31,7 @@ def down(state: Path = STATE) -> None:
         # Last: the mounts of the rig live as long as a process in its namespace does.
         supervisor.kill_recorded(namespace.NAME)
         nova.remove_disks(state)
+        hypervisor.remove_taps(state)
         _unmount_below(state)
         chosen = ports.load(state)
         if chosen is not None:

@@ -69,12 +69,13 @@ NAMES = (
     "site-a.placement",
     "site-b.nova",
     "site-b.placement",
-    "neutron",
+    "site-a.neutron",
     "site-z.keystone",
     "site-z.glance",
     "site-z.cinder",
     "site-z.barbican",
     "site-z.nova",
+    "site-b.neutron",
 )
 
 # Below 32768, where Linux hands out ports to outgoing connections.

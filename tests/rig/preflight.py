@@ -23,7 +23,7 @@ CANNOT = 2
 # Optional parts that a command brings up by itself.
 OPTIONAL = {
     "bench": ("cinder-backup", "nova", "csi", "devices"),
-    "nightly": ("barbican", "csi", "helm", "promtool", "nova", "hypervisor", "devices", "zed"),
+    "nightly": ("barbican", "csi", "helm", "promtool", "nova", "neutron", "hypervisor", "devices", "zed"),
     "test-real": ("barbican", "csi", "helm", "promtool"),
 }
 

@@ -27,6 +27,7 @@ GROUPS = {
     "s3": ("packages", "s3"),
     "devices": ("nova", "csi", "devices"),
     "libvirt": ("nova", "hypervisor"),
+    "networks": ("nova", "neutron"),
     # What `make bench` needs beside them.
     "peers": ("cinder-backup",),
 }
@@ -39,7 +40,18 @@ class UpFailed(Exception):
 def parts() -> list[Part]:
     """All parts of the rig, optional ones too, in the order in which they are named to a person."""
     from tests.rig import apt, csi, devices, helm, namespace, node
-    from tests.rig.openstack import barbican, ceph, cinder_backup, databases, hypervisor, installation, nova, site, zed
+    from tests.rig.openstack import (
+        barbican,
+        ceph,
+        cinder_backup,
+        databases,
+        hypervisor,
+        installation,
+        neutron,
+        nova,
+        site,
+        zed,
+    )
 
     found = [
         apt.part(),
@@ -54,7 +66,7 @@ def parts() -> list[Part]:
         module = f"tests.rig.{name}"
         if importlib.util.find_spec(module):
             found.append(Part.of_module(import_module(module), needs=("packages",)))
-    optional = (cinder_backup, csi, barbican, helm, node, nova, hypervisor, devices, zed)
+    optional = (cinder_backup, csi, barbican, helm, node, neutron, nova, hypervisor, devices, zed)
     return [*found, *(module.part() for module in optional), apt.promtool()]
 
 

@@ -7,6 +7,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
+from itertools import chain
 from typing import Any
 
 from tests.rig.openstack import nova
@@ -48,8 +49,9 @@ class Guest:
         """Only servers of the flavor `nova.FLAVOR_ID` have one that a test can write."""
         return RootDisk(self._in_rig.folder / nova.NAME, self.id)
 
-    def create(self, image_id: str, flavor_id: str) -> None:
-        server = {"name": self.name, "imageRef": image_id, "flavorRef": flavor_id, "networks": "none"}
+    def create(self, image_id: str, flavor_id: str, **fields: object) -> None:
+        """`fields` are added to Nova's request."""
+        server = {"name": self.name, "imageRef": image_id, "flavorRef": flavor_id, "networks": "none", **fields}
         self._call("POST", "", {"server": server})
         self.wait_for("ACTIVE")
 
@@ -74,6 +76,13 @@ class Guest:
         found = self._call("GET", f"/{self.id}/os-volume_attachments")["volumeAttachments"]
         return [each["volumeId"] for each in sorted(found, key=lambda each: each["device"])]
 
+    def ports(self) -> list[Any]:
+        """Neutron's ports, in the order in which Nova lists their addresses."""
+        server = self.read()
+        macs = [each["OS-EXT-IPS-MAC:mac_addr"] for each in chain.from_iterable(server["addresses"].values())]
+        found = self.site.cloud.connection.network.ports(device_id=server["id"])
+        return sorted(found, key=lambda port: macs.index(port.mac_address))
+
     def attach(self, volume_id: str) -> None:
         self._call("POST", f"/{self.id}/os-volume_attachments", {"volumeAttachment": {"volumeId": volume_id}})
         volume = partial(self.site.cloud.volume, volume_id)
@@ -93,7 +102,7 @@ class Guest:
         return log
 
     def files(self, verb: str) -> dict[str, str]:
-        """Return the text, by disk, of the files that the guest of guest_image.py `wrote` or `found`."""
+        """Return the text, by disk, of the files that the guest of guest_image.py reports with this verb."""
         return dict(re.findall(rf"{verb} (root|data): (\S+)", self.console(IDLE)))
 
     def delete(self) -> None:
@@ -108,14 +117,22 @@ class Guest:
 
 
 @contextmanager
-def booted(site: Site, name: str, image_id: str = nova.IMAGE_ID, flavor_id: str = nova.FLAVOR_ID) -> Iterator[Guest]:
-    """An active server that boots from an image. It is deleted at the end of the block."""
+def booted(
+    site: Site, name: str, image_id: str = nova.IMAGE_ID, flavor_id: str = nova.FLAVOR_ID, **fields: object
+) -> Iterator[Guest]:
+    """An active server that boots from an image, or `from_volume`. It is deleted at the end of the block."""
     guest = Guest(site, name)
     try:
-        guest.create(image_id, flavor_id)
+        guest.create(image_id, flavor_id, **fields)
         yield guest
     finally:
         guest.delete()
+
+
+def from_volume(volume_id: str) -> dict[str, Any]:
+    """Return the arguments of `booted` for a server that boots from this volume."""
+    disk = {"uuid": volume_id, "source_type": "volume", "destination_type": "volume", "boot_index": 0}
+    return {"image_id": "", "block_device_mapping_v2": [disk]}
 
 
 def inventory(site: Site) -> set[str]:

@@ -1,7 +1,8 @@
 """Builds a tiny Linux disk image that boots only with UEFI, from Debian's kernel, systemd-boot and BusyBox.
 
 The guest keeps a file on its root disk and one on its first data volume, for which it waits. For each, it prints
-`wrote DISK: TEXT` on the console if the file was missing, and `found DISK: TEXT` if not. Then it prints IDLE.
+`wrote DISK: TEXT` on the console if the file was missing, and `found DISK: TEXT` if not. Each boot then replaces a second
+file on both disks, and prints `replaced DISK: OLD-TEXT` and `stamped DISK: NEW-TEXT`. At last it prints IDLE.
 """
 
 from __future__ import annotations
@@ -37,6 +38,11 @@ report() {{
 }}
 report root /dev/vda2
 report data /dev/vdb
+for disk in root data; do
+    [ ! -e /$disk/stamp ] || echo "replaced $disk: $(cat /$disk/stamp)"
+    echo "stamped $disk: $(tee /$disk/stamp </proc/sys/kernel/random/uuid)"
+done
+sync
 echo {IDLE}
 while true; do sleep 3600; done
 """

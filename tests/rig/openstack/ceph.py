@@ -7,7 +7,7 @@ import re
 import shutil
 import uuid
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from tests.rig import namespace
 from tests.rig.commands import CommandFailed, run
@@ -147,11 +147,23 @@ def rbd_parent(rig: Rig, pool_name: str, image: str) -> str:
 
 def pool_contents(rig: Rig, pool_name: str) -> set[str]:
     """The images and snapshots of `rbd ls -l`, and the images of `rbd trash ls`."""
-    rbd = ("rbd", "--conf", str(settings(rig)), "--format=json", "--log-to-stderr=false", "--err-to-stderr=false")
-    listed = json.loads(_run(rig, *rbd, "ls", "-l", pool_name))
-    trashed = json.loads(_run(rig, *rbd, "trash", "ls", "--all", pool_name))
+    listed = _rbd_json(rig, "ls", "-l", pool_name)
+    trashed = _rbd_json(rig, "trash", "ls", "--all", pool_name)
     names = {f"{each['image']}@{each.get('snapshot', '')}" for each in listed}
     return names | {f"trash/{each['name']}" for each in trashed}
+
+
+def all_snapshots(rig: Rig, pool_name: str) -> set[str]:
+    """Unlike `pool_contents`, this includes the deleted snapshots that Ceph keeps for a clone."""
+    found = set()
+    for image in _rbd_json(rig, "ls", pool_name):
+        found |= {f"{image}@{each['name']}" for each in _rbd_json(rig, "snap", "ls", "--all", f"{pool_name}/{image}")}
+    return found
+
+
+def _rbd_json(rig: Rig, *words: str) -> Any:
+    quiet = ("--log-to-stderr=false", "--err-to-stderr=false")
+    return json.loads(_run(rig, "rbd", "--conf", settings(rig), "--format=json", *quiet, *words))
 
 
 def empty_trash(rig: Rig, pool_name: str) -> None:

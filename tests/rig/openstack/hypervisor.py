@@ -1,19 +1,24 @@
 """Adds a second compute host to each site, which runs Nova's real libvirt driver: `up(only=("libvirt",))`.
 
 Servers of the flavor FLAVOR_ID run there, and all others stay with drivers/rig_compute.py. QEMU emulates the guests, so
-no /dev/kvm is needed. They have no network. Their root disks are qcow2 files, and QEMU opens their Cinder volumes.
+no /dev/kvm is needed. A port is a tap device that leads nowhere. Root disks are qcow2 files, except within
+`root_disks_on_ceph`, and QEMU opens the Cinder volumes.
 """
 
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from tests.rig import apt
+from tests.rig.commands import succeeds
 from tests.rig.openstack import ceph, databases, installation, nova
 from tests.rig.openstack.services import DRIVERS
 from tests.rig.openstack.site import Site
@@ -25,10 +30,19 @@ if TYPE_CHECKING:
 
 NAME = "hypervisor"
 FLAVOR_ID = "guest"
-PACKAGES = ("libvirt-daemon", "libvirt-daemon-driver-qemu", "python3-libvirt", "qemu-system-x86", "ovmf")
+PACKAGES = ("iproute2", "libvirt-daemon", "libvirt-daemon-driver-qemu", "python3-libvirt", "qemu-system-x86", "ovmf")
 TRAIT = "COMPUTE_STORAGE_BUS_VIRTIO"
 """Only the libvirt driver reports it, so a flavor chooses its host by requiring or forbidding it."""
 SECRET = "<secret><uuid>{uuid}</uuid><usage type='ceph'><name>cinder</name></usage></secret>"
+ROOT_DISK_POOL = "root-disks"
+ON_CEPH = """\
+[libvirt]
+images_type = rbd
+images_rbd_pool = {pool}
+images_rbd_ceph_conf = {settings}
+rbd_user = admin
+rbd_secret_uuid = {uuid}
+"""
 
 
 def announce(rig: Rig) -> list[str]:
@@ -59,6 +73,38 @@ def services(rig: Rig) -> list[Service]:
 
 def part() -> Part:
     return replace(Part.of_module(sys.modules[__name__], needs=(nova.NAME,)), optional=True)
+
+
+@contextmanager
+def root_disks_on_ceph(site: Site) -> Iterator[None]:
+    """Inside, new root disks at this site are RBD images. The host restarts before and after, so it must be empty."""
+    ceph.make_pool(site.rig, ROOT_DISK_POOL)
+    uuid, _key = ceph.admin_secret(site.rig)
+    settings = site.folder / NAME / "hypervisor.conf"
+    usual = settings.read_text()
+    try:
+        settings.write_text(usual + ON_CEPH.format(pool=ROOT_DISK_POOL, settings=ceph.settings(site.rig), uuid=uuid))
+        _restart(site)
+        yield
+    finally:
+        settings.write_text(usual)
+        _restart(site)
+
+
+def remove_taps(state: Path) -> None:
+    """Delete the tap devices of the guests that were not deleted. They outlive the processes of a rig."""
+    for guest in state.glob(f"site-*/{NAME}/etc/qemu/*.xml"):
+        for device in re.findall("<target dev='(tap[^']+)'", guest.read_text()):
+            succeeds("ip", "link", "delete", device)
+
+
+def _restart(site: Site) -> None:
+    name = _compute(site).name
+    site.rig.supervisor.stop(name)
+    # The host counts as ready once it has reported the trait.
+    forget = f"delete from resource_provider_traits where trait_id = (select id from traits where name = '{TRAIT}')"
+    databases.sql(site.rig, f"use placement_{site.letter}; {forget}")
+    site.rig.supervisor.restart(name)
 
 
 def _link_binding(folder: Path) -> None:

@@ -29,7 +29,7 @@ def images_on_ceph(site: Site, clone_format: int) -> Iterator[None]:
         raise ValueError(f"{site.name} has its volumes on {site.backend}, not on Ceph")
     pool = ceph.image_pool(site.letter)
     ceph.make_pool(site.rig, pool)
-    _serve(site, clone_format)
+    set_clone_format(site, clone_format)
     try:
         site.set_options(
             "glance",
@@ -46,7 +46,7 @@ def images_on_ceph(site: Site, clone_format: int) -> Iterator[None]:
         yield
     finally:
         site.reset_options("glance")
-        _serve(site, 1)
+        set_clone_format(site, 1)
 
 
 def empty_trash(site: Site) -> None:
@@ -60,5 +60,5 @@ def parent_of(site: Site, volume_id: str) -> str:
     return ceph.rbd_parent(site.rig, ceph.pool(site.letter), f"volume-{volume_id}")
 
 
-def _serve(site: Site, clone_format: int) -> None:
+def set_clone_format(site: Site, clone_format: int) -> None:
     ceph.ceph(site.rig, "osd", "set-require-min-compat-client", CLIENTS[clone_format])

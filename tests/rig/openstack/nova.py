@@ -1,26 +1,26 @@
 """Starts Nova and Placement at both sites. An optional part: `up(only=("nova",))`, beside a rig that is up.
 
-Two things are not real. drivers/rig_compute.py replaces libvirt, and Neutron is a folder of empty lists, so servers are
+drivers/rig_compute.py replaces libvirt. Without the part of neutron.py there are no networks, and servers are
 created with `networks: none`. The end of nova-compute takes all devices away. On NFS, the snapshot of an attached volume
 also gets later writes (drivers/rig_nfs.py). hypervisor.py adds a host with the real libvirt driver.
 """
 
 from __future__ import annotations
 
-import json
 import os
 import sys
 import time
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING
 from uuid import UUID
 
-from tests.rig import apt, loopback
-from tests.rig.openstack import ceph, databases, disks, installation, schemas
+from tests.rig import apt
+from tests.rig.openstack import ceph, databases, disks, installation, neutron, schemas
 from tests.rig.openstack.rest import Cloud
 from tests.rig.openstack.services import DRIVERS, READY_TIMEOUT_SECONDS, service_environment, web_service
-from tests.rig.openstack.site import SERVICE_PASSWORD, Site
+from tests.rig.openstack.site import Site
 from tests.rig.part import Part, start_all
 from tests.rig.paths import CLONE
 from tests.rig.service import Service, ServiceFailed
@@ -40,14 +40,6 @@ SYNC = {
     "nova_api": ("nova-manage", "api_db", "sync"),
     "nova": ("nova-manage", "db", "sync", "--local_cell"),
 }
-LOGIN = f"""\
-auth_url = {{auth_url}}
-auth_type = password
-username = nova
-password = {SERVICE_PASSWORD}
-project_name = service
-user_domain_name = Default
-project_domain_name = Default"""
 
 
 def server(site: Site, project: str, name: str) -> str:
@@ -83,16 +75,11 @@ def announce(rig: Rig) -> list[str]:
 
 def before_start(rig: Rig) -> None:
     apt.ensure(rig, QEMU)
-    lists = rig.state / "neutron" / "v2.0"
-    lists.mkdir(parents=True, exist_ok=True)
-    for kind in ("ports", "networks", "extensions", "security-groups", "floatingips"):
-        (lists / kind).write_text(json.dumps({kind.replace("-", "_"): []}))
     for site in rig.sites:
         for name in ("nova.conf", "placement.conf"):
             site.fill(
                 "nova.conf", site.folder / NAME / name, PACKAGES=PACKAGES.folder(rig),
-                LOGIN=LOGIN.format(auth_url=site.auth_url),
-                PLACEMENT_PORT=site.port("placement"), NEUTRON_PORT=rig.ports["neutron"],
+                PLACEMENT_PORT=site.port("placement"), NEUTRON_PORT=site.port(neutron.NAME),
                 **{f"{each.upper()}_DATABASE": _database_url(site, each) for each in SYNC},
             )  # fmt: skip
         loaded = site.folder / NAME / "tables.loaded"
@@ -102,10 +89,12 @@ def before_start(rig: Rig) -> None:
 
 
 def services(rig: Rig) -> list[Service]:
-    return [service for step in _steps(rig) for service in step]
+    return [*map(neutron.stand_in, rig.sites), *chain.from_iterable(_steps(rig))]
 
 
 def start(rig: Rig) -> None:
+    for site in rig.sites:
+        neutron.ensure_answers(site)
     for step in _steps(rig):
         start_all(rig, step)
 
@@ -126,7 +115,7 @@ def after_start(rig: Rig) -> None:
 
 
 def part() -> Part:
-    module = Part.of_module(sys.modules[__name__], needs=("site-a", "site-b"))
+    module = Part.of_module(sys.modules[__name__], needs=("site-a", "site-b", neutron.NAME))
     return replace(module, prepare=PACKAGES.install, optional=True)
 
 
@@ -152,7 +141,7 @@ def _database_url(site: Site, name: str) -> str:
 
 def _steps(rig: Rig) -> list[list[Service]]:
     """Nova's daemons end if they find no Placement, and nova-compute waits long if it finds no conductor."""
-    first, second, third = [_neutron(rig)], [], []
+    first, second, third = [], [], []
     for site in rig.sites:
         registered = f"nova_{site.letter}.services where topic ="
         first.append(_api(site, "placement", "placement.wsgi.api"))
@@ -204,16 +193,4 @@ def daemon(site: Site, program: str, rows_when_ready: str) -> Service:
         ready=lambda: databases.has_rows(site.rig, rows_when_ready),
         ready_timeout_seconds=READY_TIMEOUT_SECONDS,
         stop_timeout_seconds=2,
-    )
-
-
-def _neutron(rig: Rig) -> Service:
-    port = rig.ports["neutron"]
-    return Service(
-        name="neutron",
-        argv=(sys.executable, "-m", "http.server", "--bind", "127.0.0.1", str(port)),
-        cwd=rig.state / "neutron",
-        log=rig.log("neutron"),
-        ports=(port,),
-        ready=lambda: loopback.answers(f"http://127.0.0.1:{port}/v2.0/ports"),
     )

@@ -140,20 +140,20 @@ def _service_users(site: Site) -> None:
 
 
 def _catalogue(site: Site) -> None:
-    endpoints = site.admin.identity("GET", "/endpoints")["endpoints"]
-    there = {(each["service_id"], each["interface"]) for each in endpoints}
-    for name, kind, url in (
-        ("glance", "image", site.image_url),
-        ("cinder", *site.volume_service),
-        # Nobody listens there until `up --only barbican`.
-        ("barbican", "key-manager", site.key_manager_url),
-        # The Cinder CSI driver does not start without one. Nobody listens there until `up --only nova`.
-        ("nova", "compute", site.compute_url),
-    ):
-        service = _ensure(site, "service", name, type=kind)
-        for interface in ("public", "internal", "admin"):
-            if (service["id"], interface) in there:
-                continue
+    add_to_catalog(site, "glance", "image", site.image_url)
+    add_to_catalog(site, "cinder", *site.volume_service)
+    # Nobody listens there until `up --only barbican`.
+    add_to_catalog(site, "barbican", "key-manager", site.key_manager_url)
+    # The Cinder CSI driver does not start without one. Nobody listens there until `up --only nova`.
+    add_to_catalog(site, "nova", "compute", site.compute_url)
+
+
+def add_to_catalog(site: Site, name: str, kind: str, url: str) -> None:
+    service = _ensure(site, "service", name, type=kind)
+    endpoints = site.admin.identity("GET", f"/endpoints?service_id={service['id']}")["endpoints"]
+    there = {each["interface"] for each in endpoints}
+    for interface in ("public", "internal", "admin"):
+        if interface not in there:
             endpoint = {"service_id": service["id"], "interface": interface, "region_id": site.region, "url": url}
             site.admin.identity("POST", "/endpoints", {"endpoint": endpoint})
 

@@ -57,6 +57,19 @@ class Site:
         """Type and URL of Cinder in the catalogue."""
         return "block-storage", self.volume_url
 
+    @property
+    def service_login(self) -> dict[str, str]:
+        """The settings with which one service calls another."""
+        return {
+            "auth_url": self.auth_url,
+            "auth_type": "password",
+            "username": "nova",
+            "password": SERVICE_PASSWORD,
+            "project_name": "service",
+            "user_domain_name": "Default",
+            "project_domain_name": "Default",
+        }
+
     def application(self, service: str) -> str:
         """The WSGI application of a service, as gunicorn takes it."""
         return f"{service}.wsgi.api:application"
@@ -197,6 +210,7 @@ class Site:
             BACKEND=",".join(dict.fromkeys(self._backends)), DEFAULT_TYPE=self.backend,
             CEPH_CONF=ceph.settings(rig),
             TRANSPORT=databases.transport_url(rig, self.letter),
+            LOGIN="\n".join(f"{name} = {value}" for name, value in self.service_login.items()),
             SERVICE_PASSWORD=SERVICE_PASSWORD, **urls, **more,
         )  # fmt: skip
 
