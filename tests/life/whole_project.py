@@ -18,7 +18,7 @@ PROJECT = "--all-volumes --server * --root-disk"
 
 def prepare(clock, folder):
     site = root_disks.prepare(clock, folder)
-    site.kube.delete(object_path(POLICY, "team", "all"))
+    site.kube.delete(object_path(POLICY, "team", "all"), site.get(POLICY, "team", "all")["metadata"]["uid"])
     for name in ("spare", "scratch"):
         site.cloud.add_volume(site.cloud.new_id("volume"), name=name)
     site.run(70)
@@ -36,7 +36,6 @@ def _cloud_for_the_cli(site):
             nova.add(
                 each.name, 0, shared=[{"id": it} for it in each.volume_ids], id=each.id, created="2020-01-01T00:00:00Z"
             )
-        nova.servers = {each["id"]: each for each in nova.servers.values()}
         clouds = {"clouds": {"openstack": cloud.clouds_yaml()["clouds"]["here"]}}
         site.add_secret("team", "openstack", {"clouds.yaml": json.dumps(clouds).encode()})
         yield

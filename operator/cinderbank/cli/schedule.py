@@ -214,10 +214,10 @@ def _with_exclusion(spec: Raw, arguments: argparse.Namespace) -> Raw:
     servers. So that needs --all-volumes with --server, or a policy for a whole project that already excludes some."""
     selector = spec.get("selector") or {}
     exclude = selector_of(arguments.exclude)
-    is_whole_project = "*" in selector.get("volumeNames", ()) and selector.get("servers")
-    if is_whole_project and (arguments.all or value_at(selector, "exclude.servers")):
+    selects_both = "*" in selector.get("volumeNames", ()) and selector.get("servers")
+    if selects_both and (arguments.all or value_at(selector, "exclude.servers")):
         exclude["servers"] = _server_pattern(arguments.exclude)
-    elif is_whole_project:
+    elif selects_both:
         say("Warning: --exclude matches only volumes here. For servers too, add --all-volumes and --server.")
     return spec | {"selector": selector | {"exclude": exclude}}
 

@@ -7,6 +7,7 @@ that is in no set is backed up singly, so whatever happens to a server, its volu
 
 from __future__ import annotations
 
+import logging
 import secrets
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -233,9 +234,22 @@ def _without(servers: Collection[ServerFacts], excluded: Sequence[str]) -> list[
     return kept
 
 
+def _read_description(nova: OpenStackNova, facts: ServerFacts) -> ServerDescription:
+    """Describe the server. The clients only log what they cannot read, such as Neutron, so print that as warnings."""
+    logger = logging.getLogger("cinderbank.openstack")
+    handler = logging.StreamHandler()
+    handler.setLevel(logging.WARNING)
+    handler.setFormatter(logging.Formatter("Warning: %(message)s."))
+    logger.addHandler(handler)
+    try:
+        return nova.describe(facts, "pending")
+    finally:
+        logger.removeHandler(handler)
+
+
 def _describe(nova: OpenStackNova, facts: ServerFacts, *, root_disk: bool) -> ServerDescription:
     """Describe the server with the disks to back up, and print what is left out. Raises InvalidSpec."""
-    server = nova.describe(facts, "pending")
+    server = _read_description(nova, facts)
     if server.flavor is None:
         say(f"Warning: Nova did not describe {server.name}, so its backup lacks its flavor, networks and devices.")
     server = _with_wanted_root_disk(nova, facts, server, root_disk=root_disk)
@@ -248,7 +262,7 @@ def _describe_fully(
     nova: OpenStackNova, facts: ServerFacts, excluded_ids: Collection[str], *, root_disk: bool
 ) -> ServerDescription:
     """Describe the server with the disks to back up, which may be none. Raises InvalidSpec, Unavailable."""
-    server = nova.describe(facts, "pending")
+    server = _read_description(nova, facts)
     if server.flavor is None:  # such a set would displace the last one from which the server can be created
         raise Unavailable(f"Nova did not describe server {facts.name}")
     if root_disk_id(facts.id) not in excluded_ids:

@@ -77,7 +77,7 @@ class Selection:
     """Ids that the selector or a PVC names and that do not exist in the project; sorted."""
     claims_cut: bool = False
     servers: tuple[ServerFacts, ...] = ()
-    """The servers that selector.servers matches. Their `volume_ids` include the root disks that are selected."""
+    """The selected servers, without excluded ones. Their `volume_ids` include the root disks that are selected."""
     excluded: frozenset[VolumeId] = frozenset()
     """The volumes that `exclude` matches, and our temporary ones, which may be attached to a server that is a node."""
     unseen: Mapping[VolumeId, str] = field(default_factory=dict)

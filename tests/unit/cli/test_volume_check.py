@@ -103,8 +103,8 @@ def test_damaged_and_unfinished_backups_neither_count_nor_hide_a_good_one(back_u
     assert "damaged" in check(1).err
 
 
-def test_a_backup_without_its_key_does_not_count(back_up, check):
-    back_up(1, keks=[generate_kek()])
+def test_a_backup_without_its_key_does_not_count(back_up, check, tmp_path):
+    back_up(1, keks=[generate_kek(tmp_path / "a.key")])
     assert "BankKeyMissing" in check(1).err
 
 

@@ -84,7 +84,9 @@ class PolicySelector:
                     wanted[server.id] = disk
             if disk.id in backed_up or (choice and server.id in wanted):
                 disks.append(disk)
-        volumes, selection = [*volumes, *disks], replace(selection, excluded=frozenset(excluded))
+        volumes = [*volumes, *disks]
+        kept = tuple(each for each in selection.servers if each.id not in unwanted)
+        selection = replace(selection, servers=kept, excluded=frozenset(excluded))
         if not choice:
             names = tuple(each.name or each.id for each in selection.servers if each.id in wanted)
             return volumes, replace(selection, root_disks_left_out=names)
