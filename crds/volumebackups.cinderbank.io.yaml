@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 4f8c131fe2df26c0
+    cinderbank.io/schema-hash: 579b20347c9834a5
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -318,7 +318,7 @@ spec:
                     type: string
                     maxLength: 255
                   securityGroups:
-                    description: Names of the security groups.
+                    description: Names of the security groups of all ports together.
                     type: array
                     items:
                       type: string
@@ -353,7 +353,48 @@ spec:
                             type: string
                             maxLength: 45
                           maxItems: 16
+                        security:
+                          description: Unset before version 0.6.0, if Neutron could not be read, or if
+                            a RecoveryPoint has no room for it.
+                          type: object
+                          required:
+                          - enabled
+                          properties:
+                            enabled:
+                              description: False if port security is disabled, so that the port passes
+                                all traffic.
+                              type: boolean
+                            groups:
+                              description: Names of the security groups. A group whose name is missing
+                                or ambiguous is listed by its ID.
+                              type: array
+                              items:
+                                type: string
+                                maxLength: 255
+                              maxItems: 128
+                            allowedAddressPairs:
+                              description: The allowed address pairs.
+                              type: array
+                              items:
+                                description: An address that a port may use besides its own, such as a
+                                  virtual IP.
+                                type: object
+                                required:
+                                - ipAddress
+                                properties:
+                                  ipAddress:
+                                    description: IP address or CIDR.
+                                    type: string
+                                    maxLength: 45
+                                  macAddress:
+                                    description: MAC address. Unset if it is the port's own.
+                                    type: string
+                                    maxLength: 45
+                              maxItems: 128
                     maxItems: 32
+                  configDrive:
+                    description: True if the server has a config drive.
+                    type: boolean
               backupName:
                 description: Name of the backup in the bank. It need not be unique. Defaults to metadata.name.
                 type: string
