@@ -48,7 +48,11 @@ WITHOUT_RIG = {
         "-n", "auto", "tests/crash/bank/test_interleaving.py", "tests/crash/bank/test_one_object_lost.py"
     ),
     "sweeps": ["-m", "tests.suites", "sweeps"],
-    "releases": pytest("tests/unit/bank/test_earlier_releases.py", "tests/unit/compat/test_run_decisions.py"),
+    "releases": pytest(
+        "tests/unit/bank/test_earlier_releases.py",
+        "tests/unit/compat/test_run_decisions.py",
+        "tests/unit/cli/backends/test_server_ports.py",
+    ),
     "life": pytest("-n", "auto", "tests/life"),
     "memory": pytest("tests/unit/transfer/test_memory.py"),
     "schedules": pytest("-s", "tests/unit/policy", "tests/unit/controllers/policy"),
