@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 579b20347c9834a5
+    cinderbank.io/schema-hash: 7676ac9e163c84b3
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -355,7 +355,7 @@ spec:
                           maxItems: 16
                         security:
                           description: Unset before version 0.6.0, if Neutron could not be read, or if
-                            a RecoveryPoint has no room for it.
+                            a RecoveryPoint has no space for it.
                           type: object
                           required:
                           - enabled

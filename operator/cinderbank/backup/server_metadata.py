@@ -83,7 +83,7 @@ class Port(ApiModel):
     addresses: Annotated[tuple[Address, ...], Field(max_length=MAX_LIST_ITEMS)] = ()
     """Fixed and floating IP addresses."""
     security: PortSecurity | None = None
-    """Unset before version 0.6.0, if Neutron could not be read, or if a RecoveryPoint has no room for it."""
+    """Unset before version 0.6.0, if Neutron could not be read, or if a RecoveryPoint has no space for it."""
 
 
 class AttachedVolume(ApiModel):

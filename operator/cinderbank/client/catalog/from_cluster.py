@@ -81,7 +81,7 @@ def list_in_cluster(cluster: Cluster, bank: str) -> list[BackupRow]:
         row = found.setdefault(point.key, BackupRow(point))
         if not (point.unreadable and point.unreadable.reason == "Pending"):
             fault = point.fault or row.point.fault
-            # A RecoveryPoint may have had no room for the whole description.
+            # A RecoveryPoint may have had no space for the whole description.
             found[point.key] = BackupRow(replace(point, fault=fault), row.server or server, bootable)
     return list(found.values())
 

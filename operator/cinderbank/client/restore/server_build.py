@@ -18,8 +18,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 
-from openstack.connection import Connection
-
 from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.client.cluster import POLL_SECONDS
 from cinderbank.client.restore import server_ports
@@ -37,6 +35,7 @@ from cinderbank.errors import CinderbankError, InvalidSpec, OutcomeUnknown, Unav
 from cinderbank.openstack.neutron import Network, OpenStackNeutron, PortFacts, PortSettings
 from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.server_creation import ServerCreator
+from cinderbank.openstack.session import Connection
 
 BUILD_TIMEOUT_SECONDS = 1800.0
 _MAY_BE_BUILDING = ("BUILD", "UNKNOWN")

@@ -15,6 +15,8 @@ from tests.stage.releases import unpack
 from tests.unit.cli.backends.test_servers import command
 from tests.unit.openstack.cloud import Answer
 
+PYTHON = sys.executable
+"""During a test, `sys.executable` is a process that has loaded this version."""
 BACK_UP = "backup --server shop --bank ./bank"
 RESTORE = "restore --server shop --create-server --yes --bank ./bank"
 
@@ -40,6 +42,7 @@ def newest_wiring(nova):
     return nova.wiring(server_id)
 
 
+@pytest.mark.sweep
 def test_each_port_gets_its_own_groups(nova, shop):
     command(BACK_UP)
     _, err = command(RESTORE)
@@ -72,7 +75,7 @@ def test_version_0_5_0_and_this_one_restore_the_servers_of_each_other(nova, shop
     source = unpack("3eb6abe2", tmp_path / "release") / "operator"
 
     def released(words):
-        line = [sys.executable, "-m", "cinderbank", *words.split()]
+        line = [PYTHON, "-m", "cinderbank", *words.split()]
         done = subprocess.run(line, env=os.environ | {"PYTHONPATH": str(source)}, capture_output=True, text=True)
         assert done.returncode == 0, done.stderr
         return done.stdout

@@ -98,7 +98,8 @@ def test_the_command_is_printed_while_volumes_are_missing(capsys: pytest.Capture
         "--flavor=a b",
         "--volume=VOLUME-OF-restore/root-1",
         "--block-device=uuid=VOLUME-OF-restore/data-1,source_type=volume,destination_type=volume",
-        "--network=new",
+        "--property=cinderbank:restored-from=s1/day-1",
+        "--port=$(openstack port create --network=new --no-security-group -f value -c id restored-s1-1)",
         "--",
         name,
     ]
