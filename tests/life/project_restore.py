@@ -66,7 +66,7 @@ def _assert_whole(site, nova):
 
 def _delete_restores(site):
     for each in site.all("VolumeRestore"):
-        site.kube.delete(object_path("VolumeRestore", "team", each["metadata"]["name"]))
+        site.kube.delete(object_path("VolumeRestore", "team", each["metadata"]["name"]), each["metadata"]["uid"])
     site.run(10)
 
 
