@@ -12,6 +12,7 @@ from cinderbank.policy.coverage import Coverage
 from cinderbank.policy.volume_selection import Child, ChildState, Selection, last_by_volume, newest_good_backups
 
 MAX_NAMES_SHOWN = 3
+SERVERS_UNREACHABLE = "ServersUnreachable"
 
 
 def coverage_problem(selection: Selection, coverage: Coverage) -> tuple[str, str] | None:
@@ -23,6 +24,11 @@ def coverage_problem(selection: Selection, coverage: Coverage) -> tuple[str, str
             " credentials of their project in spec.template.spec.cloudCredentialsRef, or add them to"
             " spec.selector.exclude"
         )
+    if selection.unreachable_servers:  # their disks are among the lost volumes, but the selector is not at fault
+        return SERVERS_UNREACHABLE, (
+            "servers that spec.selector may match are not backed up, because their cell in Nova is down:"
+            f" {_format_list(selection.unreachable_servers)}. Tell the cloud's administrator"
+        )
     if coverage.lost:
         names = _format_list(f"{each.id} ({coverage.claims.get(each.id, each.name[:100])})" for each in coverage.lost)
         return "VolumesLost", (
@@ -30,6 +36,15 @@ def coverage_problem(selection: Selection, coverage: Coverage) -> tuple[str, str
             " server, or select them; if they need no backups, add them to spec.selector.exclude.volumeIDs"
         )
     return None
+
+
+def missed_servers_condition(server_ids: Collection[str]) -> Condition:
+    """Return BackupsMade for a run without these servers. It outlasts the outage, as the gap in their backups does."""
+    message = (
+        f"the last run left out servers whose cell in Nova was down: {_format_list(server_ids)}. When `openstack server"
+        " show` finds them again, set a new spec.trigger"
+    )
+    return Condition("BackupsMade", "False", SERVERS_UNREACHABLE, message)
 
 
 def backups_succeeded_condition(

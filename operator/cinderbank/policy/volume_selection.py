@@ -84,6 +84,8 @@ class Selection:
     """Selected PVCs whose volumes the project does not have, by volume."""
     root_disks_left_out: tuple[str, ...] = field(default=(), kw_only=True)
     """The names of the servers whose root disk is left out, although the user has not chosen that."""
+    unreachable_servers: tuple[str, ...] = field(default=(), kw_only=True)
+    """The IDs of the servers that may be selected, but that Nova cannot describe because their cell is down."""
     floor: Floor = field(default=Floor(), kw_only=True, compare=False)
 
     def server_of(self, volume_id: VolumeId) -> ServerFacts | None:

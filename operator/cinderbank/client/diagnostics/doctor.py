@@ -366,6 +366,7 @@ def _check_devices(cluster: Cluster, nodes_cloud: JobCloud, auth_url: str, has_o
 def _has_server(cloud: JobCloud, ids: Sequence[str]) -> bool:
     with open_connection(cloud) as connection:
         try:
-            return any(each.id in ids for each in OpenStackNova(connection).servers())
+            found = OpenStackNova(connection).list_servers(ids)
         except Permanent:  # a cloud without Nova
             return False
+    return any(each.id in ids for each in found.servers) or any(each in ids for each in found.unreachable_ids)

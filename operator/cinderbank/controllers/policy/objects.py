@@ -21,7 +21,7 @@ from cinderbank.controllers.context.clouds import CloudClients
 from cinderbank.controllers.context.cluster_access import NamespaceCloud, unrestricted
 from cinderbank.controllers.policy.backup_presence import BackupPresence, require_live
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
-from cinderbank.facts import BackupId, FreeQuota, ServerFacts, VolumeFacts, VolumeId
+from cinderbank.facts import BackupId, FreeQuota, ServerFacts, ServerList, VolumeFacts, VolumeId
 from cinderbank.kube.client import create_object, spec_patch
 from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
@@ -89,6 +89,12 @@ class _CachedVolumes:
 
 
 @dataclass(frozen=True, slots=True)
+class _CachedServers:
+    found: ServerList
+    missing: frozenset[str]
+
+
+@dataclass(frozen=True, slots=True)
 class _BankState:
     version: str
     damaged: DamagedBackups
@@ -120,7 +126,7 @@ class PolicyObjects:
         self._context = context
         self._api = context.api
         self._volumes: TtlCache[str, _CachedVolumes] = TtlCache(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
-        self._servers: TtlCache[str, Sequence[ServerFacts]] = TtlCache(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
+        self._servers: TtlCache[str, _CachedServers] = TtlCache(MAX_AGE_SECONDS, 2 * MAX_AGE_SECONDS, clock)
         self._specs: TtlCache[tuple[str, ...], ServerDescription] = TtlCache(MAX_AGE_SECONDS, MAX_AGE_SECONDS, clock)
         self._pvcs: TtlCache[tuple[str, str], _CachedPvcs] = TtlCache(MAX_AGE_SECONDS, EVICT_SECONDS, clock)
         self._root_disks: TtlCache[tuple[str, str], bool] = TtlCache(EVICT_SECONDS, EVICT_SECONDS, clock)
@@ -156,9 +162,22 @@ class PolicyObjects:
         return None
 
     def servers(self, project: ProjectKey) -> Sequence[ServerFacts]:
-        """Return all servers of the project; may be a minute old."""
+        """Return the servers of the project that Nova describes; may be a minute old."""
+        return self.list_servers(project).servers
+
+    def list_servers(self, project: ProjectKey, expected_ids: frozenset[str] = frozenset()) -> ServerList:
+        """Return `Nova.list_servers`; may be a minute old. The policies of a project share one list."""
         cloud = open_cloud(self._context, project)
-        return self._servers.get(cloud.origin, lambda _: cloud.nova.servers())
+
+        def read(last: _CachedServers | None) -> _CachedServers:
+            wanted = expected_ids if last is None else expected_ids | last.missing
+            found = cloud.nova.list_servers(wanted)
+            return _CachedServers(found, wanted.difference(each.id for each in found.servers))
+
+        def lacks_expected(last: _CachedServers) -> bool:
+            return bool(expected_ids.difference(last.missing, (each.id for each in last.found.servers)))
+
+        return self._servers.get(cloud.origin, read, lacks_expected).found
 
     def has_root_disk(self, project: ProjectKey, server: ServerFacts) -> bool:
         cloud = open_cloud(self._context, project)

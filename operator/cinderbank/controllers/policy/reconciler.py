@@ -54,6 +54,7 @@ from cinderbank.model import parse_duration
 from cinderbank.policy.coverage import Coverage
 from cinderbank.policy.deleted_volumes import has_observation_gap
 from cinderbank.policy.floor import stand_in_tags
+from cinderbank.policy.health import missed_servers_condition
 from cinderbank.policy.schedule import (
     Concurrency,
     Run,
@@ -330,6 +331,11 @@ class PolicyReconciler:
             )
             self._context.events.say(state.raw, "VolumesLeftOut", message, warning=True)
         rejection = None
+        # Other unreachable servers may turn out not to match, so they are reported only while their cell is down.
+        missed_servers = state.known_server_ids().intersection(selection.unreachable_servers)
+        if missed_servers and not memory.run.repeat:
+            rejection = missed_servers_condition(sorted(missed_servers))
+            self._context.events.say(state.raw, rejection.reason, rejection.message, warning=True)
         if errors:
             self._context.metrics.error(errors[0].reason)
             rejection = rejection_condition(len(errors), errors[0])
@@ -416,6 +422,8 @@ def _waits_for_volumes(state: ValidPolicy, selection: Selection, coverage: Cover
     """Return True if volumes that the policy should back up may appear at any moment."""
     if coverage.lost or selection.unseen:
         return True  # a user may be restoring them, or correcting their labels
+    if selection.unreachable_servers:
+        return True
     if selection.volumes:
         return False
     if state.spec.volumes.persistent_volume_claims is not None:

@@ -32,6 +32,7 @@ class PolicySelector:
     def select(self, state: ValidPolicy, *, is_fresh: bool = False) -> tuple[Sequence[VolumeFacts], Selection]:
         """Return all volumes of the project, and the selected ones. With `is_fresh`, the PVCs are listed again."""
         selector = state.spec.volumes
+        unreachable = self._unreachable_servers(state)  # first, because it may renew the list of servers
         include, included = self._resolve_pattern(state, selector, is_fresh)
         exclude, excluded = self._resolve_pattern(state, selector.exclude, is_fresh)
         all_pvcs = PvcVolumes()
@@ -61,6 +62,7 @@ class PolicySelector:
         )
         unseen = {each: pvc for each, pvc in included.names.items() if each in absent and each not in exclude.ids}
         selection = replace(selection, servers=servers, absent=tuple(sorted(absent)), unseen=unseen, floor=floor)
+        selection = replace(selection, unreachable_servers=unreachable)
         return self._with_root_disks(state, volumes, selection, exclude)
 
     def _with_root_disks(
@@ -74,7 +76,10 @@ class PolicySelector:
         unwanted = {each.id for each in self._select_servers(state, selector.exclude or VolumePattern())}
         backed_up, bootable = {it.volume_id for it in state.children}, {it.id for it in volumes if it.bootable}
         disks, wanted, excluded = [], {}, set(selection.excluded)
-        for server in (each for each in self._objects.servers(state.project) if each.has_image):
+        with_image = [each for each in self._objects.servers(state.project) if each.has_image]
+        # Their root disks still exist. Those with backups must count for the RPO, and must not expire.
+        unreachable = [ServerFacts(each, each, "", "UNKNOWN") for each in selection.unreachable_servers]
+        for server in (*with_image, *unreachable):
             disk = root_disk_of(server)
             if choice is False or server.id in unwanted or exclude.matches(disk):
                 excluded.add(disk.id)
@@ -126,6 +131,19 @@ class PolicySelector:
                     if len(selection.volumes) <= spec.max_volumes:
                         found.append((other, selection))
         return found
+
+    def _unreachable_servers(self, state: ValidPolicy) -> tuple[str, ...]:
+        """Return the servers of cells that are down, unless their ID alone shows that they are not selected."""
+        wanted = state.spec.volumes.servers
+        if wanted is None:
+            return ()
+        found = set(self._objects.list_servers(state.project, state.known_server_ids()).unreachable_ids)
+        if not (wanted.names or wanted.metadata):
+            found.intersection_update(wanted.ids)
+        exclude = state.spec.volumes.exclude
+        if exclude is not None and exclude.servers is not None:
+            found.difference_update(exclude.servers.ids)
+        return tuple(sorted(found))
 
     def _select_servers(self, state: ValidPolicy, spec: VolumePattern) -> tuple[ServerFacts, ...]:
         if spec.servers is None:

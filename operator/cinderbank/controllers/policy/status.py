@@ -231,6 +231,11 @@ class ValidPolicy(PolicyState):
     bank_refusal: CinderbankError | None = None
     """Set if its bank is read-only. The policy then creates and deletes no backups, and does everything else."""
 
+    def known_server_ids(self) -> frozenset[str]:
+        """Return the servers that the selector names by ID, or of which the policy has a backup."""
+        named = self.spec.volumes.servers.ids if self.spec.volumes.servers else ()
+        return frozenset(each.server_id for each in self.children if each.server_id).union(named)
+
 
 @dataclass(frozen=True, slots=True)
 class VerifyResult:
