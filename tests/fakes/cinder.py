@@ -215,11 +215,13 @@ class FakeCinder:
             gib = -(-max(image.facts().size_bytes or 0, image.facts().virtual_size_bytes or 0) // GIB)
             if gib > size_gib:
                 raise InvalidSpec(f"Size of specified image {gib}GB is larger than volume size {size_gib}GB.")
-            if availability_zone not in (None, *cloud.availability_zones):
+            default_zone = cloud.availability_zones[0] if cloud.has_default_zone else "nova"
+            availability_zone = availability_zone or default_zone
+            if availability_zone not in cloud.availability_zones:
                 raise InvalidSpec(f"Availability zone '{availability_zone}' is invalid.")
             volume = self._new_volume(name, size_gib, image.content, description, metadata)
             volume.volume_type = volume_type or cloud.volume_types[0]
-            volume.availability_zone = availability_zone or cloud.availability_zones[0]
+            volume.availability_zone = availability_zone
             volume.image_id, volume.bootable = image_id, True
             volume.image_metadata = {
                 "image_id": image_id,

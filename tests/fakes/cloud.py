@@ -127,10 +127,14 @@ class Image:
     encryption_key_id: str | None = None
     owns_key: bool = False
     properties = None
+    handed_over_at = None
+    """When Nova gives Glance the location of a direct RBD snapshot."""
+    is_importing = False
 
     def facts(self) -> ImageFacts:
         size = self.full_size_bytes if self.disk_format == "raw" else self.length_bytes
         active = self.status == "active"
+        task = {"os_glance_import_task": "task"} if self.is_importing else {}
         return ImageFacts(
             self.id,
             self.name,
@@ -141,7 +145,7 @@ class Image:
             created_at=self.created_at,
             encryption_key_id=self.encryption_key_id,
             owns_key=self.owns_key,
-            properties=self.properties or {},
+            properties=(self.properties or {}) | task,
         )
 
 
@@ -300,6 +304,16 @@ class FakeCloud:
     """Cinder's RBD driver does that in 2024.1 and later, so that their snapshot can be deleted."""
     flatten_seconds = 0.0
 
+    import_seconds = None
+    """With direct RBD snapshots: how long after the end of Nova's task Glance activates the image."""
+    trashes_images = False
+    """With clone format 2, Glance moves an image that has a clone into the trash (glance_store/_drivers/rbd.py)."""
+    left_in_pool = ()
+    """The deleted images whose data is still in Ceph."""
+    has_default_zone = True
+    unreachable_servers = ()
+    """The IDs of the servers whose cell is down."""
+
     second_save_seconds = 0.3
     """So long after a new volume has become available, Cinder's volume manager saves it again."""
 
@@ -321,6 +335,8 @@ class FakeCloud:
                 image.status = image.next.pop(0)[1]
                 if image.status == "gone":
                     self.take_away(image)
+            if image.handed_over_at is not None:
+                image.is_importing = bool(image.next) and image.handed_over_at <= now
 
     def _settle_volume(self, volume: Volume, now: datetime) -> None:
         while volume.next and volume.next[0][0] <= now:

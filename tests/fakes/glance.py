@@ -47,8 +47,10 @@ class FakeGlance:
             if not image.name.startswith("cinderbank-"):
                 cloud.untagged_deletes.append(image_id)
             held = any(volume.parent == image_id for volume in cloud.volumes.values())
-            if cloud.image_pinned or held:
+            if cloud.image_pinned or (held and not cloud.trashes_images):
                 raise Conflict(f"image {image_id} is in use", status_code=409)
+            if held or image.is_importing:
+                cloud.left_in_pool += (image_id,)
             if image.next:  # its upload fails, and Cinder sets the volume free
                 for volume in cloud.volumes.values():
                     if volume.status == "uploading":

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from cinderbank.backup.server_metadata import AttachedVolume, ServerDescription
-from cinderbank.errors import Conflict, SourceGone
-from cinderbank.facts import GIB, Attachment, ImageId, ServerFacts, VolumeId
+from cinderbank.errors import Conflict, SourceGone, Unavailable
+from cinderbank.facts import GIB, Attachment, ImageId, ServerFacts, ServerList, VolumeId
 from tests.fakes.cloud import FakeCloud, Image
 
 
@@ -17,6 +17,8 @@ class FakeNova:
 
     def find_server(self, server_id: str) -> ServerFacts | None:
         self.cloud.faults.read("find_server")
+        if server_id in self.cloud.unreachable_servers:
+            raise Unavailable("Unexpected API Error.", status_code=500)
         server = self.cloud.servers.get(server_id)
         disk = server and server.has_image and self.cloud.root_disks.get(server_id)
         is_copied = disk and disk.copied_until and self.cloud.clock.now() < disk.copied_until
@@ -42,7 +44,11 @@ class FakeNova:
             )
             image.properties = {"instance_uuid": server_id, "image_type": "snapshot", "user_id": "u", **disk.properties}
             disk.copied_until, disk.images_made = cloud.after(cloud.upload_seconds), disk.images_made + 1
-            image.next = [(disk.copied_until, cloud.becomes("root image", "active"))]
+            active_at = disk.copied_until
+            if cloud.import_seconds is not None:
+                image.handed_over_at = disk.copied_until
+                active_at = cloud.after(cloud.upload_seconds + cloud.import_seconds)
+            image.next = [(active_at, cloud.becomes("root image", "active"))]
         return image_id
 
     def attachment(self, server_id: str, volume_id: VolumeId, set_id: str) -> Attachment | None:
@@ -61,4 +67,8 @@ class FakeNova:
 
     def servers(self) -> Sequence[ServerFacts]:
         self.cloud.faults.read("servers")
-        return sorted(self.cloud.servers.values(), key=lambda each: (each.name, each.id))
+        found = (each for each in self.cloud.servers.values() if each.id not in self.cloud.unreachable_servers)
+        return sorted(found, key=lambda each: (each.name, each.id))
+
+    def list_servers(self, expected_ids=()) -> ServerList:
+        return ServerList(self.servers(), tuple(sorted(self.cloud.unreachable_servers)))

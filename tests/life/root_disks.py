@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from cinderbank.api.view import AnyKind
 from cinderbank.errors import Unavailable
+from cinderbank.lineage import root_disk_id
 from tests.life.clock import HOUR
 from tests.life.shared_cluster import SECRETS, SPEC, SharedCluster
 
@@ -111,7 +112,7 @@ def only_nova_can_say_that_a_root_disk_is_gone(site):
         return any(it["spec"]["source"] == {"rootDiskOf": site.dns} for it in site.all("VolumeBackup"))
 
     _run(site, retention={"expireGoneAfter": "1h", "keepLast": 1})
-    server = site.cloud.servers.pop(site.dns)  # the list omits the servers of a cell that is down
+    server = site.cloud.servers.pop(site.dns)  # before microversion 2.69, the list omits a cell that is down
     site.run(70)
     _run(site)
     for verb in ("find_server", "servers"):
@@ -123,6 +124,57 @@ def only_nova_can_say_that_a_root_disk_is_gone(site):
     assert is_kept_after_hours() and "goneVolumes" not in _status(site)
     del site.cloud.servers[site.dns]
     assert not is_kept_after_hours()
+
+
+def servers_of_a_cell_that_is_down_are_named_until_they_have_a_backup(site):
+    site.edit(POLICY, "team", "all", selector={"servers": {"ids": [site.web]}})
+    site.cloud.unreachable_servers = (site.web,)
+    site.run(70)
+    assert _reasons(_run(site)) == {"dns-root": "Committed"}
+    assert site.web in AnyKind(site.get(POLICY, "team", "all")).condition("Stalled").message
+    site.cloud.unreachable_servers = ()
+    site.run(HOUR / 4)
+    assert site.reason(POLICY, "team", "all") == "ServersUnreachable"
+    assert len(_run(site)) == 3 and site.reason(POLICY, "team", "all") == "OnSchedule"
+
+
+def a_server_of_a_cell_that_is_down_keeps_its_backups_and_misses_the_rpo(site):
+    first = _run(site, rpo="1h", retention={"expireGoneAfter": "1h", "keepLast": 1})
+    site.cloud.unreachable_servers = (site.dns,)
+    site.run(1.5 * HOUR)
+    assert site.reason(POLICY, "team", "all") == "ServersUnreachable"
+    second = _run(site)
+    assert second["dns-root"].metadata.name == first["dns-root"].metadata.name
+    assert second["web-root"].metadata.name != first["web-root"].metadata.name and len(site.all("VolumeBackup")) == 3
+    assert _status(site)["lateVolumeIDs"] == [root_disk_id(site.dns)] and "goneVolumes" not in _status(site)
+
+
+def a_server_of_a_cell_that_is_down_is_ignored_if_its_id_is_not_selected(site):
+    site.cloud.unreachable_servers = (site.dns,)
+    site.run(70)
+    for selector, reason in (
+        ({"servers": {"names": ["w*"]}}, "ServersUnreachable"),
+        ({"exclude": {"servers": {"ids": [site.dns]}}}, "OnSchedule"),
+        ({"exclude": None, "servers": {"names": None, "ids": [site.web]}}, "OnSchedule"),
+    ):
+        site.edit(POLICY, "team", "all", selector=selector)
+        site.run(10)
+        assert site.reason(POLICY, "team", "all") == reason
+
+
+def a_root_disk_comes_back_in_a_cloud_without_usable_defaults(site):
+    cloud = site.cloud
+    cloud.volume_types.insert(0, "luks")
+    cloud.availability_zones = ["az1", "az2"]
+    cloud.has_default_zone = False
+    cloud.servers[site.dns] = replace(cloud.servers[site.dns], availability_zone="az2")
+    done = site.command("schedule", "--name", "all", "--set", "template.spec.rootDiskVolumeType=hdd")
+    assert done.code == 0, done.text
+    assert set(_reasons(_run(site)).values()) == {"Committed"}
+    done = site.command("restore", "--server", "dns", "--yes")
+    assert done.code == 0, done.text
+    root = next(each for each in cloud.volumes.values() if each.name == "dns-root")
+    assert (root.content, root.volume_type, root.availability_zone) == ("dns system", "hdd", "az2")
 
 
 def a_server_that_leaves_the_selector_is_reported(site):

@@ -125,6 +125,7 @@ HANDED = [
     "restore/quota",
     "backup/source",
     "backup/root_disk",
+    "backup/root_volume",
 ]
 """What carries effects, by the ports that it is handed: as pure in all else."""
 STANDBY = sorted(f"standby/{path.stem}" for path in (ROOT / "standby").glob("*.py"))

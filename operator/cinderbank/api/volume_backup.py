@@ -351,6 +351,7 @@ class VolumeBackupSpec(ApiModel):
                 "server",
                 "incremental",
                 "transport",
+                "rootDiskVolumeType",
                 "set",
                 "hooks",
             )
@@ -415,6 +416,10 @@ class VolumeBackupSpec(ApiModel):
     the bank's encryption key. EscrowKey copies the ciphertext through Glance, and stores the volume's key from the key
     manager (Barbican) with it, encrypted with the bank's key. Both require an encrypted bank, and anyone who has the
     bank's key can restore the volume at any site. With Refuse, the backup fails before anything is created."""
+    root_disk_volume_type: Annotated[str, Field(min_length=1, max_length=255)] | None = None
+    """Name or ID of an unencrypted volume type for the root disk of a server. The disk is read through a temporary
+    volume of this type, and a restore treats it as the disk's original type. By default, Cinder chooses the type.
+    Backups of volumes ignore this field."""
     tags: Annotated[Tags, Field(max_length=32)] = Field(default_factory=dict)
     """Labels that are stored with the backup, for example app: db. A restore can select by them."""
     set: BackupSet | None = None
@@ -441,6 +446,7 @@ class VolumeBackupSpec(ApiModel):
         return BackupRequest(
             volume_id=None if volume_id is None else VolumeId(volume_id),
             root_disk_of=source.root_disk_of,
+            root_disk_volume_type=self.root_disk_volume_type,
             volume_name=source.volume_name,
             backup_name=self.backup_name or name,
             description=self.description or "",

@@ -83,12 +83,6 @@ def check_clone_encryption(o: BackupObserved, volume: VolumeFacts) -> None:
     """Raise if only the temporary volume is encrypted, because its image would leave a copy of the key in Barbican."""
     if not volume.encrypted or required(o.memory.source).encryption is not None:
         return
-    if o.request.root_disk_of:
-        raise Unsupported(
-            "a root disk is read through a volume of the project's default type, which is encrypted; ask the cloud's"
-            " administrator for an unencrypted default type (cinder default-type-set)",
-            reason="RootDiskUnsupported",
-        )
     raise Unsupported(
         f"the temporary volume {volume.id} is encrypted, but the source volume was not when this backup"
         " began: it was retyped, or status.source was changed. Create a new VolumeBackup with"

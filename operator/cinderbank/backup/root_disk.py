@@ -5,6 +5,9 @@
 The image has the snapshot's intent and its place in the clean-up, after the volume, which may be a clone of it. Nova
 refuses our tags, so the image is found by its name. Cinder decodes whatever format the cloud has chosen.
 
+On Ceph, Nova copies the disk into Glance's pool, hands the location to Glance, and ends its task. Since Nova 32, Glance
+then imports the location in the background. Until it has, neither service would delete that copy with the image.
+
 Glance's quota cannot be reserved. After a failure, a backup therefore waits until other runs have deleted their images,
 and it deletes its first image to free quota for that of the Glance transport.
 """
@@ -15,9 +18,9 @@ import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from typing import Any
 
-from cinderbank.backup.steps import BackupMemory, BackupObserved, CreateVolume
+from cinderbank.backup.root_volume import ROOT_DISK_UNSUPPORTED, resolve_volume_type
+from cinderbank.backup.steps import BackupMemory, BackupObserved
 from cinderbank.errors import CinderbankError, Conflict, Forbidden, OverQuota, ResourceFailed, SourceGone, Unsupported
 from cinderbank.facts import (
     ImageFacts,
@@ -30,11 +33,11 @@ from cinderbank.facts import (
     size_gib,
 )
 from cinderbank.lineage import root_disk_id
-from cinderbank.ports.cloud import Cinder
 from cinderbank.runs import intents
+from cinderbank.runs.cleanup import cleaning_seconds
 from cinderbank.runs.quota_steps import HEAD_POLL_SECONDS, WAITING_FOR_QUOTA
 from cinderbank.runs.reconcile import MAX_REFUSALS
-from cinderbank.runs.retry import poll_seconds
+from cinderbank.runs.retry import QUOTA_EXCEEDED, UPLOAD_TO_IMAGE, has_message_about, poll_seconds
 from cinderbank.runs.rules import (
     UNUSABLE_IMAGE,
     age_seconds,
@@ -43,16 +46,21 @@ from cinderbank.runs.rules import (
     wait_before_retry,
     wait_for_create,
 )
-from cinderbank.runs.state import M, RunObserved, required
+from cinderbank.runs.state import M, Memory, RunObserved, required
 from cinderbank.runs.steps import DeleteSnapshot, Effect, ReconcileContext, Step, Wait
 from cinderbank.runs.transport.glance import UploadToImage
 from cinderbank.runs.volume_properties import is_restored_property
 
 IMAGE_FAILED = "RootImageFailed"
-_UNSUPPORTED = "RootDiskUnsupported"
 _MAX_RETRIES = 1
 """Some clouds suspend the guest for each image."""
 _MAX_UNANSWERED = 3
+_IMPORT_TASK = "os_glance_import_task"
+"""Glance sets this property before it answers Nova, and removes it when its task has succeeded or failed."""
+_MAX_IMPORT_WAIT_SECONDS = 2 * 3600
+"""For a clean-up. After this time, Glance itself regards a task that has not started as lost."""
+_VERSIONED_MACHINE_TYPE = re.compile(r"(pc-q35|pc-i440fx|virt|pseries|s390-ccw-virtio)-.+")
+_MACHINE_TYPE_ALIASES = {"pc-q35": "q35", "pc-i440fx": "pc"}
 _TEMPORARY_IMAGE = re.compile("cinderbank-[0-9A-Z]{26}-(root|image)")
 _READY_STATUSES = frozenset({"ACTIVE", "SHUTOFF", "PAUSED", "SUSPENDED"})
 _REMEDIES = {
@@ -74,6 +82,8 @@ class RootImage(SnapshotFacts):
     properties: Mapping[str, str] = field(default_factory=dict)
     """Those that a restored volume needs, such as hw_firmware_type."""
     obstacle: str = ""
+    is_importing: bool = False
+    """True if Nova has finished its copy, and Glance has yet to activate the image."""
 
 
 def root_disk_of(server: ServerFacts) -> VolumeFacts:
@@ -108,8 +118,11 @@ def with_root_disk(o: BackupObserved, context: ReconcileContext) -> BackupObserv
         raise _server_gone_error(o)
     if o.memory.source is None and not nova.has_root_disk(server):
         message = f"server {server_id} of spec.source.rootDiskOf boots from a volume; back up that volume instead"
-        raise Unsupported(message, reason=_UNSUPPORTED)
-    return replace(o, server=server, source=root_disk_of(server))
+        raise Unsupported(message, reason=ROOT_DISK_UNSUPPORTED)
+    disk = root_disk_of(server)
+    if o.memory.source is None:  # a misspelled type must fail before Nova copies the disk
+        disk = replace(disk, volume_type=resolve_volume_type(o.request.root_disk_volume_type, context.cinder))
+    return replace(o, server=server, source=disk)
 
 
 def with_root_images(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
@@ -123,8 +136,8 @@ def with_root_images(o: BackupObserved, context: ReconcileContext) -> BackupObse
         volume_snapshots = context.cinder.snapshots_named(f"snapshot for {name}")
     else:
         if images and not any(map(_is_active, images)):
-            # Nova ends its task after the image has become active, so the image must be read last. Otherwise, an
-            # image that has just been finished would look abandoned, and be deleted.
+            # Nova ends its task after Glance has the data or its location, so the image must be read last. Otherwise,
+            # an image that has just been finished would look abandoned, and be deleted.
             nova = required(context.nova)()
             o = replace(o, server=nova.find_own_server(required(o.request.root_disk_of)))
             images = existing_images(context.glance.images_named(name))
@@ -142,8 +155,11 @@ def _is_active(image: ImageFacts) -> bool:
 
 def _may_have_lacked_quota(memory: BackupMemory) -> bool:
     """For a backup without an image: True if Glance has refused one, or Nova may have deleted one after its upload."""
-    was_refused = memory.last_error is not None and memory.last_error.reason == OverQuota.default_reason
-    return was_refused or intents.has_created(memory)
+    return _was_over_quota(memory) or intents.has_created(memory)
+
+
+def _was_over_quota(memory: Memory) -> bool:
+    return memory.last_error is not None and memory.last_error.reason == OverQuota.default_reason
 
 
 def _has_temporary_images(o: BackupObserved, context: ReconcileContext) -> bool:
@@ -159,8 +175,9 @@ def _as_snapshot(image: ImageFacts, disk: VolumeFacts) -> RootImage:
         volume_id=disk.id,
         size_gib=_volume_gib_for(image, disk),
         created_at=image.created_at,
-        properties={key: value for key, value in image.properties.items() if _describes_guest(key)},
+        properties=_guest_properties(image),
         obstacle=_why_unusable(image),
+        is_importing=image.status in ("queued", "importing") and _IMPORT_TASK in image.properties,
     )
 
 
@@ -168,6 +185,17 @@ def _volume_gib_for(image: ImageFacts, disk: VolumeFacts) -> int:
     """Return the largest known size, because the flavor may give none, and Glance may not know the virtual size."""
     image_bytes = max(image.virtual_size_bytes or 0, image.size_bytes or 0)
     return max(disk.size_gib, image.min_disk_gib, size_gib(image_bytes))
+
+
+def _guest_properties(image: ImageFacts) -> dict[str, str]:
+    """Return the properties for a restored volume. Nova adds the machine type of its host, such as pc-q35-rhel9.0.0,
+    which the QEMU of another distribution does not have. Every QEMU has the alias without a version."""
+    properties = {key: value for key, value in image.properties.items() if _describes_guest(key)}
+    if versioned := _VERSIONED_MACHINE_TYPE.fullmatch(properties.get("hw_machine_type", "")):
+        family = versioned[1]
+        properties["original_hw_machine_type"] = properties["hw_machine_type"]
+        properties["hw_machine_type"] = _MACHINE_TYPE_ALIASES.get(family, family)
+    return properties
 
 
 def _describes_guest(key: str) -> bool:
@@ -188,15 +216,38 @@ def ensure_root_image(o: BackupObserved) -> SnapshotFacts | Step:
     """Return the image once it is active, or else the next step towards it. Raise if there will be none."""
     image = next((each for each in o.snapshots if isinstance(each, RootImage)), None)
     if image is not None and image.obstacle:
-        raise Unsupported(f"server {o.request.root_disk_of} {image.obstacle}", reason=_UNSUPPORTED)
+        raise Unsupported(f"server {o.request.root_disk_of} {image.obstacle}", reason=ROOT_DISK_UNSUPPORTED)
     if image is not None and image.status == "available":
         return image
     if o.memory.snapshot_taken_at is not None:
         message = "the image of the root disk was deleted or deactivated while it was needed; create a new VolumeBackup"
         raise SourceGone(message, reason="SnapshotLost")
+    if image is not None and image.is_importing:
+        return _await_import(o, image)  # the copy is complete, so the server no longer matters
     if o.server is None:
         raise _server_gone_error(o)
     return _request_image(o, o.server) if image is None else _await_image(o, o.server, image)
+
+
+def delete_root_image(o: BackupObserved, image: RootImage) -> Step:
+    """Return the clean-up's next step for this image. Nova deletes an unfinished copy when it finds the image gone."""
+    waited_seconds = cleaning_seconds(o)
+    if image.is_importing and waited_seconds < _MAX_IMPORT_WAIT_SECONDS:
+        message = f"image {image.id} is deleted when Glance has imported it; otherwise its data would stay in Ceph"
+        return Wait(poll_seconds(waited_seconds), "CleaningUp", message)
+    return throttle_delete(o, DeleteRootImage(image.id, may_leave_data=image.is_importing))
+
+
+def _await_import(o: BackupObserved, image: RootImage) -> Wait:
+    age = age_seconds(o, intents.SNAPSHOT)
+    limit = o.request.timeouts.image
+    if age > limit.total_seconds():
+        raise ResourceFailed(
+            f"Nova has copied the root disk, but Glance has not imported image {image.id} within spec.timeouts.image"
+            f" ({limit}). Raise it, or ask the cloud's administrator whether Glance's tasks are stuck",
+            reason="ImageTimeout",
+        )
+    return Wait(poll_seconds(age), "Snapshotting", f"Glance is importing image {image.id} of the root disk")
 
 
 def _await_image(o: BackupObserved, server: ServerFacts, image: RootImage) -> Step:
@@ -206,7 +257,8 @@ def _await_image(o: BackupObserved, server: ServerFacts, image: RootImage) -> St
         # No volume was made from it yet, so its deletion loses nothing, and frees the quota for another try.
         error = ResourceFailed(
             f"Nova has abandoned image {image.id} of server {server.id}, which is still {image.status}; its compute"
-            " service may have been restarted. Try again, and tell the cloud's administrator if it recurs",
+            " service may have been restarted, or Glance's import has failed. Try again, and tell the cloud's"
+            " administrator if it recurs",
             reason=IMAGE_FAILED,
         )
         _require_retry(o, error)
@@ -312,27 +364,35 @@ class CreateRootImage(Effect):
 
 
 @dataclass(frozen=True, slots=True)
-class CreateVolumeFromImage(CreateVolume):
-    def send(self, cinder: Cinder, **labels: Any) -> VolumeFacts:
-        image_id = ImageId(self.snapshot.id)
-        gib = self.snapshot.size_gib
-        return cinder.create_volume(image_id, size_gib=gib, volume_type=None, availability_zone=None, **labels)
-
-
-@dataclass(frozen=True, slots=True)
 class ReplaceRootImage(UploadToImage):
     """Repeat a failed upload without Nova's image. Otherwise backups could wait for each other's Glance quota."""
 
     def perform(self, o: RunObserved, context: ReconcileContext, memory: M) -> M:
-        if image_id := required(intents.find(memory, intents.SNAPSHOT)).resource_id:
-            with suppress(CinderbankError):  # the volume may be its RBD clone; the clean-up tries again
-                context.glance.delete_image(ImageId(image_id))
+        with suppress(CinderbankError):  # Glance may refuse while the image has a clone; the clean-up tries again
+            for image in context.glance.images_named(intents.root_image_name(required(memory.backup_id))):
+                # The volume may be an RBD clone of a raw image. Glance would then only move the image into Ceph's
+                # trash, which an administrator has to purge. That is worth it only to save the backup.
+                may_have_clone = image.disk_format == "raw"
+                if _is_active(image) and (not may_have_clone or self._may_fail_for_quota(o)):
+                    context.glance.delete_image(image.id)
         return UploadToImage.perform(self, o, context, memory)
+
+    def _may_fail_for_quota(self, o: RunObserved) -> bool:
+        is_last_try = intents.count_tries(o.memory, self.intent) >= o.request.retry_limit  # Cinder may give no reason
+        was_cut_off = has_message_about(o, self.volume.id, UPLOAD_TO_IMAGE, QUOTA_EXCEEDED)
+        return _was_over_quota(o.memory) or was_cut_off or is_last_try
 
 
 @dataclass(frozen=True, slots=True)
 class DeleteRootImage(DeleteSnapshot):
     kind = "image"
+    may_leave_data: bool = False
 
     def delete(self, context: ReconcileContext) -> None:
         context.glance.delete_image(ImageId(self.resource_id))
+        if self.may_leave_data:
+            message = (
+                f"Glance never finished the import of image {self.resource_id}, which is deleted now. Ask the cloud's"
+                " administrator to remove the RBD image of that name from Glance's pool"
+            )
+            context.records.event(IMAGE_FAILED, message, warning=True)

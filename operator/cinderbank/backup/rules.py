@@ -40,7 +40,8 @@ from cinderbank.backup.compat import leaving_glance
 from cinderbank.backup.encryption import check_encrypted_source, delete_key_first, own_image_ids
 from cinderbank.backup.flattening import require_same_parent
 from cinderbank.backup.quota import quota_step
-from cinderbank.backup.root_disk import DeleteRootImage, RootImage
+from cinderbank.backup.root_disk import RootImage, delete_root_image
+from cinderbank.backup.root_volume import with_root_zone
 from cinderbank.backup.set_rules import next_member_step
 from cinderbank.backup.size import with_disk_size
 from cinderbank.backup.snapshot import (
@@ -125,6 +126,7 @@ def with_updated_memory(o: BackupObserved) -> BackupObserved:
     if isinstance(o.transfer, TransferSucceeded):
         memory = replace(memory, content_hash=o.transfer.content_hash)
     memory = with_disk_size(o, _with_snapshot_facts(o, memory))
+    memory = with_root_zone(o, memory)
     is_not_ready = o.source is not None and o.source.status not in READY_VOLUME
     return replace(o, memory=intents.track_since(memory, intents.BUSY, o.now, holds=is_not_ready))
 
@@ -301,7 +303,7 @@ def _clean_cloud(o: BackupObserved) -> Step | None:
 def _delete_snapshots(o: BackupObserved) -> Step | None:
     for snapshot in o.snapshots:
         if isinstance(snapshot, RootImage):
-            return throttle_delete(o, DeleteRootImage(snapshot.id))
+            return delete_root_image(o, snapshot)
         if snapshot.status in DELETABLE_SNAPSHOT:
             return wait_before_deletion(o, "CleaningUp") or throttle_delete(o, DeleteSnapshot(snapshot.id))
     for snapshot in o.snapshots:

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 from cinderbank.backup.encryption import check_clone_encryption
 from cinderbank.backup.flattening import wait_for_flattening
-from cinderbank.backup.root_disk import CreateVolumeFromImage, ensure_root_image
+from cinderbank.backup.root_disk import ensure_root_image
+from cinderbank.backup.root_volume import CreateVolumeFromImage, check_root_volume
 from cinderbank.backup.set_rules import busy_reason
 from cinderbank.backup.steps import BackupObserved, CreateSnapshot, CreateVolume
 from cinderbank.errors import ResourceFailed, SourceGone
@@ -26,6 +27,7 @@ from cinderbank.runs.rules import (
     wait_before_retry,
     wait_for_create,
 )
+from cinderbank.runs.state import required
 from cinderbank.runs.steps import DeleteSnapshot, DeleteVolume, Step, Wait
 
 READY_VOLUME = frozenset({"available", "in-use"})
@@ -40,7 +42,9 @@ def ensure_clone(o: BackupObserved) -> VolumeFacts | Step:
     if volume is None:
         return clone_snapshot(o)
     age, limit = age_seconds(o, intents.VOLUME), o.request.timeouts.clone
-    limit = o.request.timeouts.image if o.request.root_disk_of else limit
+    if o.request.root_disk_of:
+        check_root_volume(o, volume)
+        limit = o.request.timeouts.image
     if volume.status in ("error", "error_deleting"):
         error = cinder_failure(
             o, f"the temporary volume {volume.id} went into status {volume.status}", "VolumeFailed", volume.id, SCHEDULE
@@ -62,8 +66,10 @@ def clone_snapshot(o: BackupObserved) -> Step:
     if isinstance(snapshot, Step):
         return snapshot
     error = ResourceFailed("the temporary volume failed or disappeared", reason="VolumeFailed")
-    create = CreateVolumeFromImage if o.request.root_disk_of else CreateVolume
-    return wait_before_retry(o, intents.VOLUME, error) or wait_for_flattening(o) or create(snapshot)
+    create = CreateVolume(snapshot)
+    if o.request.root_disk_of:
+        create = CreateVolumeFromImage(snapshot, required(o.memory.source).volume_type or None)
+    return wait_before_retry(o, intents.VOLUME, error) or wait_for_flattening(o) or create
 
 
 def ensure_snapshot(o: BackupObserved) -> SnapshotFacts | Step:

@@ -93,6 +93,7 @@ class BackupRequest(Request):
     """The tags that identify the object that created the backup; see `lineage.OBJECT_TAG`."""
     root_disk_of: str | None = field(default=None, kw_only=True)
     """The ID of a server. `volume_id` is then that of its root disk."""
+    root_disk_volume_type: str | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,7 +225,7 @@ class CreateSnapshot(Effect):
         fields = _ownership_fields(o, backup_id)
         if traits_of(memory.transport).opens_storage and not required(o.source).encrypted:  # it may have been retyped
             fields["metadata"][intents.CREATOR_TAG] = o.identity.uid
-        with _add_quota_advice(memory):
+        with _add_quota_advice(o.request, memory):
             created = self.send(context.cinder, name=intents.snapshot_name(backup_id), **fields)
         return intents.record_id(memory, self.intent, created.id)
 
@@ -242,7 +243,7 @@ class CreateVolume(Effect):
 
     def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
         backup_id = required(memory.backup_id)
-        with _add_quota_advice(memory):
+        with _add_quota_advice(o.request, memory):
             created = self.send(context.cinder, name=intents.volume_name(backup_id), **_ownership_fields(o, backup_id))
         return intents.record_id(memory, self.intent, created.id)
 
@@ -339,12 +340,14 @@ def _ownership_fields(o: BackupObserved, backup_id: BackupId) -> dict[str, Any]:
 
 
 @contextmanager
-def _add_quota_advice(memory: BackupMemory) -> Iterator[None]:
+def _add_quota_advice(request: BackupRequest, memory: BackupMemory) -> Iterator[None]:
     try:
         yield
     except OverQuota as error:
         needs_volume = not traits_of(memory.transport).opens_storage
         needed = "1 more volume, 1 more snapshot and 2 times" if needs_volume else "1 more snapshot and"
+        if request.root_disk_of:
+            needed = "1 more volume and"
         error.message += (
             f". While it runs, a backup needs quota for {needed}"
             f" {required(memory.source).size_gib} GiB in the project. Free some or ask for more"

@@ -176,6 +176,9 @@ UPLOAD_TO_IMAGE = "003"
 COPY_FROM_IMAGE = "005"
 SNAPSHOT_CREATE = "009"
 
+QUOTA_EXCEEDED = "006"
+FORMAT_UNACCEPTABLE = "029"
+
 IMAGE_TOO_LARGE = (
     "If the volume is larger than Glance's image_size_cap (by default 1 TiB), only the cloud's "
     "administrator can raise it; otherwise free some of the project's image quota."
@@ -187,13 +190,13 @@ ADVICE_BY_CODE = {
         f"{IMAGE_TOO_LARGE} Glance also refuses a volume whose content looks like a disk image that it considers"
         " dangerous (qed, qcow2 with a backing file)."
     ),
-    "006": "Free some quota or ask for more.",
+    QUOTA_EXCEEDED: "Free some quota or ask for more.",
     "007": "Cinder's conversion directory is too small for this volume; only the administrator can help.",
-    "029": "Cinder found another image format in the data than it expected.",
+    FORMAT_UNACCEPTABLE: "Cinder found another image format in the data than it expected.",
 }
 """By detail code: what the user can do, in addition to Cinder's own text."""
 
-UPLOAD_ADVICE_BY_CODE = {**ADVICE_BY_CODE, "006": IMAGE_TOO_LARGE}
+UPLOAD_ADVICE_BY_CODE = {**ADVICE_BY_CODE, QUOTA_EXCEEDED: IMAGE_TOO_LARGE}
 """Cinder 29 reports Glance's 413 for an image above its size limit as a quota message (measured)."""
 
 
@@ -211,8 +214,9 @@ def cinder_failure(o: RunObserved, what: str, reason: str, resource_id: str, *ac
     return ResourceFailed(text, reason=reason, request_id=message.request_id or None)
 
 
-def has_message_about(o: RunObserved, resource_id: str, action: str) -> bool:
-    return any(m.resource_id == resource_id and _action_and_detail(m)[0] == action for m in o.messages)
+def has_message_about(o: RunObserved, resource_id: str, action: str, detail: str | None = None) -> bool:
+    codes = (_action_and_detail(each) for each in o.messages if each.resource_id == resource_id)
+    return any(its_action == action and detail in (None, its_detail) for its_action, its_detail in codes)
 
 
 def _action_and_detail(message: UserMessage) -> tuple[str, str]:

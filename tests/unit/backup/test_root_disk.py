@@ -34,6 +34,7 @@ MIGRATING = replace(IDLE, task_state="migrating")
 SHELVED = replace(IDLE, status="SHELVED")
 QUEUED = RootImage("image", "root", "queued", "disk", 1)
 ACTIVE = replace(QUEUED, status="available")
+IMPORTING = replace(QUEUED, is_importing=True)
 NEW = memory()
 
 
@@ -84,6 +85,9 @@ STEPS = {
     "Nova copies for too long": (observed(requested(6 * HOUR + 1), COPYING, QUEUED), "fail ImageTimeout"),
     "a hidden task": (observed(requested(HOUR), replace(IDLE, task_state=None), QUEUED), "wait Snapshotting"),
     "Nova has stopped": (observed(requested(31), IDLE, QUEUED), "DeleteRootImage"),
+    "Glance imports the copy": (observed(requested(HOUR), IDLE, IMPORTING), "wait Snapshotting"),
+    "an import needs no server": (observed(requested(HOUR), None, IMPORTING), "wait Snapshotting"),
+    "Glance imports for too long": (observed(requested(6 * HOUR + 1), IDLE, IMPORTING), "fail ImageTimeout"),
     "Nova has moved on": (observed(requested(31), MIGRATING, QUEUED), "DeleteRootImage"),
     "a killed image": (observed(requested(1), COPYING, replace(QUEUED, status="killed")), "DeleteRootImage"),
     "abandoned twice": (observed(requested(31, tries=2), IDLE, QUEUED), "fail RootImageFailed"),
@@ -205,6 +209,28 @@ def test_an_image_as_a_snapshot(facts, gib, obstacle):
     found = Cloud([facts]).observe(is_ending=True).snapshots[0]
     assert found.size_gib == gib
     assert obstacle in found.obstacle and bool(found.obstacle) == bool(obstacle)
+
+
+@for_each_row({"waiting": ("queued", True), "being hashed": ("active", False), "failed": ("killed", False)})
+def test_an_image_with_a_task_of_glance(status, is_importing):
+    found = Cloud([image(status, properties={"os_glance_import_task": "1"})]).observe(is_ending=True).snapshots[0]
+    assert (found.is_importing, found.properties) == (is_importing, {})
+
+
+MACHINE_TYPES = {
+    "Red Hat": ("pc-q35-rhel9.0.0", "q35"),
+    "Ubuntu": ("pc-i440fx-jammy", "pc"),
+    "Arm": ("virt-8.2", "virt"),
+    "an alias": ("q35", "q35"),
+    "an unknown family": ("sbsa-ref", "sbsa-ref"),
+}
+
+
+@for_each_row(MACHINE_TYPES)
+def test_the_machine_type_is_one_that_every_distribution_has(of_host, expected):
+    stored = Cloud([image(properties={"hw_machine_type": of_host})]).observe().snapshots[0].properties
+    assert stored["hw_machine_type"] == expected
+    assert stored.get("original_hw_machine_type", expected) == of_host
 
 
 def test_only_the_properties_for_a_restored_volume_are_kept():
