@@ -145,7 +145,9 @@ def a_server_of_a_cell_that_is_down_keeps_its_backups_and_misses_the_rpo(site):
     assert site.reason(POLICY, "team", "all") == "ServersUnreachable"
     second = _run(site)
     assert second["dns-root"].metadata.name == first["dns-root"].metadata.name
-    assert second["web-root"].metadata.name != first["web-root"].metadata.name and len(site.all("VolumeBackup")) == 3
+    assert second["web-root"].metadata.name != first["web-root"].metadata.name
+    kept = {each["metadata"]["name"] for each in site.all("VolumeBackup")}
+    assert kept >= {each.metadata.name for each in first.values()}, "the last run with all servers stays whole"
     assert _status(site)["lateVolumeIDs"] == [root_disk_id(site.dns)] and "goneVolumes" not in _status(site)
 
 
@@ -162,13 +164,21 @@ def a_server_of_a_cell_that_is_down_is_ignored_if_its_id_is_not_selected(site):
         assert site.reason(POLICY, "team", "all") == reason
 
 
+def a_server_of_a_cell_that_is_down_still_has_its_volumes_selected_by_name(site):
+    site.edit(POLICY, "team", "all", selector={"volumeNames": ["*"]})
+    site.cloud.unreachable_servers = (site.web,)
+    site.run(70)
+    assert _reasons(_run(site)) == {"dns-root": "Committed", "web-data": "Committed"}
+    assert site.reason(POLICY, "team", "all") == "ServersUnreachable"
+
+
 def a_root_disk_comes_back_in_a_cloud_without_usable_defaults(site):
     cloud = site.cloud
     cloud.volume_types.insert(0, "luks")
     cloud.availability_zones = ["az1", "az2"]
     cloud.has_default_zone = False
     cloud.servers[site.dns] = replace(cloud.servers[site.dns], availability_zone="az2")
-    done = site.command("schedule", "--name", "all", "--set", "template.spec.rootDiskVolumeType=hdd")
+    done = site.command("schedule", "--name", "all", "--set", "template.spec.rootDiskVolumeType=hdd", "--yes")
     assert done.code == 0, done.text
     assert set(_reasons(_run(site)).values()) == {"Committed"}
     done = site.command("restore", "--server", "dns", "--yes")

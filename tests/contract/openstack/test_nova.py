@@ -102,6 +102,11 @@ def test_an_idle_server_shows_its_root_disk(server):
     assert server.nova.has_root_disk(found)
 
 
+def test_a_server_of_a_working_cell_is_listed_in_full(server):
+    found = server.nova.list_servers([server.id, str(uuid4())])
+    assert server.facts() in found.servers and not found.unreachable_ids
+
+
 def test_the_image_is_queued_during_the_task_and_active_after_it(server):
     image_id = server.begin()
     assert [(each.id, each.status) for each in server.images()] == [(image_id, "queued")]
