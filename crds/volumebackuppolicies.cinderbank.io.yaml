@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: e02db6cb746a77dc
+    cinderbank.io/schema-hash: 11936960a20ad0f8
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -590,6 +590,14 @@ spec:
                         - Reencrypt
                         - Refuse
                         - EscrowKey
+                      rootDiskVolumeType:
+                        description: Name or ID of an unencrypted volume type for the root disk of a server.
+                          The disk is read through a temporary volume of this type, and a restore treats
+                          it as the disk's original type. By default, Cinder chooses the type. Backups
+                          of volumes ignore this field.
+                        type: string
+                        maxLength: 255
+                        minLength: 1
                       tags:
                         description: 'Labels that are stored with the backup, for example app: db. A restore
                           can select by them.'

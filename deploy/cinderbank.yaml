@@ -3935,7 +3935,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: e02db6cb746a77dc
+    cinderbank.io/schema-hash: 11936960a20ad0f8
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4517,6 +4517,14 @@ spec:
                         - Reencrypt
                         - Refuse
                         - EscrowKey
+                      rootDiskVolumeType:
+                        description: Name or ID of an unencrypted volume type for the root disk of a server.
+                          The disk is read through a temporary volume of this type, and a restore treats
+                          it as the disk's original type. By default, Cinder chooses the type. Backups
+                          of volumes ignore this field.
+                        type: string
+                        maxLength: 255
+                        minLength: 1
                       tags:
                         description: 'Labels that are stored with the backup, for example app: db. A restore
                           can select by them.'
@@ -5547,7 +5555,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 7676ac9e163c84b3
+    cinderbank.io/schema-hash: 4fe02e6152c9de16
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -6089,6 +6097,14 @@ spec:
                 - Reencrypt
                 - Refuse
                 - EscrowKey
+              rootDiskVolumeType:
+                description: Name or ID of an unencrypted volume type for the root disk of a server. The
+                  disk is read through a temporary volume of this type, and a restore treats it as the
+                  disk's original type. By default, Cinder chooses the type. Backups of volumes ignore
+                  this field.
+                type: string
+                maxLength: 255
+                minLength: 1
               tags:
                 description: 'Labels that are stored with the backup, for example app: db. A restore can
                   select by them.'
@@ -6315,6 +6331,10 @@ spec:
               message: transport cannot be changed; create a new VolumeBackup instead
               rule: has(self.transport) == has(oldSelf.transport) && (!has(self.transport) || self.transport
                 == oldSelf.transport)
+            - fieldPath: .rootDiskVolumeType
+              message: rootDiskVolumeType cannot be changed; create a new VolumeBackup instead
+              rule: has(self.rootDiskVolumeType) == has(oldSelf.rootDiskVolumeType) && (!has(self.rootDiskVolumeType)
+                || self.rootDiskVolumeType == oldSelf.rootDiskVolumeType)
             - fieldPath: .set
               message: set cannot be changed; create a new VolumeBackup instead
               rule: has(self.set) == has(oldSelf.set) && (!has(self.set) || self.set == oldSelf.set)
