@@ -84,7 +84,7 @@ def has_outcome(raw: Raw) -> bool:
 def _is_given_up(raw: Raw) -> bool:
     run = VolumeRestore(raw)
     if outcome := run.status.outcome:
-        return outcome.phase != Phase.COMPLETED
+        return outcome.phase != Phase.COMPLETED.value
     return run.spec.cancel or run.is_deleting
 
 
