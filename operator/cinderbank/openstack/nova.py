@@ -125,7 +125,7 @@ class OpenStackNova:
         try:
             later_pages = list(pages)
         except CinderbankError:
-            # Nova may fail on a marker while a cell is down. But it gives that cell's servers only the room that all
+            # Nova may fail on a marker while a cell is down. But it gives that cell's servers only the space that all
             # others leave on the first page. So if one is there, no server that it can describe is missing.
             if not any(map(_is_unreachable, listed)):
                 raise
@@ -137,7 +137,7 @@ class OpenStackNova:
         return _parse_server_list(listed)
 
     def _read_unlisted(self, listed_ids: set[str], expected_ids: Collection[str]) -> list[JsonBody]:
-        """Return the unreachable servers for which the first page had no room, as far as their IDs are known."""
+        """Return the unreachable servers for which the first page had no space, as far as their IDs are known."""
         known_ids = set(expected_ids)
         for volume in self._cinder.volumes():
             known_ids.update(volume.server_ids)
