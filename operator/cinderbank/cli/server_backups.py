@@ -270,15 +270,6 @@ def _describe_fully(
     return server.excluding(excluded_ids)
 
 
-def _read_description(nova: OpenStackNova, facts: ServerFacts) -> ServerDescription:
-    server = nova.describe(facts, "pending")
-    if not all(each.security for each in server.ports):
-        say(
-            f"Warning: Neutron did not describe the ports of {server.name}, so they may come back without security groups."
-        )
-    return server
-
-
 def _with_wanted_root_disk(
     nova: OpenStackNova, facts: ServerFacts, server: ServerDescription, *, root_disk: bool
 ) -> ServerDescription:
