@@ -94,6 +94,8 @@ class RestoringCloud(SmallCloud):
                 return Answer(body={"availabilityZoneInfo": []})
             case "POST", "images":
                 return Answer(201, self._add("images", {**request.json, "status": "queued", "size": None}))
+            case "PUT", "file" if len(request.body) < int(request.headers["Content-Length"]):
+                return Reset()  # the client has died, and Glance leaves the image queued
             case "PUT", "file":
                 self._uploads[parent] = request.body
                 digest = {"os_hash_algo": "sha512", "os_hash_value": hashlib.sha512(request.body).hexdigest()}

@@ -153,7 +153,9 @@ def a_team_keeps_the_defaults_of_its_own_bank(site):
 
 def commands_that_need_secrets_tell_a_team_why(site):
     codes = {"init": 64, "doctor": 0, "bank list": 66, "logs data": 0, "backup --all-volumes": 66}
-    for line, code in (codes | {"backup --server web": 64, "schedule --server web": 64}).items():
+    for line, code in (
+        codes | {"backup --server web": 64, "schedule --server web": 64, "restore --server *": 64}
+    ).items():
         assert "belongs to the cluster" in site.team(line, code).text, line
     site.team("init --cluster", 66)
     site.add_secret(site.operator_namespace, "bank", {})

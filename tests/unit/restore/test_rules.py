@@ -272,6 +272,12 @@ def test_the_new_volume_is_like_the_old_one() -> None:
     assert step.metadata == {"app": "shop", RESTORE_TAG: "uid-1", **LINE}
 
 
+def test_a_salvaged_volume_is_not_marked_with_its_backup() -> None:
+    placed = VolumePlacement(None, PlacementReason.DEFAULT, None, PlacementReason.DEFAULT)
+    step = created(request=restore_request(salvage=True), memory=restore_memory(image_proven="image", placement=placed))
+    assert LINE.keys() - step.metadata.keys() == {"cinderbank.io/restored-backup-id"}
+
+
 def test_what_was_asked_for_wins() -> None:
     asked = restore_request(
         volume_name="db-copy",

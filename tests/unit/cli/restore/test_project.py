@@ -150,7 +150,8 @@ def test_a_repeat_after_a_kill_at_any_request_leaves_exactly_the_project(project
     assert number >= 16
 
 
-@pytest.mark.parametrize("kind", ["servers", pytest.param("volumes", marks=pytest.mark.sweep)])
+@pytest.mark.sweep
+@pytest.mark.parametrize("kind", ["servers", "volumes"])
 def test_a_newer_backup_duplicates_no_server(project, kind):
     bring_back = lose(project)
     assert is_killed(project, creating(kind))
