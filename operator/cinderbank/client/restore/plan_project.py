@@ -224,7 +224,10 @@ class ProjectPlanner:
                 if volume.is_attached and sharers.isdisjoint(volume.server_ids):
                     causes.append(f"its restored volume {volume.id} is in use; detach it, or name the server")
             causes += self.creation_problems(step.server_set)
-        return step.refused(*causes) if causes else step
+        if not causes:
+            return step
+        # Another set may be the remedy, such as one with the root disk.
+        return step.refused(*causes, *(each.message for each in step.server_set.of_choice))
 
     def _table(
         self, servers: Sequence[ServerStep], volumes: Sequence[VolumeStep], problems: Mapping[str, ObjectProblem]

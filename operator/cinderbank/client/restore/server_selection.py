@@ -230,7 +230,7 @@ class ServerCatalog:
             newest = self.newest_backups.get((member.site, member.volume_id))
             if newest is None or newest.key.backup_id in in_sets:
                 return True
-            # A volume is backed up singly on request, or on a night when Nova fails. If that has gone on for longer,
+            # A volume is backed up singly on request, or in a run in which Nova fails. If that has gone on for longer,
             # the set is too old to stand for the volume.
             is_attached = is_root_disk_id(member.volume_id) or newest.tags.get(SERVER_ID_TAG) == server_set.server.id
             return is_attached and newest.at - server_set.snapshot_at < 2 * MAX_SET_LAG

@@ -266,7 +266,7 @@ def _ambiguous_name_error(name: str, namesakes: Sequence[name_resolution.Namesak
     if len(rivals) > 1 and all(name_resolution.are_related(rivals[0], each) for each in rivals[1:]):
         options = divergence.format_choice_options(rivals) or "an id"
         message += f". {divergence.describe_divergence(rivals, 'server')}. Choose with {options}"
-    else:
+    elif len({each.id for each in namesakes}) > 1:  # a site is known by its name, but an ID says nothing
         for each in sorted(namesakes, key=lambda it: it.last_at, reverse=True)[:20]:
             message += f". {each.id} has sets from {each.first_at:%F %T}Z to {each.last_at:%F %T}Z"
     return InvalidSpec(message)

@@ -279,6 +279,18 @@ def test_twins_share_their_multi_attach_volume_again(nova):
     assert one[0] != other[0] and one[1] == other[1] and len(contents(nova)["volumes"]) == 3
 
 
+@pytest.mark.sweep
+def test_a_newest_set_without_the_root_disk_is_named(nova):
+    nova.add("web")
+    back_up(2)
+    back_up(1, "web-0")
+    lose(nova)
+    plan = command("restore --server '*' --all-volumes --dry-run")
+    assert "lacks the root disk; --as-of" in str(plan["warnings"])
+    assert sorted(each["volume"] for each in plan["plan"]) == ["v0", "web-0", "web-root"]
+    assert "lacks the root disk; --as-of" in command(PLAN, 1)["problems"][0]["message"]
+
+
 def test_a_server_is_found_behind_the_search_limit(nova, monkeypatch):
     monkeypatch.setattr("cinderbank.cli.backends.local.MAX_SERVER_MANIFESTS", 1)
     monkeypatch.setattr("cinderbank.client.catalog.from_bank.SAMPLES_PER_VOLUME", 1)
