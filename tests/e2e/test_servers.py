@@ -143,7 +143,8 @@ def test_a_database_under_load_has_every_committed_row_at_b(
     there.wait(
         "bank", "main", lambda it: it["status"].get("catalog", {}).get("recoveryPoints") == 3, seconds=LIMIT_SECONDS
     )
-    assert "choose one with --flavor" in typed(f"! {RESTORE.strip()} --flavor huge", tmp_path, there)
+    refusal = typed(f"! {RESTORE.strip()} --flavor huge", tmp_path, there)
+    assert "no flavor 'huge'; choose one with --map-flavor or --flavor" in refusal
     assert there.run("get", "vrs", "-o", "name") == ""
     typed(RESTORE, tmp_path, there)
 
