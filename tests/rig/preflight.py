@@ -187,9 +187,13 @@ def _names() -> list[Problem]:
     from tests.rig.rig import Rig
 
     rig = Rig.open()
+    # Neutron and its stand-in share a port, and only one of them runs.
+    own_ports: set[int] = set()
+    for name in filter(rig.supervisor.is_running, rig.supervisor.names):
+        own_ports.update(rig.supervisor[name].ports)
     found: list[Problem] = []
     for name in rig.supervisor.names:
-        if not rig.supervisor.is_running(name):
+        if not own_ports.issuperset(rig.supervisor[name].ports):
             try:
                 ports.refuse_taken(rig.supervisor[name].ports)
             except ports.PortTaken as error:
