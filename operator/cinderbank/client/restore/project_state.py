@@ -20,7 +20,7 @@ from cinderbank.client.restore.server_selection import SelectedServer
 from cinderbank.client.restore.servers import ServerSet
 from cinderbank.facts import ServerFacts, VolumeFacts
 from cinderbank.kube.objects import Raw
-from cinderbank.lineage import RESTORE_UID, RESTORED_BACKUP_ID, RESTORED_FROM
+from cinderbank.lineage import RESTORE_UID, RESTORED_BACKUP_ID, RESTORED_FROM, root_disk_id
 from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.restore.steps import CREATING_STATUSES
 from cinderbank.runs.intents import is_temporary
@@ -173,6 +173,10 @@ class ProjectState:
         original = server_set.server
         return {key for key, mark in marks.items() if mark and mark[0] != original.id and mark[1] == original.set_id}
 
+    def _lost_volume_ids(self, server_set: ServerSet) -> list[str]:
+        in_cinder = {each.volume_id for each in server_set.members} - {root_disk_id(server_set.server.id)}
+        return sorted(in_cinder.difference(self._volumes_by_id))
+
     def step_for(self, selected: SelectedServer, *, creates: bool) -> ServerStep:
         """Decide about a server. `creates` is --create-server."""
         original = selected.server_set.server
@@ -187,6 +191,9 @@ class ProjectState:
             return _already_restored(step, created) if created else step
         if existing := next((each for each in self.servers if each.id == original.id), None):
             message = f"skipped, because it still exists ({existing.status}); name it to get a copy"
+            if lost_ids := self._lost_volume_ids(selected.server_set):
+                # They are skipped with their server, but may be the reason for this restore.
+                message += f". These volumes of it are gone or unusable; restore them by ID: {', '.join(lost_ids)}"
             return replace(step, action=ServerAction.ORIGINAL_EXISTS, message=message)
         if of_this_set:
             return _already_restored(step, of_this_set)

@@ -8,7 +8,7 @@ from cinderbank.client.restore.project_state import ProjectState
 from cinderbank.client.restore.server_plan import RESTORED_FROM_KEY
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import ServerFacts, VolumeFacts
-from cinderbank.lineage import RESTORE_UID, RESTORED_BACKUP_ID
+from cinderbank.lineage import RESTORE_UID, RESTORED_BACKUP_ID, root_disk_id
 from cinderbank.runs.intents import UNFINISHED
 from tests.tables import for_each_row
 from tests.unit.client.restore.test_server_selection import DB, catalog
@@ -100,3 +100,11 @@ def test_what_stands_in_for_the_restore_of_a_backup(volumes, runs, expected):
 def test_a_named_server_gets_only_the_volumes_of_its_own_command():
     assert ProjectState(command="this", **BEGUN).earlier_work("db@0", SOURCE, is_named=True).volume == VOLUME
     assert ProjectState(command="next", **BEGUN).earlier_work("db@0", SOURCE, is_named=True).volume is None
+
+
+def test_the_lost_volumes_of_an_existing_original_are_named():
+    volume_ids = (root_disk_id("db"), "kept", "broken", "deleted")
+    members = tuple(replace(MATCHED.server_set.members[0], volume_id=each) for each in volume_ids)
+    selected = replace(MATCHED, server_set=replace(MATCHED.server_set, members=members))
+    state = ProjectState([ORIGINAL], volumes=[volume(id="kept"), volume(id="broken", status="error")])
+    assert state.step_for(selected, creates=True).message.endswith("restore them by ID: broken, deleted")
