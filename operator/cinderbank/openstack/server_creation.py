@@ -196,6 +196,9 @@ class ServerCreator:
 
         own = matches({OWNER_FIELDS[service]: self.project_id()}) if service in OWNER_FIELDS else []
         found = own or matches({})
+        if kind == "security-group" and not own and not is_uuid(name):
+            # An administrator also sees the private groups of other projects, whose rules those projects control.
+            found = [each for each in found if each.get("shared") is not False]
         if len(found) != 1:
             amount = "more than one" if found else "no"
             options = "--image" if kind == "image" else f"--map-{kind} or --{kind}"

@@ -362,3 +362,13 @@ def test_the_printed_command_gives_each_port_only_its_own(site):
 def test_the_printed_command_names_even_the_default_group_so_that_an_unfiltered_network_fails(site):
     [server] = run_in_shell(site.lose("wan:default"))
     assert server[5:7] == ["--network=wan", "--security-group=default"]
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_a_name_selects_the_group_of_another_project_only_if_it_is_shared(site, is_shared):
+    server = site.lose(TWO)
+    group = named(site.neutron.groups, "web")
+    group.update(project_id=OTHER_PROJECT, shared=is_shared)
+    is_refused = any("no security-group 'web'" in each for each in site.plan(server).problems)
+    assert is_refused != is_shared
+    assert site.plan(server, security_group_map={"web": group["id"]}).problems == ()
