@@ -38,10 +38,11 @@ def assert_restored(simulation: RestoreSimulation) -> None:
     (volume,) = simulation.cloud.volumes.values()
     assert (volume.id, volume.content, volume.status) == (memory.created_volume_id, "data", "available")
     assert (volume.name, volume.volume_type, volume.bootable) == ("db", "ssd", False)
+    whole_copy_mark = {} if simulation.stored.record.request.salvage else {RESTORED_BACKUP_ID: memory.backup_id}
     assert volume.metadata == {
         "app": "shop",
         RESTORE_TAG: "uid-1",
-        RESTORED_BACKUP_ID: memory.backup_id,
+        **whole_copy_mark,
         **restored_volume_metadata(OLD.id, {}, volume.created_at),
         **({PARENT_TAG: volume.copy_of} if volume.snapshot_id else {}),
     }
