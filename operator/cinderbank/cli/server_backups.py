@@ -55,7 +55,9 @@ class ServerPlan:
     def add_set(self, servers: Sequence[ServerDescription]) -> list[ServerDescription]:
         """Add a backup for each disk of these servers. It describes only the last server that has the disk, so return
         the servers that no backup describes. Raises InvalidSpec."""
-        owners = {volume_id: server for server in servers for volume_id in _disk_ids(server)}
+        owners: dict[str, ServerDescription] = {}
+        for server in servers:
+            owners |= dict.fromkeys(_disk_ids(server), server)
         if len(owners) > MAX_SET_MEMBERS:
             raise InvalidSpec(f"--server: these are {len(owners)} volumes, and a set has at most {MAX_SET_MEMBERS}")
         set_id = f"{run_label(datetime.now(UTC))}-{secrets.token_hex(4)}"
@@ -90,7 +92,8 @@ def plan_servers(
         listed = _list_servers(nova, names)
         found = _select_servers(plan, listed, names, Exclusion(excluded), needs_named=needs_named)
         named = _named_ids(found, names)
-        for facts in _without(found, [each for each in excluded if each.lower() not in listed.unreachable_ids]):
+        excluded_reachable = [each for each in excluded if each.lower() not in listed.unreachable_ids]
+        for facts in _without(found, excluded_reachable):
             with plan.skipping(facts.id, unless=needs_named and facts.id in named):
                 described.append(_describe(nova, facts, root_disk=root_disk))
     for group in _group_servers(described, named):

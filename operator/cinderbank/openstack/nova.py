@@ -161,10 +161,8 @@ class OpenStackNova:
         except (CinderbankError, ValueError) as error:
             log.warning("%s; its volumes are backed up without its flavor, networks and devices", error)
             volumes = tuple(AttachedVolume(volume_id=each) for each in server.volume_ids)
-            details, knows_root = (
-                ServerDescription(id=server.id, name=server.name, set_id=set_id, volumes=volumes),
-                False,
-            )
+            details = ServerDescription(id=server.id, name=server.name, set_id=set_id, volumes=volumes)
+            knows_root = False
         details = describe_ports(self._neutron, details, server.project_id)
         in_cinder = []
         with suppress(CinderbankError):  # in doubt a volume is backed up

@@ -66,8 +66,9 @@ def restore_project(
         catalog = ServerCatalog(request, candidates.listed, points, datetime.now(UTC))
         plan = ProjectPlanner(backend, request, catalog, points, candidates.may_lag, state, creation_problems).plan()
         plan = replace(plan, table=replace(plan.table, clouds=[describe_connection(connection)]))
-    for step in (each for each in plan.servers if each.action is ServerAction.VOLUMES_ONLY):
-        server_plans[step.server_set.server.id] = plan_server(step.server_set, options)
+    for step in plan.servers:
+        if step.action is ServerAction.VOLUMES_ONLY:
+            server_plans[step.server_set.server.id] = plan_server(step.server_set, options)
     _show_plan(plan, server_plans, request, arguments)
     if request.dry_run:
         return FAILED if plan.table.problems else OK

@@ -36,6 +36,7 @@ from cinderbank.client.restore.servers import ServerMember, ServerSet
 from cinderbank.client.run_specs import restore_spec
 from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import InvalidSpec, format_count, format_names
+from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import Raw
 from cinderbank.lineage import RESTORED_BACKUP_ID, RESTORED_FROM
 
@@ -71,7 +72,9 @@ class ProjectPlan:
     def restores(self, *, last: bool) -> list[Raw]:
         """Return the VolumeRestores to continue, and those to create, which have no name yet."""
         found = []
-        for each in (it for it in self.volumes if it.is_last == last):
+        for each in self.volumes:
+            if each.is_last != last:
+                continue
             if each.earlier.run:
                 found.append(each.earlier.run)
             elif each.is_new:
@@ -142,13 +145,16 @@ class ProjectPlanner:
         specs = {label: newest_spec(self.backend, self.request, it.site, it.volume_id) for label, it in first.items()}
         readable_ids = {each.key.backup_id for each in self.points if not each.unreadable}
         steps = {each.label: each for each in servers}
-        for newest in self.backend.plan(specs) if specs else ():
+        for newest in self._dry_runs(specs):
             step = steps[newest.label]
             try:
                 steps[step.label] = replace(step, server_set=with_catalog_lag(step.server_set, newest, readable_ids))
             except InvalidSpec as error:
                 steps[step.label] = step.refused(error.message)
         return list(steps.values())
+
+    def _dry_runs(self, specs: dict[str, Raw]) -> Sequence[PlannedRestore]:
+        return self.backend.plan(specs) if specs else ()
 
     def _backup_spec(self, site: str, backup_id: str) -> Raw:
         source = backup_source(self.backend.bank_name, site, backup_id)
@@ -157,12 +163,12 @@ class ProjectPlanner:
     def _plan_members(self, servers: Sequence[ServerStep]) -> dict[str, VolumeStep]:
         """Plan the volumes of the servers, by backup ID. A multi-attach volume has one backup for all its servers."""
         users: dict[str, list[ServerStep]] = {}
-        for step in (each for each in servers if each.needs_volumes):
+        for step in servers:
             for member in self._wanted_members(step, servers):
                 users.setdefault(member.backup_id, []).append(step)
         specs = {backup_id: self._backup_spec(own[0].server_set.site, backup_id) for backup_id, own in users.items()}
         found = {}
-        for planned in self.backend.plan(specs) if specs else ():
+        for planned in self._dry_runs(specs):
             own = users[planned.label]
             earlier = self.state.earlier_work(
                 planned.label,
@@ -170,12 +176,16 @@ class ProjectPlanner:
                 is_named=any(each.is_named for each in own),
                 sharers=self.state.sharers_of(own[0].server_set),
             )
-            warnings = [warning for each in own for warning in each.server_set.of_choice]
+            warnings: list[RunWarning] = []
+            for step in own:
+                warnings += step.server_set.of_choice
             is_last = all(each.action is ServerAction.OUTDATED for each in own)
             found[planned.label] = VolumeStep(planned.label, planned.noting(warnings), earlier, is_last)
         return found
 
     def _wanted_members(self, step: ServerStep, servers: Sequence[ServerStep]) -> Sequence[ServerMember]:
+        if not step.needs_volumes:
+            return ()
         if step.action is not ServerAction.OUTDATED:
             return step.server_set.members
         # A volume that has outlived its server has newer backups. If this command covers those, one copy is enough.
@@ -197,9 +207,8 @@ class ProjectPlanner:
         dry_request = replace(AllVolumesRequest(**options), dry_run=True)
         steps = []
         for planned in plan_site_volumes(self.backend, dry_request, specs).dry_runs:
-            is_behind = planned.label in begun and begun[planned.label] != self.catalog.newest_backups.get(
-                planned.volume
-            )
+            newest = self.catalog.newest_backups.get(planned.volume)
+            is_behind = planned.label in begun and begun[planned.label] != newest
             backup_id = planned.resolved.backup_id
             earlier = self.state.earlier_work(backup_id, _source_of(planned)) if backup_id else EarlierWork()
             steps.append(VolumeStep(backup_id, planned.noting([KEEPS_BACKUPS] if is_behind else []), earlier))
@@ -220,8 +229,9 @@ class ProjectPlanner:
         causes = [f"backup {each.backup_id} cannot be restored ({each.problem.reason})" for each in own if each.problem]
         if step.action is ServerAction.CREATE:
             sharers = self.state.sharers_of(step.server_set)
-            for volume in filter(None, (each.earlier.volume for each in own)):
-                if volume.is_attached and sharers.isdisjoint(volume.server_ids):
+            for each in own:
+                volume = each.earlier.volume
+                if volume and volume.is_attached and sharers.isdisjoint(volume.server_ids):
                     causes.append(f"its restored volume {volume.id} is in use; detach it, or name the server")
             causes += self.creation_problems(step.server_set)
         if not causes:
@@ -233,22 +243,19 @@ class ProjectPlanner:
         self, servers: Sequence[ServerStep], volumes: Sequence[VolumeStep], problems: Mapping[str, ObjectProblem]
     ) -> RestorePlan:
         table = plan_from_dry_runs([each.planned for each in volumes if each.is_new], allow_partial=True)
-        # A repeat that has nothing left to restore must still say that it has not used the newest backups.
-        of_choice = [it.message for each in volumes if not each.is_new for it in each.planned.choice_warnings]
-        for step in (each for each in servers if each.action is ServerAction.ALREADY_RESTORED):
-            of_choice += (each.message for each in step.server_set.of_choice)
         gaps = [each.message for each in self.backend.gaps()]
         warnings = [
             *gaps,
             *table.warnings,
-            *of_choice,
+            *_earlier_choice_warnings(servers, volumes),
             *self._duplicate_warnings(servers, volumes),
             *_multi_attach_warnings(servers),
         ]
         return replace(table, warnings=list(dict.fromkeys(warnings)), problems=problems)
 
     def _duplicate_warnings(self, servers: Sequence[ServerStep], volumes: Sequence[VolumeStep]) -> Iterator[str]:
-        for volume_id, count in Counter(_source_of(each.planned).id for each in volumes).items():
+        restores_by_source = Counter(_source_of(each.planned).id for each in volumes)
+        for volume_id, count in restores_by_source.items():
             if volume_id and count > 1:
                 yield f"volume {volume_id} gets {count} separate copies, because a server gets only its own set's backup"
         source_ids = {_source_of(each.planned).id for each in volumes if each.is_new}
@@ -263,10 +270,23 @@ class ProjectPlanner:
                 yield f"the project will have {counts[name]} servers named {name}"
 
 
+def _earlier_choice_warnings(servers: Sequence[ServerStep], volumes: Sequence[VolumeStep]) -> list[str]:
+    """A repeat that has nothing left to restore must still say that it has not used the newest backups."""
+    messages = []
+    for volume in volumes:
+        if not volume.is_new:
+            messages += [each.message for each in volume.planned.choice_warnings]
+    for step in servers:
+        if step.action is ServerAction.ALREADY_RESTORED:
+            messages += [each.message for each in step.server_set.of_choice]
+    return messages
+
+
 def _multi_attach_warnings(servers: Sequence[ServerStep]) -> Iterator[str]:
     users: Counter[tuple[str, str]] = Counter()
-    for step in (each for each in servers if each.action is ServerAction.CREATE):
-        users.update((each.volume_id, each.backup_id) for each in step.server_set.members)
+    for step in servers:
+        if step.action is ServerAction.CREATE:
+            users.update((each.volume_id, each.backup_id) for each in step.server_set.members)
     for (volume_id, _), count in users.items():
         if count > 1:
             yield f"{count} servers share volume {volume_id}, so its type needs multiattach; --map-type selects another"
@@ -281,8 +301,9 @@ def _in_order(
 ) -> list[VolumeStep]:
     """Return each possible restore once: server by server, then the remaining volumes, then the outdated ones."""
     found: dict[str, VolumeStep] = {}
-    for step in (each for each in servers if each.needs_volumes):
-        found |= {it.backup_id: members[it.backup_id] for it in step.server_set.members if it.backup_id in members}
+    for step in servers:
+        if step.needs_volumes:
+            found |= {it.backup_id: members[it.backup_id] for it in step.server_set.members if it.backup_id in members}
     for each in singles:
         found.setdefault(each.backup_id, each)
     return sorted((each for each in found.values() if not each.problem), key=lambda each: each.is_last)

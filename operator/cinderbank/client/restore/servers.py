@@ -88,6 +88,10 @@ class ServerSet:
         return f"its copy began {delay} after the snapshots of the data volumes ({first:%F %T}Z)"
 
     @property
+    def has_root_disk(self) -> bool:
+        return any(each.volume_id == root_disk_id(self.server.id) for each in self.members)
+
+    @property
     def has_boot_volume(self) -> bool:
         return any(each.boot and each.volume_id == self.members[0].volume_id for each in self.server.volumes)
 
@@ -218,7 +222,10 @@ def _former_holders(
         is_later = min(new_times) - max(old_times) > name_resolution.SAME_RUN_WINDOW
         return is_later and max(new_times) - max(old_times) > MAX_SET_LAG
 
-    return [old for old in namesakes if any(has_taken_name(new, old) for new in namesakes)]
+    def has_lost_name(old: name_resolution.Namesake) -> bool:
+        return any(has_taken_name(new, old) for new in namesakes)
+
+    return list(filter(has_lost_name, namesakes))
 
 
 def _former_holder_warnings(name: str, former: Sequence[name_resolution.Namesake]) -> Iterator[RunWarning]:
@@ -297,17 +304,19 @@ def to_namesake(own: Sequence[ServerSet]) -> name_resolution.Namesake:
     found = name_resolution.build_namesake(
         first.site, first.server.id, [each.snapshot_at for each in own], first.lineage
     )
-    origins = {origin_volume_id(*volume) for each in own for volume in each.lineage.items()}
-    origins |= {volume.volume_id for each in own for volume in each.missing}
-    owners = dict.fromkeys(filter(None, (owner_tag(it.tags) for each in own for it in each.members)))
-    states = (
-        name_resolution.DataState(
-            it.snapshot_at,
-            "" if it.missing else name_resolution.combine_fingerprints(m.fingerprint for m in it.members),
-        )
-        for it in own
-    )
-    return replace(found, origins=frozenset(origins), owners=tuple(owners), states=tuple(states))
+    origins: set[str] = set()
+    owners: list[str | None] = []
+    states = []
+    for server_set in own:
+        origins.update(origin_volume_id(*each) for each in server_set.lineage.items())
+        origins.update(each.volume_id for each in server_set.missing)
+        owners += [owner_tag(each.tags) for each in server_set.members]
+        fingerprint = ""
+        if not server_set.missing:
+            fingerprint = name_resolution.combine_fingerprints(each.fingerprint for each in server_set.members)
+        states.append(name_resolution.DataState(server_set.snapshot_at, fingerprint))
+    known_owners = tuple(dict.fromkeys(filter(None, owners)))
+    return replace(found, origins=frozenset(origins), owners=known_owners, states=tuple(states))
 
 
 def _successor_warnings(
@@ -327,8 +336,7 @@ def _successor_warnings(
 
 
 def _root_disk_warnings(found: ServerSet, sets: Sequence[ServerSet]) -> Iterator[RunWarning]:
-    disk_id = root_disk_id(found.server.id)
-    whole = [each for each in sets if each.is_complete and any(it.volume_id == disk_id for it in each.members)]
+    whole = [each for each in sets if each.is_complete and each.has_root_disk]
     if found.server.image and whole:
         message = f"this set lacks the root disk; --as-of {whole[0].snapshot_at.isoformat()} selects a set that has it"
         yield RunWarning("RootDisksLeftOut", message)
