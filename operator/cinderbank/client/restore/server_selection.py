@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from fnmatch import fnmatchcase
 
 from cinderbank.bank.catalog import name_resolution, selector
 from cinderbank.bank.catalog.listing import MAX_ID_CLOCK_SKEW
+from cinderbank.bank.catalog.run_choice import MAX_RUNS_BACK
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.restore.requests import ServerRequest
@@ -25,7 +26,10 @@ from cinderbank.client.restore.servers import (
 )
 from cinderbank.errors import CinderbankError, InvalidSpec, SourceGone
 from cinderbank.facts import RunWarning
-from cinderbank.lineage import SERVER_ID_TAG, SERVER_NAME_TAG, is_root_disk_id
+from cinderbank.lineage import SERVER_ID_TAG, SERVER_NAME_TAG, is_root_disk_id, run_from_tags
+
+MAX_TIME_BACK = timedelta(hours=60)
+"""Between two and three daily runs. Counting runs is not enough, because retention deletes the incomplete ones."""
 
 KEEPS_BACKUPS = RunWarning(
     selector.NEWER_SKIPPED,
@@ -37,7 +41,7 @@ KEEPS_BACKUPS = RunWarning(
 @dataclass(frozen=True, slots=True)
 class SelectedServer:
     server_set: ServerSet
-    """The set to restore or, with an `error`, the newest one."""
+    """The chosen set or, if none can be chosen, the newest one."""
     is_named: bool = False
     outdated: str = ""
     """Why the server had probably been deleted before the site's last backups. Empty for a named server."""
@@ -63,6 +67,29 @@ def has_wildcard(name: str) -> bool:
 
 def _matches(name: str, patterns: Iterable[str]) -> bool:
     return any(fnmatchcase(name, each) for each in patterns)
+
+
+def _is_partial_substitute(server_set: ServerSet, own: Sequence[ServerSet]) -> bool:
+    """Return True if the set lacks, not by the user's choice, a part of the server that an older complete set has."""
+    lacks_root_disk = server_set.is_single and bool(server_set.server.image)
+    lacks_description = server_set.server.flavor is None  # Nova has failed during the backup
+    if not lacks_root_disk and not lacks_description:
+        return False
+    older = [each for each in own if each.snapshot_at < server_set.snapshot_at and not each.missing]
+    if lacks_root_disk:
+        return any(each.has_root_disk for each in older)
+    return any(each.server.flavor for each in older)
+
+
+def _was_attached(single: Point, server_set: ServerSet) -> bool:
+    """Return True if a disk of this set still belonged to its server when it was backed up singly."""
+    return is_root_disk_id(single.key.volume_id) or single.tags.get(SERVER_ID_TAG) == server_set.server.id
+
+
+def _run_of(server_set: ServerSet) -> str:
+    """Return what the set of a policy's run shares with its repeats."""
+    run = run_from_tags(server_set.members[0].tags)
+    return run.original_id if run and run.is_of_policy else server_set.server.set_id
 
 
 class ServerCatalog:
@@ -133,7 +160,7 @@ class ServerCatalog:
         own = self._sets_of[newest.site, newest.server.id]
         # Retention may leave a part of a deleted server. It is not created, so its volumes need not be complete.
         is_remnant = bool(outdated) and not any(each.is_complete for each in own)
-        sets = list(own)
+        sets = [each for each in own if not _is_partial_substitute(each, own)]
         for relative in self._relatives(newest):
             # They only cause warnings. One that is named after this server's ID would compete with it.
             sets += [it for it in self._sets_of[relative.site, relative.id] if it.server.name != newest.server.id]
@@ -147,7 +174,33 @@ class ServerCatalog:
             )
         except (InvalidSpec, SourceGone) as error:
             return SelectedServer(newest, outdated=outdated, error=error)
+        if not outdated and self._is_too_far_back(chosen):
+            # One disk has kept failing. A server that starts with old data must not pass for a successful recovery.
+            message = (
+                f"its last complete set is of {chosen.snapshot_at:%F %T}Z, but it has backups until"
+                f" {self._last_backup_at(chosen):%F %T}Z. Restore it with --server {chosen.server.id}, and add"
+                f" --as-of {chosen.snapshot_at.isoformat()} for that set, or --allow-incomplete for its newest one"
+            )
+            return SelectedServer(chosen, error=InvalidSpec(message))
         return SelectedServer(self._begun_set_or(chosen, begun_ids), outdated=outdated)
+
+    def _is_too_far_back(self, chosen: ServerSet) -> bool:
+        """Return True if the set would lose so much newer data that the user has to choose, as for a group of PVCs."""
+        newer_runs = {_run_of(each) for each in self._newer_sets(chosen) if not each.is_single}
+        return len(newer_runs) > MAX_RUNS_BACK or self._last_backup_at(chosen) - chosen.snapshot_at > MAX_TIME_BACK
+
+    def _newer_sets(self, chosen: ServerSet) -> list[ServerSet]:
+        own = self._sets_of[chosen.site, chosen.server.id]
+        return [each for each in own if each.members and each.snapshot_at > chosen.snapshot_at]
+
+    def _last_backup_at(self, chosen: ServerSet) -> datetime:
+        """Return when a disk of the set's server was last backed up, in a set or singly."""
+        times = [each.snapshot_at for each in (chosen, *self._newer_sets(chosen))]
+        for member in chosen.members:
+            newest = self.newest_backups.get((member.site, member.volume_id))
+            if newest and _was_attached(newest, chosen):
+                times.append(newest.at)
+        return max(times)
 
     def _points_about(self, own: Sequence[ServerSet]) -> list[Point]:
         """Return the backups that may be of this server's volumes. The others would only slow its choice down."""
@@ -180,13 +233,21 @@ class ServerCatalog:
             # Two projects may share a site name. If a recovery takes days, the backups of the servers that are back
             # say nothing about those that are not.
             is_recovered = other.id in copy_ids and name_resolution.are_apart(other, server)
-            is_evidence = other.site == server.site and other.last_at <= self._latest_plausible and not is_recovered
-            if is_evidence and other.last_at - server.last_at > MAX_SET_LAG:
+            if other.site == server.site and not is_recovered and self._has_outlasted(other, newest):
                 return f"{date}, over a day older than the site's newest"
         for other in self._relatives(newest):
             if other.site == server.site and self._has_replaced(other, server):
                 return f"{date}, and server {other.id} has replaced it"
         return ""
+
+    def _has_outlasted(self, other: name_resolution.Namesake, newest: ServerSet) -> bool:
+        """Return True if the backups of `other` went on for over a day after this last set of a server."""
+        for each in self._sets_of[other.site, other.id]:
+            # Somebody's backup of one volume does not show that the backups of servers were still running.
+            is_comparable = newest.is_single or not each.is_single
+            if is_comparable and each.snapshot_at <= self._latest_plausible:
+                return each.snapshot_at - newest.snapshot_at > MAX_SET_LAG
+        return False
 
     def _has_replaced(self, other: name_resolution.Namesake, server: name_resolution.Namesake) -> bool:
         """Return True if `other` is the server restored under its name, or has since booted from its boot volume."""
@@ -224,7 +285,8 @@ class ServerCatalog:
         """Return the volumes of this set that, by their newest backups, have not left the server since."""
         in_sets: set[str] = set()
         for each in self._sets_of[server_set.site, server_set.server.id]:
-            in_sets.update(member.backup_id for member in each.members)
+            if not each.is_single:
+                in_sets.update(member.backup_id for member in each.members)
 
         def is_kept(member: ServerMember) -> bool:
             newest = self.newest_backups.get((member.site, member.volume_id))
@@ -232,7 +294,6 @@ class ServerCatalog:
                 return True
             # A volume is backed up singly on request, or in a run in which Nova fails. If that has gone on for longer,
             # the set is too old to stand for the volume.
-            is_attached = is_root_disk_id(member.volume_id) or newest.tags.get(SERVER_ID_TAG) == server_set.server.id
-            return is_attached and newest.at - server_set.snapshot_at < 2 * MAX_SET_LAG
+            return _was_attached(newest, server_set) and newest.at - server_set.snapshot_at <= MAX_TIME_BACK
 
         return {each.volume_id for each in server_set.members if is_kept(each)}

@@ -88,6 +88,11 @@ class ServerSet:
         return f"its copy began {delay} after the snapshots of the data volumes ({first:%F %T}Z)"
 
     @property
+    def is_single(self) -> bool:
+        """True for a backup of the server's only volume, which was selected as a volume and not with its server."""
+        return any(SERVER_ID_TAG in each.tags for each in self.members)
+
+    @property
     def has_root_disk(self) -> bool:
         return any(each.volume_id == root_disk_id(self.server.id) for each in self.members)
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 import time
 from itertools import count
@@ -280,15 +281,30 @@ def test_twins_share_their_multi_attach_volume_again(nova):
 
 
 @pytest.mark.sweep
-def test_a_newest_set_without_the_root_disk_is_named(nova):
+def test_a_single_backup_neither_displaces_a_set_nor_outdates_the_others(nova):
     nova.add("web")
-    back_up(2)
+    nova.add("db", image="")
+    back_up(30)
     back_up(1, "web-0")
     lose(nova)
-    plan = command("restore --server '*' --all-volumes --dry-run")
-    assert "lacks the root disk; --as-of" in str(plan["warnings"])
-    assert sorted(each["volume"] for each in plan["plan"]) == ["v0", "web-0", "web-root"]
-    assert "lacks the root disk; --as-of" in command(PLAN, 1)["problems"][0]["message"]
+    plan = command(PLAN)
+    assert actions(plan) == {"db": "Create", "web": "Create"} and "newer backup" in str(plan["warnings"])
+    assert sorted(each["volume"] for each in plan["plan"]) == ["db-0", "v0", "web-0", "web-root"]
+    assert "lacks the root disk; --as-of" in str(command("restore --server web --dry-run")["warnings"])
+
+
+@pytest.mark.sweep
+def test_the_user_chooses_the_set_after_a_root_disk_has_failed_for_weeks(nova):
+    web = nova.add("web")
+    back_up(400)
+    web["status"] = "SHELVED_OFFLOADED"
+    command("backup --server web --root-disk", 1)
+    lose(nova)
+    plan = command(PLAN, 1)
+    assert actions(plan) == {"web": "NotPossible"} and [each["volume"] for each in plan["plan"]] == ["v0"]
+    advice = re.search(r"(--server \S+), and add (--as-of \S+) .* (--allow-incomplete)", plan["problems"][0]["message"])
+    for option, volumes in ((advice[2], ["web-root", "web-0"]), (advice[3], ["web-0"])):
+        assert [each["volume"] for each in command(f"restore {advice[1]} {option} --dry-run")["plan"]] == volumes
 
 
 def test_a_server_is_found_behind_the_search_limit(nova, monkeypatch):

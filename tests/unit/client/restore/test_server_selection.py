@@ -5,13 +5,14 @@ from datetime import timedelta
 import pytest
 
 from cinderbank import lineage
-from cinderbank.backup.server_metadata import AttachedVolume, ServerDescription
+from cinderbank.backup.server_metadata import AttachedVolume, Flavor, ServerDescription
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.catalog.from_bank import BackupRow
 from cinderbank.client.restore.requests import ServerRequest
 from cinderbank.client.restore.server_selection import KEEPS_BACKUPS, ServerCatalog
 from cinderbank.errors import InvalidSpec, SourceGone
 from cinderbank.facts import PointKey
+from cinderbank.policy.volume_selection import child_name
 from cinderbank.ports.bank import UnreadableBackup
 from tests.fakes.clock import START
 from tests.tables import for_each_row
@@ -54,6 +55,28 @@ def summary(selection):
 DB = backup("db", 0)
 TWO_DISKS = backup("db", 0, volumes="r d")
 HALF = backup("db", 48, volumes="r d", lacks="d")
+ROOT = lineage.root_disk_id("db")
+WITH_ROOT = backup("db", 0, volumes=f"{ROOT} d")
+
+
+def described(rows, **fields):
+    return [row._replace(server=row.server.model_copy(update=fields)) for row in rows]
+
+
+def only_volume(server, hour, volume="d"):
+    """The single backup of the only volume of a server that boots from an image."""
+    return described(backup(server, hour, volumes=volume, tags={lineage.SERVER_ID_TAG: server}), image="debian")
+
+
+def root_fails(*hours, **fields):
+    rows = list(WITH_ROOT)
+    for hour in hours:
+        rows += backup("db", hour, volumes=f"{ROOT} d", lacks=ROOT, **fields)
+    return rows
+
+
+ONE_RUN = {lineage.SET_TAG: child_name("nightly", ROOT, at(1))}
+DESCRIBED = described(DB, flavor=Flavor(name="small"))
 
 
 @for_each_row(
@@ -86,7 +109,20 @@ HALF = backup("db", 48, volumes="r d", lacks="d")
         ),
         "but not one that got a data volume": (TWO_DISKS + backup("new", 3, volumes="n d"), "*", "db h0, new h3"),
         "a server with only single backups is an error": (DB + single("v", 0, "web"), "*", "db h0, no web"),
-        "unless they ended long ago": (backup("db", 48) + single("v", 0, "web"), "*", "db h48"),
+        "two runs back": (root_fails(24, 49), "*", "db h0"),
+        "three runs back": (root_fails(1, 2, 3), "*", "db h0 refused"),
+        "the repeats of a run count once": (root_fails(1, 2, 3, tags=ONE_RUN), "*", "db h0"),
+        "weeks back, with the runs between pruned": (root_fails(400), "*", "db h0 refused"),
+        "a named server goes back any time": (root_fails(400), "* db", "db h0 named"),
+        "damaged backups are no newer data": (root_fails(400, fault="damaged"), "*", "db h0"),
+        "weeks of single backups": (TWO_DISKS + single("d", 400, "db"), "*", "db h0 refused"),
+        "weeks of backups of a detached volume": (TWO_DISKS + single("d", 400), "*", "db h0"),
+        "a single backup does not displace the root disk": (WITH_ROOT + only_volume("db", 1), "*", "db h0"),
+        "except for a named server": (WITH_ROOT + only_volume("db", 1), "db", "db h1 named"),
+        "nor does it outdate a set": (DB + only_volume("web", 30), "*", "db h0, web h30"),
+        "but another single one": (only_volume("db", 0) + only_volume("web", 30, "w"), "d*", "db h0 outdated"),
+        "a set that Nova did not describe displaces none": (DESCRIBED + backup("db", 24), "*", "db h0"),
+        "single backups that ended long ago": (backup("db", 48) + single("v", 0, "web"), "*", "db h48"),
     }
 )
 def test_the_selected_servers(rows, names, expected):
