@@ -113,7 +113,6 @@ class ProjectPlanner:
         if self.may_lag:
             servers = self._compared_with_bank(servers)
         members = self._plan_members(servers)
-        # The volumes of a server that is skipped or refused share its fate.
         all_ids = {volume_id for _, volume_id in site_volumes if request.all}
         remaining_ids = all_ids - self._volumes_kept_by(servers)
         copied_ids = remaining_ids.intersection(self.state.restored_among(all_ids))
@@ -195,7 +194,15 @@ class ProjectPlanner:
         return [each for each in step.server_set.members if each.volume_id not in moved]
 
     def _volumes_kept_by(self, servers: Sequence[ServerStep]) -> set[str]:
-        return set[str]().union(*(self.catalog.volumes_kept_by(each.server_set) for each in servers))
+        """Return the volumes that share the fate of a server, even if that is skipped or refused."""
+        kept: set[str] = set()
+        for step in servers:
+            own = self.catalog.volumes_kept_by(step.server_set)
+            if step.action is ServerAction.ORIGINAL_EXISTS:
+                # The server needs no restore, but a volume that it has lost does.
+                own.difference_update(self.state.lost_volume_ids(step.server_set))
+            kept |= own
+        return kept
 
     def _plan_remaining(self, site: str, volume_ids: Sequence[str], servers: Sequence[ServerStep]) -> list[VolumeStep]:
         """Plan what --all-volumes adds."""
@@ -218,7 +225,8 @@ class ProjectPlanner:
         """Return the backups outside of the sets that an interrupted run of this command has chosen, by volume ID."""
         backup_ids = set(self.state.begun)
         for step in servers:
-            backup_ids -= {each.backup_id for each in step.server_set.members}
+            if step.action is not ServerAction.ORIGINAL_EXISTS:  # its lost volumes are restored singly
+                backup_ids -= {each.backup_id for each in step.server_set.members}
         return {it.key.volume_id: it for it in self.points if it.key.site == site and it.key.backup_id in backup_ids}
 
     def _checked(self, step: ServerStep, members: Mapping[str, VolumeStep]) -> ServerStep:

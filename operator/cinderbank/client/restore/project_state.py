@@ -173,7 +173,8 @@ class ProjectState:
         original = server_set.server
         return {key for key, mark in marks.items() if mark and mark[0] != original.id and mark[1] == original.set_id}
 
-    def _lost_volume_ids(self, server_set: ServerSet) -> list[str]:
+    def lost_volume_ids(self, server_set: ServerSet) -> list[str]:
+        """Return the original volumes of the set that are deleted or unusable."""
         in_cinder = {each.volume_id for each in server_set.members} - {root_disk_id(server_set.server.id)}
         return sorted(in_cinder.difference(self._volumes_by_id))
 
@@ -191,9 +192,8 @@ class ProjectState:
             return _already_restored(step, created) if created else step
         if existing := next((each for each in self.servers if each.id == original.id), None):
             message = f"skipped, because it still exists ({existing.status}); name it to get a copy"
-            if lost_ids := self._lost_volume_ids(selected.server_set):
-                # They are skipped with their server, but may be the reason for this restore.
-                message += f". These volumes of it are gone or unusable; restore them by ID: {', '.join(lost_ids)}"
+            if lost_ids := self.lost_volume_ids(selected.server_set):
+                message += f". --all-volumes restores its lost volumes, but does not attach them: {', '.join(lost_ids)}"
             return replace(step, action=ServerAction.ORIGINAL_EXISTS, message=message)
         if of_this_set:
             return _already_restored(step, of_this_set)

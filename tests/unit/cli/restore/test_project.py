@@ -307,6 +307,17 @@ def test_the_user_chooses_the_set_after_a_root_disk_has_failed_for_weeks(nova):
         assert [each["volume"] for each in command(f"restore {advice[1]} {option} --dry-run")["plan"]] == volumes
 
 
+@pytest.mark.sweep
+def test_the_lost_volume_of_an_existing_server_is_restored_once(nova):
+    web = nova.add("web", 2)
+    back_up(2, "--server web --root-disk")
+    del nova.cloud.things["volumes"][web[ATTACHED_VOLUMES_KEY].pop()["id"]]
+    assert command("restore --server '*' --dry-run")["plan"] == []
+    for _ in range(2):
+        assert actions(command(ALL)) == {"web": "OriginalExists"}
+        assert contents(nova)["volumes"] == ["v0", "web-0", "web-1"]
+
+
 def test_a_server_is_found_behind_the_search_limit(nova, monkeypatch):
     monkeypatch.setattr("cinderbank.cli.backends.local.MAX_SERVER_MANIFESTS", 1)
     monkeypatch.setattr("cinderbank.client.catalog.from_bank.SAMPLES_PER_VOLUME", 1)

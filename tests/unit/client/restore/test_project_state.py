@@ -107,4 +107,4 @@ def test_the_lost_volumes_of_an_existing_original_are_named():
     members = tuple(replace(MATCHED.server_set.members[0], volume_id=each) for each in volume_ids)
     selected = replace(MATCHED, server_set=replace(MATCHED.server_set, members=members))
     state = ProjectState([ORIGINAL], volumes=[volume(id="kept"), volume(id="broken", status="error")])
-    assert state.step_for(selected, creates=True).message.endswith("restore them by ID: broken, deleted")
+    assert state.step_for(selected, creates=True).message.endswith("does not attach them: broken, deleted")
