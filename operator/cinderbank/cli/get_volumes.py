@@ -27,7 +27,7 @@ from cinderbank.cli.volume_check import (
     read_team_disks,
 )
 from cinderbank.cli.volume_lookup import project_if_reachable
-from cinderbank.client.advice import explain_reason
+from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin
 from cinderbank.client.cluster import Cluster, value_at
 from cinderbank.client.exclusion import Exclusion
@@ -138,10 +138,13 @@ def _check_ages(
 ) -> int:
     """Print the rows with their verdicts, name each problem, and return the exit code."""
     shown = {row["volumeID"] for row in rows}
-    verdicts = judge_disks(backend, [each for each in listing.disks.all if each.id in shown], listing.history, max_age)
+    disks = [each for each in listing.disks.all if each.id in shown]
+    verdicts = judge_disks(backend, disks, listing.history, max_age)
     rows = [_with_verdict(row, verdicts.get(row["volumeID"])) for row in rows]
     overdue = [row for row in rows if row["overdue"]]
     problems = dict(listing.disks.gaps)
+    if not disks and not problems:  # such a check would pass forever
+        problems["volumes"] = _nothing_to_check(listing)
     for row in overdue:
         message = f"{_describe_disk(row)} {verdicts[row['volumeID']].why_overdue}"
         problems[f"volume/{row['volumeID']}"] = explain_reason("NoRecentBackup", message)
@@ -153,6 +156,16 @@ def _check_ages(
     summary = f"Volumes and root disks: {len(verdicts)} checked, {len(overdue)} overdue."
     say(f"{summary} The check is incomplete." if listing.disks.gaps else summary)
     return FAILED if problems else OK
+
+
+def _nothing_to_check(listing: _Listing) -> ObjectProblem:
+    if listing.disks.all:
+        cause = "--exclude leaves no volume and no root disk"
+    elif listing.project:
+        cause = f"there is no volume and no root disk in {listing.project.whereabouts}; check the credentials"
+    else:
+        cause = "the namespace has no bound Cinder PVC; check --namespace"
+    return explain_reason("NoRecentBackup", f"nothing was checked, because {cause}")
 
 
 def _with_verdict(row: Row, verdict: AgeVerdict | None) -> Row:
