@@ -169,15 +169,33 @@ class ServerCreator:
     def find_network(self, name: str) -> Network:
         call = Call("find", f"network {name!r}")
         found = self._find("network", name)
-        auth: Any = self._session.auth
-        with translate_errors(call):
-            is_admin = "admin" in (auth.get_access(self._session).role_names or ())
         return Network(
             id=JsonBody(found, call).needed_text("id"),
             has_port_security=has_port_security(found),
-            is_managed=is_admin or found.get("project_id") == self.project_id(),
+            is_managed=self._is_admin(call) or found.get("project_id") == self.project_id(),
             has_subnet=found.get("subnets") != [],
         )
+
+    def _is_admin(self, call: Call) -> bool:
+        auth: Any = self._session.auth
+        with translate_errors(call):
+            return "admin" in (auth.get_access(self._session).role_names or ())
+
+    def _is_shared(self, found: Mapping[str, Any], call: Call) -> bool:
+        """Return True if another project offers this network, group or image to ours."""
+        if found.get("visibility") == "shared" and self._is_admin(call):
+            # That is Glance's default, and shares an image only with its members.
+            return self._is_image_member(JsonBody(found, call).id(), call)
+        is_private = found.get("shared") is False or found.get("visibility") == "private"
+        return not is_private or bool(found.get("router:external"))
+
+    def _is_image_member(self, image_id: str, call: Call) -> bool:
+        root = self._endpoint("image", call).removesuffix("/v2")
+        try:
+            read(self._services["image"], f"{root}/v2/images/{image_id}/members/{self.project_id()}", call)
+        except SourceGone:
+            return False
+        return True
 
     def _find(self, kind: str, name: str) -> Mapping[str, Any]:
         """Return the only resource with this name or id. The project's own are preferred, because an
@@ -196,9 +214,9 @@ class ServerCreator:
 
         own = matches({OWNER_FIELDS[service]: self.project_id()}) if service in OWNER_FIELDS else []
         found = own or matches({})
-        if kind == "security-group" and not own and not is_uuid(name):
-            # An administrator also sees the private groups of other projects, whose rules those projects control.
-            found = [each for each in found if each.get("shared") is not False]
+        if not own and not is_uuid(name):
+            # An administrator also sees the private resources of other projects. Only an ID may select one.
+            found = [each for each in found if self._is_shared(each, call)]
         if len(found) != 1:
             amount = "more than one" if found else "no"
             options = "--image" if kind == "image" else f"--map-{kind} or --{kind}"

@@ -372,3 +372,13 @@ def test_a_name_selects_the_group_of_another_project_only_if_it_is_shared(site, 
     is_refused = any("no security-group 'web'" in each for each in site.plan(server).problems)
     assert is_refused != is_shared
     assert site.plan(server, security_group_map={"web": group["id"]}).problems == ()
+
+
+@pytest.mark.parametrize("offer", [{}, {"shared": True}, {"router:external": True}])
+def test_a_name_selects_the_network_of_another_project_only_if_it_is_offered(site, offer):
+    server = site.lose(TWO)
+    network = named(site.neutron.networks, "lan")
+    network.update({"project_id": OTHER_PROJECT, "shared": False, **offer})
+    is_refused = any("no network 'lan'" in each for each in site.plan(server).problems)
+    assert is_refused == (not offer)
+    assert site.plan(server, network_map={"lan": network["id"]}).problems == ()
