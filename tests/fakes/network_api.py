@@ -47,6 +47,7 @@ class NetworkApi:
         port = {
             "network_id": network["id"],
             "device_id": "",
+            "admin_state_up": True,
             "mac_address": f"fa:16:3e:00:{number // 256:02x}:{number % 256:02x}",
             "fixed_ips": [{"ip_address": f"10.0.{number // 256}.{number % 256}"}],
             "created_at": f"{START + timedelta(seconds=number):%FT%TZ}",

@@ -69,6 +69,8 @@ class PortSecurity(ApiModel):
     """Names of the security groups. A group whose name is missing or ambiguous is listed by its ID."""
     allowed_address_pairs: Annotated[tuple[AddressPair, ...], Field(max_length=MAX_SECURITY_ITEMS)] = ()
     """The allowed address pairs."""
+    admin_down: bool | None = None
+    """True if the port is disabled, so that it passes no traffic."""
 
 
 class Port(ApiModel):

@@ -44,6 +44,7 @@ class PortSettings:
     has_port_security: bool
     group_ids: frozenset[str]
     address_pairs: frozenset[AddressPair]
+    is_disabled: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +102,8 @@ class OpenStackNeutron:
         # The policy applies to each key that is sent, even if its value changes nothing.
         if settings.has_port_security != network.has_port_security:
             port[PORT_SECURITY_KEY] = settings.has_port_security
+        if settings.is_disabled:
+            port["admin_state_up"] = False
         if settings.address_pairs:
             port["allowed_address_pairs"] = [each.model_dump(exclude_none=True) for each in settings.address_pairs]
         response = write(self._proxy, "POST", self._url("/ports", call), call, {"port": port}, expected=(201,))
@@ -141,7 +144,13 @@ def _parse_port(content: Any, call: Call) -> PortFacts:
         mac_address=port.text("mac_address"),
         addresses=frozenset(each.text("ip_address") for each in port.objects("fixed_ips")),
         created_at=port.text("created_at"),
-        settings=PortSettings(port.needed_text("network_id"), has_port_security(content), frozenset(group_ids), pairs),
+        settings=PortSettings(
+            port.needed_text("network_id"),
+            has_port_security(content),
+            frozenset(group_ids),
+            pairs,
+            is_disabled=content.get("admin_state_up") is False,
+        ),
     )
 
 

@@ -62,6 +62,7 @@ def _with_security(port: Port, facts: PortFacts, group_names: Mapping[str, str])
         enabled=settings.has_port_security,
         groups=tuple(sorted(group_names.get(each, each) for each in settings.group_ids)),
         allowed_address_pairs=tuple(sorted(settings.address_pairs, key=str)),
+        admin_down=settings.is_disabled or None,
     )
     return Port(
         id=facts.id,

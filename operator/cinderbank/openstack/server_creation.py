@@ -57,6 +57,7 @@ class NewPort:
     port_security: bool | None
     """None leaves it to the network."""
     address_pairs: Sequence[AddressPair]
+    is_disabled: bool = False
 
     def command(self) -> str:
         """Return the shell command that creates the port and prints its ID."""
@@ -64,6 +65,8 @@ class NewPort:
         options += [f"--security-group={each}" for each in self.security_groups] or ["--no-security-group"]
         if self.port_security is not None:
             options.append("--enable-port-security" if self.port_security else "--disable-port-security")
+        if self.is_disabled:
+            options.append("--disable")
         options += map(address_pair_option, self.address_pairs)
         return f"openstack port create {shlex.join([*options, '-f', 'value', '-c', 'id', self.name])}"
 

@@ -170,7 +170,7 @@ def test_a_group_fails_the_build_on_a_network_without_port_security(project):
 def test_a_server_is_described_and_created_again(project):
     ports = [
         project.port(project.network(), port_security_enabled=False),
-        project.port(project.shared_network(), security_groups=[]),
+        project.port(project.shared_network(), security_groups=[], admin_state_up=False),
         project.port(project.network(), security_groups=[project.group()], allowed_address_pairs=VIRTUAL_IPS),
     ][::-1]
     original = project.boot(*({"port": each["id"]} for each in ports), config_drive=True)

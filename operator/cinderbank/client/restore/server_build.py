@@ -134,7 +134,9 @@ class ServerBuilder:
             name = plan.port_name(index)
             network = self._creator.find_network(port.network)
             group_ids = frozenset(self._creator.find_id("security-group", each) for each in port.groups)
-            wanted = PortSettings(network.id, port.is_filtered is not False, group_ids, frozenset(port.address_pairs))
+            wanted = PortSettings(
+                network.id, port.is_filtered is not False, group_ids, frozenset(port.address_pairs), port.is_disabled
+            )
             found = next((each for each in unused if each.name == name and each.settings == wanted), None)
             found = found or self._neutron.create_port(name, _port_mark(plan), wanted, network)
             if found.settings != wanted:

@@ -64,7 +64,9 @@ class ServerPlan:
     def _new_port(self, index: int) -> NewPort:
         port = self.ports[index]
         name = self.port_name(index)
-        return NewPort(name, port.network, port.groups, port.explicit_port_security, port.address_pairs)
+        return NewPort(
+            name, port.network, port.groups, port.explicit_port_security, port.address_pairs, port.is_disabled
+        )
 
     def port_name(self, index: int) -> str:
         return f"restored-{self.original.id[:8]}-{index + 1}"
@@ -84,6 +86,8 @@ class ServerPlan:
         found = []
         for index, port in enumerate(self.ports):
             security = _format_security(port.is_filtered, port.groups, port.address_pairs)
+            if port.is_disabled:
+                security += "; disabled, as the original was"
             found.append(f"New {self.port_label(index)}: {security}")
         if 1 < len({each.network for each in self.original.ports}) < len(self.original.ports):
             found.append("Check the order of the ports. Nova does not show all of it if some share a network.")

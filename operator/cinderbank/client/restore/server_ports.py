@@ -46,6 +46,7 @@ class PlannedPort:
     is_filtered: bool | None = None
     """Whether it has port security. None leaves that to its network."""
     address_pairs: tuple[AddressPair, ...] = ()
+    is_disabled: bool = False
     warnings: tuple[PortWarning, ...] = ()
     problem: str = ""
     found_network: Network | None = None
@@ -82,7 +83,7 @@ def _as_stored(port: Port, server: ServerDescription, options: PortOptions) -> P
     network = options.network_map.get(port.network, port.network)
     if security := port.security:
         groups = _renamed(security.groups, options.security_group_map)
-        return PlannedPort(network, groups, security.enabled, security.allowed_address_pairs)
+        return PlannedPort(network, groups, security.enabled, security.allowed_address_pairs, bool(security.admin_down))
     # The backup has only Nova's list, which merges the groups of all ports.
     groups = _renamed(server.security_groups, options.security_group_map)
     if not server.security_groups:
@@ -202,7 +203,7 @@ def groups_for_nova(ports: Sequence[PlannedPort]) -> tuple[str, ...] | None:
 
     Nova gives the groups of a request to every port, and fails the build if a network has no port security. Without
     groups, each port on a network with port security gets `default`."""
-    if any(each.address_pairs or each.explicit_port_security is not None for each in ports):
+    if any(each.address_pairs or each.is_disabled or each.explicit_port_security is not None for each in ports):
         return None
     if all(map(_is_as_by_default, ports)) and not all(each.groups for each in ports):
         return ()

@@ -382,3 +382,11 @@ def test_a_name_selects_the_network_of_another_project_only_if_it_is_offered(sit
     is_refused = any("no network 'lan'" in each for each in site.plan(server).problems)
     assert is_refused == (not offer)
     assert site.plan(server, network_map={"lan": network["id"]}).problems == ()
+
+
+def test_a_disabled_port_stays_disabled(site):
+    ports = [site.neutron.add_port("wan", admin_state_up=False), site.neutron.add_port("lan")]
+    server = site.describe(site.nova.add("shop", image="", ports=ports)["id"])
+    copy_id = site.create(site.plan(server))
+    assert [it["admin_state_up"] for it in site.neutron.ports.values() if it["device_id"] == copy_id] == [False, True]
+    assert ["--disable" in each for each in run_in_shell(server)] == [True, False, False]
