@@ -132,6 +132,15 @@ class ServerDescription(ApiModel):
     def size_bytes(self) -> int:
         return len(self.to_text().encode())
 
+    @property
+    def gap(self) -> str:
+        """What the cloud did not tell about the server, or ""."""
+        if self.flavor is None:
+            return f"Nova did not describe server {self.name}, so its backup lacks its flavor, networks and devices"
+        if not all(each.security for each in self.ports):
+            return f"Neutron did not describe the ports of server {self.name}, so they may come back without security groups"
+        return ""
+
     def within(self, max_bytes: int) -> Self | None:
         """Return the description, if necessary without the fields that a restore can do without. None if it is still
         too long."""

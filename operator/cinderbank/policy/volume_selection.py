@@ -89,7 +89,10 @@ class Selection:
     floor: Floor = field(default=Floor(), kw_only=True, compare=False)
 
     def server_of(self, volume_id: VolumeId) -> ServerFacts | None:
-        return next((each for each in self.servers if volume_id in each.volume_ids), None)
+        """Return the server that the volume's backup describes. For a multi-attach volume, that is the one with the
+        fewest disks, which may have no other backup to describe it."""
+        attached = [each for each in self.servers if volume_id in each.volume_ids]
+        return min(attached, key=lambda each: len(set(each.volume_ids) - self.excluded), default=None)
 
 
 def select_volumes(

@@ -14,6 +14,7 @@ from math import inf
 from cinderbank.api.view import parse_time_or_none
 from cinderbank.api.volume_backup_policy import PolicyRepeat, VolumeBackupPolicySpec, VolumeBackupPolicyStatus
 from cinderbank.backup.server_metadata import ServerDescription
+from cinderbank.backup.source import NOT_DESCRIBED
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.cluster_access import NOT_ALLOWED
 from cinderbank.controllers.context.owner_cache import SCAN_SLICE_DELAY
@@ -247,7 +248,10 @@ class PolicyReconciler:
         server = selection.server_of(volume_id)
         if server is None:
             return None
-        return self.objects.described(state.key, state.project, server, run).excluding(selection.excluded)
+        described = self.objects.described(state.key, state.project, server, run).excluding(selection.excluded)
+        if described.gap:
+            self._context.events.say(state.raw, NOT_DESCRIBED, f"volume {volume_id}: {described.gap}", warning=True)
+        return described
 
     def _find_unprotected(
         self, state: ValidPolicy, volumes: Sequence[VolumeFacts], chosen: frozenset[VolumeId]

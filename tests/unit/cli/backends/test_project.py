@@ -242,6 +242,25 @@ def test_prune_keeps_the_newest_singles_and_the_last_whole_set(nova):
     assert whole["web-0"] in out and whole["web-root"] in out
 
 
+@pytest.mark.sweep
+def test_the_volume_type_applies_only_to_root_disks(nova, cloud):
+    nova.add("web")
+    types = Answer(body={"volume_types": [{"id": VOLUME, "name": "plain"}]})
+    nova.rule = lambda request: types if request.path.endswith("/types") else None
+    command(f"{ALL} --set rootDiskVolumeType=plain")
+    created = [each.json["volume"] for each in cloud.asked("POST", "/volumes")]
+    assert {("imageRef" in it, it.get("volume_type") == "plain") for it in created} == {(True, True), (False, False)}
+    assert "it has plain" in command(f"{ALL} --set rootDiskVolumeType=typo", 1)[0]
+
+
+@pytest.mark.sweep
+def test_a_single_backup_warns_if_neutron_cannot_be_read(nova):
+    nova.neutron.add_network("lan")
+    nova.add("db", image="", ports=[nova.neutron.add_port("lan")])
+    nova.rule = lambda request: Answer(403) if request.path.startswith("/network/") else None
+    assert "Neutron did not describe" in command("backup db-0 --bank bank.yaml")[1]
+
+
 @pytest.fixture
 def monitor():
     class Handler(BaseHTTPRequestHandler):

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from cinderbank.backup.server_metadata import Flavor, Port, PortSecurity
 from cinderbank.errors import Unavailable
 from cinderbank.facts import ServerFacts
 from cinderbank.policy.volume_selection import RUN_LABEL, VOLUME_LABEL
@@ -111,3 +112,23 @@ def test_a_run_includes_a_volume_that_was_created_since_the_volumes_were_listed(
     house.change(selector={"volumeNames": None, **selector}, trigger="now")
     house.settle()
     assert tuple(each["spec"]["source"]["volumeID"] for each in house.children()) == DB.volume_ids
+
+
+def test_a_shared_volume_describes_the_server_that_has_no_other():
+    house = House(selector=OF_DB, trigger="now")
+    twin = ServerFacts(volume_id(104), "db-2", "p", volume_ids=(volume_id(2),))
+    house.clouds.nova.cloud.servers = {DB.id: DB, twin.id: twin}
+    house.settle()
+    assert sorted(each["spec"]["server"]["name"] for each in house.children()) == ["db-1", "db-2"]
+
+
+@pytest.mark.parametrize("failing", ["Nova", "Neutron", None])
+def test_a_policy_warns_of_what_the_cloud_did_not_describe(failing):
+    house = with_servers(selector=OF_DB)
+    port = Port(network="lan", security=None if failing else PortSecurity(enabled=True))
+    details = {"flavor": None} if failing == "Nova" else {"flavor": Flavor(name="small"), "ports": (port,)}
+    describe = house.clouds.nova.describe
+    house.clouds.nova.describe = lambda *arguments: describe(*arguments).model_copy(update=details)
+    house.days(1)
+    assert len(house.children()) == 2
+    assert ("SourceNotDescribed" in house.said) == bool(failing)
