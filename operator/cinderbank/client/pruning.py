@@ -14,7 +14,8 @@ from cinderbank.bank.catalog.listing import MAX_ID_CLOCK_SKEW, begun_at
 from cinderbank.bank.catalog.membership import Membership, RecordedServer, read_membership, run_id_of
 from cinderbank.bank.store.consistency import SETTLING_TIME
 from cinderbank.client.catalog.from_bank import BackupRow
-from cinderbank.facts import VolumeId
+from cinderbank.client.restore.servers import ServerSet, matching_sets, members_of
+from cinderbank.facts import BackupSelector, VolumeId
 from cinderbank.policy.retention import (
     MIN_DELETES_PER_RUN,
     RetentionReason,
@@ -45,8 +46,32 @@ def retention_verdicts(
     if may_be_stale:
         needed |= dict.fromkeys(_in_runs_with_unlisted_members(usable, now), RetentionReason.WHOLE_SET)
     needed |= dict.fromkeys(_other_disks_of_kept_backups(rules, children, zone), RetentionReason.WHOLE_SERVER)
-    needed |= backups_in_kept_groups(rules, children, zone, lineages)
+    needed |= dict.fromkeys(_in_last_sets_with_root_disk(usable), RetentionReason.WHOLE_SERVER)
+    without_run = {each.point.key.backup_id for each in backups if _needs_at_most_its_server(each)}
+    needed |= backups_in_kept_groups(rules, children, zone, lineages, without_run=without_run)
     return evaluate_retention(rules, children, zone, needed=needed)
+
+
+def _needs_at_most_its_server(backup: BackupRow) -> bool:
+    """Return True if the CLI made the backup alone or with its server, whose complete sets have their own rules.
+    Any other backup may be from a run that does not record its size."""
+    if is_operator_backup(backup):
+        return False
+    run = lineage.run_from_tags(backup.point.tags)
+    return run is None or (backup.server is not None and not run.is_of_policy)
+
+
+def _in_last_sets_with_root_disk(usable: Sequence[BackupRow]) -> set[str]:
+    """Return the backups in each server's newest complete set with a root disk. Newer single backups of its disks do
+    not replace that set, because no restore combines them into a server."""
+    last: dict[str, ServerSet] = {}
+    for each in sorted(matching_sets(members_of(usable), BackupSelector()), key=lambda it: it.snapshot_at):
+        if each.is_complete and each.has_root_disk:
+            last[each.server.id] = each
+    needed: set[str] = set()
+    for each in last.values():
+        needed.update(member.backup_id for member in each.members)
+    return needed
 
 
 def _in_newest_complete_runs(usable: Sequence[BackupRow]) -> set[str]:

@@ -177,13 +177,22 @@ def _limit_deletions(verdicts: Collection[RetentionVerdict], allowed: int) -> tu
 
 
 def backups_in_kept_groups(
-    retention: RetentionRules, children: Iterable[Child], zone: ZoneInfo, lines: Lineages
+    retention: RetentionRules,
+    children: Iterable[Child],
+    zone: ZoneInfo,
+    lines: Lineages,
+    *,
+    without_run: Collection[str] = (),
 ) -> dict[str, RetentionReason]:
     """Return the reason to keep each backup, by name, that a complete group needs. Without this, the per-volume rules
-    would keep backups of different runs after a run in which one volume failed."""
+    would keep backups of different runs after a run in which one volume failed. `without_run` names the backups that
+    are known not to be from a policy's run."""
     kept = _kept_groups(retention, complete_groups(children, lines), zone, lines)
     reasons: dict[str, RetentionReason] = {}
     for group in sorted(kept, key=lambda each: each.kind):  # the first kind gives the reason
+        if group.kind is GroupKind.RUN and all(each.name in without_run for each in group.members):
+            # It only looks like a whole run, because no other volume had a backup yet. No later one would replace it.
+            continue
         if _protects_its_members(group):
             for member in group.members:
                 reasons.setdefault(member.name, GROUP_REASONS.get(group.kind, RetentionReason.WHOLE_SET))

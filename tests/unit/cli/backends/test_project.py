@@ -219,21 +219,22 @@ def test_a_repeat_finishes_a_killed_command_although_attachments_have_changed(no
 
 @pytest.mark.sweep
 def test_prune_keeps_the_newest_singles_and_the_last_whole_set(nova):
-    def night(days_ago, code=0, options=""):
+    def night(days_ago, code=0):
         with time_machine.travel(time.time() - days_ago * DAY):
-            items = json.loads(command(f"{ALL} {options}", code)[0])["items"]
+            items = json.loads(command(ALL, code)[0])["items"]
         return {each["status"]["source"]["name"]: each["status"]["backupID"] for each in items}
 
     nova.add("web")
+    night(3)
     whole = night(2)
     nova.rule = lambda request: Answer(403) if request.path.endswith("/os-volume_attachments") else None
-    replaced = night(1, 1, "--exclude web-root")
+    with time_machine.travel(time.time() - DAY):
+        command(f"{ALL} --exclude web-root", 1)
     nova.rule = refuse_to_list
     singles = night(0, 1)
     command("bank prune --keep-last 1 --yes")
     kept = {each["backupID"] for each in stored()}
-    assert kept >= {whole["web-0"], whole["web-root"], *singles.values()}
-    assert kept.isdisjoint(replaced.values())
+    assert kept == {whole["web-0"], whole["web-root"], *singles.values()}
     nova.rule = lambda request: None
     # The single backup of a server's only volume describes the server too, and so is its newest set.
     restore = "restore --server web --dry-run --bank bank.yaml"
