@@ -66,6 +66,7 @@ class Cloud:
         self.login: Answer | Reset | Silence | None = None
         self.outages: dict[str, deque[Answer | Reset]] = {}
         """The next answers of a service, by the first part of its path. They replace its version documents, too."""
+        self.roles = ["member"]
         self.regions = {"volumev3": ["One"], "image": ["One"]}
         self.project: str | None = PROJECT
         self.ending = threading.Event()
@@ -176,6 +177,7 @@ class Cloud:
         if self.project:
             domain = {"id": "default", "name": "Default"}
             token["project"] = {"id": self.project, "name": "alpha", "domain": domain}
+            token["roles"] = [{"id": each, "name": each} for each in self.roles]
         return {"token": token}
 
 

@@ -61,3 +61,23 @@ def test_the_security_group_of_the_own_project_comes_first(cloud: Cloud, creator
     found = creator.resolve(replace(SERVER, security_groups=["default", "shared"]))
     assert found["security_groups"] == [{"name": "g"}, {"name": "s"}]
     assert cloud.asked("GET", "/security-groups")[0].query == {"name": "default", "project_id": PROJECT}
+
+
+@pytest.mark.parametrize(
+    ("visibility", "member_status", "is_found"),
+    [("public", 403, True), ("shared", 200, True), ("shared", 404, False), ("private", 403, False)],
+)
+def test_an_administrator_gets_a_foreign_image_by_name_only_if_it_is_offered(
+    cloud, connect_to, visibility, member_status, is_found
+):
+    cloud.roles = ["admin"]
+    image = {"id": ID, "name": "debian", "owner": "f" * 32, "visibility": visibility}
+    cloud.glance("GET", "/images", Answer(body={"images": [image]}))
+    cloud.glance("GET", f"/images/{ID}/members/{PROJECT}", Answer(member_status, {}))
+    creator = ServerCreator(connect_to())
+    assert creator.find_id("image", ID) == ID
+    if is_found:
+        assert creator.find_id("image", "debian") == ID
+    else:
+        with pytest.raises(InvalidSpec, match="no image 'debian'"):
+            creator.find_id("image", "debian")
