@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 55fff22aca72cf1f
+    cinderbank.io/schema-hash: 79cf7af34862a934
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -434,6 +434,9 @@ spec:
                                     type: string
                                     maxLength: 45
                               maxItems: 128
+                            adminDown:
+                              description: True if the port is disabled, so that it passes no traffic.
+                              type: boolean
                     maxItems: 32
                   configDrive:
                     description: True if the server has a config drive.

@@ -3428,7 +3428,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 55fff22aca72cf1f
+    cinderbank.io/schema-hash: 79cf7af34862a934
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -3854,6 +3854,9 @@ spec:
                                     type: string
                                     maxLength: 45
                               maxItems: 128
+                            adminDown:
+                              description: True if the port is disabled, so that it passes no traffic.
+                              type: boolean
                     maxItems: 32
                   configDrive:
                     description: True if the server has a config drive.
@@ -5555,7 +5558,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 4fe02e6152c9de16
+    cinderbank.io/schema-hash: e70e92ad08d8c656
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -5938,6 +5941,9 @@ spec:
                                     type: string
                                     maxLength: 45
                               maxItems: 128
+                            adminDown:
+                              description: True if the port is disabled, so that it passes no traffic.
+                              type: boolean
                     maxItems: 32
                   configDrive:
                     description: True if the server has a config drive.
