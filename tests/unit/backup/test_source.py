@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cinderbank import lineage
+from cinderbank.backup.server_metadata import Flavor, Port
 from cinderbank.controllers.runs.reconciler import RestoreReconciler
 from cinderbank.errors import Forbidden, SourceGone, Unavailable
 from cinderbank.facts import ServerFacts
@@ -196,6 +197,16 @@ def test_of_another_namespace_no_label_is_recorded(site):
     assert "helm" not in str([tags, site.kube.get(PATH)]).lower()
     site.kube.objects[persistent_volume_path("pv-data")]["status"]["phase"] = "Released"
     assert site.back_up() == {lineage.UNBOUND_TAG: "true"}
+
+
+def test_the_only_volume_of_a_server_warns_of_ports_that_neutron_did_not_describe(site, monkeypatch):
+    site.volume.server_ids = ("server-1",)
+    site.cloud.servers["server-1"] = ServerFacts("server-1", "db", "p-1", volume_ids=(VOLUME,))
+    details = {"flavor": Flavor(name="small"), "ports": (Port(network="lan"),)}
+    describe = FakeNova.describe
+    monkeypatch.setattr(FakeNova, "describe", lambda *arguments: describe(*arguments).model_copy(update=details))
+    site.back_up()
+    assert ("SourceNotDescribed", True) in site.context.said
 
 
 def test_an_attached_volume_knows_its_server_as_far_as_nova_answers(site):

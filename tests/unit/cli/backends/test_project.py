@@ -254,14 +254,6 @@ def test_the_volume_type_applies_only_to_root_disks(nova, cloud):
     assert "it has plain" in command(f"{ALL} --set rootDiskVolumeType=typo", 1)[0]
 
 
-@pytest.mark.sweep
-def test_a_single_backup_warns_if_neutron_cannot_be_read(nova):
-    nova.neutron.add_network("lan")
-    nova.add("db", image="", ports=[nova.neutron.add_port("lan")])
-    nova.rule = lambda request: Answer(403) if request.path.startswith("/network/") else None
-    assert "Neutron did not describe" in command("backup db-0 --bank bank.yaml")[1]
-
-
 @pytest.fixture
 def monitor():
     class Handler(BaseHTTPRequestHandler):
