@@ -33,6 +33,7 @@ RELOAD, OTHER_LIST, SEARCH, CHANGE = (
 """Part `page`."""
 
 OWN = "cinderbank"
+BASELINE = "cinderbank 0.5.0"
 OWN_GLANCE = "cinderbank, Glance"
 """Part `peers`, where OWN is `transport: Device`."""
 OWN_ENCRYPTED = "cinderbank, encrypted"

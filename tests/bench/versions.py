@@ -1,0 +1,48 @@
+"""The two versions of cinderbank that benchmarks compare: this clone, and release 0.5.0 from git."""
+
+from __future__ import annotations
+
+import compileall
+import sys
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.bench import names
+from tests.rig.paths import CLONE
+from tests.stage import releases
+
+BASELINE_COMMIT = "3eb6abe2"
+
+
+@dataclass(frozen=True, slots=True)
+class Version:
+    """A source tree. Both versions run with the Python and the libraries of this clone."""
+
+    tool: str
+    """The name under which its measurements are stored."""
+    tree: Path
+
+    @property
+    def environment(self) -> dict[str, str]:
+        """The variables with which a Python process and its children import this version."""
+        return {"PYTHONPATH": str(self.tree / "operator")}
+
+    def command(self, *arguments: str) -> list[str]:
+        """Return the command line for `cinderbank ARGUMENTS`, which is valid in any environment."""
+        variables = [f"{name}={value}" for name, value in self.environment.items()]
+        return ["env", *variables, sys.executable, "-m", "cinderbank", *arguments]
+
+
+CURRENT = Version(names.OWN, CLONE)
+
+
+def baseline() -> Version:
+    """Return release 0.5.0. The first call unpacks and compiles it, so that no measurement pays for that."""
+    tree = CLONE / ".bench" / BASELINE_COMMIT
+    if not tree.exists():
+        tree.parent.mkdir(exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=tree.parent) as folder:
+            releases.unpack(BASELINE_COMMIT, Path(folder, "tree")).rename(tree)
+    compileall.compile_dir(tree / "operator", quiet=1)
+    return Version(names.BASELINE, tree)
