@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: f5db29c0717e74db
+    cinderbank.io/schema-hash: 16a9bf9ddda3cdd8
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -403,9 +403,9 @@ spec:
                         minimum: 1
                       concurrentRequests:
                         description: Maximum number of concurrent S3 requests of each transfer, check
-                          or garbage collection. If unset, it is about 6 for a low-latency object store,
-                          and up to about 40 (as many as fit into the memory of a Job) for a high-latency
-                          one. In either case, SlowDown responses reduce the number.
+                          or garbage collection. If unset, a transfer starts with about 6, and uses more
+                          while that makes it faster and they fit into the memory of its Job. In either
+                          case, SlowDown responses reduce the number.
                         type: integer
                         format: int64
                         maximum: 1000

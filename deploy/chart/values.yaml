@@ -33,7 +33,7 @@ operator:
 # The Pods of the Kubernetes Jobs that run transfers, checks and garbage collection.
 jobs:
   resources:
-    # With a high-latency object store, a Job uses up to 400 MiB, so raise the request (docs/sizing.md).
+    # If it makes a Job faster, it uses its memory request or 400 MiB, whichever is more (docs/sizing.md).
     requests: {cpu: 200m, memory: 256Mi}
     limits: {memory: 512Mi}
   placement: {}                      # as above

@@ -78,7 +78,7 @@ class Settings(BaseModel):
     """Maximum number of concurrent transfers of one namespace. One additional transfer may run for another namespace.
     In a cluster with a ClusterBackupBank, the backups of one namespace get at most half of all transfers.
     Other backups and restores wait in phase Queued. Defaults to 8 with Kubernetes Jobs and 2 with processes. Each
-    transfer uses about 180 MiB of memory (up to 400 MiB with a high-latency object store), and more than one CPU if
+    transfer uses about 180 MiB of memory (up to 400 MiB if more parallel requests pay off), and more than one CPU if
     available."""
     resync_interval_seconds: PositiveSeconds = 600
     """Interval at which all custom resources are listed, to find changes that a watch has missed. A watch that is

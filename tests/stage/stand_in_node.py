@@ -24,6 +24,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from cinderbank.kube.jobs import TEMPLATE
+from cinderbank.kube.pvc.client import quantity_bytes
 from tests.rig.cluster import ApiError, Cluster
 from tests.stage.site import OPERATOR_NAMESPACE, Site
 
@@ -209,7 +210,7 @@ class StandInNode:
                 # The command is this machine's own Python, which may lie in /tmp.
                 [*container["command"], *(_local(each, places) for each in container["args"])],
                 env={
-                    **{each["name"]: each["value"] for each in container.get("env", ())},
+                    **{each["name"]: _value_of(each, container) for each in container.get("env", ())},
                     # An image would have these.
                     "PATH": os.environ["PATH"],
                     "PYTHONPATH": os.pathsep.join(filter(None, sys.path)),
@@ -262,3 +263,12 @@ def _local(argument: str, places: Mapping[str, Path]) -> str:
 
 def _now() -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+
+
+def _value_of(variable, container) -> str:
+    """Resolve an entry of `env`. As in the kubelet, a missing request is 0, and a missing limit the node's memory."""
+    if "valueFrom" not in variable:
+        return variable["value"]
+    kind, resource = variable["valueFrom"]["resourceFieldRef"]["resource"].split(".")
+    default = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") if kind == "limits" else 0
+    return str(quantity_bytes(container.get("resources", {}).get(kind, {}).get(resource, str(default))))

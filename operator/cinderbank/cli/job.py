@@ -24,6 +24,7 @@ from typing import NoReturn
 from cinderbank.address_filter import deny_networks
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.store.resources import extra_budget_bytes, set_budget
 from cinderbank.cli.command import Option, options, parse
 from cinderbank.cli.registry import fast_imports
 from cinderbank.errors import CinderbankError, InvalidSpec, Retryable, prefix_errors
@@ -39,6 +40,7 @@ from cinderbank.jobs.job import (
     termination_message,
     write_event,
 )
+from cinderbank.jobs.memory_budget import read_budget_bytes
 from cinderbank.ports.cloud import ImageData, KeyManager
 from cinderbank.ports.jobs import (
     BackupTransfer,
@@ -141,18 +143,22 @@ DEFAULT_MAX_MEMORY_BYTES = 512 << 20
 """Limits the memory that is reserved, which is more than is used: it includes the stack of each thread."""
 BUFFERED_CHUNKS = 32
 """The default limit is raised by the size of this many chunks."""
+_RESERVED_PER_USED_BYTE = 1.6
+"""A larger budget raises the limit in the proportion that the defaults have."""
 STACK_BYTES = 1 << 20
-"""With the default of 8 MiB, the threads for a distant object store would use up the memory limit."""
+"""With the default of 8 MiB, the threads for many chunks in flight would use up the memory limit."""
 
 
 def _limit_resources(job: Job) -> None:
     """Limit the time and memory of this process, because a cloud or an S3 store can send an endless response."""
+    set_budget(read_budget_bytes(os.environ))
     threading.stack_size(STACK_BYTES)
     heap_trimming.start_trimming()
     kind = type(job.request)
     chunks_bytes = BUFFERED_CHUNKS * max(bank.chunk_bytes for bank in job.access.banks)
     max_bytes = MAX_MEMORY_BYTES_BY_KIND.get(kind, DEFAULT_MAX_MEMORY_BYTES + chunks_bytes)
     max_bytes += volume.LIBRARY_BYTES if (volume := job_volume(job.request)) else 0
+    max_bytes += int(_RESERVED_PER_USED_BYTE * extra_budget_bytes())
     _, hard_limit = resource.getrlimit(resource.RLIMIT_DATA)
     if hard_limit == resource.RLIM_INFINITY or hard_limit > max_bytes:
         resource.setrlimit(resource.RLIMIT_DATA, (max_bytes, max_bytes))

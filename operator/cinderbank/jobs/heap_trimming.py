@@ -10,8 +10,10 @@ import threading
 import time
 from pathlib import Path
 
+from cinderbank.bank.store.resources import budget_bytes, extra_budget_bytes
+
 TRIM_THRESHOLD_BYTES = 290 << 20
-"""Only a job with a distant object store or many packs uses this much. Below it, reusing the heap saves CPU."""
+"""With the default budget. Only many chunks or packs use this much. Below it, reusing the heap saves CPU."""
 MMAP_THRESHOLD_BYTES = 1 << 20
 POLL_SECONDS = 0.25
 _M_MMAP_THRESHOLD = -3
@@ -31,9 +33,14 @@ def _trim_forever(libc: ctypes.CDLL) -> None:
 
 def shrink_if_large(libc: ctypes.CDLL) -> None:
     """Above the threshold, release free heap pages, and from then on mmap large blocks, so that `free` unmaps them."""
-    if resident_bytes() > TRIM_THRESHOLD_BYTES:
+    if resident_bytes() > _threshold_bytes():
         libc.malloc_trim(0)
         libc.mallopt(_M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES)
+
+
+def _threshold_bytes() -> float:
+    """Return a size above what the buffers need, and enough below the budget for the growth between two polls."""
+    return min(TRIM_THRESHOLD_BYTES + 0.75 * extra_budget_bytes(), 0.9 * budget_bytes())
 
 
 def resident_bytes() -> int:

@@ -50,6 +50,7 @@ from cinderbank.jobs.job import (
     Slots,
     refuse_start,
 )
+from cinderbank.jobs.memory_budget import budget_variables
 from cinderbank.jobs.processes import MAX_STDERR_LINES, TERM_GRACE_SECONDS, TUNING_ENV, describe_end
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import Key, Raw
@@ -423,8 +424,9 @@ class KubeJobs:
             # The token can assume the roles of all namespaces, so only a Job that needs it has it.
             for part, name in ((pod, "volumes"), (container, "volumeMounts")):
                 part[name] = [each for each in part[name] if each["name"] != IDENTITY_VOLUME]
-        template_env = [each for each in container.get("env", []) if each["name"] not in TUNING_ENV]
-        container["env"] = [*template_env, *({"name": name, "value": value} for name, value in TUNING_ENV.items())]
+        own_env = [{"name": name, "value": value} for name, value in TUNING_ENV.items()] + budget_variables()
+        own_names = {each["name"] for each in own_env}
+        container["env"] = [each for each in container.get("env", []) if each["name"] not in own_names] + own_env
         # There must be no second Pod, because it would write under the names of the same attempt. The policy adds the exit
         # code to the Job's condition, which outlives the Pod.
         codes = {"containerName": container["name"], "operator": "NotIn", "values": [0]}

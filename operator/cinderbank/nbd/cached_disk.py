@@ -24,7 +24,7 @@ from cinderbank.errors import CinderbankError, DataCorrupt, Unavailable
 CACHE_BYTES = 64 << 20
 """The size of the chunk cache, including read-ahead."""
 NEARBY_READ_AHEAD = 4
-"""The chunks to read ahead from a nearby object store. With a distant one, they may fill half of the cache."""
+"""The chunks to read ahead at first. While they wait for the object store, they may fill half of the cache."""
 MAX_CACHED_PARTS = 3
 MIN_HOLE_BYTES = 4096
 """Smaller pieces of a chunk are not reported as holes."""

@@ -73,10 +73,10 @@ def read_ahead_limits(chunk_bytes: int) -> tuple[int, int]:
 class ImageBody(ABC):
     """The body of an image upload, of `__len__` bytes. Each iteration starts at the first byte and checks every chunk.
 
-    Memory in addition to an idle process, with a nearby object store and 4 MiB chunks, for any size of the volume: 7
+    Memory in addition to an idle process, at the start and with 4 MiB chunks, for any size of the volume: 7
     chunks in flight (28 MiB), the stored form of those that are being decoded (16), 8 MiB that wait to be hashed, a
-    chunk of zeros (4), and an index part, stored and plain (8): 64 MiB. Packs and a distant store add to the first two,
-    up to `concurrency.MAX_BUFFER_BYTES`.
+    chunk of zeros (4), and an index part, stored and plain (8): 64 MiB. Packs and more chunks add to the first two,
+    up to `resources.buffer_bytes`.
 
     Holes cost no request. An error of a chunk ends the iteration, and so does an index that does not match the
     manifest, so the receiver never gets a complete image of a damaged backup. With `salvage`, damaged or missing data

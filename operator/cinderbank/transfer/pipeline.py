@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import os
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -43,6 +42,7 @@ from cinderbank.bank.store import concurrency
 from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
 from cinderbank.bank.store.interface import Body, Buffer
 from cinderbank.bank.store.parallel import ChunkPool, RequestLimiter, limiters_of
+from cinderbank.bank.store.resources import compute_slots, scale_to_budget
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.transfer.image_reader import Holes, PlainChunk
 from cinderbank.transfer.progress import ProgressMeter
@@ -60,13 +60,13 @@ log = logging.getLogger(__name__)
 # A hole costs only an index entry. A chunk is not copied: it is a view of the block that was read, and when it cannot
 # be compressed, that view is sent after a header of its own.
 #
-# Memory in addition to an idle process, with a nearby object store and 4 MiB chunks, for any volume and any number of
-# cores: `in_flight` chunks (24 MiB), one that is being read or assembled (4), a copy for each that is compressed or
+# Memory in addition to an idle process, at the start, with 4 MiB chunks and two cores, for a volume of any
+# size: `in_flight` chunks (24 MiB), one that is being read or assembled (4), a copy for each that is compressed or
 # encrypted (`computing`, 8), 8 MiB that wait for the image's hash, the index parts that miss an entry or are being
 # stored (12), and fragmentation in malloc (8): 64 MiB. With an idle process of 86 MiB this is less than 160. Larger
 # chunks are fewer, but 16 MiB chunks take 100. Finding stored chunks adds its own memory; a VDI image takes a few times
-# 4 bytes for each MiB of the volume. With a distant store more chunks are in flight, up to
-# `concurrency.MAX_BUFFER_BYTES` with their copies.
+# 4 bytes for each MiB of the volume. More chunks are in flight if that is faster, up to
+# `resources.buffer_bytes` with their copies.
 #
 # The number of chunks in flight is the only back-pressure: a slow bank stops the reader, and the reader stops Glance.
 
@@ -78,7 +78,7 @@ FindStoredChunks = Callable[[int], Sequence[StoredChunk]]
 holes, by one thread."""
 
 MAX_CHUNKS_IN_FLIGHT = 16
-"""Upper limit with a nearby object store. Memory limits large chunks to fewer."""
+"""The most chunks with which a transfer starts. Memory limits large chunks to fewer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +97,7 @@ class TransferLimits(NamedTuple):
     computing: int
     """The number of chunks that are hashed and compressed at once."""
     in_flight: int
-    """The number of chunks that are read but not yet stored. A distant store gets more (`bank.store.concurrency`)."""
+    """The number of chunks that are read but not yet stored, until `bank.store.window` raises it."""
     journal_entries: int = JOURNAL_ENTRIES
     """The number of stored chunks after which the journal is written."""
 
@@ -105,9 +105,14 @@ class TransferLimits(NamedTuple):
 def limits_for(chunk_bytes: int, cores: int | None = None) -> TransferLimits:
     """Return the limits that fit into the memory stated at the top of this module."""
     in_flight = max(2, min(MAX_CHUNKS_IN_FLIGHT, IN_FLIGHT_BYTES // chunk_bytes))
-    # Each thread that computes may need one more buffer of that size.
-    computing = min(cores or os.cpu_count() or 1, in_flight // 3)
-    return TransferLimits(max(1, computing), in_flight)
+    computing = compute_slots(chunk_bytes, min(IN_FLIGHT_BYTES, in_flight * chunk_bytes), cores)
+    return TransferLimits(computing, in_flight)
+
+
+def max_disk_accesses(chunk_bytes: int) -> int:
+    """Return how many chunks may be read from or written to a disk at once. Each may need a second buffer, in librbd
+    or for direct I/O."""
+    return scale_to_budget(limits_for(chunk_bytes).in_flight)
 
 
 @dataclass(eq=False, repr=False)
@@ -126,6 +131,7 @@ class Pipeline:
         self._geometry = self._writer.geometry
         # Each envelope is a compute slot: its zstd contexts take memory, and serve one thread at a time.
         self._envelopes: SimpleQueue[Envelope] = SimpleQueue()
+        self._disk_slots = threading.Semaphore(max_disk_accesses(self._geometry.chunk_bytes))
         self._lock = threading.Lock()
         self._failure: BaseException | None = None
         self.stored_bytes = 0
@@ -154,15 +160,12 @@ class Pipeline:
         reserved_bytes = 2 * self._limits.computing * chunk_bytes
         reserved_bytes += 2 * max_pack_bytes(chunk_bytes) if self._geometry.block_bytes else 0
         if source is None:
-            return ChunkPool(
-                limiters,
-                chunk_bytes,
-                self._limits.in_flight,
-                concurrency.max_chunks_in_memory(chunk_bytes, reserved_bytes),
-            )
-        return ChunkPool(
-            [*limiters, *source.lines], chunk_bytes, self._limits.in_flight, source.most_chunks(reserved_bytes)
-        )
+            sources = []
+            most = concurrency.max_chunks_in_memory(chunk_bytes, reserved_bytes)
+        else:
+            sources = source.lines
+            most = source.most_chunks(reserved_bytes)
+        return ChunkPool([*limiters, *sources], chunk_bytes, self._limits.in_flight, most, sources=sources)
 
     def _record_failure(self, error: BaseException) -> None:
         with self._lock:
@@ -218,7 +221,7 @@ class Pipeline:
         try:
             if self._failure is None:
                 piece = holder.pop()
-                chunk = piece if isinstance(piece, PlainChunk) else PlainChunk(piece.index, piece.read())
+                chunk = piece if isinstance(piece, PlainChunk) else self._read(piece)
                 store = self._prepare_upload(chunk, stored, group)
                 del piece, chunk
                 if store is not None:
@@ -229,6 +232,10 @@ class Pipeline:
         # Every error must reach the caller's thread.
         except BaseException as error:  # noqa: BLE001
             self._record_failure(error)
+
+    def _read(self, chunk: UnreadChunk) -> PlainChunk:
+        with self._disk_slots if self._source is None else nullcontext():
+            return PlainChunk(chunk.index, chunk.read())
 
     def _upload_slot(self) -> AbstractContextManager[object]:
         return nullcontext() if self._uploads is None else self._uploads.slot()
@@ -344,7 +351,7 @@ class UploadSlots(RequestLimiter):
     def slow_down(self) -> None:
         """Halve the limit, because the store returned SlowDown (503) or 429."""
         with self._changed:
-            now = self._clock()
+            now = self.clock()
             self.pace = concurrency.record_slow_down(self.pace, now, now - SLOW_DOWN_WINDOW_SECONDS, self.limit)
 
 

@@ -171,6 +171,9 @@ def test_a_job_keeps_the_template_and_never_runs_twice(cluster: Cluster, jobs: K
     assert pod["automountServiceAccountToken"] is False
     assert (pod["nodeSelector"], pod["securityContext"]) == ({"disk": "fast"}, {"runAsNonRoot": True})
     assert {"name": "HTTPS_PROXY", "value": "http://proxy:3128"} in container["env"]
+    sources = {each["name"]: each.get("valueFrom") for each in container["env"]}
+    assert sources["CINDERBANK_JOB_MEMORY_REQUEST_BYTES"] == {"resourceFieldRef": {"resource": "requests.memory"}}
+    assert sources["CINDERBANK_JOB_MEMORY_LIMIT_BYTES"] == {"resourceFieldRef": {"resource": "limits.memory"}}
     assert job["metadata"]["labels"]["app.kubernetes.io/component"] == "job"
     assert job["spec"]["template"]["metadata"]["annotations"] == TEMPLATE["metadata"]["annotations"]
 

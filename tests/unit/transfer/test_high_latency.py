@@ -1,4 +1,4 @@
-"""Tests that every kind of job has more requests in flight to a distant bank, and only to that."""
+"""Tests that every kind of job has as many requests in flight as the search has found useful."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, Check
 from cinderbank.cli.bank.export import Export, iter_pieces, open_sink
 from cinderbank.cli.bank_config.file import BankFile
 from cinderbank.errors import InvalidSpec, Unavailable
-from cinderbank.facts import Device
+from cinderbank.facts import MIB, Device
 from cinderbank.ports.jobs import RestoreTransfer
 from cinderbank.stores.s3.store import Retries, S3Store
 from cinderbank.transfer.backup import run_backup
@@ -28,6 +28,8 @@ from cinderbank.transfer.image_writer import RawBody
 from cinderbank.transfer.pipeline import MAX_CHUNKS_IN_FLIGHT, limits_for
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.restore import run_restore
+from cinderbank.transfer.transport.device import open_device
+from cinderbank.transfer.transport.update import DiskUpdate
 from tests.fakes.backups import BACKUP, CHUNK, SITE, VOLUME, back_up, backup_transfer, bank_on
 from tests.fakes.copies import Pair, read_all
 from tests.fakes.object_store import MemoryStore
@@ -43,14 +45,12 @@ class Distant(MemoryStore):
 
     def __init__(self) -> None:
         super().__init__()
-        self.expect(1, 0.0)
+        self.expect(1, 0)
 
-    def expect(self, together: int, round_trip_seconds: float, most: int | None = None) -> None:
-        now = [0.0]
-        self.line = RequestLimiter(most, clock=lambda: now[0])
-        with self.line.request() as outcome:
-            now[0], outcome.received_bytes = round_trip_seconds, 0
-        # Later answers would take no time by this clock, so they tell the line nothing.
+    def expect(self, together: int, proven_chunks: int, most: int | None = None) -> None:
+        """The clock stands still, so the search stays at `proven_chunks`."""
+        self.line = RequestLimiter(most, clock=lambda: 0.0)
+        self.line.proven_bytes = proven_chunks * CHUNK
         self._together, self._met, self.most_at_once = together, threading.Event(), 0
 
     @contextmanager
@@ -117,6 +117,14 @@ def restore_to_a_device(store: Distant, folder: Path) -> None:
     assert Path(target.path).read_bytes() == CONTENT
 
 
+def update(store: Distant, folder: Path, content: bytes = CONTENT) -> None:
+    reader = BackupReader.open(store, SITE, BACKUP)
+    target = device(folder, bytes(len(content)))
+    with open_device(target, reader.geometry.chunk_bytes, writes=True) as disk:
+        DiskUpdate(reader, None, meter()).apply(disk, len(content), is_untouched=False)
+    assert Path(target.path).read_bytes() == content
+
+
 def copy_from_it(store: Distant, folder: Path) -> None:
     banks = Pair(source=store)
     banks.copy(len(CONTENT), limits=limits_for(CHUNK))
@@ -136,37 +144,45 @@ def export(store: Distant, folder: Path, workers: int | None = None) -> None:
 
 
 WRITERS = [backup_of_an_image, backup_of_a_device, copy_to_it]
-READERS = [restore_to_an_image, restore_to_a_device, copy_from_it, check, export]
+READERS = [restore_to_an_image, restore_to_a_device, update, copy_from_it, check, export]
 
 
 @pytest.mark.parametrize("job", WRITERS + READERS)
 @pytest.mark.parametrize(
-    ("round_trip_seconds", "cap", "fewest", "most"),
-    [(0.001, None, 4, MAX_CHUNKS_IN_FLIGHT), (0.080, None, MANY, 64), (0.080, 3, 3, 3)],
+    ("proven_chunks", "cap", "fewest", "most"),
+    [(0, None, 4, MAX_CHUNKS_IN_FLIGHT), (64, None, MANY, 64), (64, 3, 3, 3)],
     ids=["near", "far", "capped"],
 )
-def test_requests_follow_the_distance(
-    tmp_path: Path,
-    job: Callable[[Distant, Path], None],
-    round_trip_seconds: float,
-    cap: int | None,
-    fewest: int,
-    most: int,
+def test_requests_follow_the_search(
+    tmp_path: Path, job: Callable[[Distant, Path], None], proven_chunks: int, cap: int | None, fewest: int, most: int
 ) -> None:
     store = Distant()
     if job in READERS:
         back_up(store, CONTENT)
-    store.expect(fewest, round_trip_seconds, cap)
+    store.expect(fewest, proven_chunks, cap)
     job(store, tmp_path)
     assert fewest <= store.most_at_once <= most
     assert not store.line.watchers
     assert not [each for each in threading.enumerate() if each.name.startswith("chunk-")]
 
 
+def test_an_update_downloads_only_24_mib_at_once_from_a_store_of_unknown_speed(tmp_path: Path) -> None:
+    content = b"x" * (40 * MIB)
+    store = Distant()
+    bank = bank_on(store)
+    bank.open_session(SITE, BACKUP, VOLUME)
+    transfer = replace(backup_transfer(b""), image=device(tmp_path, content), size_bytes=len(content))
+    run_backup(transfer, bank, None, meter(), Geometry(len(content), 4 * MIB))
+    bank.seal(SITE, BACKUP, VOLUME)
+    store.expect(6, 0)
+    update(store, tmp_path, content)
+    assert store.most_at_once == 6
+
+
 def test_workers_are_as_many_at_any_distance(tmp_path: Path) -> None:
     store = Distant()
     back_up(store, CONTENT)
-    store.expect(3, 0.080)
+    store.expect(3, 64)
     export(store, tmp_path, workers=3)
     assert checked(store, CheckPlan(Level.FULL, workers=3)) == [CheckOutcome.OK]
     assert store.most_at_once == 3
@@ -179,9 +195,9 @@ def test_one_worker_fetches_a_chunk_and_all_its_packs_side_by_side() -> None:
         volume.write(64 * night, b"changed")
         volume.back_up(night)
     assert len(volume.objects(3)[0]) == 4
-    store.expect(4, 0.080)
+    store.expect(4, 64)
     assert volume.read(3) == volume.content
-    store.expect(4, 0.080)
+    store.expect(4, 64)
     assert checked(store, CheckPlan(Level.FULL, backup_id=BACKUPS[3], workers=1)) == [CheckOutcome.OK]
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -18,15 +19,20 @@ COPY_PROGRAM = Path(__file__).with_name("virtual_copy.py")
 INDEX_PROGRAM = Path(__file__).with_name("virtual_index.py")
 MIB = 1 << 20
 STATED_MIB = 64
-"""transfer.pipeline says how much it adds to an idle process."""
+"""transfer.pipeline says how much it adds to an idle process, on two cores."""
 
 
 def measured(program: Path, *arguments: str, seconds: float = 280) -> dict[str, float]:
     path = os.pathsep.join(entry for entry in sys.path if entry)
     # As the operator starts its children.
     environment = {"PYTHONPATH": path, "PATH": "", **MALLOC_ENV}
+    cores = ",".join(map(str, sorted(os.sched_getaffinity(0))[:2]))
     done = subprocess.run(
-        [sys.executable, str(program), *arguments], env=environment, capture_output=True, check=True, timeout=seconds
+        [shutil.which("taskset"), "-c", cores, sys.executable, str(program), *arguments],
+        env=environment,
+        capture_output=True,
+        check=True,
+        timeout=seconds,
     )
     return dict(json.loads(done.stdout))
 
@@ -68,12 +74,16 @@ def test_a_job_with_a_device_takes_at_most_200_mib(tmp_path: Path, chunk_mib: st
 
 @pytest.mark.nightly
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize(("chunk_mib", "fewest"), [("1", 60), ("4", 36), ("16", 6)])
-def test_a_job_with_a_distant_bank_takes_at_most_400_mib(tmp_path: Path, chunk_mib: str, fewest: int) -> None:
-    found = measured(PROGRAM.with_name("virtual_far.py"), str(tmp_path), chunk_mib, seconds=3600)
+@pytest.mark.parametrize(
+    ("chunk_mib", "budget_mib", "fewest"), [("1", 400, 60), ("4", 400, 36), ("16", 400, 6), ("4", 1024, 100)]
+)
+def test_a_job_with_a_distant_bank_stays_within_its_budget(
+    tmp_path: Path, chunk_mib: str, budget_mib: int, fewest: int
+) -> None:
+    found = measured(PROGRAM.with_name("virtual_far.py"), str(tmp_path), chunk_mib, str(budget_mib), seconds=3600)
     print(found)
     assert (found["layers"], found["most_requests"] >= fewest) == (8, True)
-    assert found["rss_mib"] < 400
+    assert found["rss_mib"] < budget_mib
 
 
 def test_an_unchanged_volume_sends_nothing() -> None:

@@ -1,9 +1,10 @@
 """Runs each kind of job against a distant bank in its own process, and prints the peak memory as JSON.
 
-    python virtual_far.py FOLDER CHUNK_MIB
+    python virtual_far.py FOLDER CHUNK_MIB BUDGET_MIB
 
 This is the worst case: the bank encrypts, the data hardly compresses, every chunk gets eight patches of nearly half its size
-in all, there are many cores, and the bank answers only when no more requests come, and then all at once.
+in all, there are many cores, the search starts at its maximum, and
+the bank answers only when no more requests come, and then all at once.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ from cinderbank.bank.data.patching import BLOCK_BYTES
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.store import resources
 from cinderbank.bank.store.interface import Body, ListingRow, body_bytes
 from cinderbank.bank.store.parallel import RequestLimiter
 from cinderbank.bank.verify.check import Checker, CheckPlan, Level
@@ -45,7 +47,8 @@ from tests.fakes.object_store import MemoryStore
 from tests.fakes.volumes import BACKUPS
 from tests.unit.transfer.virtual_backup import peak_rss_mib
 
-SIZE_BYTES = 384 * MIB
+BUDGET_BYTES = int(sys.argv[3]) * MIB
+SIZE_BYTES = BUDGET_BYTES - BUDGET_BYTES % (64 * MIB)
 LAYERS, CHANGED_EVERY = 8, 18
 QUIET_SECONDS = 0.3
 
@@ -97,6 +100,7 @@ def noise(size_bytes: int) -> bytes:
 
 
 def main() -> None:
+    resources.set_budget(BUDGET_BYTES)
     heap_trimming.start_trimming()
     os.chdir(sys.argv[1])
     geometry, device = Geometry(SIZE_BYTES, int(sys.argv[2]) * MIB), Device(VOLUME, "", SIZE_BYTES, path="device")
@@ -107,6 +111,7 @@ def main() -> None:
     def far(name: str, work: Callable[[], object]) -> None:
         for each in stores:
             each.line, each.is_far = RequestLimiter(), True
+            each.line.proven_bytes = BUDGET_BYTES
         work()
         stores[0].is_far, found[f"rss_mib after {name}"] = False, round(peak_rss_mib())
 
@@ -148,5 +153,6 @@ def reader(bank: StoredBank, night: int) -> BackupReader:
 
 
 if __name__ == "__main__":
-    with patch("os.cpu_count", return_value=64):
+    with patch("os.sched_getaffinity", return_value=range(64)):
+        resources.usable_cores.cache_clear()
         main()

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Future
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import replace
 from queue import SimpleQueue
 
@@ -35,6 +34,7 @@ from cinderbank.bank.store.interface import (
     first_versions,
 )
 from cinderbank.bank.store.parallel import ChunkPool, limiters_of
+from cinderbank.bank.store.resources import compute_slots
 from cinderbank.errors import DataCorrupt, InvalidSpec, Permanent, SourceGone, Unsupported
 from cinderbank.facts import BackupId, ChunkPresence, VolumeId
 from cinderbank.ports.cloud import KeyManagerSecret
@@ -42,7 +42,7 @@ from cinderbank.ports.cloud import KeyManagerSecret
 MAX_CHECKED_CHUNKS = 1_000_000
 """Includes holes. It covers 4 TiB in chunks of 4 MiB, with about 1000 LISTs for each session that the backup uses."""
 MAX_DECODING_BYTES = 16 << 20
-"""The total size of the chunks that are decoded at once. Each needs two more buffers of its size meanwhile."""
+"""The total size of the chunks that are decoded at once, with the default budget. Each needs two more buffers."""
 
 
 def find_chunks(
@@ -108,7 +108,7 @@ class BackupReader:
         self.lines = limiters_of(store)
         originals = first_versions(store)
         self._originals_reader = None if originals is None else BackupReader(originals, site, manifest, keys)
-        self._decoders = max(1, min(os.cpu_count() or 1, MAX_DECODING_BYTES // self.geometry.chunk_bytes))
+        self._decoders = compute_slots(self.geometry.chunk_bytes, MAX_DECODING_BYTES)
         self._envelopes: SimpleQueue[Envelope | None] = SimpleQueue()
         for _ in range(self._decoders):
             self._envelopes.put(None)
@@ -167,10 +167,15 @@ class BackupReader:
         # Chunks in flight keep packs that the cache has dropped.
         return max_chunks_in_memory(chunk_bytes * 5 // 4, reserved_bytes + self._packs.most_bytes)
 
-    def flight(self, least: int, reserved_bytes: int = 0) -> ChunkPool:
-        """Return a pool for calls of `read_chunk`. `least` chunks in flight suffice with a nearby object store."""
-        max_chunks = self.most_chunks(reserved_bytes)
-        return ChunkPool(self.lines, self.geometry.chunk_bytes, min(least, max(2, max_chunks)), max_chunks)
+    def flight(self, least: int, reserved_bytes: int = 0, *, downloads: bool = True) -> ChunkPool:
+        """Return a pool that starts with `least` chunks in flight. Unless every chunk `downloads`, the store
+        does not bound the pool, and each download needs a `download_slot`."""
+        most = self.most_chunks(reserved_bytes)
+        sources = self.lines if downloads else []
+        return ChunkPool(self.lines, self.geometry.chunk_bytes, min(least, max(2, most)), most, sources=sources)
+
+    def download_slot(self) -> AbstractContextManager[None]:
+        return self.lines[0].download_slot(self.geometry.chunk_bytes) if self.lines else nullcontext()
 
     def entries(self) -> Iterator[Entry]:
         """Yield all entries in order, with one index part in memory. If the index does not match the content hash,

@@ -1,9 +1,6 @@
-"""Decides how many requests and chunks are in flight to a store. Pure functions; `bank.store.parallel` acts on them.
+"""The upper bounds for the requests and chunks in flight to a store. `bank.store.window` searches within them, and
+`bank.store.parallel` acts on both.
 
-With a nearby object store, a few chunks keep CPU, device and Glance busy. With a distant one, a chunk spends most of
-its time in a request, so extra chunks are allowed within these limits (docs/adr/0036-requests-in-flight.md):
-
-    latency     a store with a short round trip gets no extra requests, however low its throughput is
     throughput  no more bytes are in flight than the connection has been measured to carry in `MAX_DRAIN_SECONDS`
     the store   SlowDown halves the requests
     the user    concurrentRequests and the bandwidth
@@ -16,19 +13,17 @@ from collections.abc import Iterable
 from math import exp, inf
 from typing import NamedTuple
 
+from cinderbank.bank.store.resources import buffer_bytes, scale_to_budget
+
 IN_FLIGHT_BYTES = 24 << 20
 """The amount that may always be sent at once, even before the throughput has been measured."""
-MAX_BUFFER_BYTES = 192 << 20
-"""A job's memory for chunks and packs, in all their forms. Fragmentation in malloc adds up to 50 %."""
 MAX_POOL_CHUNKS = 64
-"""Each chunk in flight needs a thread and a connection."""
+"""With the default memory budget. Each chunk in flight needs a thread and a connection."""
+_MAX_THREADS = 256
+"""With any budget. A copy then stays below the common limit of 1024 open files."""
 MAX_REQUESTS = 96
-"""Covers the requests for chunks, plus those for packs and listings."""
+"""Covers the requests for `MAX_POOL_CHUNKS` chunks, plus those for packs and listings."""
 
-LOCAL_RTT_SECONDS = 0.010
-"""The round-trip time of a small request within a data centre."""
-CONNECTION_BYTES = 1 << 20
-"""What one connection is expected to carry in a round trip."""
 MAX_BYTES_PER_SECOND = 1 << 30
 """No job is faster."""
 MAX_DRAIN_SECONDS = 30.0
@@ -54,7 +49,7 @@ class ConcurrencyState(NamedTuple):
     sending_bytes: int = 0
     mean_running: float = 0.0
     round_trip_seconds: float = inf
-    """The fastest response so far. It measures latency, because every job begins with small requests."""
+    """The fastest response so far. No limit depends on it."""
     carried_bytes: float = 0.0
     busy_seconds: float = 0.0
     """The time in which `carried_bytes` were transferred. Both decay exponentially."""
@@ -65,9 +60,9 @@ class ConcurrencyState(NamedTuple):
 
 def initial_state(most: int | None = None, bandwidth_bytes_per_second: int | None = None) -> ConcurrencyState:
     """Return the state before the first request, given the user's limits of requests (`most`) and bandwidth."""
-    # Four times the bandwidth, as a connection may carry less than expected.
-    wanted = min(MAX_BYTES_PER_SECOND, 4 * (bandwidth_bytes_per_second or MAX_BYTES_PER_SECOND))
-    return ConcurrencyState(most or MAX_REQUESTS, most or MAX_REQUESTS, wanted)
+    wanted = min(MAX_BYTES_PER_SECOND, bandwidth_bytes_per_second or MAX_BYTES_PER_SECOND)
+    most = most or max_requests()
+    return ConcurrencyState(most, most, wanted)
 
 
 def may_begin(pace: ConcurrencyState, sent_bytes: int) -> bool:
@@ -102,32 +97,40 @@ def record_slow_down(pace: ConcurrencyState, now: float, began_at: float, at_onc
     return pace._replace(allowed=max(min(MIN_REQUESTS, pace.most), min(pace.allowed, at_once) // 2), halved_at=now)
 
 
+def max_pool_chunks() -> int:
+    return min(_MAX_THREADS, scale_to_budget(MAX_POOL_CHUNKS))
+
+
+def max_requests() -> int:
+    return MAX_REQUESTS * max_pool_chunks() // MAX_POOL_CHUNKS
+
+
 def max_chunks_in_memory(chunk_bytes: int, reserved_bytes: int) -> int:
     """Return how many chunks fit into a job's memory, in addition to `reserved_bytes` for packs and for computing."""
-    return max(1, min(MAX_POOL_CHUNKS, (MAX_BUFFER_BYTES - reserved_bytes) // chunk_bytes))
+    return max(1, min(max_pool_chunks(), (buffer_bytes() - reserved_bytes) // chunk_bytes))
+
+
+def max_downloads(state: ConcurrencyState, chunk_bytes: int) -> int:
+    """Return how many chunks may be read at once. `may_begin` cannot limit their bytes, which it does not know."""
+    return max(MIN_REQUESTS, int(_max_bytes_in_flight(state) // chunk_bytes))
 
 
 def chunks_in_flight(paces: Iterable[ConcurrencyState], chunk_bytes: int, least: int, most: int) -> int:
-    """Return how many chunks may be in flight for these stores' states: `least` if all are nearby, up to `most`."""
+    """Return how many chunks to read ahead for random access, which has no steady throughput to search by: `least`,
+    and up to `most` while they wait for these stores."""
     return max(least, min(most, least + sum(_extra_chunks(each, chunk_bytes, least) for each in paces)))
 
 
 def _extra_chunks(state: ConcurrencyState, chunk_bytes: int, min_chunks: int) -> int:
-    """Return how many chunks beyond `min_chunks` may be in flight to hide the latency of this store."""
-    if state.round_trip_seconds == inf:
-        return 0
-    chunk_seconds = (state.round_trip_seconds - LOCAL_RTT_SECONDS) * (1 + chunk_bytes / CONNECTION_BYTES)
-    by_latency = chunk_seconds * state.wanted_bytes_per_second / chunk_bytes
-    by_throughput = _max_bytes_in_flight(state) / chunk_bytes - min_chunks
+    by_throughput = max_downloads(state, chunk_bytes) - min_chunks
     # Each new request allows another, unless half of `min_chunks` already wait for something other than the store.
     by_use = max(state.running - min_chunks // 2, HEADROOM_FACTOR * state.mean_running)
-    return max(0, int(min(by_latency, by_throughput, by_use, state.allowed)))
+    return max(0, int(min(by_throughput, by_use, state.allowed)))
 
 
 def _max_bytes_in_flight(state: ConcurrencyState) -> float:
-    return max(
-        IN_FLIGHT_BYTES, MAX_DRAIN_SECONDS * state.carried_bytes / state.busy_seconds if state.busy_seconds else 0
-    )
+    measured = state.carried_bytes / state.busy_seconds if state.busy_seconds else 0
+    return max(IN_FLIGHT_BYTES, MAX_DRAIN_SECONDS * min(measured, state.wanted_bytes_per_second))
 
 
 def _decay_averages(state: ConcurrencyState, now: float) -> ConcurrencyState:

@@ -1,4 +1,4 @@
-"""Keeps as many requests and chunks in flight as `bank.store.concurrency` allows."""
+"""Keeps as many requests and chunks in flight as `bank.store.window` and `bank.store.concurrency` allow."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from typing import ParamSpec, TypeVar
 
 from cinderbank.bank.store import concurrency
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY, ObjectStore
+from cinderbank.bank.store.window import open_window, record_chunk
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -44,7 +45,10 @@ class RequestLimiter:
         self.pace = concurrency.initial_state(most, bandwidth_bytes_per_second)
         self.watchers: list[Callable[[], None]] = []
         """Called after each change of `pace`, without a lock."""
-        self._clock = clock
+        self.proven_bytes = 0
+        """The size of the chunks in flight that the last pool has found useful. The next one starts with it."""
+        self.clock = clock
+        self._downloads = 0
         self._changed = threading.Condition()
 
     @contextmanager
@@ -52,7 +56,7 @@ class RequestLimiter:
         """Wait until a request may be sent, and count it during the block. Blocks must not be nested."""
         with self._changed:
             self._changed.wait_for(lambda: concurrency.may_begin(self.pace, sent_bytes))
-            began_at = self._clock()
+            began_at = self.clock()
             self.pace = concurrency.record_start(self.pace, began_at, sent_bytes)
             at_once, outcome = self.pace.running, RequestOutcome()
         try:
@@ -60,7 +64,7 @@ class RequestLimiter:
             yield outcome
         finally:
             with self._changed:
-                now, state = self._clock(), self.pace
+                now, state = self.clock(), self.pace
                 if outcome.is_slow_down:
                     state = concurrency.record_slow_down(state, now, began_at, max(at_once, state.running))
                 state = concurrency.record_end(state, now, sent_bytes)
@@ -70,13 +74,26 @@ class RequestLimiter:
                 self._changed.notify_all()
             self._notify_watchers()
 
+    @contextmanager
+    def download_slot(self, chunk_bytes: int) -> Iterator[None]:
+        """Wait until another chunk may be downloaded. It is for a pool that does not have this store in `sources`."""
+        with self._changed:
+            self._changed.wait_for(lambda: self._downloads < concurrency.max_downloads(self.pace, chunk_bytes))
+            self._downloads += 1
+        try:
+            yield
+        finally:
+            with self._changed:
+                self._downloads -= 1
+                self._changed.notify_all()
+
     def _notify_watchers(self) -> None:
         for watcher in tuple(self.watchers):
             watcher()
 
 
 def limiters_of(*stores: ObjectStore) -> list[RequestLimiter]:
-    """Return the request limiters of these stores. A store without one counts as nearby."""
+    """Return the request limiters of these stores. A directory has none."""
     return [limiter for store in stores if isinstance(limiter := getattr(store, "line", None), RequestLimiter)]
 
 
@@ -88,15 +105,32 @@ def run_in_background(call: Callable[[], T]) -> Iterator[Future[T]]:
 
 
 class ChunkPool(Executor):
-    """Works on `least` chunks at once, each in a thread, or up to `most` if the stores' limiters (`lines`) measure a
-    high latency. Use it once, from one thread, in a `with` block, which waits for running calls."""
+    """Works on `least` chunks at once, each in a thread, and on up to `most` while that raises the throughput. Use it
+    once, from one thread, in a `with` block, which waits for running calls.
+
+    `lines` are the limiters of the stores; without any, the size is fixed. `sources` are those from which the chunks
+    are downloaded, by default all."""
 
     def __init__(
-        self, lines: Sequence[RequestLimiter], chunk_bytes: int, least: int, most: int, threads: int | None = None
+        self,
+        lines: Sequence[RequestLimiter],
+        chunk_bytes: int,
+        least: int,
+        most: int,
+        threads: int | None = None,
+        *,
+        sources: Sequence[RequestLimiter] | None = None,
     ) -> None:
         self.most = max(least, most)
+        self._least = least
+        self._chunk_bytes = chunk_bytes
         self._limiters = lines
-        self._limit = partial(concurrency.chunks_in_flight, chunk_bytes=chunk_bytes, least=least, most=most)
+        self._sources = lines if sources is None else sources
+        self._clock = lines[0].clock if lines else time.monotonic
+        proven_size = max((limiter.proven_bytes for limiter in lines), default=0) // chunk_bytes
+        self._window = open_window(max(least, min(most, proven_size)), self._clock())
+        self._start_times: deque[float] = deque()
+        """Of the chunks that `ahead` has in flight."""
         self._pool = ThreadPoolExecutor(threads or self.most, thread_name_prefix="chunk-")
         self._changed = threading.Condition()
         self._used_slots = 0
@@ -115,14 +149,21 @@ class ChunkPool(Executor):
         with self._changed:
             self._changed.wait_for(self._has_free_slot)
             self._used_slots += 1
+        on_done = partial(self._on_done, self._clock())
         future = self._pool.submit(call, *args, **kwargs)
-        future.add_done_callback(self._release_slot)
+        future.add_done_callback(on_done)
         return future
 
-    def _release_slot(self, future: Future[T]) -> None:
+    def _on_done(self, began_at: float, future: Future[T]) -> None:
+        if future.cancelled() or future.exception() is not None:
+            self.has_failed = True
+        self._release_slot(began_at)
+
+    def _release_slot(self, began_at: float) -> None:
         with self._changed:
             self._used_slots -= 1
-            self.has_failed |= future.cancelled() or future.exception() is not None
+            now = self._clock()
+            self._window = record_chunk(self._window, now, now - began_at, self._least, self._upper_bound())
             self._changed.notify()
 
     def ahead(
@@ -130,37 +171,49 @@ class ChunkPool(Executor):
     ) -> Generator[tuple[Item, Future[T] | None], None, None]:
         """Read ahead: yield each item with the finished future of its call, in order, while the next calls run. A
         result occupies its slot until the caller requests the next one."""
-        window: deque[tuple[Item, Future[T] | None]] = deque()
+        pending: deque[tuple[Item, Future[T] | None]] = deque()
 
         def is_next_ready() -> bool:
-            return bool(window) and (window[0][1] is None or window[0][1].done())
+            return bool(pending) and (pending[0][1] is None or pending[0][1].done())
 
         def can_start() -> bool:
-            return self._has_free_slot() and len(window) < MAX_PENDING_RESULTS
+            return self._has_free_slot() and len(pending) < MAX_PENDING_RESULTS
 
         rest, has_more = iter(reads), True
-        while has_more or window:
+        while has_more or pending:
             with self._changed:
                 while not ((starts := has_more and can_start()) or is_next_ready()):
                     self._changed.wait()
             # Start requests before yielding, so that they run while the caller works.
             if not starts:
-                is_chunk = window[0][1] is not None
-                yield window.popleft()
-                self._used_slots -= is_chunk
+                is_chunk = pending[0][1] is not None
+                yield pending.popleft()
+                if is_chunk:
+                    self._release_slot(self._start_times.popleft())
             elif (read := next(rest, None)) is None:
                 has_more = False
             else:
-                window.append((read[0], read[1] and self._start(read[1])))
+                pending.append((read[0], read[1] and self._start(read[1])))
 
     def _start(self, call: Callable[[], T]) -> Future[T]:
         self._used_slots += 1
+        self._start_times.append(self._clock())
         future = self._pool.submit(call)
         future.add_done_callback(lambda _: self._wake())
         return future
 
     def _has_free_slot(self) -> bool:
-        return self._used_slots < self._limit([limiter.pace for limiter in self._limiters])
+        return self._used_slots < self.size
+
+    @property
+    def size(self) -> int:
+        """The number of chunks that may be in flight now."""
+        return min(self._window.size, self._upper_bound())
+
+    def _upper_bound(self) -> int:
+        requests = sum(limiter.pace.allowed for limiter in self._limiters)
+        downloads = [concurrency.max_downloads(limiter.pace, self._chunk_bytes) for limiter in self._sources]
+        return max(self._least, min(self.most, self._least + requests, *downloads))
 
     def _wake(self) -> None:
         with self._changed:
@@ -170,3 +223,4 @@ class ChunkPool(Executor):
         self._pool.shutdown(cancel_futures=kind is not None)
         for limiter in self._limiters:
             limiter.watchers.remove(self._wake)
+            limiter.proven_bytes = self._window.proven_size * self._chunk_bytes

@@ -11,7 +11,6 @@ objects that can be repaired (`bank.maintenance.repair`) are reported as defects
 from __future__ import annotations
 
 import logging
-import os
 from collections import defaultdict, deque
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor, Future
@@ -38,7 +37,7 @@ from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, RangeSet, put_report
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.concurrency import MAX_POOL_CHUNKS
+from cinderbank.bank.store.concurrency import max_pool_chunks
 from cinderbank.bank.store.interface import (
     ARCHIVED_REASON,
     DataWithheld,
@@ -47,6 +46,7 @@ from cinderbank.bank.store.interface import (
     run_parallel,
 )
 from cinderbank.bank.store.parallel import ChunkPool
+from cinderbank.bank.store.resources import usable_cores
 from cinderbank.bank.verify.lock_check import LockCheck
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, VolumeId
@@ -146,7 +146,7 @@ MIN_CHUNKS_FOR_LOST_KEY = 2
 """When at least this many chunks name a missing data key, the key was lost. A single chunk may be damaged instead: one
 changed bit in its header names another key, which may never have existed."""
 
-NEARBY_PARALLEL_READS = max(4, min(8, os.cpu_count() or 1))
+NEARBY_PARALLEL_READS = max(4, min(8, usable_cores()))
 READ_AHEAD_BACKUPS = 8
 """Backups that are opened while another is checked, so that the check does not wait for each small object."""
 INDEX_AHEAD_BYTES = 2 << 20
@@ -290,7 +290,7 @@ class BackupCheck:
             is_due |= all(self._checker.plan.is_sampled(each.ref, each.number) for each in objects)
         assembles = is_due and index != self._last_unreadable and shared.put_together.add(last, index)
         if wanted := [each for each in packs if assembles or each in self._new_packs] + [full] * assembles:
-            while self._pending and (self._pending[0][-1].done() or len(self._pending) >= 2 * MAX_POOL_CHUNKS):
+            while self._pending and (self._pending[0][-1].done() or len(self._pending) >= 2 * max_pool_chunks()):
                 self._record_read(*self._pending.popleft())
             self._pending.append((entry, wanted, sizes, self._pool.submit(self._read_objects, entry, wanted)))
 

@@ -23,7 +23,6 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import Manifest, SourceHash
 from cinderbank.bank.metadata.keyring import BackupKeys
-from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
 from cinderbank.bank.store.interface import Buffer
 from cinderbank.bank.store.parallel import run_in_background
 from cinderbank.errors import DataCorrupt, InvalidSpec, Retryable, Unsupported
@@ -108,10 +107,8 @@ def _require_matching_encryption(device: Device, reader: BackupReader) -> None:
 
 
 def device_limits(chunk_bytes: int, cores: int | None = None) -> TransferLimits:
-    """Return the limits for a device. Without the OpenStack SDK, its job has memory for more compute threads than that
-    of an image: six with chunks of 4 MiB. Eight took 201 MiB (tests/unit/transfer/test_memory.py)."""
-    limits, cores = limits_for(chunk_bytes), cores or len(os.sched_getaffinity(0))
-    return limits._replace(computing=min(cores, limits.in_flight, IN_FLIGHT_BYTES // chunk_bytes))
+    """Return the limits for a device, which are those of every transport."""
+    return limits_for(chunk_bytes, cores)
 
 
 class BlockDevice:

@@ -15,13 +15,16 @@ from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import ALLOCATION_BITS, Entry, allocation_map
 from cinderbank.bank.store.interface import Buffer
 from cinderbank.bank.store.parallel import MAX_PENDING_RESULTS
+from cinderbank.bank.store.resources import scale_to_budget
 from cinderbank.errors import DataCorrupt
 from cinderbank.facts import LostRanges
 from cinderbank.transfer.image_writer import RangeCollector
-from cinderbank.transfer.pipeline import limits_for
+from cinderbank.transfer.pipeline import MAX_CHUNKS_IN_FLIGHT, limits_for, max_disk_accesses
 from cinderbank.transfer.progress import ProgressMeter
 
 ALL_ALLOCATED = (1 << ALLOCATION_BITS) - 1
+_SCAN_BYTES = 64 << 20
+"""A pass that mostly reads the disk starts with this much in flight. Ceph is a quarter faster than with 24 MiB."""
 
 
 class ChunkDisk(Protocol):
@@ -47,21 +50,30 @@ def part_ranges(parts: int, chunk_bytes: int) -> Iterator[tuple[int, int]]:
         yield run.start() * part_bytes, run.end() * part_bytes
 
 
+def _scan_chunks(chunk_bytes: int) -> int:
+    return min(MAX_CHUNKS_IN_FLIGHT, _SCAN_BYTES // chunk_bytes)
+
+
+def scan_slots(chunk_bytes: int) -> threading.Semaphore:
+    """Return the slots for the reads of a pass that mostly reads the disk."""
+    return threading.Semaphore(scale_to_budget(_scan_chunks(chunk_bytes)))
+
+
 def write_disk(
     reader: BackupReader, disk: ChunkDisk, size_bytes: int, meter: ProgressMeter, *, salvage: bool, resumes: bool
 ) -> LostRanges | None:
     """Write the backup, then zeros up to `size_bytes`, and flush. Idempotent. With `resumes`, a chunk that the disk
     already has is not fetched. With `salvage`, lost data becomes zeros, and its ranges are returned."""
     geometry, digest = reader.geometry, reader.envelope().digest
-    # Each access takes a buffer, and many chunks may arrive at once.
-    slots = threading.Semaphore(limits_for(geometry.chunk_bytes).in_flight)
+    slots = threading.Semaphore(max_disk_accesses(geometry.chunk_bytes))
 
     def write(index: int, entry: Entry | None) -> bool:
         """Write one chunk, and return True if its data is lost."""
         plain: Buffer = b""
         parts, is_lost = 0 if entry is None else entry.allocation, entry is None
         if resumes or not (disk.starts_as_zeros or parts == ALL_ALLOCATED):
-            on_disk = disk.read(index)
+            with slots:
+                on_disk = disk.read(index)
             if resumes and entry is not None and not entry.is_hole and digest(on_disk) == entry.hash:
                 return False
             parts |= allocation_map(on_disk)
@@ -79,7 +91,8 @@ def write_disk(
         return is_lost
 
     entries = reader.entries_left() if salvage else reader.entries()
-    lost = _collect_ranges(write, entries, reader, meter, skips_holes=disk.starts_as_zeros)
+    results = map_chunks(write, enumerate(entries), reader, skips_holes=disk.starts_as_zeros)
+    lost = _collect_ranges(results, reader, meter)
     tail = range(geometry.chunk_count, -(-size_bytes // geometry.chunk_bytes))
     for _ in tail if disk.starts_as_zeros else map_chunks(write, ((index, None) for index in tail), reader):
         meter.add(geometry.chunk_bytes, zero=geometry.chunk_bytes)
@@ -90,32 +103,30 @@ def write_disk(
 def compare_disk(reader: BackupReader, disk: ChunkDisk, meter: ProgressMeter) -> LostRanges | None:
     """Return the chunks of the disk that differ from the backup's index. Raises what the disk and the reader raise."""
     geometry, digest = reader.geometry, reader.envelope().digest
+    slots = scan_slots(geometry.chunk_bytes)
 
     def differs(index: int, entry: Entry | None) -> bool:
-        on_disk = disk.read(index, geometry.chunk_length(index))
+        with slots:
+            on_disk = disk.read(index, geometry.chunk_length(index))
         return (
             bool(np.frombuffer(on_disk, np.uint8).max())
             if entry is None or entry.is_hole
             else digest(on_disk) != entry.hash
         )
 
-    return _collect_ranges(differs, reader.entries(), reader, meter)
+    results = map_chunks(differs, enumerate(reader.entries()), reader, is_scan=True)
+    return _collect_ranges(results, reader, meter)
 
 
 ChunkTask = Callable[[int, Entry | None], bool]
 
 
 def _collect_ranges(
-    work: ChunkTask,
-    entries: Iterable[Entry | None],
-    reader: BackupReader,
-    meter: ProgressMeter,
-    *,
-    skips_holes: bool = False,
+    results: Iterable[tuple[Entry | None, bool]], reader: BackupReader, meter: ProgressMeter
 ) -> LostRanges | None:
-    """Run `work` on every chunk, report progress, and return the byte ranges for which it returned True."""
+    """Report the progress of `map_chunks` over all chunks, and return the byte ranges whose result is True."""
     ranges = RangeCollector()
-    for index, (entry, is_marked) in enumerate(map_chunks(work, enumerate(entries), reader, skips_holes=skips_holes)):
+    for index, (entry, is_marked) in enumerate(results):
         length = reader.geometry.chunk_length(index)
         meter.add(length, zero=length if entry is None or entry.is_hole else 0)
         ranges.add(length, is_marked)
@@ -123,14 +134,20 @@ def _collect_ranges(
 
 
 def map_chunks(
-    work: ChunkTask, chunks: Iterable[tuple[int, Entry | None]], reader: BackupReader, *, skips_holes: bool = False
+    work: ChunkTask,
+    chunks: Iterable[tuple[int, Entry | None]],
+    reader: BackupReader,
+    *,
+    skips_holes: bool = False,
+    is_scan: bool = False,
 ) -> Iterator[tuple[Entry | None, bool]]:
-    """Run `work` on the chunks in parallel, and yield each entry and result in order. No thread outlives an error."""
+    """Run `work` on the chunks in parallel, and yield each entry and result in order. No thread outlives an error.
+    With `is_scan`, `work` mostly reads the disk, and must take `reader.download_slot` for anything that it fetches."""
     chunk_bytes, waiting = reader.geometry.chunk_bytes, deque[tuple[Entry | None, Future[bool]]]()
-    min_chunks = limits_for(chunk_bytes).in_flight
+    min_chunks = _scan_chunks(chunk_bytes) if is_scan else limits_for(chunk_bytes).in_flight
     skipped: Future[bool] = Future()
     skipped.set_result(False)
-    with reader.flight(min_chunks, reserved_bytes=min_chunks * chunk_bytes) as pool:
+    with reader.flight(min_chunks, max_disk_accesses(chunk_bytes) * chunk_bytes, downloads=not is_scan) as pool:
         for index, entry in chunks:
             is_skipped = skips_holes and entry is not None and entry.is_hole
             waiting.append((entry, skipped if is_skipped else pool.submit(work, index, entry)))

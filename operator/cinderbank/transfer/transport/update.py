@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 from itertools import count, repeat
 
 import numpy as np
@@ -12,18 +11,19 @@ import numpy as np
 from cinderbank.bank.data.difference import are_comparable
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.index import Entry, allocation_map, hole_entry
-from cinderbank.bank.format.patch import apply_patches
+from cinderbank.bank.format.patch import Patch, apply_patches
 from cinderbank.bank.store.interface import Buffer
+from cinderbank.bank.store.resources import scale_to_budget
 from cinderbank.errors import DataCorrupt
 from cinderbank.facts import StandbyUpdateResult
-from cinderbank.transfer.pipeline import limits_for
+from cinderbank.transfer.pipeline import max_disk_accesses
 from cinderbank.transfer.progress import ProgressMeter
-from cinderbank.transfer.transport.disk import ChunkDisk, map_chunks
+from cinderbank.transfer.transport.disk import ChunkDisk, map_chunks, scan_slots
 
 SAMPLE_STRIDE = 31
 """Each update also compares every 31st unchanged chunk. It is a prime, so samples at any fixed distance cover them all."""
 _COMPUTING_BYTES = 8 << 20
-"""The total size of the chunks that are patched at once. Each needs up to three more buffers."""
+"""The total size of the chunks that are patched at once, with the default budget. Each needs three more buffers."""
 
 
 class DiskUpdate:
@@ -35,8 +35,11 @@ class DiskUpdate:
         self.reader, self.meter = reader, meter
         self._base, self._sample = base if base and are_comparable(reader, base) else None, sample
         self._digest = reader.envelope().digest
-        self._patch_slots = threading.Semaphore(max(1, _COMPUTING_BYTES // reader.geometry.chunk_bytes))
-        self._disk_slots = threading.Semaphore(limits_for(reader.geometry.chunk_bytes).in_flight)
+        self._patch_slots = threading.Semaphore(
+            max(1, scale_to_budget(_COMPUTING_BYTES) // reader.geometry.chunk_bytes)
+        )
+        self._read_slots = scan_slots(reader.geometry.chunk_bytes)
+        self._write_slots = threading.Semaphore(max_disk_accesses(reader.geometry.chunk_bytes))
 
     @property
     def is_empty(self) -> bool:
@@ -78,7 +81,7 @@ class DiskUpdate:
         def work(index: int, new: Entry | None) -> bool:
             return self._update_chunk(disk, new or hole_entry(index), old_entries.pop(index))
 
-        return sum(is_foreign for _, is_foreign in map_chunks(work, to_compare(), self.reader))
+        return sum(is_foreign for _, is_foreign in map_chunks(work, to_compare(), self.reader, is_scan=True))
 
     def _new_entries(self) -> Iterator[Entry]:
         yield from self.reader.entries()
@@ -92,22 +95,21 @@ class DiskUpdate:
 
     def _update_chunk(self, disk: ChunkDisk, new: Entry, old: Entry | None) -> bool:
         """Make one chunk of the disk match `new`. Return True if `old` is known and the chunk matched neither."""
-        chunk_bytes, plain = self.reader.geometry.chunk_bytes, None
-        with self._disk_slots:
+        chunk_bytes = self.reader.geometry.chunk_bytes
+        with self._read_slots:
             on_disk = disk.read(new.index)
             if self._matches(on_disk, new, self.reader):
                 self.meter.add(chunk_bytes, reused=chunk_bytes)
                 return False
             is_old = old is not None and self._base is not None and self._matches(on_disk, old, self._base)
             parts = allocation_map(on_disk)
-            if parts and new.packs:
-                with self._patch_slots:
-                    if (plain := self._try_patch(on_disk, new, old if is_old else None)) is not None:
-                        disk.write(new.index, plain, _differing_parts(on_disk, plain))
-            del on_disk
-        if plain is None:
-            plain = b"" if new.is_hole else self.reader.read_chunk(new)
-            with self._disk_slots:
+        # Downloads hold no slot of the disk, so that all chunks in flight can wait for the store at once.
+        patches = self._fetch_missing_patches(new, old if is_old else None) if parts and new.packs else []
+        is_patched = bool(patches) and self._try_patch(disk, on_disk, new, patches)
+        del on_disk, patches
+        if not is_patched:
+            plain = b"" if new.is_hole else self._fetch_chunk(new)
+            with self._write_slots:
                 disk.write(new.index, plain, parts | new.allocation)
         self.meter.add(chunk_bytes)
         return old is not None and not is_old
@@ -118,20 +120,36 @@ class DiskUpdate:
             return False
         return entry.is_hole or self._digest(on_disk[:length]) == entry.hash
 
-    def _try_patch(self, on_disk: memoryview, new: Entry, old: Entry | None) -> Buffer | None:
-        """Return `on_disk` with its missing patches if that matches `new`, else None. Patches are idempotent."""
-        reader = self.reader
-        full, *packs = reader.manifest.objects(new)
+    def _fetch_chunk(self, entry: Entry) -> Buffer:
+        with self.reader.download_slot():
+            return self.reader.read_chunk(entry)
+
+    def _fetch_missing_patches(self, new: Entry, old: Entry | None) -> list[Patch]:
+        """Return the patches of `new` that `old` lacks, or all without `old`. Empty if patches cannot lead to `new`."""
+        full, *packs = self.reader.manifest.objects(new)
         if old is not None and self._base is not None:
             applied = self._base.manifest.objects(old)
             packs = [each for each in packs if each not in applied] if applied[0] == full else []
-        with suppress(DataCorrupt):  # the fallback, which reads the full chunk, reports the damage
-            if patches := reader.read_patches(new, packs):
-                plain = apply_patches(
-                    reader.envelope(), on_disk[: reader.geometry.chunk_length(new.index)], patches, full.key
-                )
-                return plain if self._digest(plain) == new.hash else None
-        return None
+        try:
+            with self.reader.download_slot():
+                return self.reader.read_patches(new, packs)
+        except DataCorrupt:  # the fallback, which reads the full chunk, reports the damage
+            return []
+
+    def _try_patch(self, disk: ChunkDisk, on_disk: memoryview, new: Entry, patches: list[Patch]) -> bool:
+        """Write the patched chunk and return True, if it matches `new`. Patches are idempotent."""
+        reader = self.reader
+        key = reader.manifest.objects(new)[0].key
+        length = reader.geometry.chunk_length(new.index)
+        with self._patch_slots, self._write_slots:
+            try:
+                plain = apply_patches(reader.envelope(), on_disk[:length], patches, key)
+            except DataCorrupt:  # the fallback reports this too
+                return False
+            if self._digest(plain) != new.hash:
+                return False
+            disk.write(new.index, plain, _differing_parts(on_disk, plain))
+        return True
 
 
 def _differing_parts(on_disk: memoryview, plain: Buffer) -> int:

@@ -1,4 +1,4 @@
-"""Tests how many chunks are in flight, on simulated lines with a clock of their own."""
+"""Tests the bounds for requests and for reading ahead, on simulated lines with a clock of their own."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from math import inf
 
 import pytest
 
-from cinderbank.bank.store import concurrency
+from cinderbank.bank.store import concurrency, resources
 
 MIB = 1 << 20
 CHUNK, LEAST, MOST = 4 * MIB, 6, 48
@@ -73,20 +73,11 @@ class Restore:
         self.waiting, self.delivered = self.waiting - taken, self.delivered + taken
 
 
-@pytest.mark.parametrize("line", [MIB, 100 * MIB, inf])
-def test_a_store_nearby_gets_no_more_however_slow_it_is(line: float) -> None:
-    assert Restore(0.002, line).run(10)[0] == LEAST
-
-
 def test_a_distant_store_gets_all_with_its_first_answers() -> None:
     restore = Restore(FAR)
     assert restore.run(4 * FAR)[0] == LEAST
     assert restore.run(2 * FAR)[0] == MOST
     assert restore.run(5)[1] > 32 * CHUNK / (5 * FAR)
-
-
-def test_a_store_at_half_a_distance_gets_some_more() -> None:
-    assert LEAST < Restore(0.020).run(3)[0] < MOST / 2
 
 
 @pytest.mark.parametrize(("mib", "fewer"), [(4, 7), (40, 15), (100, 26)])
@@ -103,10 +94,6 @@ def test_on_a_thin_line_no_request_ends_later_than_it_must(line: int) -> None:
     restore = Restore(FAR, line, step=0.5)
     restore.run(2000)
     assert 0 < restore.longest < max(1.1 * LEAST * CHUNK / line, 3 * concurrency.MAX_DRAIN_SECONDS)
-
-
-def test_a_bandwidth_that_few_chunks_fill_takes_no_more() -> None:
-    assert Restore(FAR, 2 * MIB, known=concurrency.initial_state(None, 2 * MIB), step=0.1).run(100)[0] == LEAST
 
 
 def test_slow_down_finds_what_the_store_takes_and_is_forgotten() -> None:
@@ -143,4 +130,4 @@ def test_a_fast_source_cannot_flood_a_target_of_which_nothing_is_known() -> None
 def test_chunks_of_any_size_fit(chunk_mib: int) -> None:
     most = concurrency.max_chunks_in_memory(chunk_mib * MIB, 32 * MIB)
     assert 10 <= most <= concurrency.MAX_POOL_CHUNKS
-    assert (most * chunk_mib + 32) * MIB <= concurrency.MAX_BUFFER_BYTES
+    assert (most * chunk_mib + 32) * MIB <= resources.MAX_BUFFER_BYTES
