@@ -39,6 +39,7 @@ from tests.bench import (
     standby,
     text,
     transports,
+    wide,
 )
 from tests.bench.bench import Bench
 from tests.bench.ground import ground
@@ -55,6 +56,7 @@ RUN: dict[str, Callable[[Bench, Any], None]] = {
     "locks": locks.run,
     "files": files.run,
     "far": far.run,
+    "wide": wide.run,
     "fleet": fleet.run,
     "peers": peers.run,
     "ceph": ceph.run,

@@ -1,4 +1,4 @@
-"""cinderbank, restic and rclone as commands that back up a disk that is a file, for the parts `far` and `nights`.
+"""cinderbank, restic and rclone as commands that back up a disk that is a file, for the parts that need no rig.
 
 Each method does at once what is not to be measured, and returns the shell command that is. A restore ends with a flush.
 """
@@ -11,11 +11,13 @@ import os
 import subprocess
 import sys
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from shlex import quote
 
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES
 from cinderbank.bank.format.crypto import parse_kek
 from cinderbank.cli.bank_config.file import open_backup
@@ -102,11 +104,17 @@ class Own(DiskTool):
             keks.append(parse_kek(key, "the bench's key"))
         self._bank_file = self._write("bank.yaml", json.dumps(described))
         keys = S3Credentials(*store.keys.values())
-        there, near = (S3Location(each.endpoint, BUCKET, self.prefix) for each in (store, beside))
+        there = S3Location(store.endpoint, BUCKET, self.prefix)
+        near = S3Location(beside.endpoint, BUCKET, self.prefix, ca_file=beside.ca_file and str(beside.ca_file))
+        authorities = store.ca_file and store.ca_file.read_bytes()
         patches = False if name == names.OWN_WITHOUT_PATCHES else None
-        self._access = BankConfig(there, keys, SITE, keks=tuple(keks), patches=patches)
+        self.access = BankConfig(there, keys, SITE, authorities=authorities, keks=tuple(keks), patches=patches)
         self._bank = StoredBank(S3Store(near, keys), SITE, keks=keks, patches=patches)
         self._mint = UlidGenerator(SystemClock())
+
+    def connect_to(self, store: LocalStore) -> None:
+        """Let the next Jobs reach the same store at another address."""
+        self.access = replace(self.access, location=S3Location(store.endpoint, BUCKET, self.prefix))
 
     def backup(self) -> str:
         self._backup_id = self._mint.mint_backup_id()
@@ -134,10 +142,13 @@ class Own(DiskTool):
 
     def patched_chunks(self) -> int:
         """Of the last backup."""
-        return sum(bool(each.packs) for each in open_backup(self._bank, self._backup_id, SITE).entries())
+        return sum(bool(each.packs) for each in self.open_last().entries())
+
+    def open_last(self) -> BackupReader:
+        return open_backup(self._bank, self._backup_id, SITE)
 
     def _job(self, request: Request) -> str:
-        job = self._write("job.json", Job(request=request, access=JobAccess(self._access)).model_dump_json())
+        job = self._write("job.json", Job(request=request, access=JobAccess(self.access)).model_dump_json())
         # Its last event says why it failed.
         events = quote(str(self.folder / "events"))
         return f"({CINDERBANK} job {quote(str(job))} > {events}) || {{ tail -n 1 {events} >&2; false; }}"
@@ -172,14 +183,16 @@ class Restic(DiskTool):
 
 
 class Rclone(DiskTool):
-    """Copies the disk as files of the size of our chunks, 32 at once, and does nothing else: what the line can carry."""
+    """Copies the disk as files of the size of our chunks, many at once, and does nothing else: what the line can carry."""
 
     name = names.RCLONE_32
 
-    def __init__(self, store: LocalStore, disk: Path) -> None:
+    def __init__(self, store: LocalStore, disk: Path, transfers: int = 32) -> None:
         super().__init__(store, disk)
         program, self.version = _program(RCLONE)
-        self._copy = f"cd {quote(str(self.folder))} && {program} copy --transfers 32 --checkers 32"
+        self._copy = f"cd {quote(str(self.folder))} && {program} copy --transfers {transfers} --checkers 32"
+        if store.ca_file:
+            self._copy += f" --ca-cert {quote(str(store.ca_file))}"
         self._there = f"bench:{BUCKET}/{self.prefix}"
         remote = {"TYPE": "s3", "PROVIDER": "Minio", "ENV_AUTH": "true", "ENDPOINT": store.endpoint}
         settings = {f"RCLONE_CONFIG_BENCH_{name}": value for name, value in remote.items()}

@@ -29,7 +29,7 @@ def run(bench: Bench, _stage: object) -> None:
     """Through the relay once each, whatever `rounds` says: the line is the same every time."""
     with local_store() as near, relay(near.port, LINE) as port:
         far, disk = replace(near, port=port), near.folder / "disk"
-        _write_noise(disk, 512 if bench.options.quick else 2048)
+        write_noise(disk, 512 if bench.options.quick else 2048)
         tools: dict[str, Callable[[], DiskTool]] = {
             "own": lambda: Own(far, disk, near),
             "rclone": lambda: Rclone(far, disk),
@@ -53,10 +53,10 @@ def _first_backups(bench: Bench, disk: Path) -> None:
         for name in reversed(both) if turn % 2 else both:
             with local_store(in_memory=True) as near:
                 tool = Own(near, disk, near, name)
-                _measure(bench, tool, disk, Measurement(names.FULL, name, names.NEAR, turn), tool.backup())
+                measure_cold(bench, tool, disk, Measurement(names.FULL, name, names.NEAR, turn), tool.backup())
 
 
-def _write_noise(disk: Path, size_mib: int) -> None:
+def write_noise(disk: Path, size_mib: int) -> None:
     chance = np.random.default_rng(7)
     with open(disk, "wb") as file:
         file.writelines(chance.bytes(MIB) for _ in range(size_mib))
@@ -64,7 +64,7 @@ def _write_noise(disk: Path, size_mib: int) -> None:
 
 def _turn(bench: Bench, tool: DiskTool, disk: Path) -> None:
     def measure(action: str, words: str) -> bool:
-        return _measure(bench, tool, disk, Measurement(action, tool.name, names.FAR), words)
+        return measure_cold(bench, tool, disk, Measurement(action, tool.name, names.FAR), words)
 
     def fetch(action: str, words: str) -> None:
         if measure(action, words):
@@ -81,7 +81,7 @@ def _turn(bench: Bench, tool: DiskTool, disk: Path) -> None:
         fetch(names.EXPORT, tool.export())
 
 
-def _measure(bench: Bench, tool: DiskTool, disk: Path, about: Measurement, words: str) -> bool:
+def measure_cold(bench: Bench, tool: DiskTool, disk: Path, about: Measurement, words: str) -> bool:
     """No tool pays for what the last one has written, and none reads from the page cache: a Job cannot."""
     os.sync()
     for path in (disk, *tool.folder.glob("pieces/*")):

@@ -25,6 +25,9 @@ class Ratio:
     case: str
     peer: str
     own: str = names.OWN
+    peer_case: str | None = None
+    """The peer's case, if it is not ours."""
+    what: str = "seconds"
 
 
 _TRANSPORTS = (
@@ -83,6 +86,18 @@ RATIOS: dict[str, Ratio] = {
     "far_restore_vs_rclone": Ratio("far", names.RESTORE, names.FAR, names.RCLONE_32),
     "far_backup_vs_restic": Ratio("far", names.FULL, names.FAR, names.RESTIC, names.OWN_ENCRYPTED),
     "far_restore_vs_restic": Ratio("far", names.RESTORE, names.FAR, names.RESTIC, names.OWN_ENCRYPTED),
+    **{
+        f"wide_{action}{name}": Ratio("wide", action, case, peer, peer_case=peer_case, what=what)
+        for action in (names.FULL, names.RESTORE)
+        for name, case, peer, peer_case, what in (
+            ("_vs_0_5_0", names.CHART_MEMORY, names.BASELINE, None, "seconds"),
+            ("_vs_rclone", names.CHART_MEMORY, names.RCLONE_SAME_MEMORY, None, "seconds"),
+            ("_4x_memory_vs_0_5_0", names.MORE_MEMORY, names.BASELINE, names.CHART_MEMORY, "seconds"),
+            ("_4x_memory_vs_1x", names.MORE_MEMORY, names.OWN, names.CHART_MEMORY, "seconds"),
+            ("_4x_memory_vs_rclone", names.MORE_MEMORY, names.RCLONE_SAME_MEMORY, None, "seconds"),
+            ("_nearby_cpu_vs_0_5_0", names.NEAR, names.BASELINE, None, "mover_cpu_seconds"),
+        )
+    },
     # The one of the volume that most volumes are like.
     "incremental_unchanged_vs_cinder_backup": Ratio("peers", names.INCREMENTAL, "sparse", names.ZLIB),
     **{
@@ -140,6 +155,9 @@ def _figures() -> dict[str, Figure]:
         PEAK_RSS: partial(_peak_rss, "memory"),
         "night_job_peak_rss_mib": partial(_peak_rss, "nights"),
         "far_job_peak_rss_mib": partial(_peak_rss, "far"),
+        "wide_peak_rss_mib": partial(_peak_rss, "wide", case=names.CHART_MEMORY),
+        "wide_4x_memory_peak_rss_mib": partial(_peak_rss, "wide", case=names.MORE_MEMORY),
+        "wide_nearby_peak_rss_mib": partial(_peak_rss, "wide", case=names.NEAR),
         "import_peak_rss_mib": partial(_peak_rss, "import"),
         "ceph_job_peak_rss_mib": partial(_of_ceph, is_empty=False),
         "ceph_empty_job_peak_rss_mib": partial(_of_ceph, is_empty=True),
@@ -457,21 +475,23 @@ def _ratio(ratio: Ratio, results: Results) -> float | str:
         return NOT_RUN.format(ratio.part)
     rows = results[ratio.part].measurements
     medians = []
-    for tool in (ratio.peer, ratio.own):
-        found = summary(rows, ratio.action, tool, ratio.case)
+    for tool, case in ((ratio.peer, ratio.peer_case or ratio.case), (ratio.own, ratio.case)):
+        found = summary(rows, ratio.action, tool, case, ratio.what)
         if found is None:
-            return why_missing(rows, ratio.action, tool, ratio.case)
+            return why_missing(rows, ratio.action, tool, case)
         medians.append(found.median)
     peer, own = medians
     return round(peer / own, DIGITS) if own > 0 else f"{ratio.own} took no time that can be seen"
 
 
-def _peak_rss(part: str, results: Results) -> float | str:
+def _peak_rss(part: str, results: Results, case: str | None = None) -> float | str:
     """Of our Jobs."""
     if part not in results:
         return NOT_RUN.format(part)
     no_jobs = (names.EXPORT, names.YEAR, names.YEAR_FIRST)
     rows = [row for row in results[part].measurements if row.tool.startswith(names.OWN) and row.action not in no_jobs]
+    if case:
+        rows = [row for row in rows if (row.tool, row.case) == (names.OWN, case)]
     for row in rows:
         if row.peak_mib is None:
             return f"{row.case}: {row.error or 'no peak was seen'}"

@@ -22,6 +22,7 @@ GROUPS = {
     "locks": (),
     "files": (),
     "far": (),
+    "wide": (),
     "fleet": ("openstack", "kubernetes", "s3", "peers"),
     "peers": ("openstack", "kubernetes", "s3", "peers"),
     "ceph": ("openstack", "kubernetes", "s3", "peers"),
@@ -46,12 +47,18 @@ IDLE = ("site-b.", "cluster-b.")
 
 @contextmanager
 def ground(options: Options) -> Iterator[Stage | None]:
-    """The stage with all that the parts need; None when they need none. A rig that was up before
-    stays up, with what was added to it; one of our own is ended, also after Ctrl-C."""
+    """The stage with all that the parts need; None when they need none."""
     groups = sorted({group for part in options.parts for group in GROUPS[part]})
     if not groups:
         yield None
         return
+    with stage_with(groups) as stage:
+        yield stage
+
+
+@contextmanager
+def stage_with(groups: list[str]) -> Iterator[Stage]:
+    """A rig that was up before stays up, with what was added to it; one of our own is ended, also after Ctrl-C."""
     was_up = _is_up()
     try:
         words = [word for group in groups for word in ("--only", group)]

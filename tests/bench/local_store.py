@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.bench.relay import LOOPBACK
-from tests.rig import conda, loopback
+from tests.rig import conda, loopback, pki
 from tests.rig.paths import cache
 from tests.rig.s3 import BUCKET, Store
 from tests.rig.s3_servers import MINIO, ROOT_KEYS
@@ -26,10 +26,13 @@ class LocalStore:
     port: int
     folder: Path
     """For the files of the tools. It is removed with the store."""
+    ca_file: Path | None = None
+    """Set if it uses TLS. `bucket`, `sizes` and `requests` need a store without."""
 
     @property
     def endpoint(self) -> str:
-        return f"http://{LOOPBACK}:{self.port}"
+        scheme = "https" if self.ca_file else "http"
+        return f"{scheme}://{LOOPBACK}:{self.port}"
 
     @property
     def keys(self) -> dict[str, str]:
@@ -54,7 +57,7 @@ class LocalStore:
 
 
 @contextmanager
-def local_store(*, in_memory: bool = False) -> Iterator[LocalStore]:
+def local_store(*, in_memory: bool = False, tls: bool = False) -> Iterator[LocalStore]:
     """An empty store with one bucket."""
     minio = conda.install(conda.MINIO, cache()) / "minio"
     with socket.create_server((LOOPBACK, 0)) as probe:
@@ -69,10 +72,21 @@ def local_store(*, in_memory: bool = False) -> Iterator[LocalStore]:
             "HOME": folder,
         }
         words = [str(minio), "server", "--quiet", "--address", f"{LOOPBACK}:{port}", f"{folder}/minio"]
+        ca_file = _make_certificate(Path(folder)) if tls else None
         with subprocess.Popen(words, env=settings, stdout=subprocess.DEVNULL) as server:
             try:
-                found = LocalStore(port, Path(folder))
-                Store(MINIO, found.endpoint).make_bucket(BUCKET)
+                found = LocalStore(port, Path(folder), ca_file)
+                Store(MINIO, found.endpoint, ca_file=ca_file).make_bucket(BUCKET)
                 yield found
             finally:
                 server.kill()
+
+
+def _make_certificate(home: Path) -> Path:
+    """Put a certificate where MinIO looks for one, and return the file of its authority."""
+    keys = pki.make_authority(home / "pki", [pki.Certificate("s3", "/CN=s3", f"IP:{LOOPBACK}")])
+    folder = home / ".minio/certs"
+    folder.mkdir(parents=True)
+    (keys / "s3.crt").rename(folder / "public.crt")
+    (keys / "s3.key").rename(folder / "private.key")
+    return keys / "ca.crt"

@@ -50,6 +50,12 @@ CHECK, EXPORT = "full check", "export"
 FAR, NEAR = "80 ms", "loopback"
 """The cases of part `far`."""
 
+CHART_MEMORY, MORE_MEMORY = "the chart's", "four times"
+MEMORY_FACTORS = {CHART_MEMORY: 1, MORE_MEMORY: 4}
+"""The cases of part `wide`, beside NEAR."""
+RCLONE_SAME_MEMORY = "rclone with the same memory"
+RESTORE_LAYERS, COPY_IN_POD = "restore with eight layers of patches", "copy of that backup, in a Pod"
+
 WORKLOADS = ("pg_light", "pg_zipf", "pg_heavy", "system", "deleted", "trimmed")
 PG_LIGHT, PG_ZIPF, PG_HEAVY, SYSTEM, DELETED, TRIMMED = WORKLOADS
 """The cases of part `nights`. The `round` of a measurement is its night; night 0 has the first backup."""

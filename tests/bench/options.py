@@ -10,12 +10,13 @@ from pathlib import Path
 from tests.bench.names import CEPH_CASES, WORKLOADS
 
 PARTS = (
-    "headline", "nights", "locks", "files", "far", "fleet", "peers", "ceph", "transports", "standby", "delta", "path",
+    "headline", "nights", "locks", "files", "far", "wide",
+    "fleet", "peers", "ceph", "transports", "standby", "delta", "path",
     "import", "text", "growth", "memory", "policies", "backups", "jobs", "cluster", "search", "page",
 )  # fmt: skip
 """In the order in which they run."""
 
-ONLY = (*WORKLOADS, "own", "encrypted", "rclone", "restic", "first", *CEPH_CASES)
+ONLY = (*WORKLOADS, "own", "encrypted", "rclone", "restic", "first", "baseline", "nearby", "layers", "pod", *CEPH_CASES)
 REPORT = "report"
 ROUNDS, CEPH_ROUNDS = 2, 3
 WITH_MORE_ROUNDS = ("ceph", "standby", "delta", "text")
@@ -28,7 +29,7 @@ class Options:
     rounds: int
     quick: bool
     only: tuple[str, ...] = ()
-    """Workloads of `nights`, tools of `far`, or cases of `ceph`; none for all."""
+    """Workloads of `nights`, tools of `far`, sections of `wide`, or cases of `ceph`; none for all."""
     into: Path | None = None
     """The folder of the report, if it is not the usual one."""
     has_default_rounds: bool = field(default=False, compare=False)
@@ -53,7 +54,11 @@ def parse(words: Sequence[str]) -> Options:
         help=f"repetitions (default {ROUNDS}; {', '.join(WITH_MORE_ROUNDS)} {CEPH_ROUNDS}; quick 1)",
     )
     parser.add_argument(
-        "--only", action="append", default=[], choices=ONLY, help="a workload of nights, a tool of far, a case of ceph"
+        "--only",
+        action="append",
+        default=[],
+        choices=ONLY,
+        help="a workload of nights, a tool of far, a section of wide, a case of ceph",
     )
     parser.add_argument("--into", type=Path, metavar="FOLDER", help="write the report there, and leave docs/ alone")
     parser.add_argument(

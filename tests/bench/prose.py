@@ -226,6 +226,21 @@ A full check takes {check} s, and an export takes {export} s. No cinderbank oper
 Without the proxy and with an in-memory store, a first backup takes {with_patches} s, or {without_patches} s with
 `patches: false`. These two figures are medians of alternating runs.
 """,
+    "wide": """
+## Object store that limits each connection
+
+A proxy before an in-memory MinIO with TLS limits each connection to 1 MiB/s, and passes small requests at once. A Job
+transfers 2 GiB of random data between a file and an encrypted bank, or 768 MiB with patches. It has the chart's memory
+(a request of 256 MiB and a limit of 512 MiB) or four times as much. Release 0.5.0 cannot use more memory. Its backup and
+restore run at the same time, because both only wait for the proxy. rclone copies 4 MiB files without encryption, 64 or
+192 at a time. Each figure is from one run.
+
+{limited}
+
+Without the proxy, these are the medians and the highest peaks of ten alternating runs with 1 GiB:
+
+{nearby}
+""",
     "path": """
 ## The data path alone
 

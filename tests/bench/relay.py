@@ -1,4 +1,4 @@
-"""A TCP relay on loopback that behaves like a long line: `python -m tests.bench.relay PORT ROUND_TRIP_SECONDS WINDOW_BYTES`.
+"""A TCP relay on loopback that behaves like a long line: `python -m tests.bench.relay PORT FIELDS_OF_LINE...`.
 
 Bytes arrive half a round trip late, and their acknowledgement takes the other half. Each direction of a connection has
 at most one window of bytes that are not acknowledged. A new connection costs one round trip. There is no loss, no slow
@@ -26,6 +26,8 @@ LOOPBACK = "127.0.0.1"
 class Line(NamedTuple):
     round_trip_seconds: float
     window_bytes: int
+    bytes_per_second: int = 0
+    """If set, each connection is limited to this rate instead of being delayed."""
 
 
 @contextmanager
@@ -67,14 +69,30 @@ def _carry(source: socket.socket, sink: socket.socket, line: Line) -> None:
         sink.shutdown(socket.SHUT_WR)
 
 
+def _throttle(source: socket.socket, sink: socket.socket, line: Line) -> None:
+    """Like `_carry`, with a token bucket of one window, so that small requests pass at once."""
+    buffer = memoryview(bytearray(line.window_bytes))
+    burst_seconds = line.window_bytes / line.bytes_per_second
+    due_at = 0.0
+    with suppress(OSError):
+        while count := source.recv_into(buffer):
+            now = time.monotonic()
+            due_at = max(due_at, now - burst_seconds) + count / line.bytes_per_second
+            time.sleep(max(0.0, due_at - now))
+            sink.sendall(buffer[:count])
+    with suppress(OSError):
+        sink.shutdown(socket.SHUT_WR)
+
+
 def _connect(near: socket.socket, port: int, line: Line) -> None:
     time.sleep(line.round_trip_seconds)
     with suppress(OSError), near, socket.create_connection((LOOPBACK, port)) as far:
         for end in (near, far):
             end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        back = threading.Thread(target=_carry, args=(far, near, line), daemon=True)
+        carry = _throttle if line.bytes_per_second else _carry
+        back = threading.Thread(target=carry, args=(far, near, line), daemon=True)
         back.start()
-        _carry(near, far, line)
+        carry(near, far, line)
         back.join()
 
 
@@ -85,7 +103,7 @@ def _serve(listener: socket.socket, port: int, line: Line) -> None:
 
 if __name__ == "__main__":
     listening = socket.create_server((LOOPBACK, 0), backlog=512)
-    asked = (listening, int(sys.argv[1]), Line(float(sys.argv[2]), int(sys.argv[3])))
+    asked = (listening, int(sys.argv[1]), Line(float(sys.argv[2]), *map(int, sys.argv[3:])))
     threading.Thread(target=_serve, args=asked, daemon=True).start()
     print(listening.getsockname()[1], flush=True)
     sys.stdin.read()

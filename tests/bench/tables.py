@@ -315,6 +315,34 @@ def _far(rows: Rows) -> Blanks:
     }
 
 
+def _wide(rows: Rows) -> Blanks:
+    def peak(action: str, tool: str, case: str) -> str:
+        found = summary(rows, action, tool, case, "peak_mib")
+        return _number(found and found.most, 0)
+
+    def compared(own: float | None, peer: float | None) -> tuple[str, str]:
+        return _number(peer), _ratio(peer, own)
+
+    limited = []
+    actions = (names.FULL, names.RESTORE, names.RESTORE_LAYERS, names.COPY_IN_POD)
+    for action, case in product(actions, names.MEMORY_FACTORS):
+        own = _median(rows, action, names.OWN, case)
+        line = [action, case, _number(own), peak(action, names.OWN, case)]
+        line += compared(own, _median(rows, action, names.BASELINE, names.CHART_MEMORY))
+        line += compared(own, _median(rows, action, names.RCLONE_SAME_MEMORY, case))
+        limited.append([*line, peak(action, names.RCLONE_SAME_MEMORY, case)])
+    nearby = []
+    for action in (names.FULL, names.RESTORE):
+        own = _median(rows, action, names.OWN, names.NEAR, "mover_cpu_seconds")
+        earlier = _median(rows, action, names.BASELINE, names.NEAR, "mover_cpu_seconds")
+        nearby.append((action, _number(own), peak(action, names.OWN, names.NEAR), *compared(own, earlier)))
+    head = ("cinderbank", "peak MiB", "0.5.0", "ratio")
+    return {
+        "limited": table(("seconds", "memory", *head, "rclone", "ratio", "its peak MiB"), limited, texts=2),
+        "nearby": table(("CPU seconds", *head), nearby),
+    }
+
+
 def _path(rows: Rows) -> Blanks:
     lines = [
         (tool, *(_number(_median(rows, action, tool, names.RANDOM, what))
@@ -491,6 +519,7 @@ OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "delta": _delta,
     "text": _text,
     "far": _far,
+    "wide": _wide,
     "path": _path,
     "import": _import,
     "growth": lambda _: {},

@@ -52,14 +52,19 @@ def empty_cluster(stage: Stage) -> None:
     (devices if are_running(stage) else node).remove(stage.rig)
 
 
-def install(site: Site) -> dict[str, str]:
-    """Like `site.install`, but Jobs run the code of this tree. Returns the settings for `site.operator`."""
+def install_job_image(site: Site) -> None:
+    """Like `site.install`, but Jobs run the code of this tree, and no operator runs in the cluster."""
     site.install()
-    site.install_persistent_volumes()
     system = site.namespace(OPERATOR_NAMESPACE)
     system.run("scale", "deployment", "--all", "--replicas=0")
     change = {"template": {"spec": {"containers": [{"name": "job", "image": image.push(site.stage.rig)}]}}}
     system.run("patch", "podtemplate", TEMPLATE, "--patch", json.dumps(change))
+
+
+def install(site: Site) -> dict[str, str]:
+    """Like `install_job_image`, with the permissions for PVs. Returns the settings for `site.operator`."""
+    install_job_image(site)
+    site.install_persistent_volumes()
     auth_url = site.stage.rig.site(site.letter).auth_url
     return {"CINDERBANK_JOB_RUNNER": "kubernetes", "CINDERBANK_CSI_AUTH_URLS": auth_url}
 
