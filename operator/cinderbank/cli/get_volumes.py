@@ -143,7 +143,7 @@ def _check_ages(
     rows = [_with_verdict(row, verdicts.get(row["volumeID"])) for row in rows]
     overdue = [row for row in rows if row["overdue"]]
     problems = dict(listing.disks.gaps)
-    if not disks and not problems:  # such a check would pass forever
+    if not listing.disks.all and not problems:  # with the wrong credentials, the check would pass forever
         problems["volumes"] = _nothing_to_check(listing)
     for row in overdue:
         message = f"{_describe_disk(row)} {verdicts[row['volumeID']].why_overdue}"
@@ -159,9 +159,7 @@ def _check_ages(
 
 
 def _nothing_to_check(listing: _Listing) -> ObjectProblem:
-    if listing.disks.all:
-        cause = "--exclude leaves no volume and no root disk"
-    elif listing.project:
+    if listing.project:
         cause = f"there is no volume and no root disk in {listing.project.whereabouts}; check the credentials"
     else:
         cause = "the namespace has no bound Cinder PVC; check --namespace"
