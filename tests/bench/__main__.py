@@ -34,6 +34,7 @@ from tests.bench import (
     path,
     peers,
     policies,
+    recovery,
     report,
     search,
     standby,
@@ -72,6 +73,7 @@ RUN: dict[str, Callable[[Bench, Any], None]] = {
     "backups": backups.run,
     "jobs": jobs.run,
     "cluster": cluster.run,
+    "recovery": recovery.run,
     "search": search.run,
     "page": page.run,
 }

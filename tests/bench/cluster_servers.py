@@ -1,4 +1,4 @@
-"""The servers of part `cluster`. They count requests, and use as little of the machine as possible."""
+"""The servers of parts `cluster` and `recovery`. They count requests, and use as little of the machine as possible."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import threading
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cached_property
 from pathlib import Path
@@ -18,18 +19,22 @@ import urllib3
 from cinderbank.bank.store.interface import Body, ListingRow
 from cinderbank.kube.jobs import TEMPLATE
 from tests.bench import names
-from tests.bench.forked_job import JOB_USER_AGENT, ForkedJob
+from tests.bench.forked_job import JOB_USER_AGENT, ForkServer
+from tests.bench.versions import Version
 from tests.fakes import s3_server
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.small_cloud import RestoringCloud
 from tests.rig.cluster import ApiError, Cluster
 from tests.stage import stand_in_node
-from tests.stage.operator_process import ROOT
 from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE
 from tests.ui.api_server import api_server
 from tests.unit.openstack.cloud import PROJECT, Answer, Request, Reset, Silence
 
 OPERATOR_USER = f"system:serviceaccount:{OPERATOR_NAMESPACE}:{OPERATOR_ACCOUNT}"
+CLI_ACCOUNT = "administrator"
+"""The CLI uses a ServiceAccount, because the audit log has only their requests."""
+CLI_USER = f"system:serviceaccount:{OPERATOR_NAMESPACE}:{CLI_ACCOUNT}"
+COUNTED_USERS = {OPERATOR_USER: names.KUBERNETES, CLI_USER: names.KUBERNETES_FROM_CLI}
 CONTROLLER_MANAGER = "cluster-a.kube-controller-manager"
 SERVICES = {"identity": names.KEYSTONE, "volume": names.CINDER, "image": names.GLANCE}
 
@@ -59,15 +64,16 @@ class RequestCounts:
 
 
 def kubernetes_requests(audit_lines: Iterable[str], began_at: datetime, ended_at: datetime) -> Counter[str]:
-    """Count the operator's requests in an audit log. A watch has two events there, and counts once."""
+    """Count the requests of the operator and the CLI in an audit log. A watch has two events there, and counts once."""
     requests = {}
     for event in (json.loads(line) for line in audit_lines if line.endswith("\n")):  # the last may be incomplete
         received_at = datetime.fromisoformat(event["requestReceivedTimestamp"])
-        if event["user"]["username"] == OPERATOR_USER and began_at <= received_at < ended_at:
+        service = COUNTED_USERS.get(event["user"]["username"])
+        if service and began_at <= received_at < ended_at:
             target = event.get("objectRef", {})
             resource = "/".join(filter(None, (target.get("resource", "discovery"), target.get("subresource"))))
             scope = " (whole cluster)" * (event["verb"] == "list" and "namespace" not in target)
-            requests[event["auditID"]] = f"{names.KUBERNETES}: {event['verb']} {resource}{scope}"
+            requests[event["auditID"]] = f"{service}: {event['verb']} {resource}{scope}"
     return Counter(requests.values())
 
 
@@ -76,15 +82,20 @@ class CountingCloud(RestoringCloud):
         super().__init__(volume_ids)
         self._counts, self._source_count = counts, len(self.things["volumes"])
         self.peak_temporary_volumes = 0
+        self.first_job_at: datetime | None = None
+        """The time of the first request from a Job. Only the Jobs of transfers use the cloud."""
 
     @property
     def temporary_resources(self) -> int:
-        return sum(map(len, self.things.values())) - self._source_count
+        return sum(map(len, self.things.values())) - self._source_count - len(self.made_of)
 
     def answer_to(self, request: Request) -> Answer | Reset | Silence:
+        if self.first_job_at is None and JOB_USER_AGENT in request.headers.values():
+            self.first_job_at = datetime.now(UTC)
         answer = super().answer_to(request)
         self.requests.clear()
-        self.peak_temporary_volumes = max(self.peak_temporary_volumes, len(self.things["volumes"]) - self._source_count)
+        temporary_volumes = len(self.things["volumes"]) - self._source_count - len(self.made_of)
+        self.peak_temporary_volumes = max(self.peak_temporary_volumes, temporary_volumes)
         _, service, *parts = re.sub(r"[0-9a-f-]{36}", "ID", request.path).split("/")
         path = "/".join(each for each in parts[1:] if each != PROJECT)
         what = f"{request.method} /{path}" + "".join(f" by {it}" for it in ("name", "metadata") if it in request.query)
@@ -136,28 +147,37 @@ class PooledCluster(Cluster):
                 yield from file
 
 
+@dataclass(kw_only=True)
 class ForkingNode(stand_in_node.StandInNode):
+    jobs: ForkServer
+
     def _start(self, pod: Mapping[str, Any]) -> stand_in_node._Pod | None:
         folder, [container] = self.folder / pod["metadata"]["name"], pod["spec"]["containers"]
         if (places := self._mount(pod)) is None:
             return None
         (folder / "termination-log").touch()
-        job = ForkedJob([stand_in_node._local(each, places) for each in container["args"]], folder / "log")
+        job = self.jobs.start([stand_in_node._local(each, places) for each in container["args"]], folder / "log")
         return stand_in_node._Pod(folder, job, stand_in_node._now())
 
 
 @contextmanager
-def new_cluster(folder: Path) -> Iterator[PooledCluster]:
+def new_cluster(folder: Path, version: Version) -> Iterator[PooledCluster]:
     """Start an empty cluster with the permissions for ClusterBackupBanks, and a node for the operator's Jobs."""
     with ExitStack() as opened:
-        rig = opened.enter_context(api_server(folder))
+        jobs = ForkServer(version.environment)
+        opened.callback(jobs.close)
+        rig = opened.enter_context(api_server(folder, version.tree))
         opened.callback(rig.supervisor.kill, CONTROLLER_MANAGER)
         rig.supervisor.start(CONTROLLER_MANAGER)
         cluster = PooledCluster("a", rig.state, rig.ports)
         for name in ("persistent-volumes.yaml", "cluster-banks.yaml"):
-            cluster.run_kubectl("apply", "--server-side", "-f", str(ROOT / "deploy" / name))
+            cluster.run_kubectl("apply", "--server-side", "-f", str(version.tree / "deploy" / name))
+        cluster.run_kubectl("create", "serviceaccount", CLI_ACCOUNT, "--namespace", OPERATOR_NAMESPACE)
+        cluster.run_kubectl(
+            "create", "clusterrolebinding", CLI_ACCOUNT, "--clusterrole=cluster-admin", "--user", CLI_USER
+        )
         rig.wait_ready(CONTROLLER_MANAGER)
-        node = ForkingNode(cluster, OPERATOR_NAMESPACE, folder / "pods", "node")
+        node = ForkingNode(cluster, OPERATOR_NAMESPACE, folder / "pods", "node", jobs=jobs)
         path = f"/api/v1/namespaces/{OPERATOR_NAMESPACE}/podtemplates/{TEMPLATE}"
         cluster.request("PATCH", path, {"template": {"spec": {"schedulerName": node.name}}})
         node.start()

@@ -9,8 +9,8 @@ from itertools import product
 from statistics import mean, median
 from typing import Any
 
-from tests.bench import names
-from tests.bench.measurement import Measurement, PartResult, summary
+from tests.bench import cluster_figures, names
+from tests.bench.measurement import Measurement, PartResult, summary, why_missing
 
 Results = Mapping[str, PartResult]
 DIGITS = 3
@@ -147,7 +147,12 @@ def _figures() -> dict[str, Figure]:
         **{name: partial(_ratio, ratio) for name, ratio in RATIOS.items()},
         **{
             name: partial(_of_part, part, figure)
-            for part, titled in (("standby", STANDBY), ("delta", DELTA), ("text", TEXT), ("cluster", CLUSTER))
+            for part, titled in (
+                ("standby", STANDBY),
+                ("delta", DELTA),
+                ("text", TEXT),
+                *cluster_figures.OF_PART.items(),
+            )
             for name, (figure, _) in titled.items()
         },
         "small_file_fetched_mib": partial(_of_files, small_file_mib),
@@ -415,56 +420,6 @@ TEXT: Titled = {
 }
 
 
-def _of_cluster(
-    action: str, value: Callable[[Measurement], float], rows: Sequence[Measurement], size: int = names.CLUSTER_SIZES[1]
-) -> float | str:
-    case = names.NAMESPACES.format(size)
-    row = next((row for row in rows if (row.action, row.case) == (action, case) and not row.error), None)
-    return why_missing(rows, action, names.OWN, case) if row is None else round(value(row), DIGITS)
-
-
-def _cluster_growth(value: Callable[[Measurement], float], rows: Sequence[Measurement]) -> float | str:
-    """Divide the cost of the setup and one run in the large cluster by that in the small one."""
-    steps = product(names.CLUSTER_SIZES, (names.SETUP, names.ONE_RUN))
-    found = [_of_cluster(action, value, rows, size) for size, action in steps]
-    if reasons := [each for each in found if isinstance(each, str)]:
-        return reasons[0]
-    small, large = sum(found[:2]), sum(found[2:])
-    return round(large / small, DIGITS) if small else "nothing was counted"
-
-
-def _counted(name: str, row: Measurement) -> int:
-    return row.counts.get(name, 0)
-
-
-CLUSTER_RATIOS: Titled = {
-    "cluster_cpu_200_times_20": (partial(_cluster_growth, lambda row: row.mover_cpu_seconds), "growth of CPU time"),
-    **{
-        f"cluster_{service.lower()}_requests_200_times_20": (
-            partial(_cluster_growth, partial(_counted, service)),
-            f"growth of requests to {service}",
-        )
-        for service in names.SERVICES
-    },
-    "cluster_idle_cores": (
-        partial(_of_cluster, names.AT_REST, lambda row: row.mover_cpu_seconds / row.seconds),
-        "CPU cores when idle, with 200 namespaces",
-    ),
-}
-CLUSTER: Titled = {
-    **CLUSTER_RATIOS,
-    **{
-        f"cluster_{name}": (partial(_of_cluster, action, value), name)
-        for name, action, value in (
-            ("idle_rss_mib", names.AT_REST, lambda row: row.peak_mib),
-            ("run_peak_rss_mib", names.ONE_RUN, lambda row: row.peak_mib),
-            ("peak_temporary_volumes", names.ONE_RUN, partial(_counted, names.TEMPORARY_VOLUMES)),
-            ("restore_plan_seconds", names.PLAN, lambda row: row.seconds),
-        )
-    },
-}
-
-
 def _of_part(part: str, figure: Callable[[Sequence[Measurement]], float | str], results: Results) -> float | str:
     return figure(results[part].measurements) if part in results else NOT_RUN.format(part)
 
@@ -496,14 +451,6 @@ def _peak_rss(part: str, results: Results, case: str | None = None) -> float | s
         if row.peak_mib is None:
             return f"{row.case}: {row.error or 'no peak was seen'}"
     return max((row.peak_mib for row in rows if row.peak_mib is not None), default="nothing ran")
-
-
-def why_missing(rows: Iterable[Measurement], action: str, tool: str, case: str) -> str:
-    """Of a measurement that has no result: the first error of it, or of what comes before it."""
-    for row in rows:
-        if (row.action, row.tool, row.case) == (action, tool, case) and row.error:
-            return f"{tool}, {case}: {row.error}"
-    return f"{tool}, {case}: {action} was not reached"
 
 
 def noise(results: Results) -> dict[str, Any]:

@@ -2,47 +2,91 @@
 
 from __future__ import annotations
 
+import importlib
+import json
 import multiprocessing
 import os
-from collections.abc import Sequence
+import subprocess
+import sys
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from http.client import HTTPConnection
 from pathlib import Path
 
 from cinderbank.cli import main
+from tests.rig.paths import CLONE
 
 JOB_USER_AGENT = "bench-job"
 """Every request of a job has this User-Agent, so that the servers can count the operator's requests separately."""
 _PRELOADED = ("cli.job", "cli.bank.as_job", "openstack.glance", "openstack.key_manager", "stores.s3.store")
 
 
+class ForkServer:
+    """A process that has imported the version of cinderbank which `environment` selects. For one thread at a time."""
+
+    def __init__(self, environment: Mapping[str, str]) -> None:
+        self._process = subprocess.Popen(
+            [sys.executable, "-m", __name__],
+            cwd=CLONE,
+            env={**os.environ, **environment},
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            start_new_session=True,  # after Ctrl-C, it must still end its jobs
+        )
+
+    def start(self, arguments: Sequence[str], log: Path) -> ForkedJob:
+        log.touch()
+        return ForkedJob(self, log, self.call("start", log, *arguments))
+
+    def call(self, method: str, log: Path, *arguments: str) -> int | None:
+        """Call a method of `multiprocessing.Process` on the job with this log. Return its exit code, if it has ended."""
+        print(json.dumps([method, str(log), *arguments]), file=self._process.stdin, flush=True)
+        return json.loads(self._process.stdout.readline())
+
+    def close(self) -> None:
+        self._process.communicate()
+
+
+@dataclass
 class ForkedJob:
     """Has the methods of `subprocess.Popen` that a StandInNode uses."""
 
-    def __init__(self, arguments: Sequence[str], log: Path) -> None:
-        context = multiprocessing.get_context("forkserver")
-        context.set_forkserver_preload([__name__, *(f"cinderbank.{name}" for name in _PRELOADED)])
-        log.touch()
-        self._exit_code: int | None = None
-        self._process = context.Process(target=_run, args=(arguments, log), daemon=True)
-        self._process.start()
+    server: ForkServer
+    log: Path
+    exit_code: int | None = None
 
     def poll(self) -> int | None:
-        if self._exit_code is None and self._process.exitcode is not None:
-            self._exit_code = self._process.exitcode
-            self._process.close()  # a thousand jobs would use up the file descriptors
-        return self._exit_code
+        return self._call("is_alive")
 
     def terminate(self) -> None:
-        if self.poll() is None:
-            self._process.terminate()
+        self._call("terminate")
 
     def kill(self) -> None:
-        if self.poll() is None:
-            self._process.kill()
+        self._call("kill")
 
     def wait(self) -> None:
-        if self.poll() is None:
-            self._process.join()
+        self._call("join")
+
+    def _call(self, method: str) -> int | None:
+        if self.exit_code is None:
+            self.exit_code = self.server.call(method, self.log)
+        return self.exit_code
+
+
+def _serve() -> None:
+    for name in _PRELOADED:
+        importlib.import_module(f"cinderbank.{name}")
+    context = multiprocessing.get_context("fork")
+    jobs = {}
+    for method, log, *arguments in map(json.loads, sys.stdin):
+        if method == "start":
+            jobs[log] = context.Process(target=_run, args=(arguments, Path(log)), daemon=True)
+        getattr(jobs[log], method)()
+        exit_code = jobs[log].exitcode
+        if exit_code is not None:
+            jobs.pop(log).close()  # a thousand jobs would use up the file descriptors
+        print(json.dumps(exit_code), flush=True)
 
 
 def _run(arguments: Sequence[str], log: Path) -> None:
@@ -56,3 +100,7 @@ def _run(arguments: Sequence[str], log: Path) -> None:
 
     HTTPConnection.putheader = put_job_header
     raise SystemExit(main(arguments))
+
+
+if __name__ == "__main__":
+    _serve()

@@ -37,6 +37,7 @@ GROUPS = {
     "policies": ("kubernetes",),
     "backups": (),
     "cluster": (),
+    "recovery": (),
     "search": (),
     "page": (),
     "jobs": ("kubernetes",),

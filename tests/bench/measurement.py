@@ -79,3 +79,11 @@ def summary(rows: Iterable[Measurement], action: str, tool: str, case: str, what
     if not values:
         return None
     return Summary(median(values), min(values), max(values), len(values))
+
+
+def why_missing(rows: Iterable[Measurement], action: str, tool: str, case: str) -> str:
+    """Of a measurement that has no result: the first error of it, or of what comes before it."""
+    for row in rows:
+        if (row.action, row.tool, row.case) == (action, tool, case) and row.error:
+            return f"{tool}, {case}: {row.error}"
+    return f"{tool}, {case}: {action} was not reached"

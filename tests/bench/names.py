@@ -128,11 +128,20 @@ CYCLE = AFTER_FAILOVER, AFTER_FAILBACK = "standby after a failover", "standby af
 BY_SIZE, BY_USE = "by size", "by use"
 """The curves of part `growth`; each case begins with one of them."""
 CLUSTER_SIZES, NAMESPACES = (20, 200), "{} namespaces"
+PVCS_PER_NAMESPACE = 5
+COMPARED = "{} namespaces, compared"
+PVC_COUNTS = (50, 500)
+ONE_NAMESPACE = "one namespace, {} PVCs"
 SETUP, PLAN = "setup", "restore plan"
 """Part `cluster`, which also has ONE_RUN and AT_REST."""
 SERVICES = KUBERNETES, KEYSTONE, CINDER, GLANCE, S3 = "Kubernetes", "Keystone", "Cinder", "Glance", "S3"
 FROM_JOBS, TEMPORARY_VOLUMES = " from Jobs", "Temporary volumes at once"
 """The counts of part `cluster`. A service without FROM_JOBS stands for the requests of the operator."""
+KUBERNETES_FROM_CLI = "Kubernetes from the CLI"
+RECOVERY = "recovery"
+CONFIRMED = "confirmed"
+FIRST_JOB = "first Job"
+"""The action and the stages of part `recovery`, which also has AT_REST and the counts of `cluster`."""
 
 HEADLINE = {
     "large_backup": ("First backup, 8 GiB", LARGE, FULL),

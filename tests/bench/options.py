@@ -12,11 +12,25 @@ from tests.bench.names import CEPH_CASES, WORKLOADS
 PARTS = (
     "headline", "nights", "locks", "files", "far", "wide",
     "fleet", "peers", "ceph", "transports", "standby", "delta", "path",
-    "import", "text", "growth", "memory", "policies", "backups", "jobs", "cluster", "search", "page",
+    "import", "text", "growth", "memory", "policies", "backups", "jobs", "cluster", "recovery", "search", "page",
 )  # fmt: skip
 """In the order in which they run."""
 
-ONLY = (*WORKLOADS, "own", "encrypted", "rclone", "restic", "first", "baseline", "nearby", "layers", "pod", *CEPH_CASES)
+ONLY = (
+    *WORKLOADS,
+    "own",
+    "encrypted",
+    "rclone",
+    "restic",
+    "first",
+    "baseline",
+    "nearby",
+    "layers",
+    "pod",
+    *CEPH_CASES,
+    "pvcs",
+    "namespaces",
+)
 REPORT = "report"
 ROUNDS, CEPH_ROUNDS = 2, 3
 WITH_MORE_ROUNDS = ("ceph", "standby", "delta", "text")
@@ -29,12 +43,12 @@ class Options:
     rounds: int
     quick: bool
     only: tuple[str, ...] = ()
-    """Workloads of `nights`, tools of `far`, sections of `wide`, or cases of `ceph`; none for all."""
+    """Workloads of `nights`, tools of `far`, sections of `wide`, or cases of other parts; none for all."""
     into: Path | None = None
     """The folder of the report, if it is not the usual one."""
     has_default_rounds: bool = field(default=False, compare=False)
     namespaces: tuple[int, ...] = field(default=(), kw_only=True)
-    """The sizes of part `cluster`, if they are not the usual ones."""
+    """The sizes of parts `cluster` and `recovery`, if they are not the usual ones."""
 
     def of_part(self, part: str) -> Options:
         return replace(self, rounds=CEPH_ROUNDS) if part in WITH_MORE_ROUNDS and self.has_default_rounds else self
@@ -58,11 +72,16 @@ def parse(words: Sequence[str]) -> Options:
         action="append",
         default=[],
         choices=ONLY,
-        help="a workload of nights, a tool of far, a section of wide, a case of ceph",
+        help="a workload of nights, a tool of far, a section of wide, a case of ceph, cluster or recovery",
     )
     parser.add_argument("--into", type=Path, metavar="FOLDER", help="write the report there, and leave docs/ alone")
     parser.add_argument(
-        "--namespaces", action="append", default=[], type=int, metavar="N", help="a size of cluster; may be repeated"
+        "--namespaces",
+        action="append",
+        default=[],
+        type=int,
+        metavar="N",
+        help="a size of cluster and recovery; may be repeated",
     )
     chosen = parser.parse_args(list(words))
     unknown = [part for part in chosen.parts if part not in (*PARTS, REPORT)]

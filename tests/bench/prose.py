@@ -340,6 +340,13 @@ that `cinderbank init --cluster` sets, 30 minutes.
 
 {figures}
 
+Further runs compare this version with release 0.5.0, which has its own operator, Jobs and CRDs but the same libraries,
+and 50 PVCs in one namespace with 500. Their figures exclude the setup.
+
+{runs}
+
+{run_figures}
+
 The test uses the chart's defaults with `clusterBanks` and `persistentVolumes`, except for the following:
 
 - OpenStack and S3 are simulated on loopback, without TLS, and complete every request at once. Each volume has two blocks
@@ -349,6 +356,27 @@ The test uses the chart's defaults with `clusterBanks` and `persistentVolumes`, 
   code of each Job, in a process that is forked after Python's imports.
 - etcd runs without fsync, and the controller manager has a higher rate limit. The smaller cluster stays idle on the same
   machine while the larger one is measured.
+""",
+    "recovery": """
+## Recovery of a whole cluster
+
+This test follows [Restore all namespaces](cluster-recovery.md) in an empty cluster, with the servers, settings and volumes of
+the previous test. So it measures the overhead of a recovery, and not the transfer of data. Each PVC has one backup, which the
+code of a backup Job has written without an operator.
+
+The time runs from the start of the command until it reports that the sync may begin. Its plan is confirmed at once.
+Afterwards, the volume of each reserved PersistentVolume is compared with the data of its PVC. CPU time and memory are the
+operator's. The requests to OpenStack and S3 are those of the operator and the CLI, without those of the Jobs.
+
+{costs}
+
+In the next ten minutes, the restores wait for their PVCs. The CPU use at that time is the idle use.
+
+{idle}
+
+The figures are for 20 namespaces unless they name another size. A Job counts as started at its first request to the cloud.
+
+{figures}
 """,
     "search": """
 ## Finding backups in a large bank

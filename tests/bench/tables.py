@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Sequence
+from dataclasses import replace
 from itertools import chain, pairwise, product
 from statistics import mean, median
 
-from tests.bench import figures, names
+from tests.bench import cluster_figures, figures, names
 from tests.bench.figures import aging, nightly
 from tests.bench.measurement import Measurement, summary
 
@@ -471,15 +472,39 @@ def _jobs(rows: Rows) -> Blanks:
     return {"costs": _costs(rows, ("slots", "S3 requests", "cloud requests", "bytes of one object"), rows[-1].case)}
 
 
+def _titled_by_case(rows: Iterable[Measurement], action: str) -> list[Measurement]:
+    """Return the rows of one action for `_costs`, with their case and any other version as the title."""
+    titled = []
+    for row in rows:
+        if row.action == action:
+            title = row.case.removesuffix(", compared")
+            if row.tool != names.OWN:
+                title += f", {row.tool}"
+            titled.append(replace(row, action=title))
+    return titled
+
+
 def _cluster(rows: Rows) -> Blanks:
-    cases = dict.fromkeys(row.case for row in rows)
-    run = {row.action: row.counts for row in rows if row.case == [*cases][-1] and not row.error}.get(names.ONE_RUN, {})
+    cases = list(dict.fromkeys(row.case for row in rows if row.case.endswith(names.NAMESPACES.format(""))))
+    run = {row.action: row.counts for row in rows if row.case in cases[-1:] and not row.error}.get(names.ONE_RUN, {})
+    other_runs = _titled_by_case((row for row in rows if row.case not in cases), names.ONE_RUN)
     return {
         "costs": "\n\n".join(_costs((row for row in rows if row.case == it), names.SERVICES, it) for it in cases),
-        "figures": table(("", "result"), _titled(rows, figures.CLUSTER_RATIOS)),
+        "figures": table(("", "result"), _titled(rows, cluster_figures.BY_NAMESPACES)),
+        "runs": _costs(other_runs, names.SERVICES, names.ONE_RUN) or "These runs have not been measured.",
+        "run_figures": table(("", "result"), _titled(rows, cluster_figures.OF_ONE_RUN)),
         "volumes": _number(run.get(names.TEMPORARY_VOLUMES), 0),
         "keystone": _number(run.get(names.KEYSTONE + names.FROM_JOBS), 0),
         "s3": _number(run.get(names.S3 + names.FROM_JOBS), 0),
+    }
+
+
+def _recovery(rows: Rows) -> Blanks:
+    counted = (*names.SERVICES, names.KUBERNETES_FROM_CLI)
+    return {
+        "costs": _costs(_titled_by_case(rows, names.RECOVERY), counted, names.RECOVERY),
+        "idle": _costs(_titled_by_case(rows, names.AT_REST), names.SERVICES, names.AT_REST),
+        "figures": table(("", "result"), _titled(rows, cluster_figures.RECOVERY)),
     }
 
 
@@ -528,6 +553,7 @@ OF_PART: dict[str, Callable[[Rows], Blanks]] = {
     "backups": _backups,
     "jobs": _jobs,
     "cluster": _cluster,
+    "recovery": _recovery,
     "search": _search,
     "page": _page,
 }

@@ -106,6 +106,10 @@ class RestoringCloud(SmallCloud):
                     **digest,
                 }
                 return Answer(204)
+            case "POST", "metadata":
+                volume = self.things["volumes"][parent]
+                volume["metadata"] = volume["metadata"] | request.json["metadata"]
+                return Answer(body={"metadata": volume["metadata"]})
             case "PUT", _ if parent == "volumes":
                 self.things["volumes"][last] |= request.json["volume"]
                 return Answer(body={"volume": self.things["volumes"][last]})

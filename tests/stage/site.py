@@ -129,9 +129,9 @@ class Site:
         return {"apiVersion": GROUP, "kind": "BackupBank", "metadata": {"name": name}, "spec": spec}
 
 
-def install(namespace: Namespace) -> str:
+def install(namespace: Namespace, tree: Path = ROOT) -> str:
     """Install into the cluster of this namespace. A CRD is Established before kubectl can find its kind."""
-    said = namespace.run("apply", "--server-side", "--force-conflicts", "-f", str(ROOT / "deploy/cinderbank.yaml"))
+    said = namespace.run("apply", "--server-side", "--force-conflicts", "-f", str(tree / "deploy/cinderbank.yaml"))
     namespace.run("wait", "--for=condition=Established", "crd", "--all", "--timeout=240s")
 
     def all_are_known() -> bool:

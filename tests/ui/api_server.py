@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.rig import kubernetes
+from tests.rig.paths import CLONE
 from tests.rig.rig import Rig
 from tests.stage.namespace import Namespace
 from tests.stage.site import install
@@ -15,8 +16,8 @@ ETCD, API_SERVER = "cluster-a.etcd", "cluster-a.kube-apiserver"
 
 
 @contextmanager
-def api_server(folder: Path) -> Iterator[Rig]:
-    """Cluster a of a rig of its own, with our kinds and roles."""
+def api_server(folder: Path, tree: Path = CLONE) -> Iterator[Rig]:
+    """Cluster a of a rig of its own, with the kinds and roles of this source tree."""
     rig = Rig.make(folder)
     kubernetes.before_start(rig)
     try:
@@ -24,7 +25,7 @@ def api_server(folder: Path) -> Iterator[Rig]:
             rig.supervisor.start(name)
             rig.wait_ready(name)
         cluster = kubernetes.cluster(rig, "a")
-        install(Namespace(cluster.kubectl, cluster.kubeconfig, "cinderbank-system"))
+        install(Namespace(cluster.kubectl, cluster.kubeconfig, "cinderbank-system"), tree)
         yield rig
     finally:
         for name in (API_SERVER, ETCD):

@@ -7,12 +7,14 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.bench import names, report
-from tests.bench.cluster import breakdown
-from tests.bench.cluster_servers import OPERATOR_USER, IndexedStore, kubernetes_requests
+from tests.bench.bench import Bench
+from tests.bench.cluster_servers import CLI_USER, OPERATOR_USER, IndexedStore, kubernetes_requests
+from tests.bench.cluster_site import breakdown, run_selected
 from tests.bench.figures import figures
 from tests.bench.measurement import Measurement
 from tests.bench.options import parse
 from tests.fakes.object_store import MemoryStore
+from tests.rig.progress import Progress
 from tests.unit.bench.test_report import part
 
 ROWS = [
@@ -39,6 +41,39 @@ def test_growth_covers_the_setup_and_the_run() -> None:
     assert "| growth of CPU time | **11.00** |" in report.markdown(results)
 
 
+def test_a_run_is_compared_with_the_baseline_and_with_fewer_pvcs() -> None:
+    rows = [
+        replace(ROWS[1], tool=tool, case=case, mover_cpu_seconds=cpu, counts={"S3": requests})
+        for tool, case, cpu, requests in (
+            (names.BASELINE, names.COMPARED.format(20), 90, 9300),
+            (names.OWN, names.COMPARED.format(20), 45, 5000),
+            (names.OWN, names.ONE_NAMESPACE.format(50), 20, 100),
+            (names.OWN, names.ONE_NAMESPACE.format(500), 240, 1000),
+        )
+    ]
+    results = {"cluster": part("cluster", *ROWS, *rows)}
+    values, _ = figures(results)
+    assert values["cluster_cpu_vs_0_5_0"] == 2
+    assert values["cluster_s3_requests_per_backup"] == 50
+    assert values["cluster_cpu_500_pvcs_times_50"] == 12
+    assert values["cluster_cpu_200_times_20"] == 11
+    assert "| 20 namespaces, cinderbank 0.5.0 | 600.0 | 90.0 |" in report.markdown(results)
+
+
+def test_a_group_that_fails_takes_no_other_result_with_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail() -> None:
+        raise TimeoutError
+
+    monkeypatch.setattr("tests.bench.calibration.ROUNDS", 0)
+    saved = []
+    options = parse(["cluster", "--only", "baseline", "--only", "pvcs"])
+    bench = Bench("cluster", options, Progress(), saved.append, earlier=ROWS[:1])
+    groups = {"baseline": fail, "pvcs": lambda: bench.note(ROWS[1]), "namespaces": lambda: bench.note(ROWS[2])}
+    with pytest.raises(ExceptionGroup):
+        run_selected(bench, groups)
+    assert list(saved[-1].measurements) == ROWS[:2]
+
+
 def test_a_run_that_fails_its_verification_has_no_growth() -> None:
     rows = [*ROWS[:3], replace(ROWS[3], error="a backup is missing")]
     assert "a backup is missing" in figures({"cluster": part("cluster", *rows)})[1]["cluster_cpu_200_times_20"]
@@ -57,11 +92,13 @@ def test_each_request_of_the_operator_counts_once_in_its_step() -> None:
         return json.dumps(event) + "\n"
 
     counted = [line(1, "watch"), line(1, "watch"), line(2, "list"), line(3, "get", subresource="log")]
+    counted.append(line(7, "get", user=CLI_USER))
     ignored = [line(4, "get", user="other"), line(5, "get", day=2), line(6, "get")[:20]]
     assert kubernetes_requests([*counted, *ignored], *(datetime(2027, 1, day, tzinfo=UTC) for day in (1, 2))) == {
         "Kubernetes: watch pods": 1,
         "Kubernetes: list pods (whole cluster)": 1,
         "Kubernetes: get pods/log": 1,
+        "Kubernetes from the CLI: get pods": 1,
     }
 
 
