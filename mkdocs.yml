@@ -184,3 +184,4 @@ nav:
     - adr/0060-live-pvcs-first.md
     - adr/0061-move.md
     - adr/0063-repeatable-project-restore.md
+    - adr/0067-recent-reads.md

@@ -35,6 +35,7 @@ from cinderbank.controllers.error_status import ErrorReporter
 from cinderbank.controllers.policy.reconciler import PolicyReconciler
 from cinderbank.controllers.pvc.populator import PVC_LIST, Populator
 from cinderbank.controllers.runs.devices import delete_device
+from cinderbank.controllers.runs.recent_reads import RecentReads
 from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, is_in_set
 from cinderbank.controllers.runs.vanished import VanishedRuns, is_abandoned
 from cinderbank.controllers.standby.reconciler import StandbyReconciler
@@ -93,9 +94,14 @@ SET_WAKE_SECONDS = 0.2
 """Short, because an application may be frozen while the members of a set wait for each other."""
 POLICY_WAKE_SECONDS = 20.0
 """Minimum interval at which backups that start or end trigger a reconciliation of their policy."""
+BANK_WAKE_SECONDS = 20.0
+"""The same for their BackupBank, which then goes through all its backups."""
 ORPHANS_TASK = Key(CONFIG_MAP, "", "left-in-cloud", "")
 ORPHANS_WAKE_SECONDS = 30.0
 """Minimum interval at which runs that are deleted unfinished trigger the search for their cloud resources."""
+
+BANK_CLIENTS_PER_NAMESPACE = 2
+"""The cache grows by a bank and its copy. More BackupBanks must not let one team fill the operator's memory."""
 
 MAX_SECRET_POLL_SECONDS = 600.0
 RETRY_STAGGER_SECONDS = 0.05
@@ -166,7 +172,10 @@ class Operator:
         self._event_order = EventOrder()
         self._queue: WorkQueue[Key] = WorkQueue(settings.max_concurrent_ticks, lambda key: key.namespace)
         self._context = context = self._make_context(api)
-        backups, restores, banks = BackupReconciler(context), RestoreReconciler(context), BankReconciler(context)
+        self._recent_reads = RecentReads(self._event_order)
+        backups = BackupReconciler(context, self._recent_reads)
+        restores = RestoreReconciler(context, self._recent_reads)
+        banks = BankReconciler(context)
         copies, errors = CopyReconciler(context, banks.reconcile), ErrorReporter(context)
         standby_restores = StandbyRestores(lambda key: self._queue.wake(key, SET_WAKE_SECONDS))
         standbys = StandbyReconciler(context, standby_restores)
@@ -313,7 +322,9 @@ class Operator:
                 return self._populator.reconcile(key)
             if key.kind == PVC_LIST:
                 return self._populator.poll(key.namespace)
-            return reconcile(key, self._context.api, self._reconcilers, self._on_deleted)
+            return reconcile(
+                key, self._context.api, self._reconcilers, self._on_deleted, self._recent_reads.resume(key)
+            )
         except Forbidden:
             self._queue_namespace_check(key.namespace)  # an open watch continues after its permission is revoked
             raise
@@ -355,6 +366,8 @@ class Operator:
 
     def _observe(self, raw: Raw) -> None:
         seen = self._context.inventory.see(raw)
+        if seen.key.kind == BACKUP_BANK and seen.must_run:
+            self._fit_bank_clients()
         for observer in self._observers:
             if observer.accepts(seen, raw):
                 observer.observe(seen.key, raw)
@@ -369,9 +382,23 @@ class Operator:
         for secret in seen.secrets:
             self._queue.remind(secret, self._settings.blocked_retry_seconds)
         for key in seen.wakes:
-            self._queue.wake(key)
+            if key.kind == BACKUP_BANK and seen.key.kind == VOLUME_BACKUP:
+                self._queue.wake(key, BANK_WAKE_SECONDS)
+            else:
+                self._wake_dependent(key)
         if seen.policy is not None:
             self._queue.wake(seen.policy, POLICY_WAKE_SECONDS)
+
+    def _wake_dependent(self, key: Key) -> None:
+        self._recent_reads.expire(key)
+        self._queue.wake(key)
+
+    def _fit_bank_clients(self) -> None:
+        if "connection_cache_size" in self._settings.model_fields_set:
+            return
+        per_namespace = self._context.inventory.count_banks().values()
+        needed = sum(min(count, BANK_CLIENTS_PER_NAMESPACE) for count in per_namespace)
+        self._context.banks.resize(self._settings.connection_cache_size + needed)
 
     def _staggered_delay_seconds(self, next_try_at: datetime | None) -> float:
         """Return how long to delay an object that is in error back-off until `next_try_at`. A restart often corrects
@@ -395,7 +422,7 @@ class Operator:
 
     def _on_secret(self, namespace: str, name: str) -> None:
         for key in self._context.inventory.waiting_for(Key(SECRET, namespace, name, "")):
-            self._queue.wake(key)
+            self._wake_dependent(key)
 
     def _on_progress(self, key: Key) -> None:
         if key.kind != BACKUP_BANK:  # the status of a bank has no progress of its copies
@@ -415,7 +442,7 @@ class Operator:
         if is_run and not self._context.inventory.is_finished(key):
             self._look_for_orphans()
         for dependent in self._context.inventory.forget(key):
-            self._queue.wake(dependent)
+            self._wake_dependent(dependent)
         for observer in self._observers:
             observer.forget(key)
         if self._context.devices.are_enabled and is_run:

@@ -1,9 +1,11 @@
-"""Caches: an LRU cache for connections and clients, and a TTL cache for the results of requests."""
+"""Caches: an LRU cache for connections and clients, and two with a maximum age for the results of requests."""
 
 from __future__ import annotations
 
 import logging
+import math
 import threading
+import time
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field
@@ -44,6 +46,10 @@ class Cache(Generic[K, V]):
                     self._opening.pop(key, None)
             self._insert(key, value)
             return value
+
+    def resize(self, size: int) -> None:
+        """Change the number of values. A surplus is evicted with the next new value."""
+        self._size = size
 
     def __contains__(self, key: K) -> bool:
         with self._lock:
@@ -119,3 +125,34 @@ class TtlCache(Generic[K, V]):
                 entry.value = read(entry.value)
                 entry.read_at = self._clock()
             return entry.value
+
+
+class RecentValues(Generic[K, V]):
+    """Holds the `size` values that were stored last, each for `max_age_seconds`. Thread-safe."""
+
+    def __init__(
+        self, size: int, max_age_seconds: float = math.inf, clock: Callable[[], float] = time.monotonic
+    ) -> None:
+        self._size = size
+        self._max_age_seconds = max_age_seconds
+        self._clock = clock
+        self._entries: OrderedDict[K, tuple[V, float]] = OrderedDict()
+        self._lock = threading.Lock()
+
+    def put(self, key: K, value: V) -> None:
+        with self._lock:
+            self._entries[key] = value, self._clock()
+            self._entries.move_to_end(key)
+            if len(self._entries) > self._size:
+                self._entries.popitem(last=False)
+
+    def find(self, key: K) -> V | None:
+        with self._lock:
+            if key not in self._entries:
+                return None
+            value, stored_at = self._entries[key]
+        return value if self._clock() - stored_at <= self._max_age_seconds else None
+
+    def discard(self, key: K) -> None:
+        with self._lock:
+            self._entries.pop(key, None)

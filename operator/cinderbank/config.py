@@ -91,7 +91,8 @@ class Settings(BaseModel):
     kube_read_timeout_seconds: PositiveSeconds = 30
     """Timeout for a response from the Kubernetes API."""
     connection_cache_size: int = Field(default=64, ge=1, le=10_000)
-    """Maximum number of OpenStack connections, and of S3 clients, that are kept open."""
+    """Maximum number of OpenStack connections, and of S3 clients, that are kept open. Unless you set it, up to two more
+    S3 clients are kept for each namespace that has BackupBanks."""
     cloud_requests_per_second: float = Field(default=10, ge=1, le=10_000)
     """Rate limit in requests per second for each OpenStack endpoint (host and port), shared by all namespaces. After an
     idle period, a burst of that many additional requests is allowed. The rate is reduced while the cloud responds with

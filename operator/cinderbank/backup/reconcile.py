@@ -14,7 +14,15 @@ from cinderbank.backup.root_disk import RootImage, with_root_disk, with_root_ima
 from cinderbank.backup.rules import next_step, with_updated_memory
 from cinderbank.backup.set_rules import is_snapshotting, observe_set, set_conditions
 from cinderbank.backup.source import describe_pvc, describe_source
-from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, EncryptedVolumes
+from cinderbank.backup.steps import (
+    BackupMemory,
+    BackupObserved,
+    BackupRequest,
+    CreateSnapshot,
+    CreateVolume,
+    EncryptedVolumes,
+    PinSource,
+)
 from cinderbank.backup.transport import ceph
 from cinderbank.backup.transport.registry import TRANSPORTS
 from cinderbank.errors import CinderbankError
@@ -45,9 +53,9 @@ from cinderbank.runs.reconcile import RunKind
 from cinderbank.runs.retry import fetch_messages
 from cinderbank.runs.rules import UNUSABLE_SNAPSHOT, existing_images, first_usable
 from cinderbank.runs.state import Memory, Phase, TempResource, required
-from cinderbank.runs.steps import ReconcileContext
+from cinderbank.runs.steps import Conclude, ReconcileContext, Step, is_bookkeeping
 from cinderbank.runs.transport.device import device_temporaries, with_attach_check, with_device
-from cinderbank.runs.transport.glance import failed_uploads, may_have_image
+from cinderbank.runs.transport.glance import UploadToImage, failed_uploads, may_have_image
 
 
 def observe(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
@@ -111,20 +119,51 @@ def _with_resources(
     if intents.find(memory, intents.IMAGE) or (cleaning and may_have_image(memory)):
         name = intents.image_name(backup_id)
         o = try_observe(o, lambda it: replace(it, images=context.glance.images_named(name)), "image")
-    if is_committed(memory) and o.device is not None:
-        return o  # the backup only waits for the detachment, and the bank does not change meanwhile
-    o = _with_bank(o, context, backup_id, cleaning=cleaning)
+    if is_committed(memory):
+        return o  # the rest of the clean-up does not depend on the bank
+    assumes_session = not cleaning and _has_unused_session(o)
+    if assumes_session:
+        o = _with_open_session(o, context, backup_id)
+    else:
+        o = _with_bank(o, context, backup_id, cleaning=cleaning)
     if cleaning:
         return o
     o = _with_transports(o, context)
-    no_snapshot = first_usable(o.snapshots, UNUSABLE_SNAPSHOT) is None
-    if memory.source is None or (memory.snapshot_taken_at is None and no_snapshot):
+    if _needs_source(o):
         o = _with_source(o, context)
     if o.given is None and not o.volumes:
         o = _with_user_snapshot(o, context)
     o = with_source_parent(o, context)
     o = with_updated_memory(replace(o, messages=fetch_messages(_suspect_resources(o), memory, context.cinder)))
-    return reserve_step_quota(next_step(o), o, context)
+    step = next_step(o)
+    if assumes_session and not is_harmless(step):
+        o = _with_bank(o, context, backup_id, cleaning=False)
+        o = with_updated_memory(with_source_parent(o, context))
+        step = next_step(o)
+    return reserve_step_quota(step, o, context)
+
+
+def is_harmless(step: Step) -> bool:
+    """Return True if the step may be decided on facts that are some seconds old. At worst, it creates a temporary
+    resource in vain. Subclasses do not count, because one of them also deletes."""
+    if isinstance(step, Conclude):
+        return step.outcome.phase is Phase.COMPLETED  # the commit record has just been read
+    return is_bookkeeping(step) or type(step) in (PinSource, CreateSnapshot, CreateVolume, UploadToImage)
+
+
+def _has_unused_session(o: BackupObserved) -> bool:
+    """Return True if the session was opened, and no job has written to it. After an error, nothing is assumed."""
+    memory = o.memory
+    return intents.is_done(memory, intents.SESSION) and not memory.transfer_attempt and not memory.failures
+
+
+def _needs_source(o: BackupObserved) -> bool:
+    memory = o.memory
+    if memory.source is None:
+        return True
+    if memory.transport is None and not o.request.root_disk_of:
+        return False  # the snapshot comes after the session and the choice of the transport
+    return memory.snapshot_taken_at is None and first_usable(o.snapshots, UNUSABLE_SNAPSHOT) is None
 
 
 def _with_snapshots(o: BackupObserved, context: ReconcileContext, backup_id: BackupId) -> BackupObserved:
@@ -232,8 +271,7 @@ def _with_bank(o: BackupObserved, context: ReconcileContext, backup_id: BackupId
     """Add the backup's state in the bank, and send the heartbeat. A clean-up sends none, and tolerates errors."""
     if isinstance(o.transfer, JobRunning) and not cleaning:
         # While our own job writes, the bank's state is known. This saves four requests per reconciliation.
-        context.bank.heartbeat(backup_id, required(o.memory.site))
-        return replace(o, bank=BankFacts(intent=True))
+        return _with_open_session(o, context, backup_id)
     try:
         facts = context.bank.observe(required(o.memory.site), backup_id)
         if facts.intent and not facts.sealed and not cleaning:
@@ -243,6 +281,11 @@ def _with_bank(o: BackupObserved, context: ReconcileContext, backup_id: BackupId
         if not cleaning:
             raise
         return replace(o, bank=None, bank_error=error)
+
+
+def _with_open_session(o: BackupObserved, context: ReconcileContext, backup_id: BackupId) -> BackupObserved:
+    context.bank.heartbeat(backup_id, required(o.memory.site))
+    return replace(o, bank=BankFacts(intent=True))
 
 
 def _suspect_resources(o: BackupObserved) -> Sequence[tuple[SnapshotFacts | VolumeFacts, str]]:
@@ -274,13 +317,11 @@ def list_temporaries(o: BackupObserved) -> tuple[TempResource, ...]:
 
 
 def backup_progress(o: BackupObserved, memory: BackupMemory) -> TransferProgress | None:
-    if isinstance(o.transfer, JobRunning | TransferSucceeded):
-        return o.transfer.progress
+    if not is_committed(memory):
+        return o.transfer.progress if isinstance(o.transfer, JobRunning | TransferSucceeded) else None
     bank = o.bank
-    if not is_committed(memory) or memory.size_bytes is None:
-        return None
-    if bank is None or not bank.sealed:
-        return None  # it is not known how much was stored
+    if memory.size_bytes is None or bank is None or not bank.sealed:
+        return None  # the status keeps the figures that it has
     return TransferProgress(
         bytes_total=memory.size_bytes,
         bytes_processed=memory.size_bytes,
@@ -333,4 +374,5 @@ BACKUP = RunKind(
     temporaries=list_temporaries,
     progress=backup_progress,
     longest_wait_seconds=max_wait_seconds,
+    is_harmless=is_harmless,
 )

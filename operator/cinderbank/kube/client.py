@@ -133,7 +133,7 @@ class KubeApi:
         query = [("fieldManager", field_manager), ("force", "true")]
         # The client would escape characters beyond U+FFFF as surrogates, but an apply is YAML, which forbids them.
         client: Any = self._client
-        text = json.dumps(client.sanitize_for_serialization(dict(body)), ensure_ascii=False)
+        text = json.dumps(dict(body), ensure_ascii=False, default=client.sanitize_for_serialization)
         data = _NOT_IN_YAML.sub(lambda found: f"\\u{ord(found[0]):04x}", text).encode(errors="replace")
         return self._request("PATCH", path, query=query, body=data, content_type=APPLY_PATCH)
 

@@ -46,6 +46,12 @@ class EventOrder:
             self._newest.move_to_end(name)
             handle(raw)
 
+    def newest_version(self, kind: str, namespace: str, name: str) -> int:
+        """Return the highest resourceVersion that has recently arrived, also with a deletion; 0 if there is none."""
+        with self._lock:
+            newest = self._newest.get((kind, namespace, name))
+        return 0 if newest is None else newest.version
+
     def _drop_expired(self) -> None:
         limit = self._clock() - MAX_DELAY_SECONDS
         while self._newest and next(iter(self._newest.values())).at < limit:

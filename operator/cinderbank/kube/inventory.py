@@ -166,6 +166,11 @@ class ResourceInventory:
         with self._lock:
             return [key.uid for key in self._banks.values()]
 
+    def count_banks(self) -> Counter[str]:
+        """Return the number of BackupBanks in each namespace."""
+        with self._lock:
+            return Counter(namespace for namespace, _ in self._banks)
+
     def bank_version(self, namespace: str, name: str) -> str:
         """Return a text that changes when a BackupBank may open other backups than before."""
         with self._lock:

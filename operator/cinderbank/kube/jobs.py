@@ -35,8 +35,9 @@ from signal import Signals
 from typing import Any, Protocol
 
 from cinderbank import velero
+from cinderbank.cache import RecentValues
 from cinderbank.errors import CinderbankError, Conflict, Permanent, Unavailable
-from cinderbank.facts import Device, JobAbsent, JobFailed, JobRunning, TransferProgress
+from cinderbank.facts import Device, JobAbsent, JobFailed, JobRunning, TransferProgress, TransferSucceeded
 from cinderbank.jobs.credential_renewal import job_file_with_new_keys, new_keys
 from cinderbank.jobs.job import (
     Job,
@@ -102,6 +103,10 @@ DEADLINE_SECONDS = 7 * 86_400
 """Ends a Job whose operator never returns. A running operator ends stuck transfers after spec.timeouts.noProgress."""
 JOB_TTL_SECONDS = 86_400
 """How long the result of a Job is kept for an operator that is not running."""
+ABSENT_SECONDS = 60.0
+"""How long `observe` relies on the absence of a Job. Only `start` can end it: a Job that an unanswered request creates
+later has no Secret, and never runs. `start` and `forget` always read the Job."""
+_MAX_ABSENT_JOBS = 1000
 
 
 class Runner(Protocol):
@@ -123,6 +128,7 @@ class _TrackedJob:
     since: float
     events: JobEventReader | None = None
     """None until the container was seen running or ended."""
+    has_terminated: bool = False
     failure: JobFailed | None = None
     """A failure that the job did not report itself."""
     pending: JobRunning[Any] = field(default_factory=lambda: JobRunning(None))
@@ -137,6 +143,11 @@ class _TrackedJob:
     @property
     def state(self) -> Any:
         return self.failure or (self.pending if self.events is None else self.events.facts)
+
+    @property
+    def has_succeeded(self) -> bool:
+        """True once the process of a transfer has ended well. Nothing can change that result."""
+        return self.has_terminated and isinstance(self.state, TransferSucceeded)
 
     def may_change_soon(self, now: float) -> bool:
         state = self.state
@@ -171,6 +182,7 @@ class KubeJobs:
         self._on_end = on_end
         self._lock = threading.Lock()
         self._tracked: dict[Key, _TrackedJob] = {}
+        self._absent: RecentValues[Key, bool] = RecentValues(_MAX_ABSENT_JOBS, ABSENT_SECONDS, self._clock)
         self._closed = threading.Event()
         threading.Thread(target=self._watch, name=f"{kind.name}-jobs", daemon=True).start()
 
@@ -183,8 +195,15 @@ class KubeJobs:
         self._closed.set()
 
     def observe(self, key: Key, access: JobAccess | None) -> Any:
+        if self._absent.find(key):
+            return JobAbsent()
+        tracked = self._tracked.get(key)
+        if tracked is not None and tracked.has_succeeded:
+            return tracked.state
         with _as_unavailable():
             job = self._api.get(self._path("jobs", self._job_name(key)))
+            if job is None:
+                self._absent.put(key, True)
             if job is None or "deletionTimestamp" in job["metadata"]:
                 self._tracked.pop(key, None)
                 return JobAbsent()
@@ -261,6 +280,7 @@ class KubeJobs:
             if line.startswith(b'{"event":'):
                 events.read(line)
         if terminated is not None:
+            tracked.has_terminated = True
             code = int(terminated["exitCode"])
             if code != SIGTERM_EXIT_CODE and code - 128 in [*Signals]:
                 code = 128 - code
@@ -328,9 +348,12 @@ class KubeJobs:
 
     def start(self, key: Key, access: JobAccess, request: Request) -> None:
         kind = self._kind
+        self._absent.discard(key)
         if isinstance(self.observe(key, access), JobRunning):
             raise Conflict(f"a {kind.name} of {key} is running already", reason=kind.reason("{}Running"))
-        self._delete_and_wait(key)
+        if not self._absent.find(key):
+            self._delete_and_wait(key)
+        self._absent.discard(key)  # before the request, whose response may be lost
         with self._lock, _as_unavailable():
             if self._closed.is_set():
                 raise Unavailable("the operator is shutting down; no new jobs are started")
@@ -369,11 +392,15 @@ class KubeJobs:
     def _delete_and_wait(self, key: Key) -> None:
         """Delete the Job. Returns when it is gone, which is after its process has ended."""
         path, deadline = self._path("jobs", self._job_name(key)), time.monotonic() + END_WAIT_SECONDS
+        tracked = self._tracked.get(key)
+        terminated_uid = tracked.uid if tracked and tracked.has_terminated else ""
+        if terminated_uid:
+            self._tracked.pop(key, None)  # so that `observe` reads the Job again if its deletion takes longer
         with _as_unavailable():
             job = found = self._api.get(path)
             while job is not None and found is not None and found["metadata"]["uid"] == job["metadata"]["uid"]:
                 deleted_at = found["metadata"].get("deletionTimestamp")
-                if deleted_at is None and self._holds_nothing(found):
+                if deleted_at is None and self._holds_nothing(found, terminated_uid):
                     self._delete(found, "Background")  # the kubelet takes seconds more to remove the Pod
                 elif deleted_at is None:
                     self._delete(found)
@@ -383,14 +410,16 @@ class KubeJobs:
                     raise Unavailable(f"the Pod of Job {self._job_name(key)} is still terminating", reason="PodEnding")
                 time.sleep(0.1)
                 found = self._api.get(path)
+        if found is None:
+            self._absent.put(key, True)
 
-    def _holds_nothing(self, job: Raw) -> bool:
+    def _holds_nothing(self, job: Raw, terminated_uid: str) -> bool:
         """Return True if the Job's container has terminated, and its Pod has no device to release."""
-        states = (
-            []
-            if VOLUME_ANNOTATION in job["metadata"].get("annotations", {})
-            else [*map(_container_state, self._list_pods(job))]
-        )
+        if VOLUME_ANNOTATION in job["metadata"].get("annotations", {}):
+            return False
+        if job["metadata"]["uid"] == terminated_uid:
+            return True
+        states = [*map(_container_state, self._list_pods(job))]
         return bool(states) and all("terminated" in each for each in states)
 
     def _delete(self, job: Raw, propagation: str = "Foreground") -> None:

@@ -223,6 +223,11 @@ class KubeRecords:
         self._model = status
         self._now = now
 
+    @property
+    def latest(self) -> dict[str, Any]:
+        """The object as the last write has returned it."""
+        return self._target
+
     def remember(self, memory: Memory, report: RunReport) -> None:
         self._target = self._writer.write_now(self._target, self._build_status(memory, report))
 

@@ -390,10 +390,13 @@ class _QueuedRun(NamedTuple):
     shared: SharedSlots | None
 
 
-def reconcile(key: Key, api: KubeApi, works: Mapping[str, Work], on_gone: Callable[[Key], None]) -> float | None:
-    """Read an object and return the result of its kind's reconciler. Raises API errors, which the queue retries."""
+def reconcile(
+    key: Key, api: KubeApi, works: Mapping[str, Work], on_gone: Callable[[Key], None], known: Raw | None = None
+) -> float | None:
+    """Read an object unless it is `known`, and return the result of its kind's reconciler. Raises API errors, which the
+    queue retries."""
     with log_context(kind=key.kind, namespace=key.namespace, name=key.name, uid=key.uid):
-        raw = find_object(api, key)
+        raw = known or find_object(api, key)
         if raw is None:
             on_gone(key)
             return None

@@ -3,15 +3,18 @@
     observe ─► decide ─► intent (durable, with the optimistic lock) ─► one effect ─► publish ─► event
 
 The operator may be killed between any two of these. The next reconciliation then finds the intent in the status, and
-the result of the effect in the cloud or in the bank. Between reconciliations nothing is kept except what `Records`
-stored. Reconcile again after `requeue_after_seconds`, or when the object changes.
+the result of the effect in the cloud or in the bank. Reconcile again after `requeue_after_seconds`, or when the object
+changes.
+
+The caller may reuse the object and the clients of the last reconciliation. Only a harmless step relies on them. Before
+any other step, and before an error of the observation is recorded, `ReconcileContext.confirm_reads` reads them again.
 """
 
 from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Generic
 
@@ -43,6 +46,7 @@ from cinderbank.runs.steps import (
     RemoveFinalizer,
     Step,
     Wait,
+    is_bookkeeping,
 )
 from cinderbank.runs.wait_limits import (
     MAX_DELAY_SECONDS,
@@ -75,6 +79,8 @@ class RunKind(Generic[L]):
     """Limits the wait for the next reconciliation, also during a back-off."""
     may_leave_glance: Callable[[L, Any], bool] = lambda o, memory: False
     """Not used. Callers of version 0.3.0 may pass it."""
+    is_harmless: Callable[[Step], bool] = field(default=is_bookkeeping, kw_only=True)
+    """Returns True for a step that does no damage if it was decided on facts that are some seconds old."""
 
 
 AFTER_EFFECT_SECONDS = 0.05
@@ -156,6 +162,9 @@ def _take_step(kind: RunKind[L], initial: L, context: OfflineContext) -> Reconci
         memory = observed.memory
         step = kind.next_step(observed)
         memory = step.begun(memory, now)
+        is_first_intent = bool(memory.intents) and not initial.memory.intents  # it admits the run for good
+        if (is_first_intent or not kind.is_harmless(step)) and _is_outdated(context, is_locked=step.durable):
+            return _outdated_result(kind, initial, context)
         if step.durable:
             try:
                 context.records.remember(memory, _build_report(kind, initial, memory, observed, None))
@@ -165,6 +174,8 @@ def _take_step(kind: RunKind[L], initial: L, context: OfflineContext) -> Reconci
         if step.durable:
             memory = intents.mark_ended(memory, step.intent, now, is_known=True)
     except Exception as raised:  # noqa: BLE001  an error of one object must not stop the others
+        if step is None and _is_outdated(context, is_locked=True):
+            return _outdated_result(kind, initial, context)  # for example, the Secret has new credentials
         error = as_cinderbank_error(raised)
         if step is not None and step.durable:
             is_known = not isinstance(error, OutcomeUnknown | BrokenInvariant)
@@ -172,6 +183,15 @@ def _take_step(kind: RunKind[L], initial: L, context: OfflineContext) -> Reconci
         seed = initial.identity.uid
         memory = with_error(memory, error, now=now, seed=seed, performing=observed is not None)
     return _publish(kind, initial, context, memory, observed, step, error)
+
+
+def _is_outdated(context: OfflineContext, *, is_locked: bool) -> bool:
+    return isinstance(context, ReconcileContext) and not context.confirm_reads(is_locked)
+
+
+def _outdated_result(kind: RunKind[L], initial: L, context: OfflineContext) -> ReconcileResult:
+    error = Conflict("the object, its BackupBank or a Secret has changed", retry_after_seconds=AFTER_EFFECT_SECONDS)
+    return _unsaved_result(kind, initial, context, None, error)
 
 
 def _perform(step: Step, observed: RunObserved, context: OfflineContext, memory: M) -> M:

@@ -99,6 +99,9 @@ class ReconcileContext(OfflineContext):
     """Reserves quota for the object, or returns why it cannot."""
     count_runs: Callable[[], int] = field(default=lambda: 1, kw_only=True)
     """Returns how many runs of this kind work at once in the same cloud and bank, this one included."""
+    confirm_reads: Callable[[bool], bool] = field(default=lambda is_locked: True, kw_only=True)
+    """Reads again what this reconciliation has taken over from the last one, and returns True if nothing has changed.
+    Its argument is True if a write with the optimistic lock follows, which confirms the object itself."""
     is_bank_read_only: bool = field(default=False, kw_only=True)
     try_bank: Callable[[], None] = field(default=lambda: None, kw_only=True)
     """Raises if the bank would refuse a new backup. Needed when the snapshot is taken before the session opens."""
@@ -362,6 +365,12 @@ class DeleteSnapshot(Delete):
 
     def send(self, cinder: Cinder) -> None:
         cinder.delete_snapshot(SnapshotId(self.resource_id))
+
+
+def is_bookkeeping(step: Step) -> bool:
+    """Return True if the step changes at most its own object, which the optimistic lock protects. Subclasses do not
+    count: those of Wait run hooks."""
+    return type(step) in (Idle, Wait, BackOff, AddFinalizer, RemoveFinalizer, ChooseTransport, Finish)
 
 
 IMAGE_IN_USE = "ImageInUse"

@@ -5,15 +5,17 @@ from __future__ import annotations
 import json
 import threading
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from queue import SimpleQueue
 from typing import Any
+from unittest.mock import Mock, call
 
 import pytest
 
 from cinderbank.app import Operator
 from cinderbank.config import load_settings
-from cinderbank.errors import Forbidden, InvalidSpec, Unavailable
+from cinderbank.errors import Conflict, Forbidden, InvalidSpec, Unavailable
 from cinderbank.facts import JobAbsent, JobFailed, JobRunning
 from cinderbank.jobs.job import TRANSFER, termination_message
 from cinderbank.jobs.processes import JobProcesses
@@ -277,3 +279,47 @@ def test_a_free_slot_is_kept_for_the_object_that_was_notified(
         jobs.start(KEY, ACCESS, REQUEST)
     jobs.start(second, ACCESS, REQUEST)
     jobs.close()
+
+
+def test_an_absent_job_is_read_only_before_its_start(cluster, jobs):
+    cluster.get = Mock(wraps=cluster.get)
+    own = jobs.of(KEY, ACCESS)
+    assert [own.observe(), own.observe()] == [JobAbsent(), JobAbsent()]
+    own.start(REQUEST)
+    assert cluster.get.call_args_list.count(call(JOB)) == 2
+    cluster.pod("Succeeded", ended(0, DONE))
+    assert own.observe() == DONE
+    own.forget()
+    cluster.get.reset_mock()
+    assert own.observe() == JobAbsent()
+    cluster.get.assert_not_called()
+
+
+def test_a_start_and_a_deletion_do_not_rely_on_an_earlier_absence(cluster, jobs):
+    own = jobs.of(KEY, ACCESS)
+    with closing(KubeJobs(TRANSFER, cluster, "here", 1, lambda key: None)) as other:
+        assert own.observe() == JobAbsent()
+        other.start(KEY, ACCESS, REQUEST)
+        own.forget()
+        assert JOB not in cluster.objects
+        other.start(KEY, ACCESS, REQUEST)
+        with pytest.raises(Conflict, match="running already"):
+            own.start(REQUEST)
+
+
+def test_a_job_is_found_although_its_start_has_failed(cluster, jobs):
+    create = cluster.create
+
+    def lose_last_response(path, body):
+        created = create(path, body)
+        if path == SECRETS:
+            raise Unavailable("no answer")
+        return created
+
+    cluster.create = lose_last_response
+    cluster.delete = Mock(side_effect=Unavailable("no answer"))
+    own = jobs.of(KEY, ACCESS)
+    assert own.observe() == JobAbsent()
+    with pytest.raises(Unavailable):
+        own.start(REQUEST)
+    assert isinstance(own.observe(), JobRunning)

@@ -302,6 +302,9 @@ def maintain_bank(context: Context, key: Key, raw: Raw, spec: BackupBankSpec, st
         after = status.model_copy(update={"next_check_time": next_at})
         context.writer.write_if_worth_it(raw, after.dump())
         return NEXT_STEP_SECONDS
+    due = _seconds_to_gc(spec, status, now)
+    if due > 0 and isinstance(context.collections.of(key, None).observe(), JobAbsent):
+        return min(due, check_due)  # the usual case needs no credentials
     bank = context.open_bank(key.namespace, key.name)
     gc_jobs: GcJobs = context.collections.of(key, context.job_access(bank))
     job = gc_jobs.observe()
@@ -312,7 +315,6 @@ def maintain_bank(context: Context, key: Key, raw: Raw, spec: BackupBankSpec, st
         _write_gc_result(context, raw, status, job)
         gc_jobs.forget()
         return POLL_SECONDS
-    due = _seconds_to_gc(spec, status, now)
     if due > 0:
         return min(due, check_due)
     try:

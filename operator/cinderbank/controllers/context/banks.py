@@ -185,6 +185,9 @@ class BankClients:
         except StoreFull as error:
             return validate_reads(bank, tested), OtherWriters(), error.message
 
+    def resize(self, size: int) -> None:
+        self._cache.resize(size)
+
     def close(self) -> None:
         self._cache.clear()
 

@@ -12,7 +12,7 @@ from cinderbank.address_filter import list_denied_networks
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_conditions import bank_not_ready_error
 from cinderbank.api.bank_status import BackupBankStatus
-from cinderbank.cache import Cache
+from cinderbank.cache import Cache, RecentValues
 from cinderbank.config import CephCluster
 from cinderbank.controllers.context.banks import BankClients, OpenBank
 from cinderbank.controllers.context.clouds import CloudCache, CloudClients
@@ -39,6 +39,9 @@ from cinderbank.ports.clock import BackupIdSource, Clock
 
 MAX_CACHED_ORIGINS = 100_000
 """This many cached backup origins take about 30 MiB."""
+
+_MAX_RECENT_COMMITS = 1000
+_RECENT_COMMIT_SECONDS = 60.0
 
 CLUSTER_ID_NAMESPACE = "kube-system"
 """The uid of this namespace is the usual id of a cluster: it exists as long as the cluster does."""
@@ -99,6 +102,11 @@ class Context:
     @cached_property
     def cluster_access(self) -> ClusterAccess:
         return ClusterAccess(self.api, self.clock, self.devices.namespace)
+
+    @cached_property
+    def recent_commits(self) -> RecentValues[tuple[object, ...], str]:
+        """`ResourceInventory.bank_version` at the time of each commit, by namespace, BackupBank, and site with ID."""
+        return RecentValues(_MAX_RECENT_COMMITS, _RECENT_COMMIT_SECONDS)
 
     def open_cloud(self, project: ProjectKey, *, has_begun: bool = False) -> CloudClients:
         """Open a cloud as its namespace may use it. Work that `has_begun` outlasts the selection of the namespace."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Iterable
-from dataclasses import dataclass, fields
-from typing import NoReturn, cast
+from dataclasses import dataclass, fields, replace
+from typing import Any, NoReturn, cast
 
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
@@ -94,17 +94,32 @@ def unrestricted(cloud: CloudClients) -> CloudClients:
     return cloud.unrestricted if isinstance(cloud, NamespaceCloud) else cloud
 
 
+def for_next_reconciliation(cloud: CloudClients) -> CloudClients:
+    """Return the same clients, without what they have learnt about the owners of volumes."""
+    if not isinstance(cloud, NamespaceCloud):
+        return cloud
+    volumes: Any = replace(cloud.volumes)
+    return replace(cloud, cinder=volumes)
+
+
+def is_same_cloud(one: CloudClients, other: CloudClients) -> bool:
+    """Return True if two openings of the same reference have found the same credentials and restrictions."""
+    if isinstance(one, NamespaceCloud) and isinstance(other, NamespaceCloud) and one.cluster_bank != other.cluster_bank:
+        return False
+    return one.secret == other.secret
+
+
 class ClusterAccess:
     """Checks each use of a ClusterBackupBank against the API server. Thread-safe. Raises CinderbankError."""
 
     def __init__(self, api: KubeApi, clock: Clock, secrets_namespace: str) -> None:
         self.secrets_namespace = secrets_namespace
+        self.handles = VolumeHandles()
         self.owners = VolumeOwners(api, clock)
         self.home_banks: Cache[tuple[str, ...], str] = Cache(_MAX_CACHED_HOMES)
         """The `lineage.HOME_BANK_TAG` of each backup; see `controllers.ownership`."""
         self._api = api
         self._clock = clock
-        self._handles = VolumeHandles()
         self._quota_locks: Cache[str, threading.Lock] = Cache(10_000)
         self._parents: TtlCache[str, Raw | None] = TtlCache(SHARED_READ_SECONDS, SHARED_READ_SECONDS, time.monotonic)
 
@@ -159,7 +174,7 @@ class ClusterAccess:
             message = f"the cloud of ClusterBackupBank {name} cannot be opened; an administrator sees why in its status"
             raise Unavailable(message, reason=error.reason) from None
         pvcs, lock = (
-            KubePvcs(self._api, namespace, None, self._handles),
+            KubePvcs(self._api, namespace, None, self.handles),
             self._quota_locks.get(namespace, threading.Lock),
         )
         volumes = NamespaceVolumes(

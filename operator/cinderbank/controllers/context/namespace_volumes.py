@@ -56,7 +56,8 @@ class NamespaceVolumes:
     operator_namespace: str
     site: str
     quota_lock: threading.Lock
-    _shown: dict[VolumeId, VolumeFacts] = field(default_factory=dict)
+    _shown: dict[VolumeId, VolumeFacts] = field(default_factory=dict, init=False)
+    _found_bound: set[VolumeId] = field(default_factory=set, init=False)
 
     def __getattr__(self, name: str) -> Any:
         if name in _UNRESTRICTED:
@@ -70,9 +71,13 @@ class NamespaceVolumes:
         volumes = list(volumes)
         # A volume is foreign until one of three proofs applies. The API server is asked only while some are left.
         foreign = [each for each in volumes if not self._is_own_temporary(each)]
+        if not is_fresh:
+            # A restore polls its new volume, which has no PVC. The cached proof spares it a list of all PVCs each time.
+            foreign = [each for each in foreign if not self._is_own_unclaimed(each)]
         if foreign:
             # A bound PVC overrides every tag, because an administrator may have given the volume to this namespace.
-            bound = self.pvcs.bound_volumes()
+            bound = self.pvcs.select_bound([each.id for each in foreign])
+            self._found_bound.update(bound)
             foreign = [each for each in foreign if each.id not in bound]
         if foreign:
             owners = self.owners.by_volume(is_fresh=is_fresh)
@@ -85,6 +90,9 @@ class NamespaceVolumes:
     def _is_own_temporary(self, volume: VolumeFacts) -> bool:
         """Return True for the temporary volume of one of this namespace's backups. No team's PVC ever gets it."""
         return self._is_tagged(volume) and BACKUP_TAG in volume.metadata
+
+    def _is_own_unclaimed(self, volume: VolumeFacts) -> bool:
+        return self._is_tagged(volume) and self._owns_unbound(volume, self.owners.by_volume().get(volume.id, ()))
 
     def _owns_unbound(self, volume: VolumeFacts, owners: Sequence[VolumeOwner]) -> bool:
         if volume.metadata.get(GIVEN_TO_TAG, self.namespace) != self.namespace:
@@ -194,6 +202,10 @@ class NamespaceVolumes:
         volume = self._shown.get(volume_id) or self.cinder.find_volume(volume_id)
         if volume is not None and self._select_own([volume], is_fresh=True):
             self.cinder.delete_volume(volume_id)
+
+    def was_found_bound(self, volume_id: VolumeId) -> bool:
+        """Return True if this reconciliation has already read a PVC of the namespace that has the volume."""
+        return volume_id in self._found_bound
 
     def require_bound(self, volume_id: VolumeId) -> None:
         """Raise SourceGone unless a PVC of this namespace has the volume. No other volume is backed up."""

@@ -42,6 +42,8 @@ class BackupPresence:
         key, version = (namespace, child.bank, child.stored), self._bank_version(namespace, child)
         with self._lock:
             entry = self._entries.get(key)
+            if entry is None and self._context.recent_commits.find(key) == version:
+                entry = self._store(key, version, is_present=True)  # the commit has verified all that a lookup does
             if entry is None or entry.version != version:
                 return None, False
             entry.used_at = self._clock()
@@ -57,12 +59,16 @@ class BackupPresence:
         except (InvalidSpec, Unsupported, DataCorrupt):
             is_present = False
         with self._lock:
-            now = self._clock()
-            self._entries[key] = _PresenceEntry(is_present, version, now, now)
-            self._entries.move_to_end(key)
-            while next(iter(self._entries.values())).used_at < now - EVICT_AFTER_SECONDS:
-                self._entries.popitem(last=False)
+            self._store(key, version, is_present=is_present)
         return is_present
+
+    def _store(self, key: tuple[object, ...], version: str, *, is_present: bool) -> _PresenceEntry:
+        now = self._clock()
+        self._entries[key] = _PresenceEntry(is_present, version, now, now)
+        self._entries.move_to_end(key)
+        while next(iter(self._entries.values())).used_at < now - EVICT_AFTER_SECONDS:
+            self._entries.popitem(last=False)
+        return self._entries[key]
 
     def _bank_version(self, namespace: str, child: Child) -> str:
         return self._context.inventory.bank_version(namespace, child.bank)

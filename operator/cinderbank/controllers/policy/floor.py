@@ -25,7 +25,8 @@ def read_floor(
     """Return the floor under the `working` policies. Raises CinderbankError if the cluster's cloud cannot be opened."""
     inventory = context.inventory
     namespace = default.key.namespace
-    cloud = ClusterCloud(context.open_cloud(default.project).project, context.csi_auth_urls)
+    # Only the project's ID is needed here. Listing the volumes checks that the namespace is selected.
+    cloud = ClusterCloud(context.open_cloud(default.project, has_begun=True).project, context.csi_auth_urls)
 
     def counts(backup: Child) -> bool:
         return cloud.is_source_of(backup) and inventory.accepts_backups(namespace, backup.bank)

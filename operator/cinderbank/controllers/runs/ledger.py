@@ -39,8 +39,8 @@ class RunLedger:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._entered: set[str] = set()
-        """The uids of the runs that this process has entered. It only saves requests."""
+        self._entered: dict[str, Raw | None] = {}
+        """The runs that this process has entered, by uid, with the entry if it has created that. It only saves requests."""
 
     @cached_property
     def cluster_uid(self) -> str:
@@ -57,7 +57,7 @@ class RunLedger:
         self._context.api.delete(f"{self._path}/{entry['metadata']['name']}", entry["metadata"]["uid"])
 
     def forget(self, key: Key) -> None:
-        self._entered.discard(key.uid)
+        self._entered.pop(key.uid, None)
 
     def track(self, key: Key, raw: Raw, records: Records) -> Records:
         """Return `records`, extended to maintain the entry if the run uses a ClusterBackupBank."""
@@ -87,18 +87,19 @@ class RunLedger:
         }
         metadata = {"name": f"run-{key.uid}", "labels": {RUN_LABEL: key.uid}}
         body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
+        entry = None
         try:
-            self._context.api.create(self._path, body)
+            entry = self._context.api.create(self._path, body)
         except Conflict:
             pass  # an earlier operator has entered it
         except Permanent as error:  # backups and restores matter more than this precaution
             log.warning("nothing will clean up for %s if its finalizer is removed: %s", key, error.message)
-        self._entered.add(key.uid)
+        self._entered[key.uid] = entry
 
     def _leave(self, key: Key) -> None:
-        self.forget(key)
+        created = self._entered.pop(key.uid, None)
         try:
-            for entry in self.entries(f"{RUN_LABEL}={key.uid}"):
+            for entry in [created] if created else self.entries(f"{RUN_LABEL}={key.uid}"):
                 self.delete(entry)
         except Permanent as error:
             log.warning("the ConfigMap run-%s cannot be deleted: %s", key.uid, error.message)

@@ -31,12 +31,18 @@ from cinderbank.controllers.context.banks import OpenBank
 from cinderbank.controllers.context.ceph import allowed_ceph_keys
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import CloudClients, csi_trust_problem
-from cinderbank.controllers.context.cluster_access import NamespaceCloud, require_same_owner
+from cinderbank.controllers.context.cluster_access import (
+    NamespaceCloud,
+    for_next_reconciliation,
+    is_same_cloud,
+    require_same_owner,
+)
 from cinderbank.controllers.context.orphans import CLEANUP_TIMEOUT
 from cinderbank.controllers.context.selection import why_deletion_is_dropped
 from cinderbank.controllers.ownership import Ownership, requests_adoption
 from cinderbank.controllers.runs.devices import KubeDevices
 from cinderbank.controllers.runs.ledger import RunLedger
+from cinderbank.controllers.runs.recent_reads import RecentReads
 from cinderbank.controllers.runs.standbys import KubeStandbys, StandbyBank
 from cinderbank.controllers.runs.taken_bank import TAKEN_BANK_LIMIT_SECONDS, is_bank_taken
 from cinderbank.controllers.runs.team_checks import with_team_checks
@@ -54,12 +60,12 @@ from cinderbank.errors import (
     Unsupported,
 )
 from cinderbank.facts import BackupId, NamedBackup, PointKey, VolumeId
-from cinderbank.kube.client import is_torn_down
+from cinderbank.kube.client import find_object, is_torn_down
 from cinderbank.kube.hooks import PodHooks
 from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Key, Raw
 from cinderbank.kube.paths import object_path
-from cinderbank.kube.pvc.client import KubePvcs, VolumeHandles
+from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.kube.set_index import SetView
 from cinderbank.kube.status_writer import KubeRecords
 from cinderbank.kube.work_queue import MAX_RETRY_SECONDS
@@ -75,6 +81,7 @@ from cinderbank.restore.steps import OnDelete, RestoreContext, RestoreMemory, Re
 from cinderbank.runs import intents
 from cinderbank.runs.reconcile import ReconcileResult, RunKind, reconcile_blocked, reconcile_run
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
+from cinderbank.runs.rules import POLL_SECONDS
 from cinderbank.runs.state import M, Memory, Phase, Record, RunIdentity
 from cinderbank.runs.steps import Idle, OfflineContext, ReconcileContext, Records
 from cinderbank.runs.transport.traits import traits_of
@@ -93,9 +100,9 @@ class RunReconciler(ABC):
     spec: ClassVar[type[VolumeBackupSpec] | type[VolumeRestoreSpec]]
     status: ClassVar[type[RunStatus]]
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, recent: RecentReads | None = None) -> None:
         self._context = context
-        self._handles = VolumeHandles()
+        self._recent = recent or RecentReads()
         self.ledger = RunLedger(context)
         # A key is never worked on by two threads at once, so what is kept by uid needs no lock.
         self._processed_bytes: dict[str, int] = {}
@@ -107,6 +114,7 @@ class RunReconciler(ABC):
 
     def forget(self, key: Key) -> None:
         self.ledger.forget(key)
+        self._recent.forget(key)
         self._opened.pop(key.uid, None)
         self._opened_nodes.pop(key.uid, None)
         self._processed_bytes.pop(key.uid, None)
@@ -239,10 +247,7 @@ class RunReconciler(ABC):
             if isinstance(spec, VolumeRestoreSpec):
                 spec = spec.model_copy(update={"mappings": cloud.with_default_mappings(spec.mappings)})
         record = Record(identity, replace(request(), **extra), self._reset_backoff(key, memory, has_bank))
-        result = reconcile_run(kind, record, run_context)
-        if result.step == "DeleteFromBank" and result.error is None and memory.source:
-            deleted = PointKey(memory.site, memory.backup_id, memory.source.id)
-            delete_recovery_point(self._context.api, key.namespace, source.bank_name, deleted)
+        result = self._take_step(key, kind, record, run_context, source.bank_name)
         last = result.memory.last_error
         self._reserve_quota(key, raw, record.request, result.memory, run_context.project)
         self._update_queue(key, raw, result.memory, result.error)
@@ -251,11 +256,33 @@ class RunReconciler(ABC):
             # A job could not log in. Drop the token, so that the operator logs in again, within the limits of `LoginLimiter`.
             self._opened[key.uid][0].connection.session.invalidate()
         self._record_result(key, memory, result, started_at)
+        if has_bank and _may_resume(identity, result):
+            self._recent.keep(key)
         return (
             requeue_seconds(result)
             if has_bank or not source.bank_name
             else blocked_delay_seconds(result, self._context.retry_seconds)
         )
+
+    def _take_step(
+        self, key: Key, kind: RunKind[Any], record: Record, run_context: ReconcileContext, bank_name: str
+    ) -> ReconcileResult:
+        """Run `reconcile_run`, and do what follows from its step in a cluster."""
+        context = self._context
+        memory: Any = record.memory
+        bank_version = context.inventory.bank_version(key.namespace, bank_name)
+        result = reconcile_run(kind, record, run_context)
+        if result.error is not None:
+            return result
+        if result.step == "DeleteFromBank" and memory.source:
+            deleted = PointKey(memory.site, memory.backup_id, memory.source.id)
+            delete_recovery_point(context.api, key.namespace, bank_name, deleted)
+        elif result.step == "Seal":
+            context.recent_commits.put((key.namespace, bank_name, (memory.site, memory.backup_id)), bank_version)
+        elif result.step == "StartTransfer":
+            # There is nothing to see yet. The runner wakes the object when the job begins to work, or ends.
+            return replace(result, requeue_after_seconds=POLL_SECONDS)
+        return result
 
     def _reset_backoff(self, key: Key, memory: M, has_bank: bool = True) -> M:
         """Return `memory` without its back-off if the cloud or the bank could not be opened before, or the bank cannot
@@ -290,39 +317,22 @@ class RunReconciler(ABC):
             status=self.status,
             now=context.clock.now,
         )
+        self._recent.follow(key, records)
         return self.ledger.track(key, raw, records)
 
     def _open_context(
         self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory
     ) -> ReconcileContext:
-        """Open the cloud and the bank, or raise CinderbankError. A run that is ending, or has an application to thaw,
-        falls back on the cloud that it had opened before, and works without a bank if it has to."""
+        """Open the cloud and the bank, or reuse those of the last reconciliation. Raises CinderbankError."""
         context, credentials = self._context, spec.cloud_credentials_ref
-        is_deleted = "deletionTimestamp" in raw["metadata"]
-        is_ending = (is_deleted or bool(spec.cancel)) if memory.outcome is None else not intents.has_cleaned_up(memory)
-        has_begun = bool(memory.intents or memory.outcome or getattr(memory, "swap", None))
+        is_ending = _is_ending(raw, spec, memory)
         cloud, bank = self._opened.get(key.uid, (None, None))
-        try:
-            cloud = context.open_cloud(ProjectKey.of(key.namespace, credentials), has_begun=has_begun)
-        except CinderbankError:
-            if not (is_ending or holds_freeze(memory)) or cloud is None:
-                raise
-        try:
-            if not bank_name:
-                raise BrokenInvariant("an undo has no bank")
-            if getattr(spec, "standby", None) is StandbyMode.AS_IS:
-                unread = Unsupported("spec.standby is AsIs, so the bank is not read", reason=UNAVAILABLE)
-                bank, closed = None, cast(Bank, StandbyBank(unread, context, key.namespace, bank_name))
-            else:
-                opened = context.open_bank(key.namespace, bank_name)
-                require_same_owner(opened, isinstance(cloud, NamespaceCloud))
-                bank = opened
-        except CinderbankError as error:
-            if not (is_ending and is_deleted and bank):  # a BackupBank is deleted with its namespace
-                if bank_name and not works_without_bank(memory, is_ending=is_ending):
-                    raise
-                bank, closed = None, cast(Bank, UnavailableBank(error))
-        self._opened[key.uid] = cloud, bank
+        if cloud and bank and self._recent.may_reuse_clients(key, bank_name):
+            self._opened[key.uid] = for_next_reconciliation(cloud), bank
+            bank_port: Bank = bank.bank
+        else:
+            bank_port = self._open_clients(key, raw, spec, bank_name, memory)
+        cloud, bank = self._opened[key.uid]
         slots = bank_transfer_slots(bank.spec.limits, context.transfer_slots) if bank else context.transfer_slots
         refusal = csi_trust_problem(cloud, context.csi_auth_urls)
         build = self.context_type(key, spec)
@@ -337,14 +347,18 @@ class RunReconciler(ABC):
         return build(
             cinder=cloud.cinder,
             glance=cloud.glance,
-            bank=bank.bank if bank else closed,
+            bank=bank_port,
             transfers=context.transfers.of(key, context.job_access(bank, cloud) if bank else None),
             records=records,
             clock=context.clock,
             identities=context.identities,
             site=bank.spec.site if bank else memory.site or "",
             claims=KubePvcs(
-                context.api, key.namespace, refusal, self._handles, cross_az_attach=context.devices.cross_az_attach
+                context.api,
+                key.namespace,
+                refusal,
+                context.cluster_access.handles,
+                cross_az_attach=context.devices.cross_az_attach,
             ),
             nova=lambda: cloud.nova,
             key_manager=cloud.key_manager,
@@ -359,7 +373,61 @@ class RunReconciler(ABC):
             ask_quota=partial(context.turns.quota.ask, key),
             take_turn=lambda: context.turns.take(key, raw, slots),
             count_runs=lambda: min(context.turns.count(key, raw), slots),
+            confirm_reads=partial(self._confirm_reads, key, raw, spec, bank_name, memory),
         )
+
+    def _open_clients(self, key: Key, raw: Raw, spec: Any, bank_name: str, memory: Memory) -> Bank:
+        """Open the cloud and the bank into `_opened`, and return the bank or its stand-in. A run that is ending, or has
+        an application to thaw, falls back on the cloud that it had opened before, and works without a bank if it has
+        to. For any other, raise CinderbankError."""
+        context = self._context
+        is_ending = _is_ending(raw, spec, memory)
+        has_begun = bool(memory.intents or memory.outcome or getattr(memory, "swap", None))
+        cloud, bank = self._opened.get(key.uid, (None, None))
+        self._recent.record_opening(key, bank_name)
+        try:
+            cloud = context.open_cloud(ProjectKey.of(key.namespace, spec.cloud_credentials_ref), has_begun=has_begun)
+        except CinderbankError:
+            if not (is_ending or holds_freeze(memory)) or cloud is None:
+                raise
+        try:
+            if not bank_name:
+                raise BrokenInvariant("an undo has no bank")
+            if getattr(spec, "standby", None) is StandbyMode.AS_IS:
+                unread = Unsupported("spec.standby is AsIs, so the bank is not read", reason=UNAVAILABLE)
+                bank, closed = None, cast(Bank, StandbyBank(unread, context, key.namespace, bank_name))
+            else:
+                opened = context.open_bank(key.namespace, bank_name)
+                require_same_owner(opened, isinstance(cloud, NamespaceCloud))
+                bank = opened
+        except CinderbankError as error:
+            is_deleted = "deletionTimestamp" in raw["metadata"]
+            if not (is_ending and is_deleted and bank):  # a BackupBank is deleted with its namespace
+                if bank_name and not works_without_bank(memory, is_ending=is_ending):
+                    raise
+                bank, closed = None, cast(Bank, UnavailableBank(error))
+        self._opened[key.uid] = cloud, bank
+        return bank.bank if bank else closed
+
+    def _confirm_reads(self, key: Key, raw: Raw, spec: Any, bank_name: str, memory: Memory, is_locked: bool) -> bool:
+        """Implement `ReconcileContext.confirm_reads`."""
+        if not self._recent.is_resumed(key):
+            return True
+        old_cloud, old_bank = self._opened[key.uid]
+        try:
+            if not is_locked and not self._is_unchanged(key, raw):
+                return False
+            if key.kind == VOLUME_BACKUP and is_committed(memory):
+                return True  # it deletes its temporary resources whatever has become of its BackupBank and its Secrets
+            self._open_clients(key, raw, spec, bank_name, memory)
+        except CinderbankError:
+            return False  # the next reconciliation reports it
+        cloud, bank = self._opened[key.uid]
+        return bank is old_bank and is_same_cloud(cloud, old_cloud)
+
+    def _is_unchanged(self, key: Key, raw: Raw) -> bool:
+        found = find_object(self._context.api, key)
+        return found is not None and found["metadata"]["resourceVersion"] == raw["metadata"]["resourceVersion"]
 
     def context_type(self, key: Key, spec: Any) -> Callable[..., ReconcileContext]:
         return ReconcileContext
@@ -430,8 +498,8 @@ class BackupReconciler(RunReconciler):
     spec = VolumeBackupSpec
     status = VolumeBackupStatus
 
-    def __init__(self, context: Context) -> None:
-        super().__init__(context)
+    def __init__(self, context: Context, recent: RecentReads | None = None) -> None:
+        super().__init__(context, recent)
         self._namespaces: dict[str, NamespaceIdentity | None] = {}
         self._counted_bytes: dict[str, tuple[int, int, int]] = {}
         """The attempt of each backup, and how many of its read and stored bytes the metrics include."""
@@ -554,8 +622,8 @@ class RestoreReconciler(RunReconciler):
     spec = VolumeRestoreSpec
     status = VolumeRestoreStatus
 
-    def __init__(self, context: Context) -> None:
-        super().__init__(context)
+    def __init__(self, context: Context, recent: RecentReads | None = None) -> None:
+        super().__init__(context, recent)
         self._seen_at: dict[str, dict[str, datetime]] = {}
 
     def forget(self, key: Key) -> None:
@@ -630,6 +698,22 @@ class RestoreReconciler(RunReconciler):
             log.warning("the namespace or the CRD is being deleted: the restored volume is kept")
             return replace(request, on_delete=OnDelete.DETACH)
         return request
+
+
+def _is_ending(raw: Raw, spec: Any, memory: Memory) -> bool:
+    if memory.outcome is not None:
+        return not intents.has_cleaned_up(memory)
+    return "deletionTimestamp" in raw["metadata"] or bool(spec.cancel)
+
+
+def _may_resume(identity: RunIdentity, result: ReconcileResult) -> bool:
+    """Return True if the next reconciliation may reuse the object and the clients of this one."""
+    if identity.deleting:
+        return False  # it decides on a backup or a restored volume, also outside of its steps
+    if result.requeue_after_seconds is None:
+        return False  # only a change causes the next one
+    error = result.error or result.memory.current_error
+    return error is None or error.reason == NO_TRANSFER_SLOT  # after a failure, somebody may have corrected a Secret
 
 
 def is_in_set(raw: Raw) -> bool:

@@ -33,7 +33,10 @@ def with_team_checks(kind: RunKind[Any], cloud: NamespaceCloud) -> RunKind[Any]:
             else:
                 _check_backup(seen, cloud)
         if isinstance(seen, BackupObserved) and seen.source is not None and _may_lack_pvc(seen):
-            cloud.volumes.require_bound(seen.source.id)
+            # After a refused snapshot, repeat the very check that has refused it, which also reads the PersistentVolume.
+            is_proven = not seen.memory.failures and cloud.volumes.was_found_bound(seen.source.id)
+            if not is_proven:
+                cloud.volumes.require_bound(seen.source.id)
         if isinstance(seen, RestoreObserved) and _may_be_given_away(seen):
             return _without_restored_volume(seen, context)
         return seen

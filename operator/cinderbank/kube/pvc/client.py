@@ -19,7 +19,7 @@ from urllib.parse import quote
 from kubernetes.utils.quantity import parse_quantity
 
 from cinderbank.api.view import parse_time_or_none
-from cinderbank.cache import Cache
+from cinderbank.cache import Cache, RecentValues
 from cinderbank.errors import BrokenInvariant, Forbidden, SourceGone, Unavailable
 from cinderbank.facts import VolumeId, size_gib
 from cinderbank.kube.client import KubeApi
@@ -64,6 +64,7 @@ CARRIED_OVER_FIELDS = ("resources", "selector", "dataSource", "dataSourceRef", "
 OLD_STORAGE_CLASS = "volume.beta.kubernetes.io/storage-class"
 """The predecessor of spec.storageClassName. If set, it still takes precedence."""
 
+_MAX_CACHED_PVCS = 50_000
 _LABEL_VALUE = re.compile("[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?")
 
 
@@ -71,7 +72,9 @@ class VolumeHandles(Cache[tuple[str, str], str]):
     """Caches the volume handle of each bound PVC by uid and resourceVersion. It changes only if the PVC does."""
 
     def __init__(self) -> None:
-        super().__init__(size=50_000)
+        super().__init__(_MAX_CACHED_PVCS)
+        self.pvc_names: RecentValues[tuple[str, str], str] = RecentValues(_MAX_CACHED_PVCS)
+        """The PVC that last had a volume, by namespace and handle. It proves nothing, but says which PVC to read."""
 
 
 class KubePvcs:
@@ -107,23 +110,44 @@ class KubePvcs:
         return None if found is None else persistent_volume_facts(found)
 
     def find_claim_of(self, volume_id: VolumeId) -> tuple[PvcFacts, PersistentVolumeFacts] | None:
-        for handle, pvc in self._bound_pvcs():
-            volume = self.find_persistent_volume(pvc.volume_name) if handle == volume_id else None
+        for pvc in self._pvcs_with(volume_id):
+            volume = self.find_persistent_volume(pvc.volume_name)
             if volume is not None and has_volume(pvc, volume, volume_id):
                 return pvc, volume
         return None
 
     def bound_volumes(self) -> dict[VolumeId, PvcFacts]:
         """Return the PVCs by their Cinder volume, if its PersistentVolume refers back to them."""
-        return {VolumeId(handle): pvc for handle, pvc in self._bound_pvcs() if handle}
+        return {VolumeId(handle): pvc for handle, pvc in self._bound_pvcs()}
+
+    def select_bound(self, volume_ids: Sequence[VolumeId]) -> set[VolumeId]:
+        """Return those of the volumes that `bound_volumes` has. A single one usually needs no list."""
+        if len(volume_ids) == 1:
+            return {each for each in volume_ids if any(self._pvcs_with(each))}
+        return set(volume_ids).intersection(self.bound_volumes())
+
+    def _pvcs_with(self, volume_id: VolumeId) -> Iterator[PvcFacts]:
+        """Yield the PVCs that have the volume now. Read the one that last had it first, and list all only for more."""
+        name = self._handles.pvc_names.find((self._namespace, volume_id))
+        last = self.find_claim(name) if name else None
+        if last is not None and self._handle_of(last) == volume_id:
+            yield last
+        # The list is read to its end, so that it serves the other backups of the namespace too.
+        yield from [pvc for handle, pvc in self._bound_pvcs() if handle == volume_id]
 
     def _bound_pvcs(self) -> Iterator[tuple[str, PvcFacts]]:
         try:
             for pvc in map(pvc_facts, self._api.list_all(pvc_path(self._namespace))):
-                if pvc.phase == "Bound" and pvc.volume_name:
-                    yield self._handles.get((pvc.uid, pvc.version), partial(self._read_volume_handle, pvc)), pvc
+                if handle := self._handle_of(pvc):
+                    self._handles.pvc_names.put((self._namespace, handle), pvc.name)
+                    yield handle, pvc
         except SourceGone as error:  # the list has expired between two pages
             raise Unavailable(error.message) from error
+
+    def _handle_of(self, pvc: PvcFacts) -> str:
+        if pvc.phase != "Bound" or not pvc.volume_name:
+            return ""
+        return self._handles.get((pvc.uid, pvc.version), partial(self._read_volume_handle, pvc))
 
     def _read_volume_handle(self, pvc: PvcFacts) -> str:
         found = self.find_persistent_volume(pvc.volume_name)

@@ -2,12 +2,13 @@
 
 import threading
 from contextlib import suppress
+from unittest.mock import Mock
 
 import pytest
 
 from cinderbank.controllers.context.namespace_volumes import MAX_SNAPSHOTS_PER_VOLUME, NAMESPACE_TAG, NamespaceVolumes
 from cinderbank.errors import Conflict, ResourceFailed, SourceGone, Unavailable
-from cinderbank.kube.paths import namespace_path, persistent_volume_path
+from cinderbank.kube.paths import namespace_path, persistent_volume_path, pvc_path
 from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.kube.pvc.volume_owners import VolumeOwners
 from cinderbank.runs.intents import BACKUP_TAG, STANDBY_TAG
@@ -135,3 +136,33 @@ def test_a_failed_list_does_not_make_a_volume_absent(plural, error):
     volumes.api.list_all = list_all
     with pytest.raises(Unavailable):
         volumes.find_volume("v")
+
+
+def bind(volumes, pvc_name, handle):
+    body = {
+        "metadata": {"namespace": "team", "name": pvc_name},
+        "spec": {"volumeName": handle},
+        "status": {"phase": "Bound"},
+    }
+    pvc = volumes.api.put(pvc_path("team", pvc_name), body)
+    spec = {"csi": {"driver": CSI_DRIVER, "volumeHandle": handle}, "claimRef": pvc["metadata"]}
+    volumes.api.put(
+        persistent_volume_path(handle), {"metadata": {"name": handle}, "spec": spec, "status": {"phase": "Bound"}}
+    )
+
+
+def test_the_remembered_name_of_a_pvc_saves_the_list_but_proves_nothing():
+    volumes = project(tag="")
+    volumes.api.list_all = Mock(wraps=volumes.api.list_all)
+    bind(volumes, "data", "v")
+    for _ in range(3):
+        assert volumes.find_volume("v")
+        volumes.require_bound("v")
+    assert volumes.api.list_all.call_count == 1
+    bind(volumes, "data", "another")
+    reserve(volumes, "shop")
+    assert volumes.find_volume("v") is None
+    with pytest.raises(SourceGone):
+        volumes.require_bound("v")
+    bind(volumes, "renamed", "v")
+    volumes.require_bound("v")

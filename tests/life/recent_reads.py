@@ -1,0 +1,187 @@
+"""Scenes about what a backup reads again: little while nothing changes, and all that matters while no watch works."""
+
+from collections import Counter
+
+from cinderbank.controllers.runs.recent_reads import MAX_AGE_SECONDS
+from cinderbank.kube.paths import object_path
+from tests.life.clock import HOUR, MINUTE
+from tests.life.cluster import plural_of
+from tests.life.shared_cluster import SECRETS, SharedCluster
+
+BANK, BACKUP = "BackupBank", "VolumeBackup"
+
+
+def prepare(clock, folder):
+    site = SharedCluster(clock, folder)
+    site.add_pvc("team", "data", "orders")
+    site.install()
+    site.back_up_all()
+    return site
+
+
+def _create_backup(site):
+    site.create(BACKUP, "team", "now", {"source": {"volumeID": site.volume("team", "data").id}})
+
+
+def _status(site):
+    return site.get(BACKUP, "team", "now")["status"]
+
+
+def _record_requests(site):
+    """Return a list that gets the requests of each reconciliation of a backup."""
+    requests = Counter()
+    reconciliations = []
+    process_key = site.operator._process_key
+
+    def count(server, verb, name_of):
+        send = getattr(server, verb)
+
+        def counted(path, *more, **options):
+            requests[name_of(path)] += 1
+            return send(path, *more, **options)
+
+        setattr(server, verb, counted)
+
+    def process(key):
+        requests.clear()
+        seconds = process_key(key)
+        if key.kind == BACKUP:
+            reconciliations.append(requests.copy())
+        return seconds
+
+    count(site.kube, "get", lambda path: f"get {plural_of(path)}")
+    count(site.kube, "list_all", lambda path: f"list {path.rpartition('/')[2]}")
+    for verb in ("apply", "create", "delete", "json_patch"):
+        count(site.kube, verb, lambda path: "write")
+    for verb in ("get", "head", "put", "list_keys", "delete_many"):
+        count(site.stores["backups"], verb, lambda key: "S3")
+    clients = site.operator._context.clouds.clients
+    for service, verb in (("cinder", "delete_volume"), ("cinder", "delete_snapshot"), ("glance", "delete_image")):
+        count(clients[service], verb, lambda resource: "deletion")
+    site.operator._process_key = process
+    return reconciliations
+
+
+def _back_up_with(site, change, when):
+    """Make `change` after the first reconciliation that leads to the state `when`, and continue for two minutes."""
+    changes = [change]
+
+    def on_tick(key):
+        if changes and when(_status(site)):
+            for connection in site.watches.connections.values():
+                connection.interrupt(HOUR, expires=False)
+            changes.pop()()
+
+    site.on_tick = on_tick
+    _create_backup(site)
+    site.run(2 * MINUTE)
+    assert not changes
+
+
+def _in_phase(phase):
+    return lambda status: status.get("phase") == phase
+
+
+def _cancel(site):
+    site.edit(BACKUP, "team", "now", cancel=True)
+
+
+def _edit_bank(site):
+    site.edit(BANK, "team", s3={"prefix": "production/shop"})
+
+
+def _count_commits(site):
+    return sum(key.startswith("production/team/sites/site-a/seals/") for key in site.stores["backups"].objects)
+
+
+def a_backup_needs_few_requests(site):
+    reconciliations = _record_requests(site)
+    _create_backup(site)
+    site.run(MINUTE)
+    assert _status(site)["phase"] == "Completed"
+    total = sum(reconciliations, Counter())
+    assert total.pop("deletion") == 3
+    assert all(each["get volumebackups"] for each in reconciliations if each["deletion"])
+    assert total.pop("S3") <= 55
+    assert total["get backupbanks"] <= 5 and total["get volumebackups"] <= 6, total
+    assert not total["list persistentvolumeclaims"]
+    assert total.total() <= 66, total  # tests/unit/kube/test_jobs.py counts those for the Job
+
+
+def an_unreported_cancel_prevents_the_job(site):
+    _back_up_with(site, lambda: _cancel(site), _in_phase("Imaging"))
+    assert _status(site)["phase"] == "Canceled" and not _status(site).get("transferAttempt")
+
+
+def an_unreported_cancel_prevents_the_commit(site):
+    _back_up_with(site, lambda: _cancel(site), _in_phase("Transferring"))
+    assert _status(site)["phase"] == "Canceled" and _count_commits(site) == 1
+
+
+def an_unreported_edit_of_the_bank_prevents_the_job(site):
+    def edit_and_check():
+        _edit_bank(site)
+        site.jobs["transfer"].seconds_of = require_genuine
+
+    def require_genuine(request):
+        assert site.get(BANK, "team")["spec"]["s3"]["prefix"] == "production/team"
+        return 1
+
+    _back_up_with(site, edit_and_check, _in_phase("Imaging"))
+
+
+def an_unreported_deletion_of_the_bank_prevents_the_commit(site):
+    def hold_and_delete():
+        path = object_path(BANK, "team", "cluster")
+        site.kube.merge_patch(path, {"metadata": {"finalizers": ["example.org/hold"]}})
+        site.kube.remove(path)
+
+    _back_up_with(site, hold_and_delete, _in_phase("Transferring"))
+    assert _count_commits(site) == 1
+
+
+def an_unreported_deselection_prevents_the_session(site):
+    def deselect():
+        site.edit("ClusterBackupBank", "", namespaceSelector={"matchLabels": {"backup": "yes"}})
+
+    _back_up_with(site, deselect, lambda status: "backupID" in status)
+    assert not _status(site).get("intents") and _count_commits(site) == 1
+
+
+def a_lost_session_prevents_the_job(site):
+    def lose_session():
+        site.stores["backups"].delete_many([key for key in site.stores["backups"].objects if "/intents/" in key])
+
+    _back_up_with(site, lose_session, _in_phase("Cloning"))
+    assert site.reason(BACKUP, "team", "now") == "SessionBroken" and not _status(site).get("transferAttempt")
+    assert len(site.cloud.volumes) == 1 and not site.cloud.snapshots
+
+
+def a_job_gets_the_keys_of_a_changed_secret(site):
+    def rotate():
+        site.add_secret(site.operator_namespace, "bank", {**SECRETS["bank"], "access-key-id": b"new"})
+
+    site.jobs["transfer"].seconds_of = lambda request: HOUR
+    _back_up_with(site, rotate, _in_phase("Snapshotting"))
+    [(_, _, access)] = site.jobs["transfer"].running.values()
+    assert access.bank.credentials.access_key == "new"
+
+
+def a_reported_cancel_takes_effect_at_once(site):
+    site.jobs["transfer"].seconds_of = lambda request: HOUR
+    _create_backup(site)
+    site.run(MAX_AGE_SECONDS / 2)
+    assert site.jobs["transfer"].running
+    _cancel(site)
+    site.run(0.5)
+    assert not site.jobs["transfer"].running
+
+
+def an_unreported_cancel_ends_a_long_job(site):
+    site.jobs["transfer"].seconds_of = lambda request: HOUR
+    _create_backup(site)
+    site.run(MINUTE)
+    site.watches.connections["volumebackups"].interrupt(HOUR, expires=False)
+    _cancel(site)
+    site.run(2 * MAX_AGE_SECONDS)
+    assert not site.jobs["transfer"].running
