@@ -543,8 +543,22 @@ def _refuse_redirect(response: requests.Response) -> None:
     )
 
 
+class _HttpSession(requests.Session):
+    """Looks up the proxy of each server once. requests would go through the whole environment for every request."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._settings: Cache[str, Any] = Cache(size=32)
+
+    def merge_environment_settings(self, url: Any, proxies: Any, stream: Any, verify: Any, cert: Any) -> Any:
+        merge = super().merge_environment_settings
+        address = urlsplit(url)
+        key = repr((address.scheme, address.netloc, proxies, stream, verify, cert))
+        return self._settings.get(key, lambda: merge(url, proxies, stream, verify, cert))
+
+
 def _bounded_http(rate_limited_send: RateLimitedSend) -> requests.Session:
-    http = requests.Session()
+    http = _HttpSession()
     http.cookies.set_policy(DefaultCookiePolicy(allowed_domains=()))
     for scheme in ("http://", "https://"):
         http.mount(scheme, _BoundedAdapter(rate_limited_send))
