@@ -96,6 +96,9 @@ POLICY_WAKE_SECONDS = 20.0
 """Minimum interval at which backups that start or end trigger a reconciliation of their policy."""
 BANK_WAKE_SECONDS = 20.0
 """The same for their BackupBank, which then goes through all its backups."""
+LARGE_POLICY_VOLUMES = 100
+LARGE_POLICY_WAKE_SECONDS = 60.0
+"""Both the duration of a run and the cost of each reconciliation of its policy grow with the number of volumes."""
 ORPHANS_TASK = Key(CONFIG_MAP, "", "left-in-cloud", "")
 ORPHANS_WAKE_SECONDS = 30.0
 """Minimum interval at which runs that are deleted unfinished trigger the search for their cloud resources."""
@@ -387,7 +390,11 @@ class Operator:
             else:
                 self._wake_dependent(key)
         if seen.policy is not None:
-            self._queue.wake(seen.policy, POLICY_WAKE_SECONDS)
+            self._queue.wake(seen.policy, self._policy_wake_seconds(seen.policy))
+
+    def _policy_wake_seconds(self, policy: Key) -> float:
+        volumes = self._context.inventory.selection_of(policy) or ()
+        return LARGE_POLICY_WAKE_SECONDS if len(volumes) > LARGE_POLICY_VOLUMES else POLICY_WAKE_SECONDS
 
     def _wake_dependent(self, key: Key) -> None:
         self._recent_reads.expire(key)

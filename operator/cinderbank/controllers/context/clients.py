@@ -41,7 +41,7 @@ MAX_CACHED_ORIGINS = 100_000
 """This many cached backup origins take about 30 MiB."""
 
 _MAX_RECENT_COMMITS = 1000
-_RECENT_COMMIT_SECONDS = 60.0
+_RECENT_COMMIT_SECONDS = 120.0
 
 CLUSTER_ID_NAMESPACE = "kube-system"
 """The uid of this namespace is the usual id of a cluster: it exists as long as the cluster does."""

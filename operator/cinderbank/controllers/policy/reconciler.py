@@ -91,7 +91,10 @@ MIN_DELAY_SECONDS = 0.5
 NEW_POLICY_AGE = timedelta(minutes=2)
 """A younger policy that selects nothing retries soon. This must be longer than a list of volumes is cached."""
 BATCH_SIZE = 20
-"""Maximum number of VolumeBackups that one reconciliation creates."""
+"""The number of VolumeBackups that one reconciliation creates."""
+_BATCHES_PER_LARGE_RUN = 5
+"""Each reconciliation goes through all volumes, so a large run has larger batches instead of more."""
+_MAX_BATCH_SIZE = 100
 
 
 class PolicyReconciler:
@@ -306,8 +309,9 @@ class PolicyReconciler:
         names = {each.id: each.name for each in selection.volumes}
         size = len(limit_volumes(selection.volumes, state.spec.max_volumes, set())) + len(selection.unseen)
         number_of = cache(partial(run_number, state.children))
+        batch_size = min(max(BATCH_SIZE, len(chosen) // _BATCHES_PER_LARGE_RUN), _MAX_BATCH_SIZE)
         for volume_id in (each for each in sets if each in missing):
-            if created == BATCH_SIZE:
+            if created == batch_size:
                 break
             try:
                 for child in state.children if concurrency is Concurrency.REPLACE else ():
