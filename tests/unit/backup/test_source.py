@@ -150,7 +150,7 @@ def test_a_backup_does_not_cost_a_request_for_each_claim(site, is_static):
         site.provisioned_for()
     site.volumes_read, site.kube.lists = 0, []
     assert site.back_up()[PVC_TAG_PREFIX + "name"] == "data"
-    assert (site.volumes_read, len(site.kube.lists)) == (1, int(is_static))
+    assert (site.volumes_read, len(site.kube.lists)) == (1, 0)
 
 
 @pytest.mark.parametrize("error", [Unavailable("down"), SourceGone("the continue token has expired")])
