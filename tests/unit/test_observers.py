@@ -20,6 +20,7 @@ NOT_OBSERVERS = {
         "KubeEvents",
         "OrphanCleaner",
         "OwnerCache",
+        "RecentValues",
         "TtlCache",
         "VolumeHandles",
     ),  # limited by size or age
