@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 16a9bf9ddda3cdd8
+    cinderbank.io/schema-hash: c0f46c6d673ad58a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1124,6 +1124,18 @@ spec:
                 description: The operator's namespace, from which the Secrets are read.
                 type: string
                 maxLength: 1024
+              maxConcurrentTransfers:
+                description: The operator's CINDERBANK_MAX_CONCURRENT_TRANSFERS. The CLI estimates the
+                  duration of a recovery from it.
+                type: integer
+                format: int64
+                minimum: 0
+              cloudRequestsPerSecond:
+                description: The operator's CINDERBANK_CLOUD_REQUESTS_PER_SECOND, rounded down, for the
+                  same estimate.
+                type: integer
+                format: int64
+                minimum: 0
               namespaces:
                 description: Number of selected namespaces whose BackupBank is Ready.
                 type: integer

@@ -177,7 +177,8 @@ class Operator:
         self._context = context = self._make_context(api)
         self._recent_reads = RecentReads(self._event_order)
         backups = BackupReconciler(context, self._recent_reads)
-        restores = RestoreReconciler(context, self._recent_reads)
+        self._pvc_watches = PvcWatches(api, settings.namespaces, self._on_event)
+        restores = RestoreReconciler(context, self._recent_reads, self._pvc_watches.is_watched)
         banks = BankReconciler(context)
         copies, errors = CopyReconciler(context, banks.reconcile), ErrorReporter(context)
         standby_restores = StandbyRestores(lambda key: self._queue.wake(key, SET_WAKE_SECONDS))
@@ -198,7 +199,6 @@ class Operator:
         self._reconcilers: dict[str, Work] = dict.fromkeys(
             reconcilers, lambda key, raw: (set_defaults if missing_references(raw) else reconcilers[key.kind])(key, raw)
         )
-        self._pvc_watches = PvcWatches(api, settings.namespaces, self._on_event)
         self._populator = Populator(context, self._queue.wake, self._pvc_watches.is_watched)
         self._bank_gauges = BankGauges()
         self._observers = [
@@ -493,6 +493,7 @@ class Operator:
             clock=clock,
             identities=UlidGenerator(clock),
             transfer_slots=transfer_slots,
+            cloud_requests_per_second=settings.cloud_requests_per_second,
             retry_seconds=settings.blocked_retry_seconds,
             left=OrphanCleaner(api, own_namespace(), events, clock, clouds.projects, metrics.left_in_cloud.set),
             turns=RunQueue(transfer_slots, self._queue.wake, self._has_teams),

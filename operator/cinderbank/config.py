@@ -28,6 +28,8 @@ RoleOfNamespace = Annotated[str, Field(pattern=rf"^[a-z0-9][-a-z0-9]{{0,62}}={RO
 
 LogFormat = Literal["json", "text"]
 LogLevel = Literal["debug", "info", "warning", "error"]
+DEFAULT_CLOUD_REQUESTS_PER_SECOND = 10
+
 PositiveSeconds = Annotated[float, Field(gt=0, le=86_400)]
 
 
@@ -93,7 +95,7 @@ class Settings(BaseModel):
     connection_cache_size: int = Field(default=64, ge=1, le=10_000)
     """Maximum number of OpenStack connections, and of S3 clients, that are kept open. Unless you set it, up to two more
     S3 clients are kept for each namespace that has BackupBanks."""
-    cloud_requests_per_second: float = Field(default=10, ge=1, le=10_000)
+    cloud_requests_per_second: float = Field(default=DEFAULT_CLOUD_REQUESTS_PER_SECOND, ge=1, le=10_000)
     """Rate limit in requests per second for each OpenStack endpoint (host and port), shared by all namespaces. After an
     idle period, a burst of that many additional requests is allowed. The rate is reduced while the cloud responds with
     429, 503 or Retry-After. Public clouds allow a project about 20 requests per second, and the default leaves half of

@@ -221,6 +221,10 @@ class ClusterBackupBankStatus(ApiModel):
     bank, or one that only receives copies, has no condition Protected."""
     secrets_namespace: ShortText | None = None
     """The operator's namespace, from which the Secrets are read."""
+    max_concurrent_transfers: Count | None = None
+    """The operator's CINDERBANK_MAX_CONCURRENT_TRANSFERS. The CLI estimates the duration of a recovery from it."""
+    cloud_requests_per_second: Count | None = None
+    """The operator's CINDERBANK_CLOUD_REQUESTS_PER_SECOND, rounded down, for the same estimate."""
     namespaces: Count | None = None
     """Number of selected namespaces whose BackupBank is Ready."""
     pvcs: PvcCounts | None = None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from cinderbank.restore.delta_snapshot import needs_snapshot
+from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.restore.steps import RestoreMemory, RestoreObserved, RestoreRequest, target_gib
 from cinderbank.runs import intents
 from cinderbank.runs.quota import Allocation, QuotaNeed, QuotaState
@@ -43,7 +44,14 @@ def restore_quota_states(
     """Return the restore's quota demand by project. It is empty before the backup is found, and after the clean-up."""
     if memory.source is None or request.dry_run or intents.has_cleaned_up(memory):
         return {}
+    if _only_waits_for_pvc(request, memory):
+        return {}  # Cinder counts its volume, and each later restore would have to add up thousands of these
     return states_by_project(restore_quota_state(request, memory, now), memory, project)
+
+
+def _only_waits_for_pvc(request: RestoreRequest, memory: RestoreMemory) -> bool:
+    is_reserved = request.mode is PvcMode.RESERVE and memory.swap is not None and memory.outcome is None
+    return is_reserved and _snapshot_allocation(memory) is Allocation.NONE
 
 
 def with_quota_to_begin(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:

@@ -36,10 +36,18 @@ from cinderbank.restore.rules import next_step, with_updated_memory
 from cinderbank.restore.standby.observe import with_leased_volume, with_offer, with_offers
 from cinderbank.restore.standby.plan import has_backup
 from cinderbank.restore.standby.rules import is_waiting, may_need_no_job
-from cinderbank.restore.steps import OnDelete, PinBackup, RestoreMemory, RestoreObserved, RestoreRequest
+from cinderbank.restore.steps import (
+    OnDelete,
+    PinBackup,
+    RestoreContext,
+    RestoreMemory,
+    RestoreObserved,
+    RestoreRequest,
+    read_shared,
+)
 from cinderbank.restore.transport import ceph
 from cinderbank.restore.transport.registry import TRANSPORTS
-from cinderbank.restore.unfinished import with_own_volumes
+from cinderbank.restore.unfinished import unfinished_volumes, with_own_volumes
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import try_observe
 from cinderbank.runs.conditions import ConditionInputs, accepted_condition, cleaned_up_condition, kstatus_conditions
@@ -64,6 +72,8 @@ def observe(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved
         return seen
     if memory.is_final:
         return _observe_ended(seen, context)
+    if request.dry_run and memory.plan is not None and not memory.intents:
+        return seen  # it has its plan, and has created nothing that it would have to clean up
     cleaning = seen.is_ending
     seen = with_peers(seen, context)
     if memory.swap is not None and memory.outcome is None:
@@ -143,7 +153,8 @@ def _observe_rollback(seen: RestoreObserved, context: ReconcileContext, stage: R
         with suppress(CinderbankError):  # the PVC must not wait for the snapshot, which the clean-up deletes otherwise
             seen = with_delta_snapshots(seen, context)
     if seen.request.mode is PvcMode.RESERVE:
-        seen = with_pvc(seen, context)
+        is_watched = isinstance(context, RestoreContext) and context.are_pvcs_watched
+        seen = with_pvc(replace(seen, are_pvcs_watched=is_watched), context)
         return _with_new_volume(seen, context) if was_volume_bound(seen) else seen
     needs_pods = stage.has_reached(RollbackStage.COMMITTED) or needs_checks(seen)
     seen = _read_unless_reverting(_with_new_volume, with_pods(seen, context) if needs_pods else seen, context)
@@ -223,7 +234,7 @@ def _observe_work(seen: RestoreObserved, context: ReconcileContext, *, cleaning:
             seen = transport.observe(seen, context)
     if memory.transport is ceph.NAME:
         seen = ceph.observe_for_job(seen, context)
-    seen = with_pvc_to_bind(seen, context)
+    seen = _with_pvc_once_written(seen, context)
     try:
         if intents.is_done(memory, intents.PIN):
             context.bank.heartbeat(uid)
@@ -234,6 +245,14 @@ def _observe_work(seen: RestoreObserved, context: ReconcileContext, *, cleaning:
     failed += failed_uploads(seen, intents.DRILL_IMAGE, seen.drill_images)
     seen = replace(seen, messages=fetch_messages(failed, memory, context.cinder))
     return with_quota_for(next_step(with_updated_memory(seen)), seen, context) if seen.memory.nodes_project else seen
+
+
+def _with_pvc_once_written(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
+    """An unfinished volume is never handed over, so its PVC does not matter while a Job writes it."""
+    has_finished_volume = len(unfinished_volumes(seen)) < len(seen.volumes)
+    if has_finished_volume or intents.find(seen.memory, intents.PERSISTENT_VOLUME):
+        return with_pvc_to_bind(seen, context)
+    return seen
 
 
 def _observe_backup(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
@@ -256,8 +275,10 @@ def _observe_backup(seen: RestoreObserved, context: ReconcileContext) -> Restore
     if description.encryption is not None:
         # Check that there is a usable key manager before anything is created.
         context.key_manager.marked_secrets(secret_mark(seen.identity.uid))
-    seen = replace(seen, offered=PlacementOptions(cinder.volume_types(), cinder.availability_zones()))
-    seen = with_offers(seen, context)
+    offered = read_shared(
+        context, "placement", lambda: PlacementOptions(cinder.volume_types(), cinder.availability_zones())
+    )
+    seen = with_offers(replace(seen, offered=offered), context)
     if request.needs_standby:
         return replace(seen, survey=PreflightFacts(None, _UNCHECKED))
     if (request.salvage or request.drill) and not request.dry_run:
@@ -268,7 +289,8 @@ def _observe_backup(seen: RestoreObserved, context: ReconcileContext) -> Restore
     if not request.dry_run:
         return replace(seen, survey=PreflightFacts(None, chunks))
     name = request.volume_name or ("" if request.claim else description.volume_name)
-    return replace(seen, survey=PreflightFacts(cinder.quota_left(), chunks, cinder.volumes_named(name) if name else ()))
+    quota = read_shared(context, "quota", cinder.quota_left)  # only for a warning: a reservation reads its own
+    return replace(seen, survey=PreflightFacts(quota, chunks, cinder.volumes_named(name) if name else ()))
 
 
 def temporaries(o: RestoreObserved) -> tuple[TempResource, ...]:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import partial
+from typing import Any, TypeVar, cast
 
 from cinderbank import lineage
 from cinderbank.errors import CinderbankError, DataCorrupt, Unsupported
@@ -50,6 +51,8 @@ from cinderbank.runs.pvc.interface import (
 from cinderbank.runs.pvc.storage_class import StorageClassFacts
 from cinderbank.runs.state import Memory, Request, RunObserved, TransportChoice, required
 from cinderbank.runs.steps import Effect, ReconcileContext, Step, handle_refused_format
+
+T = TypeVar("T")
 
 
 class OnDelete(StrEnum):
@@ -160,6 +163,13 @@ def target_gib(request: RestoreRequest, memory: RestoreMemory) -> int:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreContext(ReconcileContext):
     standbys: Standbys | None = None
+    shared_readings: Callable[[str, Callable[[], Any]], Any] = lambda name, read: read()
+    are_pvcs_watched: bool = False
+
+
+def read_shared(context: ReconcileContext, name: str, read: Callable[[], T]) -> T:
+    """Call `read`, unless another restore of the project has read `name` since this one was created."""
+    return cast(T, context.shared_readings(name, read)) if isinstance(context, RestoreContext) else read()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -234,6 +244,8 @@ class RestoreObserved(RunObserved):
     """For the same plan: whether Cinder can delete an RBD snapshot that has a clone."""
     delta_snapshots: Sequence[SnapshotFacts] = field(default=(), kw_only=True)
     """The temporary snapshot of a delta restore, and its duplicates from unanswered requests."""
+    are_pvcs_watched: bool = field(default=False, kw_only=True)
+    """True if a change of its PVC wakes the restore. Observed once the volume is reserved."""
 
     @property
     def uses_standby(self) -> bool:

@@ -402,7 +402,8 @@ class BackupSearch:
                 if point is None:
                     self._fetched += 1
                     point, digest = read_point(self.store, self.keyring, key)
-                    if self._cache.keep(point) and self._is_first_step and not self._needs_tags:
+                    is_kept = self._cache.keep(point, is_dry_run=self.selector.with_history)
+                    if is_kept and self._is_first_step and not self._needs_tags:
                         self._has_gained = True
                     point = selector.trim_point(point, self.selector.tags)
                 self._read[key], self._unconfirmed[key] = self._with_faults(point), digest

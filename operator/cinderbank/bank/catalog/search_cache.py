@@ -1,7 +1,7 @@
 """Caches what searches have read of a large bank, so that a thousand of them in a row cost little more than one.
 
 A site with at most `volume_listing.SMALL_SITE_BACKUPS` is listed for each search. If it also has at most
-`SMALL_SITE_VOLUMES`, its backups are not cached either. Otherwise the cache holds:
+`SMALL_SITE_VOLUMES`, only dry runs cache its backups, because a command starts one for each volume. The cache holds:
 - the listing, for `MAX_LISTING_AGE`. A search still lists the commit records with later IDs, those of sessions that
   have ended, and the folder of each candidate volume.
 - the name, PVC and time of each backup, for `MAX_POINT_AGE`. A search still reads the tombstone, commit record and
@@ -121,9 +121,9 @@ class SearchCache:
         """Return the cached summary of a manifest, if any. It has only the tags of the PVC."""
         return self._points.get(key)
 
-    def keep(self, point: Point) -> bool:
-        """Cache a backup's summary. Return False if its site is small, the cache is full or its text is too long."""
-        if point.key.site in self._large and len(self._points) < MAX_CACHED_POINTS:
+    def keep(self, point: Point, *, is_dry_run: bool = False) -> bool:
+        """Cache a backup's summary. Return False if that is not worth it, the cache is full or its text too long."""
+        if (is_dry_run or point.key.site in self._large) and len(self._points) < MAX_CACHED_POINTS:
             point = selector.trim_point(point)
             texts = (point.name, point.backup_name, *point.tags.values(), *point.metadata.values())
             if sum(map(len, texts)) <= MAX_POINT_CHARS:

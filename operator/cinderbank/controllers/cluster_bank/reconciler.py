@@ -384,6 +384,8 @@ class ClusterBankReconciler:
             "observed_generation": raw["metadata"].get("generation", 0),
             "conditions": status_conditions(raw, conditions, self._context.clock.now()),
             "secrets_namespace": self._secrets_namespace,
+            "max_concurrent_transfers": self._context.transfer_slots,
+            "cloud_requests_per_second": int(self._context.cloud_requests_per_second),
             "last_check_time": checked_at if is_recent else now,
         }
         self._context.writer.write_if_worth_it(raw, status.model_copy(update=changes).dump())

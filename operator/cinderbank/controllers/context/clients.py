@@ -13,7 +13,7 @@ from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.bank_conditions import bank_not_ready_error
 from cinderbank.api.bank_status import BackupBankStatus
 from cinderbank.cache import Cache, RecentValues
-from cinderbank.config import CephCluster
+from cinderbank.config import DEFAULT_CLOUD_REQUESTS_PER_SECOND, CephCluster
 from cinderbank.controllers.context.banks import BankClients, OpenBank
 from cinderbank.controllers.context.clouds import CloudCache, CloudClients
 from cinderbank.controllers.context.cluster_access import ClusterAccess, NamespaceCloud, require_same_owner
@@ -89,6 +89,7 @@ class Context:
     turns: RunQueue
     sets: SetIndex
     csi_auth_urls: tuple[str, ...] = ()
+    cloud_requests_per_second: float = field(default=DEFAULT_CLOUD_REQUESTS_PER_SECOND, kw_only=True)
     devices: DeviceSettings = field(default_factory=DeviceSettings)
     ceph_clusters: tuple[CephCluster, ...] = field(default=(), kw_only=True)
     claim_restores: RestoreIndex = field(default_factory=RestoreIndex)

@@ -29,6 +29,19 @@ class UnchargedVolume:
     """The StorageClass of that PVC. A restore may name one that has another volume type."""
 
 
+@dataclass(frozen=True, slots=True)
+class QuotaUsage:
+    limits: Mapping[str, int]
+    class_types: Mapping[str, str]
+    type_names: Mapping[str, str]
+    """The name of each volume type, by its ID."""
+    held: Sequence[UnchargedVolume]
+
+    def require_fit(self, gib: int, volume_type: str) -> None:
+        new = UnchargedVolume(gib, self.type_names.get(volume_type, volume_type))
+        require_within_limits(self.limits, self.class_types, self.held, new)
+
+
 def read_storage_limits(api: KubeApi, namespace: str) -> dict[str, int]:
     """Return the lowest limit of each storage resource, in GiB or PVCs. Quotas with a scope are ignored."""
     limits: dict[str, int] = {}

@@ -10,10 +10,10 @@ from typing import Any
 
 from cinderbank import facts
 from cinderbank.controllers.context.namespace_quota import (
+    QuotaUsage,
     UnchargedVolume,
     read_class_types,
     read_storage_limits,
-    require_within_limits,
 )
 from cinderbank.errors import Conflict, SourceGone
 from cinderbank.facts import ImageId, SnapshotFacts, SnapshotId, VolumeFacts, VolumeId
@@ -214,8 +214,13 @@ class NamespaceVolumes:
 
     def require_quota(self, gib: int, volume_type: str, instead_of: str = "") -> None:
         """Raise ResourceFailed unless the namespace's ResourceQuotas allow another volume without a PVC."""
+        if usage := self.read_usage(instead_of):
+            usage.require_fit(gib, volume_type)
+
+    def read_usage(self, instead_of: str = "") -> QuotaUsage | None:
+        """Return what counts against the ResourceQuotas, apart from the volume `instead_of`. None if there are none."""
         if not (limits := read_storage_limits(self.api, self.namespace)):
-            return
+            return None
         volumes = {each.id: each for each in self.volumes_tagged(NAMESPACE_TAG, self._tag)}
         for handle, owners in self.owners.by_volume().items():
             is_retained = any(each.is_retained and each.namespace == self.namespace for each in owners)
@@ -230,7 +235,7 @@ class NamespaceVolumes:
         # A StorageClass and a restore may give the ID of a volume type, but a volume always shows its name.
         names = {each.id: each.name for each in self.cinder.volume_types()}
         class_types = {name: names.get(each, each) for name, each in read_class_types(self.api).items()}
-        require_within_limits(limits, class_types, held, UnchargedVolume(gib, names.get(volume_type, volume_type)))
+        return QuotaUsage(limits, class_types, names, held)
 
     def _call_for_own_volume(self, method: str, volume_id: VolumeId, *arguments: Any, **fields: Any) -> Any:
         return getattr(self.cinder, method)(self._require_own(volume_id).id, *arguments, **fields)

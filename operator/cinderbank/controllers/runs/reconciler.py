@@ -36,6 +36,7 @@ from cinderbank.controllers.context.cluster_access import (
     for_next_reconciliation,
     is_same_cloud,
     require_same_owner,
+    unrestricted,
 )
 from cinderbank.controllers.context.orphans import CLEANUP_TIMEOUT
 from cinderbank.controllers.context.selection import why_deletion_is_dropped
@@ -43,6 +44,7 @@ from cinderbank.controllers.ownership import Ownership, requests_adoption
 from cinderbank.controllers.runs.devices import KubeDevices
 from cinderbank.controllers.runs.ledger import RunLedger
 from cinderbank.controllers.runs.recent_reads import RecentReads
+from cinderbank.controllers.runs.shared_readings import SharedReadings
 from cinderbank.controllers.runs.standbys import KubeStandbys, StandbyBank
 from cinderbank.controllers.runs.taken_bank import TAKEN_BANK_LIMIT_SECONDS, is_bank_taken
 from cinderbank.controllers.runs.team_checks import with_team_checks
@@ -622,11 +624,23 @@ class RestoreReconciler(RunReconciler):
     spec = VolumeRestoreSpec
     status = VolumeRestoreStatus
 
-    def __init__(self, context: Context, recent: RecentReads | None = None) -> None:
+    def __init__(
+        self,
+        context: Context,
+        recent: RecentReads | None = None,
+        are_pvcs_watched: Callable[[str], bool] = lambda namespace: False,
+    ) -> None:
         super().__init__(context, recent)
+        self._are_pvcs_watched = are_pvcs_watched
+        self._readings = SharedReadings(context.clock)
         self._seen_at: dict[str, dict[str, datetime]] = {}
 
+    def see(self, key: Key, raw: Raw) -> None:
+        self._readings.see(key.uid)
+        super().see(key, raw)
+
     def forget(self, key: Key) -> None:
+        self._readings.forget(key.uid)
         self._seen_at.pop(key.uid, None)
         super().forget(key)
 
@@ -643,7 +657,14 @@ class RestoreReconciler(RunReconciler):
     ) -> ReconcileContext:
         base = cast(RestoreContext, super()._open_context(key, raw, spec, bank_name, records, memory))
         seen_at = self._seen_at.setdefault(key.uid, {})
-        return replace(base, standbys=KubeStandbys(self._context, key, spec, bank_name, base.project, seen_at))
+        cloud, _ = self._opened[key.uid]
+        return replace(
+            base,
+            standbys=KubeStandbys(self._context, key, spec, bank_name, base.project, seen_at),
+            # Every team of a ClusterBackupBank may see the types, zones and quota of its project.
+            shared_readings=partial(self._readings.get, key.uid, unrestricted(cloud).origin),
+            are_pvcs_watched=self._are_pvcs_watched(key.namespace),
+        )
 
     def context_type(self, key: Key, spec: VolumeRestoreSpec) -> Callable[..., ReconcileContext]:
         pvc = spec.target.persistent_volume_claim

@@ -15,7 +15,7 @@ from cinderbank.ports.bank import source_volume_facts
 from cinderbank.restore.placement import choose_placement
 from cinderbank.restore.pvc.binding import DeletePersistentVolume
 from cinderbank.restore.standby_state import StandbyMode
-from cinderbank.restore.steps import OnDelete, RestoreObserved
+from cinderbank.restore.steps import OnDelete, RestoreObserved, read_shared
 from cinderbank.runs import intents
 from cinderbank.runs.reconcile import RunKind
 from cinderbank.runs.state import Phase
@@ -29,7 +29,7 @@ def with_team_checks(kind: RunKind[Any], cloud: NamespaceCloud) -> RunKind[Any]:
         seen = kind.observe(seen, context)
         if not (seen.is_ending or seen.memory.source or seen.memory.claim):
             if isinstance(seen, RestoreObserved):
-                _check_restore(seen, cloud)
+                _check_restore(seen, context, cloud)
             else:
                 _check_backup(seen, cloud)
         if isinstance(seen, BackupObserved) and seen.source is not None and _may_lack_pvc(seen):
@@ -92,7 +92,7 @@ def _check_backup(seen: BackupObserved, cloud: NamespaceCloud) -> None:
         raise SourceGone(message, reason="VolumeNotFound")
 
 
-def _check_restore(seen: RestoreObserved, cloud: NamespaceCloud) -> None:
+def _check_restore(seen: RestoreObserved, context: ReconcileContext, cloud: NamespaceCloud) -> None:
     request = seen.request
     if request.volume_name or request.metadata or request.bootable is not None:
         raise not_allowed_error("spec.target.name, metadata and bootable", "remove them")
@@ -107,4 +107,5 @@ def _check_restore(seen: RestoreObserved, cloud: NamespaceCloud) -> None:
         # Creating the volume checks this again. By then, the Glance transport has moved all data.
         volume_type = choose_placement(request.wanted, source_volume_facts(seen.found), seen.offered).volume_type
         volume_type = volume_type or (seen.around.storage_class.volume_type if seen.around.storage_class else "")
-        cloud.volumes.require_quota(request.size_gib or size_gib(seen.found.size_bytes), volume_type)
+        if usage := read_shared(context, f"usage of {cloud.origin} at {cloud.volumes.site}", cloud.volumes.read_usage):
+            usage.require_fit(request.size_gib or size_gib(seen.found.size_bytes), volume_type)

@@ -73,7 +73,8 @@ from cinderbank.runs.state import Phase, RunOutcome, required
 from cinderbank.runs.steps import BackOff, Conclude, Step, Wait
 
 MAX_PVC_POLL_SECONDS = 300.0
-"""Thousands of restores may wait for a GitOps sync. The watch of PVCs wakes them earlier."""
+"""Thousands of restores may wait for a GitOps sync. The watch of PVCs wakes them earlier. PersistentVolumes are not
+watched, so a client reads them itself before it relies on a reservation."""
 CHECK_SECONDS = 5.0
 
 
@@ -96,10 +97,17 @@ def _wait_for_pvc(o: RestoreObserved, rollback: RollbackState) -> Step | None:
         return None
     _require_reserved(o)
     name = required(o.memory.claim).name
-    seconds = min(max((o.now - rollback.at).total_seconds() / 20, 0.5), MAX_PVC_POLL_SECONDS)
+    seconds = _pvc_poll_seconds(o, rollback)
     waiting = Wait(seconds, "WaitingForClaim", f'the volume is reserved; a PVC named "{name}" will get it')
     problem = _binding_error(o)
     return release_transfer_resources(o) or (BackOff(problem) if problem else waiting)
+
+
+def _pvc_poll_seconds(o: RestoreObserved, rollback: RollbackState) -> float:
+    has_work_left = o.claim is not None or o.memory.failures or o.delta_snapshots
+    if o.are_pvcs_watched and not has_work_left:
+        return MAX_PVC_POLL_SECONDS
+    return min(max((o.now - rollback.at).total_seconds() / 20, 0.5), MAX_PVC_POLL_SECONDS)
 
 
 def _step_when_reserved(o: RestoreObserved, rollback: RollbackState) -> Step | None:

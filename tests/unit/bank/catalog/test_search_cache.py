@@ -216,3 +216,11 @@ def test_all_volumes_are_listed_with_their_newest_backups(world: World) -> None:
     assert sorted(history) == [world.store.key(each) for each in (*range(50), *range(150, 250))]
     newest = StoredCatalog(world.bank).newest(CatalogFilter(1), frozenset(), world.store.now)
     assert {own[0] for own in newest.of_volumes} == set(map(world.store.newest, range(50)))
+
+
+def test_the_dry_runs_of_a_small_bank_share_its_manifests() -> None:
+    world = World(backups=50, volumes=50)
+    for volume in range(3):
+        found = world.chosen(BackupSelector(tags=claim_tags(volume), with_history=True))
+        assert found.backup_id == world.store.newest(volume).backup_id
+    assert world.store.requests["GET"] <= 6

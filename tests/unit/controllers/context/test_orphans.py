@@ -55,7 +55,7 @@ class House:
         self.clients: Any = SimpleNamespace(
             cinder=FakeCinder(self.cloud), glance=FakeGlance(self.cloud), key_manager=FakeKeyManager(self.cloud),
             project="p-1", name="a", secret="Secret team/openstack", auth_url="", has_endpoint_overrides=False,
-            whereabouts="project one",
+            whereabouts="project one", origin="one",
         )  # fmt: skip
         self.has_secrets = True
         self.counts: list[int] = []
