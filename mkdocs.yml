@@ -185,3 +185,4 @@ nav:
     - adr/0061-move.md
     - adr/0063-repeatable-project-restore.md
     - adr/0067-recent-reads.md
+    - adr/0068-recovery-starts-at-once.md

@@ -6,6 +6,7 @@
 import json
 from functools import partial
 
+from cinderbank.client.advice import is_reserved
 from cinderbank.errors import Forbidden
 from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path
@@ -469,6 +470,21 @@ def a_pvc_that_is_created_too_early_fails_the_move(sites):
     sites.when(sites.b.final_backups, lambda: sites.a.add_pvc("shop", "new"))
     sites.runs(SHOP, "other volumes at the target during the move: new", "--force-pvc", code=1)
     sites.runs(f"{SHOP} --force-pvc new")
+    _has_moved(sites, "shop")
+
+
+def a_lost_reservation_fails_the_move(sites):
+    def released():
+        """The reservations that the operator will not look at for five minutes."""
+        restores = filter(is_reserved, sites.a.all("VolumeRestore"))
+        return [each["status"] for each in restores if "unpin" in str(each["status"]["intents"])]
+
+    def delete_volume():
+        sites.a.kube.drop(persistent_volume_path(released()[0]["persistentVolumeClaim"]["persistentVolume"]))
+
+    sites.when(released, delete_volume)
+    sites.runs(SHOP, "deleted or taken: new", code=1)
+    sites.runs(SHOP)
     _has_moved(sites, "shop")
 
 

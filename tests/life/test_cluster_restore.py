@@ -20,3 +20,8 @@ def test_live_pvcs_come_first(play, scene):
 @pytest.mark.parametrize("scene", scenes_of("recovery_advice", sweep=["an_outdated*", "unbound*", "slow*"]))
 def test_the_advice_fits_the_cause(play, scene):
     play(scene)
+
+
+@pytest.mark.parametrize("scene", scenes_of("recovery_speed", sweep=["a*"], nightly=["many*"]))
+def test_a_recovery_starts_early_and_reads_little(play, scene):
+    play(scene)

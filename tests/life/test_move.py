@@ -14,6 +14,7 @@ SLOW = [
     "*an_hour*",
     "writes_at*",
     "*too_early*",
+    "a_lost_reservation*",
 ]
 
 

@@ -297,7 +297,7 @@ class Cluster:
             raise InvalidSpec(f"{where} does not exist, or has no key clouds.yaml", reason="SecretNotFound")
         return JobCloud(credentials["cloudName"], data["clouds.yaml"], data.get("cacert"), where)
 
-    def follow(self, objects: Sequence[Raw]) -> Iterator[list[Raw]]:
+    def follow(self, objects: Sequence[Raw], *, max_gets: int | None = None) -> Iterator[list[Raw]]:
         """Yield the current state of these objects forever, once a second or less often if they are slow to read.
         Continue through an outage of the API server. Raises SourceGone if an object is deleted before it has ended."""
         current, pause = list(objects), POLL_SECONDS
@@ -306,17 +306,19 @@ class Cluster:
             time.sleep(pause)
             with suppress(Unavailable):
                 began = time.monotonic()
-                listed = self._list_if_many([raw for raw in current if not has_ended(raw)])
+                listed = self._list_if_many(
+                    [raw for raw in current if not has_ended(raw)], max_gets or MAX_GETS_PER_POLL
+                )
                 current = [
                     raw if has_ended(raw) else listed.get(raw["metadata"]["uid"]) or self.again(raw) for raw in current
                 ]
                 pause = max(POLL_SECONDS, min(time.monotonic() - began, POLL_SECONDS * 10))
 
-    def _list_if_many(self, objects: Sequence[Raw]) -> dict[str, Raw]:
+    def _list_if_many(self, objects: Sequence[Raw], max_gets: int) -> dict[str, Raw]:
         """Return the current objects by UID, but only of kinds with so many objects that a list is cheaper."""
         uids, found = {raw["metadata"]["uid"] for raw in objects}, dict[str, Raw]()
         for kind, count in Counter(raw["kind"] for raw in objects).items():
-            if count > MAX_GETS_PER_POLL:
+            if count > max_gets:
                 with suppress(Forbidden):  # the user may be allowed to get them, but not to list them
                     found |= {raw["metadata"]["uid"]: raw for raw in self.all(kind) if raw["metadata"]["uid"] in uids}
         return found

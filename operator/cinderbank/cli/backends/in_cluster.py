@@ -327,26 +327,30 @@ def _print_dry_run(bodies: Sequence[Raw], arguments: argparse.Namespace) -> int:
 def _poll_states(
     cluster: Cluster, objects: list[Raw], arguments: argparse.Namespace, began: float | None = None
 ) -> Iterator[list[Raw]]:
-    """Poll the objects, show their progress and yield them, until --timeout has passed since the monotonic time
-    `began`. Without that option, stop when the operator or the API server has been silent for too long."""
+    """Poll the objects, show their progress and yield them, until the command `has_waited_enough`."""
     progress = ProgressDisplay()
-    deadline = (time.monotonic() if began is None else began) + (arguments.timeout or float("inf"))
+    began = time.monotonic() if began is None else began
     changed_at = time.monotonic()
     for current in cluster.follow(objects):
         progress.show(current)
         yield current
         if current != objects:
             objects, changed_at = current, time.monotonic()
-        limit = IDLE_TIMEOUT_SECONDS if any(raw.get("status") for raw in current) else FIRST_STATUS_TIMEOUT_SECONDS
-        if not arguments.timeout and time.monotonic() - changed_at > limit:
-            doctor = suggest(arguments, "doctor")
-            say(
-                f"Nothing has changed for {timedelta(seconds=limit)}, so this command exits."
-                f" {doctor} checks the operator."
-            )
+        if has_waited_enough(current, arguments, began, changed_at):
             return
-        if time.monotonic() > deadline:
-            return
+
+
+def has_waited_enough(objects: Iterable[Raw], arguments: argparse.Namespace, began: float, changed_at: float) -> bool:
+    """Return True once --timeout has passed. Without that option, return True and say why if the operator or the API
+    server has been silent for too long. Both times are monotonic."""
+    if arguments.timeout:
+        return bool(time.monotonic() - began > arguments.timeout)
+    limit = IDLE_TIMEOUT_SECONDS if any(raw.get("status") for raw in objects) else FIRST_STATUS_TIMEOUT_SECONDS
+    if time.monotonic() - changed_at <= limit:
+        return False
+    doctor = suggest(arguments, "doctor")
+    say(f"Nothing has changed for {timedelta(seconds=limit)}, so this command exits. {doctor} checks the operator.")
+    return True
 
 
 def watch(

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import argparse
 import time
+from collections import defaultdict
+from contextlib import closing
 from dataclasses import dataclass, replace
 
 from cinderbank.bank.bank import StoredBank
@@ -15,12 +17,14 @@ from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.object_lookup import format_age
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.restore.confirm import confirm, print_plan
-from cinderbank.cli.restore.reserve import run_reservations
+from cinderbank.cli.restore.reserve import Recovery
 from cinderbank.client.cluster import Cluster
+from cinderbank.client.pvc import recovery_order
 from cinderbank.client.pvc.all_namespaces import BANKS_TIMEOUT_SECONDS, wait_until_accepted
 from cinderbank.client.pvc.plan_cluster_restore import ClusterRestorePlanner
 from cinderbank.client.pvc.plan_reservations import with_readiness_problems
 from cinderbank.client.pvc.preflight import read_preflight
+from cinderbank.client.pvc.recovery_estimate import estimate_recovery
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.requests import AllPvcsRequest
 from cinderbank.errors import format_count
@@ -56,7 +60,12 @@ def restore_cluster(cluster: Cluster, name: str, arguments: argparse.Namespace) 
     new = planner.new_namespaces()
     shown = _with_preview_columns(with_readiness_problems(plan, request))
     lines = [("Namespaces to create:", ", ".join(new)), *(("Note:", text) for text in planner.notes())]
-    print_plan(shown, arguments, {"clusterBank": name, "newNamespaces": new}, lines)
+    fields: dict[str, object] = {"clusterBank": name, "newNamespaces": new}
+    if plan.rows:
+        estimate = estimate_recovery(_data_bytes(plan), parent)
+        lines.append(("Duration:", str(estimate)))
+        fields["estimate"] = {"seconds": estimate.seconds, "bytes": estimate.data_bytes, "limitedBy": estimate.setting}
+    print_plan(shown, arguments, fields, lines)
     if arguments.dry_run:
         return FAILED if shown.problems else OK
     if plan.objects:
@@ -65,11 +74,34 @@ def restore_cluster(cluster: Cluster, name: str, arguments: argparse.Namespace) 
         if not confirm(f"Create {what}?", arguments):
             say("Nothing was restored.")
             return FAILED
-        deadline = time.monotonic() + timeout_seconds
-        plan = planner.prepare(deadline, say)
-        arguments.timeout = arguments.timeout and max(deadline - time.monotonic(), 1)
-        print_plan(with_readiness_problems(plan, request), arguments)
-    return run_reservations(cluster, plan, request, arguments)
+    with closing(Recovery(cluster, plan, request, arguments)) as recovery:
+        if plan.objects:
+            say("Waiting for the BackupBanks of the namespaces.")
+            _check_and_start(planner, recovery, time.monotonic() + arguments.timeout if arguments.timeout else None)
+            plan = planner.merged()
+            recovery.replace_plan(plan)
+            print_plan(with_readiness_problems(plan, request), arguments)
+        return recovery.finish()
+
+
+def _check_and_start(planner: ClusterRestorePlanner, recovery: Recovery, deadline: float | None) -> None:
+    """Start the first wave of each namespace as soon as the operator has checked that namespace."""
+    first_wave = None
+    with closing(planner.check(deadline)) as checks:
+        for checked in checks:
+            for plan in (each for each in checked if each.objects):
+                if first_wave is None:  # these dry runs have read the quota, also if this machine cannot
+                    first_wave = recovery_order.first_wave(planner.merged())
+                recovery.start(plan, recovery_order.may_start_early(plan, first_wave))
+            if not checked:
+                recovery.pause()
+
+
+def _data_bytes(plan: RestorePlan) -> dict[str, list[int]]:
+    by_namespace = defaultdict(list)
+    for row in plan.rows:
+        by_namespace[row["namespace"]].append(row["transferBytes"])
+    return by_namespace
 
 
 def _with_preview_columns(plan: RestorePlan) -> RestorePlan:

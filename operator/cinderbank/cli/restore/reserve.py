@@ -5,28 +5,32 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from collections.abc import Collection, Iterable
-from contextlib import suppress
+from collections.abc import Iterable, Set
+from contextlib import closing
 from dataclasses import replace
 
-from cinderbank.cli.backends.in_cluster import OperatorBackend, watch
+from cinderbank.cli.backends.in_cluster import OperatorBackend, has_waited_enough
 from cinderbank.cli.backends.select import request_of
 from cinderbank.cli.cluster import print_labeled, problem_lines
 from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import print_json, say
-from cinderbank.cli.progress import report_results
+from cinderbank.cli.progress import ProgressDisplay, report_results
 from cinderbank.cli.restore.confirm import print_reminders, review_plan
+from cinderbank.cli.restore.recovery_progress import RecoveryProgress
 from cinderbank.client.advice import has_succeeded, is_stalled
 from cinderbank.client.cluster import Cluster, title
+from cinderbank.client.poll_timer import PollTimer
 from cinderbank.client.pvc import recovery_order
 from cinderbank.client.pvc.all_namespaces import problem_of
 from cinderbank.client.pvc.existing_data import OTHER_BACKUP
 from cinderbank.client.pvc.plan_reservations import assess_readiness, plan_reservations, with_readiness_problems
+from cinderbank.client.pvc.recovery_restores import RecoveryRestores
+from cinderbank.client.pvc.reserved_volumes import lost_reservations
 from cinderbank.client.restore.plan import RestorePlan, start_plan
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest
 from cinderbank.client.suspension import is_suspended_here
-from cinderbank.errors import CinderbankError, Unavailable, format_names
-from cinderbank.kube.objects import VOLUME_RESTORE, Raw
+from cinderbank.errors import CinderbankError, Forbidden, format_names
+from cinderbank.kube.objects import Raw
 
 
 def reserve(backend: OperatorBackend, arguments: argparse.Namespace) -> int:
@@ -35,71 +39,133 @@ def reserve(backend: OperatorBackend, arguments: argparse.Namespace) -> int:
     shown = with_readiness_problems(plan, request)
     if (code := review_plan(shown, arguments, asks=bool(plan.rows))) is not None:
         return code
-    return run_reservations(backend.cluster, plan, request, arguments)
+    with closing(Recovery(backend.cluster, plan, request, arguments)) as recovery:
+        return recovery.finish()
 
 
-def run_reservations(
-    cluster: Cluster, plan: RestorePlan, request: ReserveRequest, arguments: argparse.Namespace
-) -> int:
-    """Start the restores, wait if requested, print whether GitOps may create the PVCs, and return the exit code."""
-    recovery = _Recovery(cluster, plan, arguments)
-    recovery.run()
-    return recovery.report(request)
-
-
-class _Recovery:
+class Recovery:
     """The restores of one command. A label is NAMESPACE/PVC."""
 
-    def __init__(self, cluster: Cluster, plan: RestorePlan, arguments: argparse.Namespace) -> None:
+    def __init__(
+        self, cluster: Cluster, plan: RestorePlan, request: ReserveRequest, arguments: argparse.Namespace
+    ) -> None:
+        self._cluster = cluster
         self._api = cluster.api
         self._plan = plan
+        self._request = request
         self._arguments = arguments
         self._waits = bool(arguments.wait or arguments.timeout)
         self._began = time.monotonic()
-        self._retired = recovery_order.retired_labels(plan)
-        self._restores: dict[str, Raw] = {}
-        for part in plan.namespaces.values():
-            self._restores.update(part.existing)
+        self._poll_timer = PollTimer()
+        self._attempted: set[str] = set()
+        self._followed = RecoveryRestores(cluster.api, self._on_read)
+        self._restores = self._followed.by_label
+        self._progress = RecoveryProgress()
+        self._progress.expect(_size_bytes(plan))
+        for label, raw in _existing(plan).items():
+            self._progress.count(label, raw)
+        # The few PVCs that a user names get a line each.
+        self._details = ProgressDisplay() if request.claim else None
 
-    def run(self) -> None:
-        earlier: set[str] = set()
-        for wave in recovery_order.in_waves(self._plan):
-            if new := sorted(wave - self._restores.keys()):
-                if earlier:
-                    say(f"Waiting for the other PVCs, which get the quota before these: {format_names(new)}.")
-                if not self._wait_for(earlier):
-                    return  # the time is over, and the same command continues
-                if wave <= self._retired and self._live_without_volume():
-                    break  # they would take the quota that the next attempt for those needs
-                self._start(wave)
-            earlier |= wave
-        if self._waits:
-            self._wait_for(self._restores.keys())
+    def close(self) -> None:
+        self._progress.clear()
 
-    def _start(self, labels: Collection[str]) -> None:
-        for namespace, part in self._plan.namespaces.items():
+    def replace_plan(self, checked: RestorePlan) -> None:
+        """Continue with the plan that the operator has checked, instead of its preview."""
+        self._progress.clear()
+        for label in self._plan.objects.keys() - checked.objects.keys():
+            self._progress.give_up(label)
+        self._progress.expect({label: it for label, it in _size_bytes(checked).items() if label not in self._restores})
+        self._plan = checked
+
+    def start(self, plan: RestorePlan, labels: Set[str]) -> None:
+        """Create those restores of a checked plan that have these labels."""
+        for namespace, part in plan.namespaces.items():
             objects = {label: body for label, body in part.objects.items() if label in labels}
+            self._attempted.update(objects)
             created = start_plan(Cluster(self._api, namespace), replace(part, objects=objects))
             try:
-                self._restores.update(zip(objects, created, strict=True))
+                for label, raw in zip(objects, created, strict=True):
+                    self._follow(label, raw)
             except CinderbankError as error:  # the command still follows the restores that were created
+                self._progress.clear()
                 lines = problem_lines(problem_of(error))
                 print_labeled([("Not possible:", f"namespace {namespace}"), *lines], sys.stderr)
+                for label in objects.keys() - self._restores.keys():
+                    self._progress.give_up(label)
 
-    def _wait_for(self, labels: Collection[str]) -> bool:
-        """Show the progress of these restores. Return False if the command's time is over before all have settled."""
-        for namespace, part in self._plan.namespaces.items():
-            running = {
-                label: it for label, it in self._of_part(part).items() if label in labels and not has_succeeded(it)
-            }
-            if not running:
-                continue
-            if self._arguments.all_namespaces:
-                say(f"Namespace {namespace}:")
-            cluster = Cluster(self._api, namespace)
-            last = watch(cluster, _read_again(cluster, running.values()), self._arguments, _is_settled, self._began)
-            self._restores.update(zip(running, last, strict=True))
-        return all(_is_settled(raw) for label, raw in self._restores.items() if label in labels)
+    def pause(self) -> None:
+        """Wait for a moment, and show the progress."""
+        self._cluster.pause()
+        if self._poll_timer.is_due():
+            with self._poll_timer.polling():
+                self._followed.poll()
+        if self._details is None:
+            self._progress.show(time.monotonic())
+        elif self._restores:
+            self._details.show([*self._restores.values()])
+
+    def finish(self) -> int:
+        """Start the remaining restores, wait if requested, print whether GitOps may create the PVCs, and return the
+        exit code."""
+        for label, raw in _existing(self._plan).items():
+            self._follow(label, raw)
+        is_settled = self._start_waves()
+        if is_settled and (self._waits or not self._followed.unsettled):
+            is_settled = self._wait_for(set(self._restores))
+        self._progress.clear()
+        if self._waits and self._restores and self._details is None:
+            say(self._progress.line(time.monotonic()))
+        return self._report(is_settled=is_settled and not self._followed.unsettled)
+
+    def _follow(self, label: str, raw: Raw) -> None:
+        self._attempted.add(label)
+        self._followed.put(label, raw)
+        self._progress.count(label, raw)
+
+    def _on_read(self, label: str, raw: Raw | None) -> None:
+        if raw is None:
+            self._progress.give_up(label)
+            self._progress.clear()
+            say(f"The VolumeRestore of {label} was deleted.")
+        elif self._details is None:
+            self._progress.count(label, raw)
+            self._progress.report_problems(label, raw)
+
+    def _start_waves(self) -> bool:
+        """Start each wave after the earlier ones have settled. Return False if the command's time is over first."""
+        earlier: set[str] = set()
+        for wave in recovery_order.in_waves(self._plan):
+            if new := wave - self._attempted:
+                if earlier:
+                    self._progress.clear()
+                    say(f"Waiting for the other PVCs, which get the quota before these: {format_names(sorted(new))}.")
+                    if not self._wait_for(earlier):
+                        return False  # the same command continues
+                if wave <= self._retired and self._live_without_volume():
+                    for label in self._not_started():
+                        self._progress.give_up(label)
+                    break  # they would take the quota that the next attempt for those needs
+                self.start(self._plan, new)
+            earlier |= wave
+        return True
+
+    def _wait_for(self, labels: Set[str]) -> bool:
+        """Show the progress until these restores have settled. Return False if the command's time is over first."""
+        followed = self._followed
+
+        def is_confirmed() -> bool:
+            return followed.read_all() and labels.isdisjoint(followed.unsettled)
+
+        while not (labels.isdisjoint(followed.unsettled) and is_confirmed()):
+            if has_waited_enough(self._restores.values(), self._arguments, self._began, followed.changed_at):
+                return is_confirmed()
+            self.pause()
+        return True
+
+    @property
+    def _retired(self) -> set[str]:
+        return recovery_order.retired_labels(self._plan)
 
     def _of_part(self, part: RestorePlan) -> dict[str, Raw]:
         return {label: self._restores[label] for label in (*part.existing, *part.objects) if label in self._restores}
@@ -108,22 +174,24 @@ class _Recovery:
         return self._plan.objects.keys() - self._restores.keys()
 
     def _not_restored(self) -> set[str]:
-        return self._not_started() | {label for label, raw in self._restores.items() if not has_succeeded(raw)}
+        succeeded = {label for label, raw in self._restores.items() if has_succeeded(raw)}
+        return self._attempted.union(self._plan.objects) - succeeded
 
     def _live_without_volume(self) -> set[str]:
         return recovery_order.unplanned_live_labels(self._plan) | (self._not_restored() - self._retired)
 
-    def report(self, request: ReserveRequest) -> int:
+    def _report(self, *, is_settled: bool) -> int:
+        request = self._request
         plan = self._plan
         parts = {name: replace(part, existing=self._of_part(part)) for name, part in plan.namespaces.items()}
         readiness = assess_readiness(parts, request)
         self._print_restores(parts.values())
-        if not all(map(_is_settled, self._restores.values())):
+        if not is_settled:
             say("The work continues in the cluster. Do not sync yet: run the same command with --wait first.")
             if self._waits:
                 return TRY_AGAIN
             return FAILED if plan.problems or readiness.problems or self._not_started() else OK
-        if failure := self._describe_failure():
+        if failure := self._describe_failure() or self._check_persistent_volumes():
             say(failure)
             return FAILED
         if suspended := [name for name in plan.namespaces if is_suspended_here(Cluster(self._api, name))]:
@@ -158,6 +226,20 @@ class _Recovery:
                 " --reserve --pvc NAME."
             )
 
+    def _check_persistent_volumes(self) -> str | None:
+        """Return why the sync must not begin, although every restore reports that its volume is reserved."""
+        try:
+            lost = lost_reservations(self._api, self._restores)
+        except Forbidden:
+            say("You may not read PersistentVolumes, so their state is the operator's, and up to five minutes old.")
+            return None
+        if not lost:
+            return None
+        return (
+            f"Do not sync yet: the PersistentVolumes of these PVCs were deleted or taken: {format_names(lost)}. Their"
+            " restores end within five minutes. Then run the same command again."
+        )
+
     def _describe_failure(self) -> str | None:
         problems = self._plan.problems
         if other := [label for label, each in problems.items() if each.reason == OTHER_BACKUP]:
@@ -178,13 +260,12 @@ class _Recovery:
         )
 
 
-def _read_again(cluster: Cluster, restores: Iterable[Raw]) -> list[Raw]:
-    """Update restores that were last read before a long wait. Without a status, they would look ignored."""
-    current = {}
-    with suppress(Unavailable):  # `watch` waits for the API server
-        current = {raw["metadata"]["uid"]: raw for raw in cluster.all(VOLUME_RESTORE)}
-    return [current.get(raw["metadata"]["uid"], raw) for raw in restores]
+def _existing(plan: RestorePlan) -> dict[str, Raw]:
+    restores: dict[str, Raw] = {}
+    for part in plan.namespaces.values():
+        restores.update(part.existing)
+    return restores
 
 
-def _is_settled(raw: Raw) -> bool:
-    return has_succeeded(raw) or is_stalled(raw)
+def _size_bytes(plan: RestorePlan) -> dict[str, int]:
+    return {f"{row['namespace']}/{row['claim']}": row["sizeBytes"] for row in plan.rows}

@@ -31,12 +31,14 @@ from cinderbank.client.move.sides import list_pvcs
 from cinderbank.client.move.workloads import workloads_using
 from cinderbank.client.pvc.all_namespaces import problem_of
 from cinderbank.client.pvc.lookup import volumes_of_pvcs
+from cinderbank.client.pvc.reserved_volumes import lost_reservations
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
 from cinderbank.client.restore.dry_run import PlannedRestore, plan_restores
 from cinderbank.client.suspension import resume_backups, suspend_backups, wait_for_policies
 from cinderbank.errors import (
     CinderbankError,
     Conflict,
+    Forbidden,
     OutcomeUnknown,
     ResourceFailed,
     SourceGone,
@@ -159,7 +161,20 @@ class NamespaceMove:
             self.restores[restore.claim] = restore
         while not (yield from _retry(self._are_restored)):
             yield from self._pause()
+        yield from _retry(self._require_reservations)
         yield from _retry(self._verify_source)
+
+    def _require_reservations(self) -> None:
+        try:
+            lost = lost_reservations(self._target.api, {pvc: each.raw for pvc, each in self.restores.items()})
+        except Forbidden:
+            return  # a team has only the operator's report
+        for pvc in lost:
+            # The operator would end it in the same way, but until then a repeated command would rely on it again.
+            cancel(self._target, self.restores[pvc].raw)
+        if lost:
+            message = f"the new PersistentVolumes of these PVCs were deleted or taken: {format_names(lost)}"
+            raise ResourceFailed(message, reason="PersistentVolumeGone")
 
     def _plan_missing_restores(self) -> list[PlannedRestore]:
         specs = {}

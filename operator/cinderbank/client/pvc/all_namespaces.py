@@ -8,10 +8,11 @@ from contextlib import suppress
 from dataclasses import replace
 
 from cinderbank.api.cluster_backup_bank import NamespaceSelector
-from cinderbank.api.view import AnyKind, BackupBank, ClusterBackupBank
+from cinderbank.api.view import EPOCH, AnyKind, BackupBank, ClusterBackupBank
 from cinderbank.bank.catalog.name_resolution import MAX_ORIGINAL_LAG
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.cluster import Cluster, default_banks
+from cinderbank.client.poll_timer import PollTimer
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, Unavailable, format_names
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK
@@ -80,19 +81,77 @@ def prepare_namespaces(
     """Create the missing namespaces, and wait until the ClusterBackupBank `name` has given each a BackupBank with its
     catalog. That needs a PVC in the namespace, or its bank in the bucket. Return the problem of each namespace that is
     not ready at the monotonic time `deadline`. `check_namespace` is the dry run."""
-    spec, home = cluster.cluster_bank(name)
-    problems = {}
-    for namespace in namespaces:
-        inside = Cluster(cluster.api, namespace)
-        try:
-            if not check_namespace(inside, spec.namespace_selector, home.namespace):
-                create_namespace(inside, spec.namespace_selector)
-        except CinderbankError as error:
-            problems[namespace] = problem_of(error)
-    existing = [each for each in namespaces if each not in problems]
-    for namespace, cause in wait_for_banks(cluster, name, existing, deadline).items():
-        problems[namespace] = explain_reason("BankNotReady", f"BackupBank {name}: {cause}")
-    return problems
+    banks = PendingBanks(cluster, name)
+    banks.request(namespaces, deadline)
+    results = banks.poll()
+    while banks.is_waiting:
+        cluster.pause()
+        results |= banks.poll()
+    return {namespace: problem for namespace, problem in results.items() if problem}
+
+
+class PendingBanks:
+    """The steps of `prepare_namespaces`, for a caller that uses each namespace as soon as it is ready."""
+
+    def __init__(self, cluster: Cluster, name: str) -> None:
+        self._spec, self._home = cluster.cluster_bank(name)
+        self._name = name
+        self._deadline = 0.0
+        self._ends_at = 0.0
+        self._poll_timer = PollTimer()
+        self._causes: dict[str, str] = {}
+        """Why each namespace is not ready yet."""
+        self._stalled: set[str] = set()
+        self._results: dict[str, ObjectProblem | None] = {}
+
+    @property
+    def is_waiting(self) -> bool:
+        return bool(self._causes or self._results)
+
+    def request(self, namespaces: Collection[str], deadline: float) -> None:
+        """Create those of the namespaces that are missing, and begin to wait for the banks of all."""
+        selector = self._spec.namespace_selector
+        for namespace in namespaces:
+            inside = Cluster(self._home.api, namespace)
+            try:
+                if not check_namespace(inside, selector, self._home.namespace):
+                    create_namespace(inside, selector)
+                self._causes[namespace] = "the operator has not created it"
+            except CinderbankError as error:
+                self._results[namespace] = problem_of(error)
+        self._deadline = deadline
+        self._ends_at = deadline
+
+    def poll(self) -> dict[str, ObjectProblem | None]:
+        """Return each namespace once: with None when it has become ready, or with its problem when it is given up."""
+        if not self._poll_timer.is_due():
+            return {}
+        with self._poll_timer.polling(), suppress(Unavailable):
+            for bank in map(BackupBank, self._home.all(BACKUP_BANK, everywhere=True)):
+                if bank.metadata.name == self._name and bank.metadata.namespace in self._causes:
+                    self._see(bank)
+        if self._causes.keys() <= self._stalled or time.monotonic() > self._ends_at:
+            for namespace, cause in self._causes.items():
+                self._results[namespace] = explain_reason("BankNotReady", f"BackupBank {self._name}: {cause}")
+            self._causes.clear()
+        results = self._results
+        self._results = {}
+        return results
+
+    def _see(self, bank: BackupBank) -> None:
+        namespace = bank.metadata.namespace
+        catalog = bank.status.catalog
+        is_ready = bank.holds("Ready")
+        self._causes[namespace] = "its catalog is not complete" if is_ready else bank.condition("Ready").message
+        if bank.spec.cluster_bank != self._name:
+            self._causes[namespace] = "it does not belong to the ClusterBackupBank"
+            self._stalled.add(namespace)
+        elif bank.holds("Stalled"):
+            self._stalled.add(namespace)
+        elif bank.spec.catalog.suspend or (catalog and catalog.last_sync_time and not catalog.pending):
+            del self._causes[namespace]
+            self._results[namespace] = None
+            self._ends_at = min(self._deadline, time.monotonic() + IDLE_TIMEOUT_SECONDS)
 
 
 def problem_of(error: CinderbankError) -> ObjectProblem:
@@ -105,30 +164,6 @@ def create_namespace(cluster: Cluster, selector: NamespaceSelector, *, dry_run: 
     path = "/api/v1/namespaces?dryRun=All" if dry_run else "/api/v1/namespaces"
     with suppress(Conflict):
         cluster.api.create(path, {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
-
-
-def wait_for_banks(cluster: Cluster, name: str, namespaces: Collection[str], deadline: float) -> dict[str, str]:
-    """Wait until the namespaces' banks have their catalogs. Return the cause for each namespace whose bank has not."""
-    causes, stalled = dict.fromkeys(namespaces, "the operator has not created it"), set[str]()
-    ends_at = deadline
-    while True:
-        with suppress(Unavailable):
-            for bank in map(BackupBank, cluster.all(BACKUP_BANK, everywhere=True)):
-                namespace, catalog, ready = bank.metadata.namespace, bank.status.catalog, bank.condition("Ready")
-                if bank.metadata.name != name or namespace not in causes:
-                    continue
-                causes[namespace] = "its catalog is not complete" if bank.holds("Ready") else ready.message
-                if bank.spec.cluster_bank != name:
-                    causes[namespace] = "it does not belong to the ClusterBackupBank"
-                    stalled.add(namespace)
-                elif bank.holds("Stalled"):
-                    stalled.add(namespace)
-                elif bank.spec.catalog.suspend or (catalog and catalog.last_sync_time and not catalog.pending):
-                    del causes[namespace]
-                    ends_at = min(deadline, time.monotonic() + IDLE_TIMEOUT_SECONDS)
-        if causes.keys() <= stalled or time.monotonic() > ends_at:
-            return causes
-        cluster.pause()
 
 
 def refused_plan(namespace: str, problem: ObjectProblem) -> RestorePlan:
@@ -152,9 +187,10 @@ def merge_plans(columns: str, plans: Collection[RestorePlan]) -> RestorePlan:
 def with_age_warnings(plans: Mapping[str, RestorePlan]) -> dict[str, RestorePlan]:
     """Warn of the namespaces whose backups ended early. Nothing prunes the bank of a deleted namespace."""
     last_at = {name: max(row["snapshotAt"] for row in plan.rows) for name, plan in plans.items() if plan.rows}
+    newest_at = max(last_at.values(), default=EPOCH)
     found = dict(plans)
     for name, at in last_at.items():
-        if (lag := max(last_at.values()) - at) > MAX_ORIGINAL_LAG:
+        if (lag := newest_at - at) > MAX_ORIGINAL_LAG:
             text = (
                 f"the last backup of namespace {name} is {lag.total_seconds() / 86400:.0f} days older than that of"
                 f" others. If it was deleted on purpose, or now has a bank of its own, add"

@@ -117,6 +117,7 @@ class PreviewBackend(NamespaceBackend):
                 plan = self.preflight.check(self.bank, found, spec).dump()
             except CinderbankError as error:  # it concerns only this PVC
                 return status | _failed_status(error.reason, error.message)
+        plan["bytesToMove"] = found.size_bytes if found.data_bytes is None else found.data_bytes
         plan["warnings"] = [*resolved.get("warnings", ()), *plan["warnings"]]
         return status | {"plan": plan}
 

@@ -6,7 +6,10 @@ exist, and because each dry run costs Cinder requests. After the confirmation, t
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+import time
+from collections import deque
+from collections.abc import Callable, Collection, Generator
+from concurrent.futures import Future
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
@@ -17,7 +20,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank, find_header
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.metadata import state
-from cinderbank.bank.store.interface import has_stale_listings, is_empty, map_parallel
+from cinderbank.bank.store.interface import EXECUTOR_FACTORY, has_stale_listings, is_empty, map_parallel
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.catalog.cached_store import CachedStore
 from cinderbank.client.catalog.from_bank import history_in_bank
@@ -35,6 +38,11 @@ from cinderbank.runs.retry import as_cinderbank_error
 from cinderbank.stores.namespace_banks import list_namespace_banks
 from cinderbank.stores.opening import Store
 
+_CHECKS_AT_ONCE = 8
+_BATCH_NAMESPACES = 32
+_MAX_BATCH_SECONDS = 90.0
+"""After this time, a slow bank or check no longer holds back the next batch of namespaces."""
+
 
 class Bucket(Protocol):
     """The bucket of a ClusterBackupBank, as the user's machine reaches it."""
@@ -46,7 +54,7 @@ class Bucket(Protocol):
 
 
 class ClusterRestorePlanner:
-    """Call `preview`, and after the confirmation `prepare`. An error in a namespace becomes a problem in the plan, and
+    """Call `preview`, and after the confirmation `check`. An error in a namespace becomes a problem in the plan, and
     holds back no other. `name` is that of an accepted ClusterBackupBank."""
 
     def __init__(
@@ -68,9 +76,10 @@ class ClusterRestorePlanner:
             where = store.where()
         if names and (unknown := sorted(set(excluded).difference(names))):
             raise InvalidSpec(f"--exclude-namespace: {where} has no bank of {format_names(unknown)}")
-        self._update([each for each in names if each not in excluded], partial(self._preview_namespace, bucket))
-        self._plans = all_namespaces.with_age_warnings(self._plans)
-        plan = self._merged()
+        names = [each for each in names if each not in excluded]
+        previews = map_parallel(partial(self._attempt, partial(self._preview_namespace, bucket)), names)
+        self._plans = all_namespaces.with_age_warnings(dict(zip(names, previews, strict=True)))
+        plan = self.merged()
         if not plan.namespaces and all(it.reason == "NoBackupFits" for it in plan.problems.values()):
             sites: set[str] = set()
             for points in self._points.values():
@@ -95,16 +104,42 @@ class ClusterRestorePlanner:
             notes.append(f"these BackupBanks are not read; --bank NAME restores from them: {format_names(own)}")
         return notes
 
-    def prepare(self, deadline: float, report: Callable[[str], None]) -> RestorePlan:
-        """Create the missing namespaces, and return the plan to start, with the backups that `preview` has shown."""
-        report("Waiting for the BackupBanks of the namespaces.")
-        problems = all_namespaces.prepare_namespaces(self._home, self._name, self._with_restores(), deadline)
-        for name, problem in problems.items():
-            self._plans[name] = refused_plan(name, problem)
-        self._update(self._with_restores(), partial(self._check, report))
-        return self._merged()
+    def check(self, deadline: float | None) -> Generator[list[RestorePlan]]:
+        """Create the missing namespaces, and have the operator check the backups that `preview` has shown. Yield the
+        plans of the namespaces that have been checked since the last time; the caller pauses if there are none.
+        `deadline` is the monotonic time until which a BackupBank may get ready; by default, each has its own."""
+        banks = all_namespaces.PendingBanks(self._home, self._name)
+        batches = _in_batches(self._with_restores())
+        next_batch_at = 0.0
+        ready: deque[str] = deque()
+        running: dict[str, Future[RestorePlan]] = {}
+        with EXECUTOR_FACTORY.get()(_CHECKS_AT_ONCE) as pool:
+            while (is_busy := bool(banks.is_waiting or ready or running)) or batches:
+                now = time.monotonic()
+                if batches and (not is_busy or now > next_batch_at):
+                    banks.request(batches.popleft(), deadline or now + all_namespaces.BANKS_TIMEOUT_SECONDS)
+                    next_batch_at = now + _MAX_BATCH_SECONDS
+                if len(ready) + len(running) < _CHECKS_AT_ONCE and banks.is_waiting:
+                    ready += self._take_ready(banks)
+                while ready and len(running) < _CHECKS_AT_ONCE:
+                    name = ready.popleft()
+                    running[name] = pool.submit(partial(self._attempt, self._check, name))
+                done = [name for name, each in running.items() if each.done()]
+                for name in done:
+                    self._plans[name] = running.pop(name).result()
+                yield [self._plans[name] for name in done]
 
-    def _merged(self) -> RestorePlan:
+    def _take_ready(self, banks: all_namespaces.PendingBanks) -> list[str]:
+        ready = []
+        for name, problem in banks.poll().items():
+            if problem:
+                self._plans[name] = refused_plan(name, problem)
+            else:
+                ready.append(name)
+        return ready
+
+    def merged(self) -> RestorePlan:
+        """Return the plan of all namespaces. Until `check` has ended, it has the previews of some."""
         plan = merge_plans(COLUMNS, self._plans.values())
         # The namespaces share one project, so only the sum of their needs is of interest.
         of_parts = {quota_warning(each.dry_runs) for each in self._plans.values()}
@@ -114,16 +149,11 @@ class ClusterRestorePlanner:
     def _with_restores(self) -> list[str]:
         return [name for name, plan in self._plans.items() if plan.objects]
 
-    def _update(self, namespaces: Collection[str], step: Callable[[ClusterBackend], RestorePlan]) -> None:
-        """Run `step` for the namespaces in parallel, and keep the plans that it returns."""
-
-        def attempt(name: str) -> RestorePlan:
-            try:
-                return step(self._backend.for_bank(name, self._name))
-            except Exception as error:  # noqa: BLE001 - no data of a team may stop the recovery of the others
-                return refused_plan(name, all_namespaces.problem_of(as_cinderbank_error(error)))
-
-        self._plans.update(zip(namespaces, map_parallel(attempt, namespaces), strict=True))
+    def _attempt(self, step: Callable[[ClusterBackend], RestorePlan], name: str) -> RestorePlan:
+        try:
+            return step(self._backend.for_bank(name, self._name))
+        except Exception as error:  # noqa: BLE001 - no data of a team may stop the recovery of the others
+            return refused_plan(name, all_namespaces.problem_of(as_cinderbank_error(error)))
 
     def _preview_namespace(self, bucket: Bucket, operator: ClusterBackend) -> RestorePlan:
         name = operator.namespace
@@ -156,9 +186,8 @@ class ClusterRestorePlanner:
             )
         return replace(plan, warnings=[*notes, *plan.warnings])
 
-    def _check(self, report: Callable[[str], None], operator: ClusterBackend) -> RestorePlan:
+    def _check(self, operator: ClusterBackend) -> RestorePlan:
         name = operator.namespace
-        report(f"Checking the restores of namespace {name}.")
         plan = plan_reservations(NamespaceBackend(operator, self._name, self._points[name]), self._request)
         confirmed = {row["claim"]: row["backupID"] for row in self._plans[name].rows}
         if changed := [it["claim"] for it in plan.rows if confirmed.get(it["claim"]) not in (None, it["backupID"])]:
@@ -166,6 +195,13 @@ class ClusterRestorePlanner:
             action = "Run this command again. If the other site still makes backups, add --as-of."
             return refused_plan(name, ObjectProblem("Conflict", message, "The bank has changed.", action))
         return plan
+
+
+def _in_batches(names: list[str]) -> deque[list[str]]:
+    """The operator serves all namespaces in turn. Hundreds of new banks at once would delay the first restore, and
+    leave dry runs unanswered for so long that they are abandoned. The first batch is the smallest."""
+    later = range(_CHECKS_AT_ONCE, len(names), _BATCH_NAMESPACES)
+    return deque([names[:_CHECKS_AT_ONCE], *(names[start : start + _BATCH_NAMESPACES] for start in later)])
 
 
 def _has_pvcs(points: Collection[Point], site: str | None, namespace: str) -> bool:

@@ -73,6 +73,10 @@ class Preflight:
         if placement.volume_type_why is PlacementReason.DEFAULT and backup.volume_type:
             message = f'this site has no volume type "{backup.volume_type[:255]}"; --map-type chooses its substitute'
             warnings.append(RunWarning("VolumeTypeSubstituted", message))
+        if any(each.reason == "AvailabilityZoneSubstituted" for each in placement.warnings):
+            zone = backup.availability_zone[:255]
+            message = f'this site has no availability zone "{zone}" for the volume; --map-zone chooses its substitute'
+            warnings.append(RunWarning("AvailabilityZoneSubstituted", message))
         return replace(placement, warnings=tuple(warnings))
 
 

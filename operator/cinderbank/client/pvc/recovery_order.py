@@ -7,7 +7,7 @@ restores in waves, each after the previous one has ended.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Set
 from datetime import timedelta
 
 from cinderbank.bank.catalog.retirement import PvcActivity
@@ -47,9 +47,36 @@ def unplanned_live_labels(plan: RestorePlan) -> set[str]:
 
 def in_waves(plan: RestorePlan) -> list[set[str]]:
     """Group the labels of the new and the running restores. Retired PVCs are last, and never share a wave with others."""
+    return _group(plan, is_short=_is_short(plan))
+
+
+def first_wave(plan: RestorePlan) -> set[str]:
+    """Return the labels that may start while `plan` still has the previews of other namespaces. No result of their
+    checks puts a PVC before these. Call it before any of the restores has taken quota."""
+    knows_quota = any(_has_quota_reading(each) for each in plan.dry_runs)
+    waves = _group(plan, is_short=_is_short(plan) or not knows_quota)
+    return waves[0] - retired_labels(plan) if waves else set()
+
+
+def may_start_early(checked: RestorePlan, first: Set[str]) -> set[str]:
+    """Return the labels of a checked namespace that start at once. `first` is the `first_wave` of the cluster."""
+    # The check may have found a ResourceQuota that came with the new namespace, or a later run.
+    own_waves = in_waves(checked)
+    return (own_waves[0] & first) - retired_labels(checked) if own_waves else set()
+
+
+def _has_quota_reading(dry_run: PlannedRestore) -> bool:
+    planned = dry_run.restore.status.plan
+    return not dry_run.problem and planned is not None and planned.quota_left is not None
+
+
+def _is_short(plan: RestorePlan) -> bool:
+    return bool(quota_warning(plan.dry_runs)) or any(each.exceeds_resource_quota for each in plan.namespaces.values())
+
+
+def _group(plan: RestorePlan, *, is_short: bool) -> list[set[str]]:
     activity = _activity(plan)
     parts = plan.namespaces.values()
-    is_short = bool(quota_warning(plan.dry_runs)) or any(each.exceeds_resource_quota for each in parts)
     newest_at = max((each.last_backup.at for each in activity.values()), default=None)
 
     def rank(label: str) -> tuple[bool, bool, int]:

@@ -33,6 +33,8 @@ from cinderbank.restore.standby_state import StandbyMode
 
 IDLE_TIMEOUT_SECONDS = 150.0
 """Dry runs are abandoned if none changes for this long. The search and the chunk check take up to a minute each."""
+_MAX_GETS_PER_POLL = 2
+"""Dry runs are polled only briefly, and a recovery polls those of several namespaces at once."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,7 +144,7 @@ def plan_restores(cluster: Cluster, specs: Mapping[str, Raw]) -> list[PlannedRes
         for label, spec in specs.items():
             runs.append(cluster.create(new_object(VOLUME_RESTORE, f"plan-{label}", {**spec, "dryRun": True})))
         changed_at = time.monotonic()
-        for current in cluster.follow(runs):
+        for current in cluster.follow(runs, max_gets=_MAX_GETS_PER_POLL):
             if current != runs:
                 runs, changed_at = current, time.monotonic()
             if _are_settled(runs) or time.monotonic() - changed_at > IDLE_TIMEOUT_SECONDS:
@@ -215,10 +217,13 @@ def quota_warning(plans: Sequence[PlannedRestore]) -> str | None:
     ]
     if len(found) < 2:
         return None
-    quota = or_empty(found[0].quota_left, QuotaStatus)
+    # Some restores may have begun before the later dry runs, and their volumes must not count twice.
+    readings = [or_empty(each.quota_left, QuotaStatus) for each in found]
+    free_gib = max((each.gib for each in readings if each.gib is not None), default=None)
+    free_volumes = max((each.volumes for each in readings if each.volumes is not None), default=None)
     for free, needed, unit in (
-        (quota.gib, sum(each.size_gib for each in found), "GiB"),
-        (quota.volumes, len(found), "volumes"),
+        (free_gib, sum(each.size_gib for each in found), "GiB"),
+        (free_volumes, len(found), "volumes"),
     ):
         if free is not None and free < needed:
             return f"the restores need {needed} {unit}, and the quota has {free} left; some wait until it is raised"

@@ -12,7 +12,8 @@ from cinderbank.cli.restore.command import restore
 from cinderbank.cli.restore.reserve import reserve
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.spec_overrides import deep_merge
-from cinderbank.kube.paths import object_path, pvc_path
+from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path
+from cinderbank.runs.intents import RESTORE_TAG, persistent_volume_name
 from tests.fakes.kube import FakeKube
 from tests.ui import samples
 
@@ -57,6 +58,10 @@ class Rebuilt:
         }
         spec = {"target": {"persistentVolumeClaim": {"name": claim, "mode": "Reserve"}}}
         self.put("team", {"kind": "VolumeRestore", "metadata": {"name": claim}, "spec": spec, "status": status})
+        uid = self.kube.get(object_path("VolumeRestore", "team", claim))["metadata"]["uid"]
+        metadata = {"name": persistent_volume_name(uid), "labels": {RESTORE_TAG: uid}}
+        volume = {"metadata": metadata, "spec": {"claimRef": {"namespace": "team", "name": claim}}}
+        self.kube.put(persistent_volume_path(metadata["name"]), volume)
 
     def run(self, *words):
         arguments = parse("restore", restore, ["--all", "--claims", *words])

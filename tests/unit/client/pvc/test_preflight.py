@@ -17,14 +17,16 @@ from tests.fakes.object_store import MemoryStore
 from tests.tables import for_each_row
 
 
-def warnings_of(volume_type="ssd", volumes=1, defaults=None, may_use_standbys=False, **options):
+def warnings_of(volume_type="ssd", volumes=1, defaults=None, may_use_standbys=False, old_zone="nova", **options):
     cloud = FakeCloud(FakeClock(), Faults())
     cloud.quotas[""] = {"volumes": volumes, "snapshots": 10, "gigabytes": 100}
     store = MemoryStore()
     back_up(store, sample("t"))
     preflight = Preflight.of_cinder(FakeCinder(cloud), defaults, may_use_standbys=may_use_standbys)
     spec = pvc_spec(UserRestoreRequest(**options), "cluster", {"clusterBank": "cluster"}, ("team", "data"))
-    plan = preflight.check(bank_on(store), replace(describe(sample("t")), volume_type=volume_type), spec)
+    plan = preflight.check(
+        bank_on(store), replace(describe(sample("t")), volume_type=volume_type, availability_zone=old_zone), spec
+    )
     return [each.reason for each in plan.warnings]
 
 
@@ -32,6 +34,7 @@ def warnings_of(volume_type="ssd", volumes=1, defaults=None, may_use_standbys=Fa
     {
         "everything fits": ({}, []),
         "the type is missing": ({"volume_type": "gold"}, ["VolumeTypeSubstituted"]),
+        "the zone is missing": ({"old_zone": "east"}, ["AvailabilityZoneSubstituted"]),
         "the bank maps the type": ({"volume_type": "gold", "defaults": Mappings(volume_type={"gold": "ssd"})}, []),
         "the option wins": ({"defaults": Mappings(volume_type={"ssd": "typo"}), "map_type": [("ssd", "hdd")]}, []),
         "the quota is used up": ({"volumes": 0}, ["QuotaTooSmall"]),

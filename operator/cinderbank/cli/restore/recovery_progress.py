@@ -1,0 +1,123 @@
+"""Shows a whole recovery in one line: its PVCs, bytes, rate and remaining time."""
+
+from __future__ import annotations
+
+import math
+import shutil
+import sys
+from collections import deque
+from collections.abc import Mapping
+
+from cinderbank.api.run_status import format_binary_size, format_short_duration
+from cinderbank.api.view import VolumeRestore
+from cinderbank.cli.output.formats import say
+from cinderbank.cli.output.sanitize import Verbatim
+from cinderbank.client.advice import find_problems, has_succeeded, is_stalled
+from cinderbank.kube.objects import Raw
+from cinderbank.runs.retry import NO_TRANSFER_SLOT
+
+_RATE_WINDOW_SECONDS = 300.0
+"""Long enough to even out sparse volumes, and short enough to show that nothing moves any more."""
+_MIN_RATE_SECONDS = 10.0
+_LOG_SECONDS = 30.0
+
+
+class RecoveryProgress:
+    """On a terminal the line is redrawn, and otherwise repeated. Each problem gets a line of its own, once. Bytes are
+    those of the volumes, as in the status of a restore. A label is NAMESPACE/PVC."""
+
+    def __init__(self) -> None:
+        self._size_bytes: dict[str, int] = {}
+        self._done_bytes: dict[str, int] = {}
+        self._succeeded: set[str] = set()
+        self._stalled: set[str] = set()
+        self._moved_bytes = 0
+        """Without what an earlier command has restored, which would inflate the rate."""
+        self._samples: deque[tuple[float, int]] = deque()
+        self._reported: set[tuple[str, str]] = set()
+        self._logged_at = -math.inf
+        self._is_drawn = False
+
+    def expect(self, size_bytes: Mapping[str, int]) -> None:
+        """Count these PVCs, before they have restores."""
+        self._size_bytes.update(size_bytes)
+
+    def give_up(self, label: str) -> None:
+        """Record that a PVC has no restore. It stays in the total, but takes no time."""
+        self._succeeded.discard(label)
+        self._stalled.add(label)
+
+    def count(self, label: str, raw: Raw) -> None:
+        status = VolumeRestore(raw).status
+        size_bytes = self._size_bytes[label] = status.size_bytes or self._size_bytes.get(label, 0)
+        self._succeeded.discard(label)
+        self._stalled.discard(label)
+        done_bytes = self._done_bytes.get(label, 0)  # a status has no progress once its Job is gone
+        if has_succeeded(raw):
+            self._succeeded.add(label)
+            done_bytes = size_bytes
+        elif is_stalled(raw):
+            self._stalled.add(label)
+        elif status.progress:
+            done_bytes = min(status.progress.bytes_processed, size_bytes)
+        # A new attempt starts at zero again.
+        self._moved_bytes += max(done_bytes - self._done_bytes.get(label, done_bytes), 0)
+        self._done_bytes[label] = done_bytes
+
+    def report_problems(self, label: str, raw: Raw) -> None:
+        for problem in find_problems(raw):
+            if problem.reason != NO_TRANSFER_SLOT and (label, problem.reason) not in self._reported:
+                self._reported.add((label, problem.reason))
+                self.clear()
+                say(f"{label}: {problem.reason}: {problem.message}")
+
+    def show(self, now: float) -> None:
+        line = self.line(now)
+        if sys.stderr.isatty():
+            columns = shutil.get_terminal_size().columns  # the cursor cannot return to the start of a wrapped line
+            print(Verbatim(f"\r{line[: columns - 1]}\x1b[K"), end="", file=sys.stderr, flush=True)
+            self._is_drawn = True
+        elif now - self._logged_at >= _LOG_SECONDS:
+            self._logged_at = now
+            say(line)
+
+    def clear(self) -> None:
+        """Remove the line from a terminal. Call it before anything else is printed."""
+        if self._is_drawn:
+            print(Verbatim("\r\x1b[K"), end="", file=sys.stderr, flush=True)
+            self._is_drawn = False
+
+    def line(self, now: float) -> str:
+        """Return the line for the monotonic time `now`, which also becomes a sample of the rate."""
+        parts = [f"{len(self._succeeded)} of {len(self._size_bytes)} PVCs"]
+        if self._stalled:
+            parts.append(f"{len(self._stalled)} with problems")
+        done = format_binary_size(sum(self._done_bytes.values()))
+        parts.append(f"{done} of {format_binary_size(sum(self._size_bytes.values()))}")
+        rate = self._bytes_per_second(now)
+        if rate is not None:
+            parts.append(f"{format_binary_size(int(rate))}/s")
+        if running := self._size_bytes.keys() - self._succeeded - self._stalled:
+            left_bytes = sum(self._size_bytes[each] - self._done_bytes.get(each, 0) for each in running)
+            parts.append(_remaining_time(left_bytes, rate))
+        return ", ".join(parts)
+
+    def _bytes_per_second(self, now: float) -> float | None:
+        samples = self._samples
+        if not self._moved_bytes:
+            samples.clear()  # the wait for the first Job says nothing about the rate
+        samples.append((now, self._moved_bytes))
+        while len(samples) > 1 and now - samples[1][0] >= _RATE_WINDOW_SECONDS:
+            samples.popleft()
+        since, moved_before = samples[0]
+        if now - since < _MIN_RATE_SECONDS:
+            return None
+        return (self._moved_bytes - moved_before) / (now - since)
+
+
+def _remaining_time(left_bytes: int, bytes_per_second: float | None) -> str:
+    if left_bytes <= 0:
+        return "waiting for the volumes"  # Cinder may copy an image for as long as its upload has taken
+    if not bytes_per_second:
+        return "remaining time unknown"
+    return f"about {format_short_duration(math.ceil(left_bytes / bytes_per_second))} left"
