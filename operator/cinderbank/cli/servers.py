@@ -20,7 +20,13 @@ from cinderbank.client.restore.plan_volumes import ServerPlanner
 from cinderbank.client.restore.requests import ServerRequest
 from cinderbank.client.restore.server_build import BUILD_TIMEOUT_SECONDS as BUILD_TIMEOUT_SECONDS
 from cinderbank.client.restore.server_build import ServerBuilder
-from cinderbank.client.restore.server_plan import ServerOptions, ServerPlan, format_port, plan_server
+from cinderbank.client.restore.server_plan import (
+    ServerOptions,
+    ServerPlan,
+    format_port,
+    plan_server,
+    unused_map_warnings,
+)
 from cinderbank.client.restore.servers import ServerMember, ServerSet
 from cinderbank.errors import CinderbankError, InvalidSpec
 from cinderbank.jobs.job import JobCloud
@@ -49,6 +55,8 @@ class ServerRestore(ServerPlanner):
         for server_set, plan in zip(self._sets, plans, strict=True):
             print_server_plan(server_set, plan, arguments)
             problems += [f"server {server_set.server.name}: {each}" for each in plan.problems]
+        for warning in unused_map_warnings(self._sets, self._options):
+            say(f"Warning: {warning}.")
         if problems:  # nothing starts, because the corrected command would restore the other servers a second time
             raise InvalidSpec(". ".join(problems))
 

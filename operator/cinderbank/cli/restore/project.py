@@ -37,7 +37,7 @@ from cinderbank.client.restore.project_state import (
 )
 from cinderbank.client.restore.requests import ServerRequest
 from cinderbank.client.restore.server_build import ServerBuilder
-from cinderbank.client.restore.server_plan import ServerPlan, plan_server
+from cinderbank.client.restore.server_plan import ServerPlan, plan_server, unused_map_warnings
 from cinderbank.client.restore.server_selection import ServerCatalog
 from cinderbank.client.restore.servers import ServerSet
 from cinderbank.errors import format_count
@@ -65,7 +65,8 @@ def restore_project(
         points = candidates.points
         catalog = ServerCatalog(request, candidates.listed, points, datetime.now(UTC))
         plan = ProjectPlanner(backend, request, catalog, points, candidates.may_lag, state, creation_problems).plan()
-        plan = replace(plan, table=replace(plan.table, clouds=[describe_connection(connection)]))
+        warnings = [*plan.table.warnings, *unused_map_warnings([each.server_set for each in plan.servers], options)]
+        plan = replace(plan, table=replace(plan.table, warnings=warnings, clouds=[describe_connection(connection)]))
     for step in plan.servers:
         if step.action is ServerAction.VOLUMES_ONLY:
             server_plans[step.server_set.server.id] = plan_server(step.server_set, options)

@@ -235,6 +235,9 @@ class ProjectPlanner:
             return step
         own = [members[each.backup_id] for each in step.server_set.members]
         causes = [f"backup {each.backup_id} cannot be restored ({each.problem.reason})" for each in own if each.problem]
+        if self.request.image and step.server_set.has_boot_volume and not step.is_named:
+            # The option is the remedy for another server, which lacks its root disk. This one would boot a blank system.
+            causes.append("--image would replace its own boot disk; repeat this without --image, or name the server")
         if step.action is ServerAction.CREATE:
             sharers = self.state.sharers_of(step.server_set)
             for each in own:

@@ -189,14 +189,14 @@ class ProjectState:
             # It is restored again, unless this very command was interrupted after it had created the server.
             begun_ids = {VolumeRestore(raw).status.created_volume_id for raw in self.begun.values()}
             created = [each for each in of_this_set if begun_ids.intersection(each.volume_ids)]
-            return _already_restored(step, created) if created else step
+            return self._already_restored(step, created) if created else step
         if existing := next((each for each in self.servers if each.id == original.id), None):
             message = f"skipped, because it still exists ({existing.status}); name it to get a copy"
             if lost_ids := self.lost_volume_ids(selected.server_set):
                 message += f". --all-volumes restores its lost volumes, but does not attach them: {', '.join(lost_ids)}"
             return replace(step, action=ServerAction.ORIGINAL_EXISTS, message=message)
         if of_this_set:
-            return _already_restored(step, of_this_set)
+            return self._already_restored(step, of_this_set)
         if original.id in self.unreachable_ids:
             return step.refused("it is in a cell that is down, and may still be running; name it to get a copy")
         if selected.error:
@@ -212,13 +212,19 @@ class ProjectState:
             )
         return step
 
-
-def _already_restored(step: ServerStep, copies: Sequence[ServerFacts]) -> ServerStep:
-    for each in copies:
-        if each.status != "ERROR" and each.task_state != "deleting":
-            message = f"server {each.id} is restored from this set"
-            return replace(step, action=ServerAction.ALREADY_RESTORED, message=message, restored_id=each.id)
-    return step.refused(f"its restored server {copies[0].id} is in ERROR or being deleted; delete it, and repeat this")
+    def _already_restored(self, step: ServerStep, copies: Sequence[ServerFacts]) -> ServerStep:
+        working = next((each for each in copies if each.status != "ERROR" and each.task_state != "deleting"), None)
+        if working is None:
+            return step.refused(
+                f"its restored server {copies[0].id} is in ERROR or being deleted; delete it, and repeat this"
+            )
+        message = f"server {working.id} is restored from this set"
+        # The server may be in use by now, and its owner may have deleted or replaced a volume on purpose.
+        if missing := [it.backup_id for it in step.server_set.members if it.backup_id not in self._marked_volumes]:
+            message += (
+                f", but no volume is marked as restored from {', '.join(missing)}; if one is lost, restore that backup"
+            )
+        return replace(step, action=ServerAction.ALREADY_RESTORED, message=message, restored_id=working.id)
 
 
 def _is_finished(volume: VolumeFacts, source: SourceVolume) -> bool:

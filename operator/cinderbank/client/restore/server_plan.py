@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from cinderbank.backup.server_metadata import AddressPair, Port, ServerDescription
@@ -14,6 +14,7 @@ from cinderbank.client.restore.server_ports import (
     wanted_ports,
 )
 from cinderbank.client.restore.servers import ServerSet
+from cinderbank.errors import format_names
 from cinderbank.facts import ServerFacts
 from cinderbank.openstack.server_creation import NewPort, NewServer
 
@@ -110,6 +111,26 @@ def plan_server(server_set: ServerSet, options: ServerOptions) -> ServerPlan:
         key_name=(old.key_name or "") if options.key_name is None else options.key_name,
         ports=tuple(map(fit_to_any_network, wanted_ports(old, options))),
     )
+
+
+def unused_map_warnings(server_sets: Sequence[ServerSet], options: ServerOptions) -> Iterator[str]:
+    """Report each old name that no server had. It is no error, because a project's maps also serve for one server."""
+    servers = [each.server for each in server_sets]
+    flavors = {each.flavor.name for each in servers if each.flavor}
+    networks: set[str] = set()
+    groups: set[str] = set()
+    for server in servers:
+        for port in server.ports:
+            networks.add(port.network)
+            groups.update(port.security.groups if port.security else server.security_groups)
+    for option, new_names, old_names in (
+        ("--map-flavor", options.flavor_map, flavors),
+        ("--map-network", options.network_map, networks),
+        ("--map-security-group", options.security_group_map, groups),
+    ):
+        for name in sorted(new_names.keys() - old_names):
+            known = format_names(sorted(old_names)) or "none"
+            yield f"{option} has no effect for {name!r}, because the selected servers had {known}"
 
 
 def restored_from(server: ServerFacts) -> tuple[str, str] | None:

@@ -318,6 +318,38 @@ def test_the_lost_volume_of_an_existing_server_is_restored_once(nova):
         assert contents(nova)["volumes"] == ["v0", "web-0", "web-1"]
 
 
+def test_a_mistyped_map_is_reported(project):
+    lose(project)
+    typos = "--map-flavor Small=a --map-network Lan=a --map-security-group Ssh=a"
+    assert [each for each in command(f"{PLAN} {MAPS} {typos}", 1)["warnings"] if "no effect" in each] == [
+        "--map-flavor has no effect for 'Small', because the selected servers had small",
+        "--map-network has no effect for 'Lan', because the selected servers had lan, wan",
+        "--map-security-group has no effect for 'Ssh', because the selected servers had http, ssh",
+    ]
+    code, _, err = ended(f"restore --server web --dry-run {MAPS} {typos} {OPTIONS}")
+    assert code == 0 and re.findall(r"no effect for '(\w+)'", err) == ["Small", "Lan", "Ssh"]
+
+
+def test_an_image_replaces_the_boot_disk_only_of_a_named_server(project):
+    project.add("app")
+    back_up(1, "--server app")
+    lose(project)
+    project.cloud._add("images", {"name": "debian", "status": "active"})
+    plan = command(f"{PLAN} --server db --image debian", 1)
+    assert actions(plan) == {"app": "Create", "db": "Create", "web": "NotPossible"}
+    assert "without --image" in plan["problems"][0]["message"]
+
+
+def test_a_repeat_names_the_backup_of_a_volume_that_a_restored_server_has_lost(nova):
+    nova.add("db", 2, image="")
+    back_up(2, "--server db")
+    lose(nova)
+    command(ALL)
+    lost = nova.cloud.things["volumes"].pop(server(nova, "db")[ATTACHED_VOLUMES_KEY].pop()["id"])
+    [row] = command(ALL)["servers"]
+    assert f"from {lost['metadata']['cinderbank.io/restored-backup-id']};" in row["message"]
+
+
 def test_a_server_is_found_behind_the_search_limit(nova, monkeypatch):
     monkeypatch.setattr("cinderbank.cli.backends.local.MAX_SERVER_MANIFESTS", 1)
     monkeypatch.setattr("cinderbank.client.catalog.from_bank.SAMPLES_PER_VOLUME", 1)
