@@ -37,8 +37,10 @@ from cinderbank.restore.standby.observe import with_leased_volume, with_offer, w
 from cinderbank.restore.standby.plan import has_backup
 from cinderbank.restore.standby.rules import is_waiting, may_need_no_job
 from cinderbank.restore.steps import (
+    CreateImage,
     OnDelete,
     PinBackup,
+    ProveImage,
     RestoreContext,
     RestoreMemory,
     RestoreObserved,
@@ -46,6 +48,7 @@ from cinderbank.restore.steps import (
     read_shared,
 )
 from cinderbank.restore.transport import ceph
+from cinderbank.restore.transport.direct import ProveVolume
 from cinderbank.restore.transport.registry import TRANSPORTS
 from cinderbank.restore.unfinished import unfinished_volumes, with_own_volumes
 from cinderbank.runs import intents
@@ -58,7 +61,7 @@ from cinderbank.runs.reconcile import RunKind
 from cinderbank.runs.retry import PERMANENT_FAILURES, fetch_messages
 from cinderbank.runs.rules import existing_images
 from cinderbank.runs.state import Phase, TempResource, required
-from cinderbank.runs.steps import ReconcileContext
+from cinderbank.runs.steps import Conclude, ReconcileContext, Step, is_bookkeeping
 from cinderbank.runs.transport.device import device_temporaries, with_device
 from cinderbank.runs.transport.glance import failed_uploads, may_have_image
 
@@ -333,6 +336,16 @@ def _verified_condition(memory: RestoreMemory) -> Condition:
     return Condition("Verified", "Unknown", reason, "this drill has not compared the backup")
 
 
+def _is_harmless(step: Step) -> bool:
+    """Return True if the step may be decided on a spec and clients that are some seconds old. It only writes the
+    status, which fails if the object has changed, or at worst creates an empty image in vain."""
+    if isinstance(step, Conclude):
+        return step.outcome.reason == "DryRun"
+    if isinstance(step, PinBackup):
+        return step.standby is None  # otherwise the status asks a standby for its volume
+    return is_bookkeeping(step) or type(step) in (CreateImage, ProveImage, ProveVolume)
+
+
 RESTORE = RunKind(
     observation=RestoreObserved,
     observe=observe,
@@ -350,4 +363,5 @@ RESTORE = RunKind(
     temporaries=temporaries,
     progress=progress,
     may_be_in_use=may_be_in_use,
+    is_harmless=_is_harmless,
 )
