@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import logging
 import threading
+import time
 from collections.abc import Callable, Iterator, Sequence
 
 from cinderbank.errors import CinderbankError, Forbidden, SourceGone
@@ -19,6 +20,8 @@ WATCH_SECONDS = 120
 RESTART_SECONDS = 1.0
 FAILED_RETRY_SECONDS = 10.0
 REFUSED_RETRY_SECONDS = 120.0
+_MAX_REFUSAL_SECONDS = 10.0
+"""A watch that the API server has not refused within this time counts as accepted."""
 OLDEST_VERSION = "1"
 """A watch from this resourceVersion is forbidden, has expired, or replays all events. So the PVCs are listed only once
 watching is known to be permitted."""
@@ -31,12 +34,23 @@ class PvcWatch(ListWatch):
         path = pvc_path(namespace) if namespace else "/api/v1/persistentvolumeclaims"
         super().__init__(api, path, WATCH_SECONDS, OLDEST_VERSION)
         self._on_event = on_event
+        self._watching_since: float | None = None
+        """When the first watch after the last error began."""
 
-    follow = ListWatch.run_once
+    def run_once(self) -> float:
+        if self._watching_since is None:
+            self._watching_since = time.monotonic()
+        return super().run_once()
+
+    follow = run_once
 
     @property
     def is_current(self) -> bool:
-        return self._is_watching and self._version != OLDEST_VERSION
+        since = self._watching_since
+        if not self._is_watching or since is None:
+            return False
+        # A new cluster may accept the oldest version, and has no event to replay until the recovery has ended.
+        return self._version != OLDEST_VERSION or time.monotonic() - since > _MAX_REFUSAL_SECONDS
 
     def _list(self) -> str:
         for page in self._api.pages(self._path):
@@ -49,6 +63,8 @@ class PvcWatch(ListWatch):
             self._on_event(change == "DELETED", raw)
 
     def _on_end(self, error: Exception | None) -> float:
+        if error is not None:
+            self._watching_since = None
         match error:
             case None | SourceGone():
                 return RESTART_SECONDS

@@ -86,6 +86,17 @@ def test_without_the_right_nothing_is_listed_until_it_is_given(caplog, error, lo
     assert watch.is_current and "list" in server.requests
 
 
+def test_a_new_cluster_without_events_is_watched(monkeypatch):
+    server = Server(count=0)
+    server.watch = lambda path, version, seconds: iter(())
+    watch = PvcWatch(server, "", lambda *_: None)
+    monkeypatch.setattr("time.monotonic", lambda: 0.0)
+    watch.follow()
+    assert not watch.is_current
+    monkeypatch.setattr("time.monotonic", lambda: 60.0)
+    assert watch.is_current
+
+
 def test_of_many_claims_only_those_that_wait_take_memory():
     woken = []
     populator = Populator(FakeContext(), woken.append, lambda namespace: True)
