@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.e2e.test_root_disk import assert_completed, unique_name
+from tests.rig import apt
 from tests.rig.commands import run
 from tests.rig.openstack import ceph, databases, hypervisor
 from tests.rig.openstack.images_on_ceph import images_on_ceph, set_clone_format
@@ -30,6 +31,7 @@ CHOOSE, RESTORE, ROLL_BACK, FINISH = blocks("docs/server-rollback.md")
 def rig():
     required_rig()
     found = up(only=("networks", "libvirt"))
+    apt.ensure(found, ["jq"])
     site = found.site("a")
     with images_on_ceph(site, clone_format=2), hypervisor.root_disks_on_ceph(site), ExitStack() as at_end:
         # Cinder must tell Nova when it has overwritten a boot volume.
@@ -168,6 +170,8 @@ def test_the_page_changes_no_disk_without_a_root_disk_in_the_set_or_a_new_backup
     with running_guest(tenant, "image") as guest:
         stamps = guest.files("stamped")
         disks = (guest.read()["image"], guest.volumes())
+        [data] = guest.volumes()
+        tenant.connection.block_storage.set_volume_bootable_status(data, True)  # it must not pass for the root disk
         tenant.run(f"cinderbank backup --server {NAME} --bank bank.yaml")
         assert "no root disk" in refused()
         assert guest.read()["status"] == "ACTIVE"
