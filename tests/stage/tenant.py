@@ -32,7 +32,7 @@ class Tenant:
         self._variables = {
             "OS_CLIENT_CONFIG_FILE": stage.environment["OS_CLIENT_CONFIG_FILE"],
             "OS_CLOUD": letter,
-            "XDG_STATE_HOME": str(folder),
+            "XDG_STATE_HOME": str(folder / "state"),
             "KUBECONFIG": os.devnull,
         }
 
