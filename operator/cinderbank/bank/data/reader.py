@@ -165,7 +165,10 @@ class BackupReader:
         if not self.geometry.block_bytes or len(self.manifest.sessions) == 1:
             return max_chunks_in_memory(chunk_bytes, reserved_bytes)
         # Chunks in flight keep packs that the cache has dropped.
-        return max_chunks_in_memory(chunk_bytes * 5 // 4, reserved_bytes + self._packs.most_bytes)
+        beside_cache = max_chunks_in_memory(chunk_bytes * 5 // 4, reserved_bytes + self._packs.most_bytes)
+        # With a large budget, that is most of their packs: up to half a chunk for each, and a copy while it is decoded.
+        with_own_packs = max_chunks_in_memory(chunk_bytes * 7 // 4, reserved_bytes)
+        return min(beside_cache, with_own_packs)
 
     def flight(self, least: int, reserved_bytes: int = 0, *, downloads: bool = True) -> ChunkPool:
         """Return a pool that starts with `least` chunks in flight. Unless every chunk `downloads`, the store
