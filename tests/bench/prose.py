@@ -232,8 +232,8 @@ Without the proxy and with an in-memory store, a first backup takes {with_patche
 A proxy before an in-memory MinIO with TLS limits each connection to 1 MiB/s, and passes small requests at once. A Job
 transfers 2 GiB of random data between a file and an encrypted bank, or 768 MiB with patches. It has the chart's memory
 (a request of 256 MiB and a limit of 512 MiB) or four times as much. Release 0.5.0 cannot use more memory. Its backup and
-restore run at the same time, because both only wait for the proxy. rclone copies 4 MiB files without encryption, 64 or
-192 at a time. Each figure is from one run.
+restore run at the same time, because both only wait for the proxy. rclone copies 4 MiB files without encryption, 128 or
+384 at a time. Each figure is from one run.
 
 {limited}
 

@@ -26,8 +26,8 @@ from tests.bench.relay import Line, relay
 from tests.bench.versions import CURRENT, Version, baseline
 
 LINE = Line(round_trip_seconds=0.0, window_bytes=128 << 10, bytes_per_second=MIB)
-RCLONE_TRANSFERS = {names.CHART_MEMORY: 64, names.MORE_MEMORY: 192}
-"""rclone has no memory budget. It buffers each file, so these fill about that of a Job."""
+RCLONE_TRANSFERS = {names.CHART_MEMORY: 128, names.MORE_MEMORY: 384}
+"""rclone has no memory budget. Each transfer takes 2 to 3 MiB, so these fill about that of a Job."""
 NEARBY_ROUNDS = 10
 LAYERS = 8
 CHANGED_EVERY = 18
