@@ -184,5 +184,6 @@ nav:
     - adr/0060-live-pvcs-first.md
     - adr/0061-move.md
     - adr/0063-repeatable-project-restore.md
+    - adr/0066-transfers-find-their-concurrency.md
     - adr/0067-recent-reads.md
     - adr/0068-recovery-starts-at-once.md
