@@ -107,7 +107,8 @@ def _with_resources(
         o = request_admission(o, context, reserve_initial_quota)
     if (o.no_room or o.shortage) and memory.source is not None and not intents.find(memory, intents.SESSION):
         return o  # thousands of backups may wait, so waiting must cost no request
-    o = try_observe(o, lambda it: replace(it, transfer=context.transfers.observe()))
+    if cleaning or memory.transfer_attempt:  # an attempt is recorded before its job starts
+        o = try_observe(o, lambda it: replace(it, transfer=context.transfers.observe()))
     tag = (intents.BACKUP_TAG, backup_id)
     # A resource cannot exist before its intent. Skipping these listings saves a sixth of all cloud requests.
     if cleaning or intents.find(memory, intents.VOLUME):
@@ -121,13 +122,19 @@ def _with_resources(
         o = try_observe(o, lambda it: replace(it, images=context.glance.images_named(name)), "image")
     if is_committed(memory):
         return o  # the rest of the clean-up does not depend on the bank
-    assumes_session = not cleaning and _has_unused_session(o)
+    if cleaning:
+        return _with_bank(o, context, backup_id, cleaning=True)
+    return _with_work(o, context, backup_id)
+
+
+def _with_work(o: BackupObserved, context: ReconcileContext, backup_id: BackupId) -> BackupObserved:
+    """Add what a backup needs that is not ending. Before its first job, only a harmless step assumes its session."""
+    memory = o.memory
+    assumes_session = _has_unused_session(o)
     if assumes_session:
         o = _with_open_session(o, context, backup_id)
     else:
-        o = _with_bank(o, context, backup_id, cleaning=cleaning)
-    if cleaning:
-        return o
+        o = _with_bank(o, context, backup_id, cleaning=False)
     o = _with_transports(o, context)
     if _needs_source(o):
         o = _with_source(o, context)

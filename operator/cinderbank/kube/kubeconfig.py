@@ -91,6 +91,10 @@ class Kubeconfig:
             loader.token = token.strip()
             if not (loader.token.isascii() and loader.token.isprintable()):
                 raise self._error(f"the token of context {self._name!r} has a line break or a special character")
+            if "expiry" not in vars(loader):
+                # The library would set the whole configuration again before each request, and never get a new token.
+                configuration.api_key["BearerToken"] = loader.token
+                configuration.refresh_api_key_hook = None
         self._check_certificates(configuration)
         return f"context {self._name!r} of {self._paths} {self._describe_user(bool(token or configuration.cert_file))}"
 

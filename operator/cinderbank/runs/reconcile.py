@@ -271,7 +271,7 @@ def _publish(
         memory = Conclude(outcome).perform(o, context, memory)
     try:
         report = _build_report(kind, initial, memory, observed, waiting)
-        if not _is_object_gone(initial.identity, step, error):
+        if not _is_object_gone(initial.identity, step, error) and not _can_status_wait(initial.memory, step, error):
             context.records.publish(memory, report)
         _emit_events(kind, initial, context.records, memory)
     except CinderbankError as write_error:
@@ -310,6 +310,12 @@ def _emit_events(kind: RunKind[L], initial: L, records: Records, memory: Memory)
         return
     if before.last_error is None or before.last_error.reason != error.reason or before.failures == 0:
         records.event(error.reason, error.message, warning=error.reason != NO_TRANSFER_SLOT)
+
+
+def _can_status_wait(before: Memory, step: Step | None, error: CinderbankError | None) -> bool:
+    """Return True if the next reconciliation, which follows at once, writes all that this one has to say."""
+    is_going_well = error is None and not before.failures and before.delay is None and before.outcome is None
+    return is_going_well and step is not None and step.is_result_observed
 
 
 def _is_object_gone(identity: RunIdentity, step: Step | None, error: CinderbankError | None) -> bool:

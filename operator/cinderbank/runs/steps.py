@@ -122,6 +122,8 @@ class Step(ABC):
     __slots__ = ()
     intent: ClassVar[str] = ""
     durable: ClassVar[bool] = False
+    is_result_observed: ClassVar[bool] = False
+    """True if the next reconciliation finds the whole result by itself, so that no status is written for it."""
 
     def begun(self, memory: M, now: datetime) -> M:
         """Return the persisted state with the intent of this step recorded."""
