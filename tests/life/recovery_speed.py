@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from cinderbank.client.advice import is_reserved
+from cinderbank.client.advice import has_failed, is_reserved
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.paths import object_path, persistent_volume_path
 from tests.life import cluster_restore
@@ -141,3 +141,18 @@ def a_restore_that_is_deleted_after_its_success_counts_as_failed(site):
 
     _before_each_request(site, delete_restore_of_shop)
     site.restore("--yes", "--wait", code=1, says=["of shop/data was deleted", "2 of 3 PVCs, 1 with problems"])
+
+
+def a_restore_that_fails_before_the_others_start_fails_the_command_without_wait(site):
+    site.fail_over()
+    _refuse_bank(site, "team", until=lambda: any(map(has_failed, site.all(RESTORE))))
+
+    def cancel_restore_of_shop(path):
+        for each in site.all(RESTORE):
+            if each["metadata"]["namespace"] == "shop" and not each["spec"].get("dryRun"):
+                site.kube.merge_patch(
+                    object_path(RESTORE, "shop", each["metadata"]["name"]), {"spec": {"cancel": True}}
+                )
+
+    _before_each_request(site, cancel_restore_of_shop)
+    site.restore("--yes", code=1, says=["The work continues"])

@@ -17,7 +17,7 @@ from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.progress import ProgressDisplay, report_results
 from cinderbank.cli.restore.confirm import print_reminders, review_plan
 from cinderbank.cli.restore.recovery_progress import RecoveryProgress
-from cinderbank.client.advice import has_succeeded, is_stalled
+from cinderbank.client.advice import has_failed, has_succeeded, is_stalled
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.poll_timer import PollTimer
 from cinderbank.client.pvc import recovery_order
@@ -190,7 +190,9 @@ class Recovery:
             say("The work continues in the cluster. Do not sync yet: run the same command with --wait first.")
             if self._waits:
                 return TRY_AGAIN
-            return FAILED if plan.problems or readiness.problems or self._not_started() else OK
+            # A restore that has started early can fail while later namespaces are still checked.
+            is_any_stopped = any(is_stalled(each) or has_failed(each) for each in self._restores.values())
+            return FAILED if plan.problems or readiness.problems or self._not_started() or is_any_stopped else OK
         if failure := self._describe_failure() or self._check_persistent_volumes():
             say(failure)
             return FAILED
