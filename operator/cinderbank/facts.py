@@ -176,6 +176,8 @@ class Attachment:
     is_boot: bool
     whole_server: str | None = None
     """The `backup.server_metadata.ServerDescription` as JSON, if this is the server's only volume."""
+    gap: str = field(default="", kw_only=True)
+    """A warning about what `whole_server` lacks."""
 
 
 @dataclass(frozen=True, slots=True)

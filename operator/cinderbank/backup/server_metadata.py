@@ -181,7 +181,9 @@ class ServerDescription(ApiModel):
         if volume is None:
             return self.with_root_disk().attachment_of(volume_id) if volume_id == root_disk_id(self.id) else None
         is_complete = self.flavor is not None and len(self.volumes) == 1
-        return Attachment(self.name, volume.device, volume.boot, self.to_text() if is_complete else None)
+        if not is_complete:
+            return Attachment(self.name, volume.device, volume.boot)
+        return Attachment(self.name, volume.device, volume.boot, self.to_text(), gap=self.gap)
 
     def to_text(self) -> str:
         return self.model_dump_json(by_alias=True, exclude_defaults=True)

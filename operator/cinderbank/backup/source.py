@@ -16,7 +16,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from cinderbank import lineage
-from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.errors import CinderbankError, Forbidden
 from cinderbank.facts import VolumeFacts
 from cinderbank.runs.pvc.interface import (
@@ -89,8 +88,7 @@ def describe_source(
     tags[lineage.SERVER_NAME_TAG] = attachment.server_name
     if attachment.device:
         tags |= {lineage.SERVER_DEVICE_TAG: attachment.device, lineage.SERVER_BOOT_TAG: str(attachment.is_boot).lower()}
-    server = ServerDescription.from_text(attachment.whole_server)
-    return SourceDetails(tags=tags, server=attachment.whole_server, gap=server.gap if server else "")
+    return SourceDetails(tags=tags, server=attachment.whole_server, gap=attachment.gap)
 
 
 def _find_pvc_details(volume: VolumeFacts, namespace: str, pvcs: Pvcs | None) -> SourceDetails:

@@ -42,7 +42,7 @@ from cinderbank.bank.store import concurrency
 from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
 from cinderbank.bank.store.interface import Body, Buffer
 from cinderbank.bank.store.parallel import ChunkPool, RequestLimiter, limiters_of
-from cinderbank.bank.store.resources import compute_slots, scale_to_budget
+from cinderbank.bank.store.resources import compute_slots, max_chunks_in_memory, scale_to_budget
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.transfer.image_reader import Holes, PlainChunk
 from cinderbank.transfer.progress import ProgressMeter
@@ -161,7 +161,7 @@ class Pipeline:
         reserved_bytes += 2 * max_pack_bytes(chunk_bytes) if self._geometry.block_bytes else 0
         if source is None:
             sources = []
-            most = concurrency.max_chunks_in_memory(chunk_bytes, reserved_bytes)
+            most = max_chunks_in_memory(chunk_bytes, reserved_bytes)
         else:
             sources = source.lines
             most = source.most_chunks(reserved_bytes)

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from cinderbank.bank.store import resources
-from cinderbank.bank.store.concurrency import initial_state, max_chunks_in_memory
+from cinderbank.bank.store.parallel import RequestLimiter
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import MIB
 from cinderbank.jobs.memory_budget import LIMIT_VARIABLE, REQUEST_VARIABLE, read_budget_bytes
@@ -44,8 +44,8 @@ def test_a_larger_budget_allows_more_chunks_and_threads_but_starts_alike(request
     resources.set_budget(budget_mib * MIB)
     limits = limits_for(4 * MIB, cores=32)
     assert (limits.computing, limits.in_flight) == (threads, 6)
-    assert max_chunks_in_memory(4 * MIB, 0) == chunks < initial_state().most
-    assert initial_state(5).most == 5
+    assert resources.max_chunks_in_memory(4 * MIB, 0) == chunks < RequestLimiter().pace.most
+    assert RequestLimiter(5).pace.most == 5
 
 
 @pytest.mark.parametrize(

@@ -59,6 +59,8 @@ class Request:
 class Cloud:
     """Scripts are consumed in order, the last one stays. What has none is a 404 of the service."""
 
+    roles = ("member",)
+
     def __init__(self) -> None:
         self._scripts: dict[tuple[str, str], deque[Answer | Reset | Silence]] = defaultdict(deque)
         self.requests: list[Request] = []
@@ -66,7 +68,6 @@ class Cloud:
         self.login: Answer | Reset | Silence | None = None
         self.outages: dict[str, deque[Answer | Reset]] = {}
         """The next answers of a service, by the first part of its path. They replace its version documents, too."""
-        self.roles = ["member"]
         self.regions = {"volumev3": ["One"], "image": ["One"]}
         self.project: str | None = PROJECT
         self.ending = threading.Event()

@@ -24,7 +24,6 @@ from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.metadata.keyring import BackupKeys, Keyring, keys_of_backup
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.concurrency import max_chunks_in_memory
 from cinderbank.bank.store.interface import (
     ARCHIVED_REASON,
     Buffer,
@@ -34,7 +33,7 @@ from cinderbank.bank.store.interface import (
     first_versions,
 )
 from cinderbank.bank.store.parallel import ChunkPool, limiters_of
-from cinderbank.bank.store.resources import compute_slots
+from cinderbank.bank.store.resources import compute_slots, max_chunks_in_memory
 from cinderbank.errors import DataCorrupt, InvalidSpec, Permanent, SourceGone, Unsupported
 from cinderbank.facts import BackupId, ChunkPresence, VolumeId
 from cinderbank.ports.cloud import KeyManagerSecret

@@ -4,7 +4,7 @@
     throughput  no more bytes are in flight than the connection has been measured to carry in `MAX_DRAIN_SECONDS`
     the store   SlowDown halves the requests
     the user    concurrentRequests and the bandwidth
-    memory      `max_chunks_in_memory`
+    memory      `bank.store.resources`
 """
 
 from __future__ import annotations
@@ -13,14 +13,10 @@ from collections.abc import Iterable
 from math import exp, inf
 from typing import NamedTuple
 
-from cinderbank.bank.store.resources import buffer_bytes, scale_to_budget
-
 IN_FLIGHT_BYTES = 24 << 20
 """The amount that may always be sent at once, even before the throughput has been measured."""
 MAX_POOL_CHUNKS = 64
 """With the default memory budget. Each chunk in flight needs a thread and a connection."""
-_MAX_THREADS = 256
-"""With any budget. A copy then stays below the common limit of 1024 open files."""
 MAX_REQUESTS = 96
 """Covers the requests for `MAX_POOL_CHUNKS` chunks, plus those for packs and listings."""
 
@@ -61,7 +57,7 @@ class ConcurrencyState(NamedTuple):
 def initial_state(most: int | None = None, bandwidth_bytes_per_second: int | None = None) -> ConcurrencyState:
     """Return the state before the first request, given the user's limits of requests (`most`) and bandwidth."""
     wanted = min(MAX_BYTES_PER_SECOND, bandwidth_bytes_per_second or MAX_BYTES_PER_SECOND)
-    most = most or max_requests()
+    most = most or MAX_REQUESTS
     return ConcurrencyState(most, most, wanted)
 
 
@@ -95,19 +91,6 @@ def record_slow_down(pace: ConcurrencyState, now: float, began_at: float, at_onc
     if began_at < pace.halved_at:
         return pace
     return pace._replace(allowed=max(min(MIN_REQUESTS, pace.most), min(pace.allowed, at_once) // 2), halved_at=now)
-
-
-def max_pool_chunks() -> int:
-    return min(_MAX_THREADS, scale_to_budget(MAX_POOL_CHUNKS))
-
-
-def max_requests() -> int:
-    return MAX_REQUESTS * max_pool_chunks() // MAX_POOL_CHUNKS
-
-
-def max_chunks_in_memory(chunk_bytes: int, reserved_bytes: int) -> int:
-    """Return how many chunks fit into a job's memory, in addition to `reserved_bytes` for packs and for computing."""
-    return max(1, min(max_pool_chunks(), (buffer_bytes() - reserved_bytes) // chunk_bytes))
 
 
 def max_downloads(state: ConcurrencyState, chunk_bytes: int) -> int:

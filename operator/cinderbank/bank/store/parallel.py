@@ -14,6 +14,7 @@ from typing import ParamSpec, TypeVar
 
 from cinderbank.bank.store import concurrency
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY, ObjectStore
+from cinderbank.bank.store.resources import max_requests
 from cinderbank.bank.store.window import open_window, record_chunk
 
 P = ParamSpec("P")
@@ -42,7 +43,7 @@ class RequestLimiter:
         bandwidth_bytes_per_second: int | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        self.pace = concurrency.initial_state(most, bandwidth_bytes_per_second)
+        self.pace = concurrency.initial_state(most or max_requests(), bandwidth_bytes_per_second)
         self.watchers: list[Callable[[], None]] = []
         """Called after each change of `pace`, without a lock."""
         self.proven_bytes = 0

@@ -7,6 +7,8 @@ from functools import cache
 from math import ceil, inf
 from pathlib import Path
 
+from cinderbank.bank.store.concurrency import MAX_POOL_CHUNKS, MAX_REQUESTS
+
 DEFAULT_BUDGET_BYTES = 400 << 20
 """The peak memory of a command, of a child process, and of a Job that requests no more."""
 MAX_BUFFER_BYTES = 192 << 20
@@ -14,6 +16,8 @@ MAX_BUFFER_BYTES = 192 << 20
 _MIN_BUFFER_BYTES = 96 << 20
 """Holds the chunks with which every transfer starts."""
 _FRAGMENTATION_FACTOR = 1.5
+_MAX_THREADS = 256
+"""With any budget. A copy then stays below the common limit of 1024 open files."""
 
 _budget_bytes = DEFAULT_BUDGET_BYTES
 
@@ -42,6 +46,19 @@ def buffer_bytes() -> int:
 def scale_to_budget(amount: int) -> int:
     """Return an amount that suits the default budget, raised in proportion if there is more memory for chunks."""
     return max(amount, amount * buffer_bytes() // MAX_BUFFER_BYTES)
+
+
+def max_pool_chunks() -> int:
+    return min(_MAX_THREADS, scale_to_budget(MAX_POOL_CHUNKS))
+
+
+def max_requests() -> int:
+    return MAX_REQUESTS * max_pool_chunks() // MAX_POOL_CHUNKS
+
+
+def max_chunks_in_memory(chunk_bytes: int, reserved_bytes: int) -> int:
+    """Return how many chunks fit into a job's memory, in addition to `reserved_bytes` for packs and for computing."""
+    return max(1, min(max_pool_chunks(), (buffer_bytes() - reserved_bytes) // chunk_bytes))
 
 
 def compute_slots(chunk_bytes: int, default_bytes: int, cores: int | None = None) -> int:

@@ -37,7 +37,6 @@ from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
 from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, RangeSet, put_report
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.concurrency import max_pool_chunks
 from cinderbank.bank.store.interface import (
     ARCHIVED_REASON,
     DataWithheld,
@@ -46,7 +45,7 @@ from cinderbank.bank.store.interface import (
     run_parallel,
 )
 from cinderbank.bank.store.parallel import ChunkPool
-from cinderbank.bank.store.resources import usable_cores
+from cinderbank.bank.store.resources import max_pool_chunks, usable_cores
 from cinderbank.bank.verify.lock_check import LockCheck
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, VolumeId

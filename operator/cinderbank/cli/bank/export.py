@@ -23,10 +23,9 @@ from cinderbank.bank.format.records import BaseRef
 from cinderbank.bank.metadata.damage_reports import RangeSet
 from cinderbank.bank.salvage.backup import BackupSalvage, SalvagedChunk
 from cinderbank.bank.salvage.lookup import FoundSession, find_traces_anywhere, volume_from_dependents
-from cinderbank.bank.store.concurrency import max_chunks_in_memory
 from cinderbank.bank.store.interface import Buffer
 from cinderbank.bank.store.parallel import ChunkPool, limiters_of
-from cinderbank.bank.store.resources import MAX_BUFFER_BYTES
+from cinderbank.bank.store.resources import MAX_BUFFER_BYTES, max_chunks_in_memory
 from cinderbank.cli.backup_lookup import newest_backup
 from cinderbank.cli.bank.arguments import DEFAULT_WORKERS, SITE, WORKERS, parse_volume_id
 from cinderbank.cli.bank_config.file import add_damage_advice, open_backup, open_bank_in, open_store

@@ -29,9 +29,10 @@ from pydantic import Field
 from urllib3.exceptions import HTTPError, ProtocolError, SSLError
 
 from cinderbank.address_filter import install_address_filter
-from cinderbank.bank.store.concurrency import MAX_REQUESTS, max_requests
+from cinderbank.bank.store.concurrency import MAX_REQUESTS
 from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.interface import Body, Buffer, body_bytes
+from cinderbank.bank.store.resources import max_requests
 from cinderbank.errors import InvalidSpec
 from cinderbank.stores.s3.aws_hosts import REGION, parse_s3_host, regional_host
 from cinderbank.stores.s3.bandwidth import Bandwidth, split_body

@@ -128,6 +128,6 @@ def test_a_fast_source_cannot_flood_a_target_of_which_nothing_is_known() -> None
 
 @pytest.mark.parametrize("chunk_mib", [1, 2, 4, 8, 16])
 def test_chunks_of_any_size_fit(chunk_mib: int) -> None:
-    most = concurrency.max_chunks_in_memory(chunk_mib * MIB, 32 * MIB)
+    most = resources.max_chunks_in_memory(chunk_mib * MIB, 32 * MIB)
     assert 10 <= most <= concurrency.MAX_POOL_CHUNKS
     assert (most * chunk_mib + 32) * MIB <= resources.MAX_BUFFER_BYTES
