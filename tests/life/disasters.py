@@ -111,6 +111,8 @@ def the_site_dies_during_a_run(life):
     _recover(life)
     complete = {app: life.promises.expected(app) for app in APPS}
     _write(life, *APPS)
+    # Otherwise the failing backups may get the last quota, and end before the others can begin.
+    life.team.cloud.quotas[""]["volumes"] += len(APPS)
     with _failing_transfers(life, JobFailed("TransferDied", "the node is gone", retryable=True)) as finished:
         for app in APPS:
             _trigger(life, app)
@@ -124,6 +126,7 @@ def the_site_dies_during_a_run(life):
     _restore_plain_volumes(other, life.promises.newest("nightly"))
     life.site.restart()
     _run_until(life, life.is_calm)
+    life.team.reset_quota()
     life.promises.seen["died in a run"] += 1
 
 

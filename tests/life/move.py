@@ -209,6 +209,7 @@ def the_wrong_direction_is_refused_and_can_be_undone_if_forced(sites):
     assert sites.b.data("team") == sites.a.data("team")
     sites.runs(" ".join([*undo, "--yes"]))
     assert sites.b.data() == live
+    sites.run(4 * MINUTE)  # the backups that the move has started at the target still have temporary volumes
     _changes_nothing(sites, wrong, "direction may be wrong")
 
 
