@@ -1,7 +1,7 @@
 """Puts an image with the code of this tree into the rig's registry, in seconds.
 
 It is the image of `make image`, which is cached until a dependency changes, with one more layer that has the changed
-files of our package. The other files keep their bytecode, which is that of the image's Python.
+files of our package and their bytecode.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ def push(rig: Rig) -> str:
         tag = _sha256(base.name.encode() + _packed(root))[:16]
         name = f"{node.registry(rig)}/tree:{tag}"
         if not loopback.answers(f"http://{node.registry(rig)}/v2/tree/tags/list", with_text=tag.encode()):
+            _compile(rig, base, root)
             _add_layer(base, _packed(root), image)
             run("skopeo", "copy", "--dest-tls-verify=false", f"dir:{image}", f"docker://{name}")
     return name
@@ -78,6 +79,35 @@ def _write_changes(base: Path, root: Path) -> None:
     for name, content in changes.items():
         (root / folder / name).parent.mkdir(parents=True, exist_ok=True)
         (root / folder / name).write_bytes(content)
+
+
+def _compile(rig: Rig, base: Path, root: Path) -> None:
+    """Add the bytecode of the image's Python. Otherwise each Job would compile the changed files, unlike a release."""
+    if not any(root.rglob("*.py")):
+        return
+    package, _ = _installed(base)
+    python = Path("/", package.partition("/lib/")[0], "bin/python")
+    system = _unpacked(rig, base)
+    with tempfile.TemporaryDirectory(dir=system) as temporary:
+        shutil.copytree(root, temporary, dirs_exist_ok=True)
+        # The layer resets the modification times, so the bytecode must not depend on them.
+        options = ("-q", "--invalidation-mode=unchecked-hash")
+        run("chroot", system, python, "-m", "compileall", *options, f"/{Path(temporary).name}")
+        shutil.copytree(temporary, root, dirs_exist_ok=True)
+
+
+def _unpacked(rig: Rig, base: Path) -> Path:
+    """Return the root file system of the image."""
+    system = base.with_suffix(".rootfs")
+    with exclusive(base.with_suffix(".lock"), "the image", rig.say):
+        if not system.exists():
+            with tempfile.TemporaryDirectory(dir=base.parent) as temporary:
+                incomplete = Path(temporary, "rootfs")
+                incomplete.mkdir()
+                for layer in json.loads((base / "manifest.json").read_text())["layers"]:
+                    run("tar", "--extract", "--file", base / layer["digest"].removeprefix("sha256:"), cwd=incomplete)
+                incomplete.rename(system)
+    return system
 
 
 def _add_layer(base: Path, layer: bytes, image: Path) -> None:
