@@ -22,12 +22,14 @@ from typing import Any, NamedTuple
 from cinderbank.api.run_status import RunStatus
 from cinderbank.api.volume_backup import VOLUME_BACKUP, VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.api.volume_restore import VolumeRestoreSpec, VolumeRestoreStatus
+from cinderbank.backup.source import NOT_DESCRIBED
 from cinderbank.ceph.credentials import CephFiles
 from cinderbank.errors import Conflict, InvalidSpec, Unavailable
 from cinderbank.facts import BackupId
 from cinderbank.model import FINALIZER
 from cinderbank.runs import intents
 from cinderbank.runs.state import Memory, Phase, Record, Request, RunIdentity, RunReport
+from cinderbank.runs.volume_properties import NOT_BACKED_UP
 
 Raw = dict[str, Any]
 
@@ -64,6 +66,8 @@ class FileRecords:
         self.folder = folder
         self.raw = raw
         self.is_busy = is_busy
+        self.omissions: dict[str, str] = {}
+        """The warnings that the command has yet to print, by reason."""
         self.name: str = raw["metadata"]["name"]
         self.is_backup = raw["kind"] == VOLUME_BACKUP.kind
         self._model: type[RunStatus] = VolumeBackupStatus if self.is_backup else VolumeRestoreStatus
@@ -130,7 +134,9 @@ class FileRecords:
         self.write(metadata=self.raw["metadata"] | {"finalizers": []})
 
     def event(self, reason: str, message: str, *, warning: bool = False) -> None:
-        """Do nothing: the command shows the status."""
+        """Note what a backup lacks. The command learns everything else from the status."""
+        if self.is_backup and reason in (NOT_DESCRIBED, NOT_BACKED_UP):
+            self.omissions[reason] = message
 
     def _build_status(self, memory: Memory, report: RunReport) -> Raw:
         return self._model.of(memory, report, self.raw.get("status"), 1, datetime.now(UTC)).dump()

@@ -432,7 +432,15 @@ def _run_with_progress(site: Site, runs: Sequence[FileRecords], seconds: float) 
                     break
     finally:
         signal.signal(signal.SIGINT, previous_handler)
+        _warn_of_omissions(runs)
     return is_interrupted
+
+
+def _warn_of_omissions(runs: Sequence[FileRecords]) -> None:
+    for run in runs:
+        while run.omissions:
+            _, message = run.omissions.popitem()
+            say(f"Warning: {title(run.raw)}: {message}.")
 
 
 def _report_unfinished(runs: Sequence[FileRecords], arguments: argparse.Namespace) -> None:

@@ -59,6 +59,13 @@ def test_the_disks_are_backed_up_without_neutron(nova, shop):
     assert newest_wiring(nova) == [("wan", []), ("lan", [])]
 
 
+@pytest.mark.sweep
+def test_the_backup_of_a_volume_also_warns_without_neutron(nova, shop):
+    nova.rule = lambda request: Answer(503) if request.path.startswith("/network") else None
+    [volume_id] = nova.cloud.things["volumes"]
+    assert len(re.findall("Warning: .*shop.*security groups", command(f"backup {volume_id} --bank ./bank")[1])) == 1
+
+
 def test_names_keep_their_spaces_and_are_not_taken_for_advice(nova):
     name = "東京\u3000a\u00a0b `cinderbank bank list` of the operator"
     nova.neutron.add_network(name)
