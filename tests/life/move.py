@@ -489,6 +489,15 @@ def a_lost_reservation_fails_the_move(sites):
     _has_moved(sites, "shop")
 
 
+def unchecked_reservations_are_reported(sites):
+    def refuse(letter, verb, path):
+        if letter == "a" and "/persistentvolumes" in path and any(map(is_reserved, sites.a.restores())):
+            raise Forbidden("no role allows it", status_code=403)
+
+    sites.before_request = refuse
+    sites.runs(SHOP, "at a, you may not read PersistentVolumes")
+
+
 def _kill_and_repeat(sites, requests, pause_seconds, writer):
     a, b = sites.a, sites.b
     old = a.data()

@@ -1,13 +1,20 @@
 """Scenes of a recovery that starts early and reads little, and still reports only what is true."""
 
+import json
 from collections import Counter
 
+import requests
+
+from cinderbank.api.run_status import format_binary_size
 from cinderbank.client.advice import has_failed, is_reserved
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Forbidden, Unavailable
-from cinderbank.kube.paths import object_path, persistent_volume_path
+from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path
 from tests.life import cluster_restore
 from tests.life.clock import DAY, MINUTE
 from tests.life.cluster_restore import DATA, RESTORE
+from tests.life.shared_cluster import SECRETS, SPEC
+from tests.life.two_sites import CinderApi
 
 prepare = cluster_restore.prepare
 
@@ -45,7 +52,8 @@ def _volume_path(site, pvc):
 def the_first_namespace_does_not_wait_for_the_others(site):
     site.fail_over()
     _refuse_bank(site, "team", until=lambda: any(map(is_reserved, site.all(RESTORE))))
-    says = ["Duration:", "jobs.resources", "1 of 3 PVCs", "3 of 3 PVCs, 3.0 GiB of 3.0 GiB", "The sync may begin"]
+    data = format_binary_size(site.plan()["estimate"]["bytes"])
+    says = ["Duration:", "jobs.resources", "1 of 3 PVCs", f"3 of 3 PVCs, {data} of {data}", "The sync may begin"]
     site.restore("--yes", "--wait", says=says)
     site.sync()
 
@@ -75,6 +83,9 @@ def many_namespaces_are_created_in_batches(site):
     for key, content in more.items():
         site.add_pvc(*key, content)
     site.back_up_all()
+    site.fail_over()
+    site.restore("--yes", "--timeout=1s", code=75, says=["--timeout has passed", "Do not sync yet"])
+    assert site.kube.get(namespace_path("web-5")) and not site.kube.get(namespace_path("web-6"))
     site.fail_over()
     site.restore("--yes", "--wait", says=["11 of 11 PVCs"])
     first_restore_at = min(each["metadata"]["creationTimestamp"] for each in site.all(RESTORE))
@@ -156,3 +167,81 @@ def a_restore_that_fails_before_the_others_start_fails_the_command_without_wait(
 
     _before_each_request(site, cancel_restore_of_shop)
     site.restore("--yes", code=1, says=["The work continues"])
+
+
+def _fail_lists_of_banks(site, count):
+    """Each failure takes longer than the command waits for the banks."""
+    errors = [Unavailable("etcd is down", status_code=503)] * count
+
+    def fail_slowly(path):
+        if errors and path.endswith("v1alpha1/backupbanks") and site.kube.get(namespace_path("team")):
+            site.run(2 * MINUTE)
+            raise errors.pop()
+
+    _before_each_request(site, fail_slowly)
+
+
+def a_failed_list_refuses_no_ready_bank(site):
+    site.fail_over()
+    _fail_lists_of_banks(site, 1)
+    site.restore("--yes", "--timeout=1m", code=75)
+    assert site.restored() == [*DATA]
+
+
+def a_lasting_outage_ends_the_wait_for_the_banks(site):
+    site.fail_over()
+    _fail_lists_of_banks(site, 1000)
+    assert "BankNotReady" not in site.restore("--yes", "--timeout=1m", code=1, says=["etcd is down"]).text
+
+
+def a_pvc_that_was_not_confirmed_is_not_restored(site):
+    store = site.stores["backups"]
+    before = set(store.objects)
+    site.add_pvc("team", "late", "news")
+    site.create("VolumeBackup", "team", "late", {"source": {"persistentVolumeClaim": {"name": "late"}}})
+    site.run(2 * MINUTE)
+    late = {key: body for key, body in store.objects.items() if key not in before}
+    store.delete_many([*late])
+    site.fail_over()
+
+    def commit_after_the_confirmation(path):
+        while late and path == "/api/v1/namespaces":
+            store.put(*late.popitem())
+
+    _before_each_request(site, commit_after_the_confirmation)
+    site.restore("--yes", "--wait", code=1, says=["Not possible: team/late", "that you confirmed"])
+    assert site.restored() == [*DATA]
+    site.restore("--yes", "--wait")
+    site.sync(DATA | {("team", "late"): "news"})
+
+
+def a_wrong_type_creates_no_namespace_even_with_yes(site):
+    site.fail_over()
+    cinder = CinderApi(site.cloud, "https://cloud.invalid")
+    requests.adapters.HTTPAdapter.send = lambda adapter, request, **_: cinder.respond(adapter, request)
+    clouds = {"clouds": {"openstack": cinder.clouds_yaml()["clouds"]["here"]}}
+    site.add_secret(site.operator_namespace, "openstack", {"clouds.yaml": json.dumps(clouds).encode()})
+    site.restore("--yes", "--type=typo", code=1, says=["VolumeTypeNotFound"])
+    assert not site.kube.get(namespace_path("team"))
+    site.cloud.quotas[""] = {"volumes": 2, "snapshots": 100, "gigabytes": 1000}
+    preview, _ = site.restore("--yes").text.split("Waiting for the BackupBanks")
+    assert "need 3 volumes" in preview and site.restored() == [*DATA]
+    assert not [each for each in site.s3_requests if "chunks" in str(each.query)]
+
+
+def all_namespaces_with_their_own_banks_get_the_estimate_and_the_line(site):
+    site.new_cluster()
+    site.cloud.volumes.clear()
+    for namespace in ("shop", "team"):
+        site.add_namespace(namespace)
+        for name, data in SECRETS.items():
+            site.add_secret(namespace, name, data)
+        own = {"site": "site-b", "s3": {"prefix": f"production/{namespace}"}, "limits": {"concurrentTransfers": 1}}
+        site.create("BackupBank", namespace, "main", deep_merge(SPEC["bank"], own))
+    site.run(MINUTE)
+    assert site.plan()["estimate"]["limitedBy"] == "spec.limits.concurrentTransfers"
+    container = {"env": [{"name": "CINDERBANK_CLOUD_REQUESTS_PER_SECOND", "value": "1.0"}]}
+    deployment = {"spec": {"template": {"spec": {"containers": [container]}}}}
+    site.kube.put("/apis/apps/v1/deployments", {"metadata": {}, "items": [deployment]})
+    site.restore("--yes", "--wait", says=["Duration:", "CINDERBANK_CLOUD_REQUESTS_PER_SECOND", "3 of 3 PVCs"])
+    site.sync()

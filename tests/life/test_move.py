@@ -15,6 +15,7 @@ SLOW = [
     "writes_at*",
     "*too_early*",
     "a_lost_reservation*",
+    "unchecked*",
 ]
 
 

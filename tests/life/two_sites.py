@@ -54,6 +54,15 @@ class CinderApi(Cloud):
                 return Answer(body={"quota_set": {it: {"limit": limits[it], "in_use": used[it]} for it in limits}})
         return super().answer_to(request)
 
+    def respond(self, adapter, request):
+        """Takes the place of `HTTPAdapter.send`."""
+        answer = self.answer_to(Request(request.method, urlsplit(request.url).path, {}, {}, b""))
+        headers = {"Content-Type": "application/json", "x-openstack-request-id": REQUEST_ID} | answer.headers
+        body = io.BytesIO(json.dumps(answer.body).encode())
+        return adapter.build_response(
+            request, urllib3.HTTPResponse(body, headers, answer.status, preload_content=False)
+        )
+
     @staticmethod
     def _volume(facts):
         names = ("id", "name", "status", "volume_type", "availability_zone", "metadata", "updated_at")
@@ -176,12 +185,7 @@ class TwoSites:
         url = urlsplit(request.url)
         [site] = (each for each in (self.a, self.b) if request.url.startswith(each.api.url))
         self._count(site.letter, request.method, url.path)
-        answer = site.api.answer_to(Request(request.method, url.path, {}, {}, b""))
-        headers = {"Content-Type": "application/json", "x-openstack-request-id": REQUEST_ID} | answer.headers
-        body = io.BytesIO(json.dumps(answer.body).encode())
-        return adapter.build_response(
-            request, urllib3.HTTPResponse(body, headers, answer.status, preload_content=False)
-        )
+        return site.api.respond(adapter, request)
 
     def _count(self, letter, verb, path):
         self.requests_left -= 1

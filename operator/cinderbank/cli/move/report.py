@@ -22,6 +22,7 @@ from cinderbank.client.move.preview import COLUMNS
 from cinderbank.client.move.procedure import NamespaceMove
 from cinderbank.client.move.sides import Side
 from cinderbank.client.pvc.operator_managed import SyncReadiness
+from cinderbank.client.pvc.reserved_volumes import VOLUMES_UNCHECKED
 from cinderbank.errors import format_count
 
 Lines = Iterator[tuple[str, str]]
@@ -117,6 +118,8 @@ def print_results(plan: MovePlan, moves: Sequence[NamespaceMove], arguments: arg
     sys.stdout.flush()
     for each in moved:
         print_labeled(_next_steps(each), sys.stderr)
+    if any(each.has_unchecked_volumes for each in moved):
+        say(f"Warning: at {arguments.to_context}, {VOLUMES_UNCHECKED}.")
     if moved:
         _print_success(moved, arguments)
     if plan.already_moved:

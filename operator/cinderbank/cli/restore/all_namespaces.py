@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import time
-from collections import defaultdict
 from contextlib import closing
 from dataclasses import dataclass, replace
 
@@ -17,6 +16,7 @@ from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.object_lookup import format_age
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.restore.confirm import confirm, print_plan
+from cinderbank.cli.restore.recovery_duration import duration_with_cluster_bank
 from cinderbank.cli.restore.reserve import Recovery
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.pvc import recovery_order
@@ -24,7 +24,6 @@ from cinderbank.client.pvc.all_namespaces import BANKS_TIMEOUT_SECONDS, wait_unt
 from cinderbank.client.pvc.plan_cluster_restore import ClusterRestorePlanner
 from cinderbank.client.pvc.plan_reservations import with_readiness_problems
 from cinderbank.client.pvc.preflight import read_preflight
-from cinderbank.client.pvc.recovery_estimate import estimate_recovery
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.client.restore.requests import AllPvcsRequest
 from cinderbank.errors import format_count
@@ -50,9 +49,10 @@ def restore_cluster(cluster: Cluster, name: str, arguments: argparse.Namespace) 
     request = request_of(AllPvcsRequest, arguments)
     timeout_seconds = arguments.timeout or BANKS_TIMEOUT_SECONDS
     parent = wait_until_accepted(cluster, name, time.monotonic() + timeout_seconds)
-    # If nobody reads the preview, its checks would only delay those of the operator.
-    is_reviewed = arguments.dry_run or not arguments.yes
-    preflight = read_preflight(cluster, name, request.standby) if is_reviewed else None
+    preflight = read_preflight(cluster, name, request.standby)
+    if arguments.yes and not arguments.dry_run:
+        # Missing chunks are only a warning for the user's decision. Listing all of them would delay the first restore.
+        preflight = replace(preflight, checks_chunks=False)
     planner = ClusterRestorePlanner(OperatorBackend(cluster, arguments), name, request, preflight)
     # No namespace has this UID as its name, so the configuration comes only from the ClusterBackupBank.
     with open_store(ClusterBank(name, parent.metadata.uid, arguments.context, arguments.kubeconfig)) as (file, _):
@@ -60,12 +60,9 @@ def restore_cluster(cluster: Cluster, name: str, arguments: argparse.Namespace) 
     new = planner.new_namespaces()
     shown = _with_preview_columns(with_readiness_problems(plan, request))
     lines = [("Namespaces to create:", ", ".join(new)), *(("Note:", text) for text in planner.notes())]
-    fields: dict[str, object] = {"clusterBank": name, "newNamespaces": new}
-    if plan.rows:
-        estimate = estimate_recovery(_data_bytes(plan), parent)
-        lines.append(("Duration:", str(estimate)))
-        fields["estimate"] = {"seconds": estimate.seconds, "bytes": estimate.data_bytes, "limitedBy": estimate.setting}
-    print_plan(shown, arguments, fields, lines)
+    duration = duration_with_cluster_bank(plan, parent)
+    fields = {"clusterBank": name, "newNamespaces": new, **duration.fields}
+    print_plan(shown, arguments, fields, [*lines, *duration.lines])
     if arguments.dry_run:
         return FAILED if shown.problems else OK
     if plan.objects:
@@ -81,7 +78,7 @@ def restore_cluster(cluster: Cluster, name: str, arguments: argparse.Namespace) 
             plan = planner.merged()
             recovery.replace_plan(plan)
             print_plan(with_readiness_problems(plan, request), arguments)
-        return recovery.finish()
+        return recovery.finish(has_timed_out=planner.has_timed_out)
 
 
 def _check_and_start(planner: ClusterRestorePlanner, recovery: Recovery, deadline: float | None) -> None:
@@ -89,19 +86,14 @@ def _check_and_start(planner: ClusterRestorePlanner, recovery: Recovery, deadlin
     first_wave = None
     with closing(planner.check(deadline)) as checks:
         for checked in checks:
-            for plan in (each for each in checked if each.objects):
+            for plan in checked:
+                if not plan.objects:
+                    continue
                 if first_wave is None:  # these dry runs have read the quota, also if this machine cannot
                     first_wave = recovery_order.first_wave(planner.merged())
                 recovery.start(plan, recovery_order.may_start_early(plan, first_wave))
             if not checked:
                 recovery.pause()
-
-
-def _data_bytes(plan: RestorePlan) -> dict[str, list[int]]:
-    by_namespace = defaultdict(list)
-    for row in plan.rows:
-        by_namespace[row["namespace"]].append(row["transferBytes"])
-    return by_namespace
 
 
 def _with_preview_columns(plan: RestorePlan) -> RestorePlan:

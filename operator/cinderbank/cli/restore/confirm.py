@@ -22,9 +22,16 @@ from cinderbank.errors import format_count
 FIRST_BACKUP_IS_FULL = "the first backup of a restored volume is a full backup"
 
 
-def review_plan(plan: RestorePlan, arguments: argparse.Namespace, *, asks: bool = True) -> int | None:
+def review_plan(
+    plan: RestorePlan,
+    arguments: argparse.Namespace,
+    *,
+    asks: bool = True,
+    fields: Row | None = None,
+    lines: Iterable[tuple[str, str]] = (),
+) -> int | None:
     """Show the plan and ask for confirmation. Return None if the plan may start, and otherwise the exit code."""
-    show_restore_plan(plan, arguments)
+    show_restore_plan(plan, arguments, fields, lines)
     if arguments.dry_run:
         return FAILED if plan.problems else OK
     standbys = sum(bool(row.get("standby")) for row in plan.rows)
@@ -34,7 +41,12 @@ def review_plan(plan: RestorePlan, arguments: argparse.Namespace, *, asks: bool 
     return FAILED
 
 
-def show_restore_plan(plan: RestorePlan, arguments: argparse.Namespace) -> None:
+def show_restore_plan(
+    plan: RestorePlan,
+    arguments: argparse.Namespace,
+    fields: Row | None = None,
+    more_lines: Iterable[tuple[str, str]] = (),
+) -> None:
     lines = [("Note:", FIRST_BACKUP_IS_FULL)] if plan.keeps_new_volumes else []
     if any(row.get("deltaFrom") for row in plan.rows):
         lines.append(
@@ -42,7 +54,9 @@ def show_restore_plan(plan: RestorePlan, arguments: argparse.Namespace) -> None:
         )
     if plan.pods is not None and plan.objects:
         lines.insert(0, ("Pods that restart:", ", ".join(plan.pods) or "none"))
-    print_plan(plan, arguments, None if plan.pods is None else {"pods": plan.pods}, lines)
+    if plan.pods is not None:
+        fields = {**(fields or {}), "pods": plan.pods}
+    print_plan(plan, arguments, fields, [*lines, *more_lines])
 
 
 def print_plan(

@@ -8,8 +8,8 @@ import sys
 from collections import deque
 from collections.abc import Mapping
 
-from cinderbank.api.run_status import format_binary_size, format_short_duration
-from cinderbank.api.view import VolumeRestore
+from cinderbank.api.run_status import ProgressStatus, format_binary_size, format_short_duration
+from cinderbank.api.view import VolumeRestore, or_empty
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.output.sanitize import Verbatim
 from cinderbank.client.advice import find_problems, has_succeeded, is_stalled
@@ -17,17 +17,19 @@ from cinderbank.kube.objects import Raw
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
 
 _RATE_WINDOW_SECONDS = 300.0
-"""Long enough to even out sparse volumes, and short enough to show that nothing moves any more."""
+"""Long enough to even out the pauses between Jobs, and short enough to show that nothing moves any more."""
 _MIN_RATE_SECONDS = 10.0
 _LOG_SECONDS = 30.0
 
 
 class RecoveryProgress:
     """On a terminal the line is redrawn, and otherwise repeated. Each problem gets a line of its own, once. Bytes are
-    those of the volumes, as in the status of a restore. A label is NAMESPACE/PVC."""
+    the data to transfer, as in the plan, because holes take no time. A label is NAMESPACE/PVC."""
 
     def __init__(self) -> None:
-        self._size_bytes: dict[str, int] = {}
+        self._planned: set[str] = set()
+        self._data_bytes: dict[str, int] = {}
+        """The lowest known limit. An earlier command's restore has no plan, so it begins with the size of its volume."""
         self._done_bytes: dict[str, int] = {}
         self._succeeded: set[str] = set()
         self._stalled: set[str] = set()
@@ -38,9 +40,14 @@ class RecoveryProgress:
         self._logged_at = -math.inf
         self._is_drawn = False
 
-    def expect(self, size_bytes: Mapping[str, int]) -> None:
-        """Count these PVCs, before they have restores."""
-        self._size_bytes.update(size_bytes)
+    def expect(self, transfer_bytes: Mapping[str, int]) -> None:
+        """Count the PVCs of a plan, before they have restores."""
+        self._planned.update(transfer_bytes)
+        for label, count in transfer_bytes.items():
+            self._limit_data(label, count)
+
+    def _limit_data(self, label: str, max_bytes: int) -> None:
+        self._data_bytes[label] = min(self._data_bytes.get(label, max_bytes), max_bytes)
 
     def give_up(self, label: str) -> None:
         """Record that a PVC has no restore. It stays in the total, but takes no time."""
@@ -49,17 +56,22 @@ class RecoveryProgress:
 
     def count(self, label: str, raw: Raw) -> None:
         status = VolumeRestore(raw).status
-        size_bytes = self._size_bytes[label] = status.size_bytes or self._size_bytes.get(label, 0)
+        progress = or_empty(status.progress, ProgressStatus)
+        skipped_bytes = progress.bytes_zero + progress.bytes_reused
+        if size_bytes := max(status.size_bytes or 0, progress.bytes_total):
+            self._limit_data(label, max(size_bytes - skipped_bytes, 0))
+        data_bytes = self._data_bytes.get(label, 0)
         self._succeeded.discard(label)
         self._stalled.discard(label)
-        done_bytes = self._done_bytes.get(label, 0)  # a status has no progress once its Job is gone
+        done_bytes = self._done_bytes.get(label, 0)
         if has_succeeded(raw):
             self._succeeded.add(label)
-            done_bytes = size_bytes
+            done_bytes = data_bytes
         elif is_stalled(raw):
             self._stalled.add(label)
         elif status.progress:
-            done_bytes = min(status.progress.bytes_processed, size_bytes)
+            # A Job counts whole chunks, while the plan also omits the zeros within them.
+            done_bytes = min(max(progress.bytes_processed - skipped_bytes, 0), data_bytes)
         # A new attempt starts at zero again.
         self._moved_bytes += max(done_bytes - self._done_bytes.get(label, done_bytes), 0)
         self._done_bytes[label] = done_bytes
@@ -89,17 +101,18 @@ class RecoveryProgress:
 
     def line(self, now: float) -> str:
         """Return the line for the monotonic time `now`, which also becomes a sample of the rate."""
-        parts = [f"{len(self._succeeded)} of {len(self._size_bytes)} PVCs"]
+        labels = self._planned.union(self._done_bytes)
+        parts = [f"{len(self._succeeded)} of {len(labels)} PVCs"]
         if self._stalled:
             parts.append(f"{len(self._stalled)} with problems")
         done = format_binary_size(sum(self._done_bytes.values()))
-        parts.append(f"{done} of {format_binary_size(sum(self._size_bytes.values()))}")
+        parts.append(f"{done} of {format_binary_size(sum(self._data_bytes.values()))}")
         rate = self._bytes_per_second(now)
         if rate is not None:
             parts.append(f"{format_binary_size(int(rate))}/s")
-        if running := self._size_bytes.keys() - self._succeeded - self._stalled:
-            left_bytes = sum(self._size_bytes[each] - self._done_bytes.get(each, 0) for each in running)
-            parts.append(_remaining_time(left_bytes, rate))
+        if running := labels - self._succeeded - self._stalled:
+            left_bytes = sum(self._data_bytes.get(each, 0) - self._done_bytes.get(each, 0) for each in running)
+            parts.append(_remaining_time(left_bytes, rate, may_include_holes=not running <= self._planned))
         return ", ".join(parts)
 
     def _bytes_per_second(self, now: float) -> float | None:
@@ -115,9 +128,10 @@ class RecoveryProgress:
         return (self._moved_bytes - moved_before) / (now - since)
 
 
-def _remaining_time(left_bytes: int, bytes_per_second: float | None) -> str:
+def _remaining_time(left_bytes: int, bytes_per_second: float | None, *, may_include_holes: bool) -> str:
     if left_bytes <= 0:
         return "waiting for the volumes"  # Cinder may copy an image for as long as its upload has taken
     if not bytes_per_second:
         return "remaining time unknown"
-    return f"about {format_short_duration(math.ceil(left_bytes / bytes_per_second))} left"
+    duration = format_short_duration(math.ceil(left_bytes / bytes_per_second))
+    return f"up to {duration} left" if may_include_holes else f"about {duration} left"

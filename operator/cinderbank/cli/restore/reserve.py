@@ -16,6 +16,7 @@ from cinderbank.cli.exit_codes import FAILED, OK, TRY_AGAIN
 from cinderbank.cli.output.formats import print_json, say
 from cinderbank.cli.progress import ProgressDisplay, report_results
 from cinderbank.cli.restore.confirm import print_reminders, review_plan
+from cinderbank.cli.restore.recovery_duration import PlanDuration, duration_with_own_banks
 from cinderbank.cli.restore.recovery_progress import RecoveryProgress
 from cinderbank.client.advice import has_failed, has_succeeded, is_stalled
 from cinderbank.client.cluster import Cluster, title
@@ -25,7 +26,7 @@ from cinderbank.client.pvc.all_namespaces import problem_of
 from cinderbank.client.pvc.existing_data import OTHER_BACKUP
 from cinderbank.client.pvc.plan_reservations import assess_readiness, plan_reservations, with_readiness_problems
 from cinderbank.client.pvc.recovery_restores import RecoveryRestores
-from cinderbank.client.pvc.reserved_volumes import lost_reservations
+from cinderbank.client.pvc.reserved_volumes import VOLUMES_UNCHECKED, lost_reservations
 from cinderbank.client.restore.plan import RestorePlan, start_plan
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest
 from cinderbank.client.suspension import is_suspended_here
@@ -37,7 +38,9 @@ def reserve(backend: OperatorBackend, arguments: argparse.Namespace) -> int:
     request = request_of(ReserveRequest if arguments.claim else AllPvcsRequest, arguments)
     plan = plan_reservations(backend, request)
     shown = with_readiness_problems(plan, request)
-    if (code := review_plan(shown, arguments, asks=bool(plan.rows))) is not None:
+    duration = duration_with_own_banks(plan, backend.cluster) if arguments.all_namespaces else PlanDuration()
+    code = review_plan(shown, arguments, asks=bool(plan.rows), fields=duration.fields, lines=duration.lines)
+    if code is not None:
         return code
     with closing(Recovery(backend.cluster, plan, request, arguments)) as recovery:
         return recovery.finish()
@@ -61,7 +64,7 @@ class Recovery:
         self._followed = RecoveryRestores(cluster.api, self._on_read)
         self._restores = self._followed.by_label
         self._progress = RecoveryProgress()
-        self._progress.expect(_size_bytes(plan))
+        self._progress.expect(_transfer_bytes(plan))
         for label, raw in _existing(plan).items():
             self._progress.count(label, raw)
         # The few PVCs that a user names get a line each.
@@ -75,11 +78,12 @@ class Recovery:
         self._progress.clear()
         for label in self._plan.objects.keys() - checked.objects.keys():
             self._progress.give_up(label)
-        self._progress.expect({label: it for label, it in _size_bytes(checked).items() if label not in self._restores})
+        self._progress.expect(_transfer_bytes(checked))
         self._plan = checked
 
     def start(self, plan: RestorePlan, labels: Set[str]) -> None:
         """Create those restores of a checked plan that have these labels."""
+        self._progress.expect(_transfer_bytes(plan))
         for namespace, part in plan.namespaces.items():
             objects = {label: body for label, body in part.objects.items() if label in labels}
             self._attempted.update(objects)
@@ -105,12 +109,12 @@ class Recovery:
         elif self._restores:
             self._details.show([*self._restores.values()])
 
-    def finish(self) -> int:
+    def finish(self, *, has_timed_out: bool = False) -> int:
         """Start the remaining restores, wait if requested, print whether GitOps may create the PVCs, and return the
-        exit code."""
+        exit code. `has_timed_out` means that the time was over before all namespaces were checked."""
         for label, raw in _existing(self._plan).items():
             self._follow(label, raw)
-        is_settled = self._start_waves()
+        is_settled = not has_timed_out and self._start_waves()
         if is_settled and (self._waits or not self._followed.unsettled):
             is_settled = self._wait_for(set(self._restores))
         self._progress.clear()
@@ -233,7 +237,7 @@ class Recovery:
         try:
             lost = lost_reservations(self._api, self._restores)
         except Forbidden:
-            say("You may not read PersistentVolumes, so their state is the operator's, and up to five minutes old.")
+            say(f"Warning: {VOLUMES_UNCHECKED}.")
             return None
         if not lost:
             return None
@@ -269,5 +273,5 @@ def _existing(plan: RestorePlan) -> dict[str, Raw]:
     return restores
 
 
-def _size_bytes(plan: RestorePlan) -> dict[str, int]:
-    return {f"{row['namespace']}/{row['claim']}": row["sizeBytes"] for row in plan.rows}
+def _transfer_bytes(plan: RestorePlan) -> dict[str, int]:
+    return {f"{row['namespace']}/{row['claim']}": row["transferBytes"] for row in plan.rows}

@@ -70,6 +70,8 @@ class NamespaceMove:
         self.is_completed = False
         self.is_reverted = False
         """True if the move has failed, no PVC of the target has changed, and the source is as it was before."""
+        self.has_unchecked_volumes = False
+        """True if only the operator's report says that the reserved PersistentVolumes are intact."""
         self.working_at = plan.source
         """The side whose backups or restores are in progress."""
         self._source = plan.source.cluster
@@ -168,7 +170,8 @@ class NamespaceMove:
         try:
             lost = lost_reservations(self._target.api, {pvc: each.raw for pvc, each in self.restores.items()})
         except Forbidden:
-            return  # a team has only the operator's report
+            self.has_unchecked_volumes = True
+            return
         for pvc in lost:
             # The operator would end it in the same way, but until then a repeated command would rely on it again.
             cancel(self._target, self.restores[pvc].raw)

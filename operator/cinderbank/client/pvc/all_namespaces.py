@@ -14,7 +14,7 @@ from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.cluster import Cluster, default_banks
 from cinderbank.client.poll_timer import PollTimer
 from cinderbank.client.restore.plan import RestorePlan
-from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, Unavailable, format_names
+from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unavailable, format_names
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK
 from cinderbank.kube.paths import namespace_path
 
@@ -22,6 +22,7 @@ ACCEPT_TIMEOUT_SECONDS = 120.0
 BANKS_TIMEOUT_SECONDS = 900.0
 IDLE_TIMEOUT_SECONDS = 180.0
 """If no further bank gets ready for this long, the others no longer wait for the rest."""
+_MAX_FAILED_LISTS = 10
 
 
 def own_banks(cluster: Cluster) -> list[str]:
@@ -99,6 +100,7 @@ class PendingBanks:
         self._deadline = 0.0
         self._ends_at = 0.0
         self._poll_timer = PollTimer()
+        self._failed_lists = 0
         self._causes: dict[str, str] = {}
         """Why each namespace is not ready yet."""
         self._stalled: set[str] = set()
@@ -126,17 +128,30 @@ class PendingBanks:
         """Return each namespace once: with None when it has become ready, or with its problem when it is given up."""
         if not self._poll_timer.is_due():
             return {}
-        with self._poll_timer.polling(), suppress(Unavailable):
-            for bank in map(BackupBank, self._home.all(BACKUP_BANK, everywhere=True)):
-                if bank.metadata.name == self._name and bank.metadata.namespace in self._causes:
-                    self._see(bank)
-        if self._causes.keys() <= self._stalled or time.monotonic() > self._ends_at:
-            for namespace, cause in self._causes.items():
-                self._results[namespace] = explain_reason("BankNotReady", f"BackupBank {self._name}: {cause}")
-            self._causes.clear()
+        try:
+            self._read_banks()
+        except (Unavailable, SourceGone) as error:  # the latter if the list has expired between two pages
+            # The banks may have become ready since the last list, so only a lasting outage ends the wait.
+            self._failed_lists += 1
+            if self._failed_lists >= _MAX_FAILED_LISTS and time.monotonic() > self._ends_at:
+                self._results |= dict.fromkeys(self._causes, problem_of(error))
+                self._causes.clear()
+        else:
+            self._failed_lists = 0
+            if self._causes.keys() <= self._stalled or time.monotonic() > self._ends_at:
+                for namespace, cause in self._causes.items():
+                    self._results[namespace] = explain_reason("BankNotReady", f"BackupBank {self._name}: {cause}")
+                self._causes.clear()
         results = self._results
         self._results = {}
         return results
+
+    def _read_banks(self) -> None:
+        self._stalled.clear()
+        with self._poll_timer.polling():
+            for bank in map(BackupBank, self._home.all(BACKUP_BANK, everywhere=True)):
+                if bank.metadata.name == self._name and bank.metadata.namespace in self._causes:
+                    self._see(bank)
 
     def _see(self, bank: BackupBank) -> None:
         namespace = bank.metadata.namespace

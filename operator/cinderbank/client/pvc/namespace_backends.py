@@ -71,7 +71,7 @@ class PreviewBackend(NamespaceBackend):
 
     bank: StoredBank
     request: AllPvcsRequest
-    preflight: Preflight | None
+    preflight: Preflight
 
     def history(self) -> list[Point]:
         return self.points
@@ -112,7 +112,7 @@ class PreviewBackend(NamespaceBackend):
         }
         plan: Raw = {"sizeGiB": size_gib(found.size_bytes), "warnings": []}
         # A dry run without a PVC only looks up the backup of one that exists.
-        if self.preflight and value_at(spec, "target.persistentVolumeClaim"):
+        if value_at(spec, "target.persistentVolumeClaim"):
             try:
                 plan = self.preflight.check(self.bank, found, spec).dump()
             except CinderbankError as error:  # it concerns only this PVC

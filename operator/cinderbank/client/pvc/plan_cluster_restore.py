@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Collection, Generator
+from collections.abc import Callable, Collection, Generator, Set
 from concurrent.futures import Future
 from contextlib import closing
 from dataclasses import replace
@@ -29,6 +29,7 @@ from cinderbank.client.pvc.all_namespaces import merge_plans, refused_plan
 from cinderbank.client.pvc.namespace_backends import NamespaceBackend, PreviewBackend, is_of_namespace
 from cinderbank.client.pvc.plan_reservations import COLUMNS, plan_reservations
 from cinderbank.client.pvc.preflight import Preflight
+from cinderbank.client.pvc.recovery_batches import NamespaceBatches
 from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.dry_run import quota_warning
 from cinderbank.client.restore.plan import RestorePlan
@@ -39,9 +40,18 @@ from cinderbank.stores.namespace_banks import list_namespace_banks
 from cinderbank.stores.opening import Store
 
 _CHECKS_AT_ONCE = 8
-_BATCH_NAMESPACES = 32
-_MAX_BATCH_SECONDS = 90.0
-"""After this time, a slow bank or check no longer holds back the next batch of namespaces."""
+_UNCONFIRMED = ObjectProblem(
+    "Conflict",
+    "the plan that you confirmed has no restore for this PVC",
+    "The bank or the cluster has changed.",
+    "Run this command again.",
+)
+_TIMED_OUT = ObjectProblem(
+    "BankNotReady",
+    "--timeout has passed before its turn",
+    "The command has created nothing for this namespace.",
+    "Run this command again.",
+)
 
 
 class Bucket(Protocol):
@@ -57,9 +67,9 @@ class ClusterRestorePlanner:
     """Call `preview`, and after the confirmation `check`. An error in a namespace becomes a problem in the plan, and
     holds back no other. `name` is that of an accepted ClusterBackupBank."""
 
-    def __init__(
-        self, backend: ClusterBackend, name: str, request: AllPvcsRequest, preflight: Preflight | None
-    ) -> None:
+    def __init__(self, backend: ClusterBackend, name: str, request: AllPvcsRequest, preflight: Preflight) -> None:
+        self.has_timed_out = False
+        """True if the deadline of `check` has passed before some namespaces had their turn."""
         self._preflight = preflight
         self._backend = backend
         self._name = name
@@ -95,7 +105,7 @@ class ClusterRestorePlanner:
         return [name for name in self._with_restores() if name in self._missing]
 
     def notes(self) -> list[str]:
-        notes = [self._preflight.unchecked] if self._preflight else []
+        notes = [self._preflight.unchecked]
         if is_read_only(self._spec.bank) or not self._spec.policy or self._spec.policy.suspend:
             notes.append(
                 f"ClusterBackupBank {self._name} is read-only or has no active policy, so it starts no backups"
@@ -107,33 +117,36 @@ class ClusterRestorePlanner:
     def check(self, deadline: float | None) -> Generator[list[RestorePlan]]:
         """Create the missing namespaces, and have the operator check the backups that `preview` has shown. Yield the
         plans of the namespaces that have been checked since the last time; the caller pauses if there are none.
-        `deadline` is the monotonic time until which a BackupBank may get ready; by default, each has its own."""
+        `deadline` is the monotonic time until which namespaces are created and their BackupBanks may get ready; by
+        default, each batch has its own."""
         banks = all_namespaces.PendingBanks(self._home, self._name)
-        batches = _in_batches(self._with_restores())
-        next_batch_at = 0.0
+        batches = NamespaceBatches(self._with_restores(), deadline)
         ready: deque[str] = deque()
         running: dict[str, Future[RestorePlan]] = {}
         with EXECUTOR_FACTORY.get()(_CHECKS_AT_ONCE) as pool:
-            while (is_busy := bool(banks.is_waiting or ready or running)) or batches:
-                now = time.monotonic()
-                if batches and (not is_busy or now > next_batch_at):
-                    banks.request(batches.popleft(), deadline or now + all_namespaces.BANKS_TIMEOUT_SECONDS)
-                    next_batch_at = now + _MAX_BATCH_SECONDS
+            while batches.has_more(now := time.monotonic()) or banks.is_waiting or ready or running:
+                if batch := batches.take(now):
+                    banks.request(batch, deadline or now + all_namespaces.BANKS_TIMEOUT_SECONDS)
                 if len(ready) + len(running) < _CHECKS_AT_ONCE and banks.is_waiting:
-                    ready += self._take_ready(banks)
+                    ready += self._take_ready(banks, batches)
                 while ready and len(running) < _CHECKS_AT_ONCE:
                     name = ready.popleft()
                     running[name] = pool.submit(partial(self._attempt, self._check, name))
                 done = [name for name, each in running.items() if each.done()]
                 for name in done:
                     self._plans[name] = running.pop(name).result()
+                batches.finish(done)
                 yield [self._plans[name] for name in done]
+        self.has_timed_out = bool(batches.remaining)
+        for name in batches.remaining:
+            self._plans[name] = refused_plan(name, _TIMED_OUT)
 
-    def _take_ready(self, banks: all_namespaces.PendingBanks) -> list[str]:
+    def _take_ready(self, banks: all_namespaces.PendingBanks, batches: NamespaceBatches) -> list[str]:
         ready = []
         for name, problem in banks.poll().items():
             if problem:
                 self._plans[name] = refused_plan(name, problem)
+                batches.finish([name])
             else:
                 ready.append(name)
         return ready
@@ -194,14 +207,21 @@ class ClusterRestorePlanner:
             message = f"these PVCs would get other backups than you confirmed: {format_names(changed)}"
             action = "Run this command again. If the other site still makes backups, add --as-of."
             return refused_plan(name, ObjectProblem("Conflict", message, "The bank has changed.", action))
-        return plan
+        # Since the preview, a PVC may have got its first backup, or lost its problem or its earlier restore. The other
+        # PVCs go on, because they get just what the user has confirmed.
+        return _without_unconfirmed(plan, plan.objects.keys() - self._plans[name].objects.keys())
 
 
-def _in_batches(names: list[str]) -> deque[list[str]]:
-    """The operator serves all namespaces in turn. Hundreds of new banks at once would delay the first restore, and
-    leave dry runs unanswered for so long that they are abandoned. The first batch is the smallest."""
-    later = range(_CHECKS_AT_ONCE, len(names), _BATCH_NAMESPACES)
-    return deque([names[:_CHECKS_AT_ONCE], *(names[start : start + _BATCH_NAMESPACES] for start in later)])
+def _without_unconfirmed(plan: RestorePlan, labels: Set[str]) -> RestorePlan:
+    """Turn the restores with these labels into problems, in the plan and in its parts."""
+    return replace(
+        plan,
+        rows=[row for row in plan.rows if f"{row['namespace']}/{row['claim']}" not in labels],
+        objects={label: body for label, body in plan.objects.items() if label not in labels},
+        dry_runs=[each for each in plan.dry_runs if each.label not in labels],
+        problems={**plan.problems, **dict.fromkeys(sorted(labels), _UNCONFIRMED)},
+        namespaces={name: _without_unconfirmed(part, labels) for name, part in plan.namespaces.items()},
+    )
 
 
 def _has_pvcs(points: Collection[Point], site: str | None, namespace: str) -> bool:

@@ -13,6 +13,7 @@ from cinderbank.api.view import BackupBank
 from cinderbank.bank.catalog.retirement import PvcActivity, activity_of_pvcs
 from cinderbank.bank.catalog.run_choice import RunChoice, choose_backups
 from cinderbank.bank.catalog.selector import Point, divergence_warnings, has_tags, is_in_time
+from cinderbank.bank.store.interface import map_parallel
 from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.pvc import disaster_recovery, existing_data, operator_managed, recovery_order
 from cinderbank.client.pvc.lookup import owners_of_pvcs, volumes_of_pvcs
@@ -154,6 +155,16 @@ class _ReservationPlanner:
     """The PVCs that each namespace's own banks have for it."""
     catalog: dict[tuple[str, tuple[str, str] | None], list[Point]] = field(default_factory=dict)
     """The backups of each source PVC in the catalogs of a namespace."""
+
+    def merge(self, other: _ReservationPlanner) -> None:
+        """Add the results for another namespace."""
+        self.parts += other.parts
+        self.notes += other.notes
+        self.problems |= other.problems
+        self.seen |= other.seen
+        self.in_own_banks |= other.in_own_banks
+        for namespace, pvcs in other.in_banks.items():
+            self.in_banks.setdefault(namespace, set()).update(pvcs)
 
     def add_bank(self, backend: ClusterBackend, *, may_be_empty: bool = False) -> None:
         request, namespace = self.request, backend.namespace
@@ -489,15 +500,22 @@ def _plan_namespace(backend: ClusterBackend, planner: _ReservationPlanner) -> No
         )
 
 
+def _plan_own_bank(backend: ClusterBackend, request: ReserveRequest, namespace: str) -> _ReservationPlanner:
+    planner = _ReservationPlanner(request)
+    try:
+        planner.add_bank(backend.for_bank(namespace, request.bank), may_be_empty=True)
+    except CinderbankError as error:
+        planner.seen.add(namespace)
+        planner.problems[f"namespace {namespace}"] = explain_reason(error.reason, error.message)
+    return planner
+
+
 def _plan_cluster(backend: ClusterBackend, planner: _ReservationPlanner) -> None:
     banks = backend.cluster.all(BACKUP_BANK, everywhere=True)
     namespaces = sorted({BackupBank(raw).metadata.namespace for raw in banks})
-    for namespace in namespaces:
-        try:
-            planner.add_bank(backend.for_bank(namespace, planner.request.bank), may_be_empty=True)
-        except CinderbankError as error:
-            planner.seen.add(namespace)
-            planner.problems[f"namespace {namespace}"] = explain_reason(error.reason, error.message)
+    # Each namespace mostly waits for the operator, and no restore starts before the last one is planned.
+    for each in map_parallel(partial(_plan_own_bank, backend, planner.request), namespaces):
+        planner.merge(each)
     for namespace in sorted(planner.in_banks.keys() - planner.seen):
         cause = "its own BackupBank does not list them" if namespace in namespaces else "it has no BackupBank here"
         planner.problems[f"namespace {namespace}"] = ObjectProblem(

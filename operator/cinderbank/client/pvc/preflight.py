@@ -8,7 +8,7 @@ from cinderbank.api.volume_restore import Mappings, PlanStatus, VolumeRestoreSpe
 from cinderbank.bank.bank import StoredBank
 from cinderbank.client.cluster import Cluster
 from cinderbank.errors import CinderbankError
-from cinderbank.facts import ENCRYPTION_TAG, FreeQuota, RunWarning, size_gib
+from cinderbank.facts import ENCRYPTION_TAG, ChunkPresence, FreeQuota, RunWarning, size_gib
 from cinderbank.kube.objects import VOLUME_STANDBY, Raw
 from cinderbank.ports.bank import BackupDescription, source_volume_facts
 from cinderbank.ports.cloud import Cinder
@@ -23,6 +23,8 @@ from cinderbank.restore.placement import (
     make_plan,
 )
 
+_NO_CHUNKS = ChunkPresence(total=0, looked=0, missing=0)
+
 
 @dataclass(frozen=True, slots=True)
 class Preflight:
@@ -31,6 +33,7 @@ class Preflight:
     offered: PlacementOptions | None = None
     quota: FreeQuota | None = None
     default_mappings: Mappings | None = None
+    checks_chunks: bool = True
 
     @classmethod
     def of_cinder(cls, cinder: Cinder, default_mappings: Mappings | None, *, may_use_standbys: bool) -> Preflight:
@@ -48,7 +51,8 @@ class Preflight:
         """Return the plan of the restore with this spec. Raises InvalidSpec if the volume cannot be placed."""
         spec = VolumeRestoreSpec.read(raw_spec, "spec")
         placement = self._place(backup, spec)
-        facts = PreflightFacts(self.quota, bank.find_chunks(backup.site, backup.backup_id))
+        chunks = bank.find_chunks(backup.site, backup.backup_id) if self.checks_chunks else _NO_CHUNKS
+        facts = PreflightFacts(self.quota, chunks)
         gib = size_gib(backup.size_bytes)
         plan = make_plan(
             size_gib=gib, bytes_to_move=backup.size_bytes, placement=placement, survey=facts, salvage=spec.salvage

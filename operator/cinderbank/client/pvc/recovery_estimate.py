@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 
+from cinderbank.api.backup_bank import BankLimits
 from cinderbank.api.run_status import format_binary_size, format_short_duration
-from cinderbank.api.view import ClusterBackupBank
 from cinderbank.config import DEFAULT_CLOUD_REQUESTS_PER_SECOND
 from cinderbank.controllers.context.bandwidth import bandwidth_share, bank_transfer_slots
 from cinderbank.facts import MIB
@@ -18,6 +18,19 @@ JOB_START_SECONDS = 15
 CLOUD_REQUESTS_PER_PVC = 12
 """To the busiest endpoint, without the polls of a long transfer."""
 _DEFAULT_SLOTS = 8
+_SLOTS_SETTING = "CINDERBANK_MAX_CONCURRENT_TRANSFERS"
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryLimits:
+    """The settings that slow a recovery down. One that is unknown counts as its default."""
+
+    banks: Mapping[str, BankLimits]
+    """By namespace."""
+    banks_field: str
+    """Where the user sets those."""
+    slots: int | None = None
+    cloud_requests_per_second: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,43 +51,52 @@ class RecoveryEstimate:
         )
 
 
-def estimate_recovery(data_bytes: Mapping[str, Sequence[int]], parent: ClusterBackupBank) -> RecoveryEstimate:
+@dataclass(frozen=True, slots=True)
+class _Bound:
+    """The time that one limit needs at least."""
+
+    seconds: float
+    setting: str
+    cause: str
+    job_bytes_per_second: int
+
+
+def estimate_recovery(data_bytes: Mapping[str, Sequence[int]], limits: RecoveryLimits) -> RecoveryEstimate:
     """`data_bytes` has the data of each volume, by namespace, and must not be empty. The limits apply at the same
     time, so the tightest one decides."""
-    # An operator of an earlier release does not report its settings.
-    slots = parent.status.max_concurrent_transfers or _DEFAULT_SLOTS
-    cloud_rate = parent.status.cloud_requests_per_second or DEFAULT_CLOUD_REQUESTS_PER_SECOND
-    limits = parent.spec.bank.limits
-    job_rate = min(bandwidth_share(limits, slots) or JOB_BYTES_PER_SECOND, JOB_BYTES_PER_SECOND)
-    job_seconds = {name: _job_seconds(sizes, job_rate) for name, sizes in data_bytes.items()}
-
-    bounds = _transfer_bounds(job_seconds, slots, bank_transfer_slots(limits, slots))
-    seconds, setting, cause = max(bounds, key=lambda bound: bound[0])
-    if job_rate < JOB_BYTES_PER_SECOND:  # more slots would only divide the same bandwidth
-        setting = "spec.bank.limits.bandwidthMiBPerSecond"
-        cause = "the bank's bandwidth"
+    bound = max(_transfer_bounds(data_bytes, limits), key=lambda each: each.seconds)
+    if bound.job_bytes_per_second < JOB_BYTES_PER_SECOND:  # more slots would only divide the same bandwidth
+        bound = replace(bound, setting=f"{limits.banks_field}.bandwidthMiBPerSecond", cause="the bank's bandwidth")
+    cloud_rate = limits.cloud_requests_per_second or DEFAULT_CLOUD_REQUESTS_PER_SECOND
     cloud_seconds = sum(map(len, data_bytes.values())) * CLOUD_REQUESTS_PER_PVC / cloud_rate
-    if cloud_seconds > seconds:
-        seconds = cloud_seconds
-        setting = "CINDERBANK_CLOUD_REQUESTS_PER_SECOND"
+    if cloud_seconds > bound.seconds:
         cause = f"the rate of {cloud_rate} requests per second to the cloud"
-    return RecoveryEstimate(math.ceil(seconds), setting, cause, sum(map(sum, data_bytes.values())), job_rate)
+        bound = replace(bound, seconds=cloud_seconds, setting="CINDERBANK_CLOUD_REQUESTS_PER_SECOND", cause=cause)
+    total_bytes = sum(map(sum, data_bytes.values()))
+    return RecoveryEstimate(
+        math.ceil(bound.seconds), bound.setting, bound.cause, total_bytes, bound.job_bytes_per_second
+    )
 
 
-def _job_seconds(data_bytes: Sequence[int], bytes_per_second: int) -> list[float]:
-    return [JOB_START_SECONDS + each / bytes_per_second for each in data_bytes]
+def _transfer_bounds(data_bytes: Mapping[str, Sequence[int]], limits: RecoveryLimits) -> list[_Bound]:
+    """Return the bounds of the single Jobs, the cluster and the banks. Of equal ones, the first counts."""
+    slots = limits.slots or _DEFAULT_SLOTS
+    of_jobs = []
+    of_banks = []
+    total_seconds = 0.0
+    for name, sizes in data_bytes.items():
+        bank = limits.banks.get(name) or BankLimits()
+        job_rate = min(bandwidth_share(bank, slots) or JOB_BYTES_PER_SECOND, JOB_BYTES_PER_SECOND)
+        seconds = [JOB_START_SECONDS + each / job_rate for each in sizes]
+        total_seconds += sum(seconds)
+        of_jobs.append(_Bound(max(seconds), "the chart's jobs.resources", "the Job of the largest volume", job_rate))
 
+        bank_slots = bank_transfer_slots(bank, slots)
+        setting = f"{limits.banks_field}.concurrentTransfers" if bank_slots < slots else _SLOTS_SETTING
+        cause = f"the number of Jobs of namespace {name}, {bank_slots} at once"
+        of_banks.append(_Bound(sum(seconds) / bank_slots, setting, cause, job_rate))
 
-def _transfer_bounds(
-    job_seconds: Mapping[str, Sequence[float]], slots: int, bank_slots: int
-) -> Iterator[tuple[float, str, str]]:
-    """Yield the seconds that each limit needs at least, its setting and its description. Of equal ones, the first
-    counts."""
-    yield max(map(max, job_seconds.values())), "the chart's jobs.resources", "the Job of the largest volume"
-    operator_setting = "CINDERBANK_MAX_CONCURRENT_TRANSFERS"
     cluster_slots = slots + 1  # one is spare, for a second namespace
-    total_seconds = sum(map(sum, job_seconds.values()))
-    yield total_seconds / cluster_slots, operator_setting, f"the number of Jobs, {cluster_slots} at once"
-    bank_setting = "spec.bank.limits.concurrentTransfers" if bank_slots < slots else operator_setting
-    for name, seconds in job_seconds.items():
-        yield sum(seconds) / bank_slots, bank_setting, f"the number of Jobs of namespace {name}, {bank_slots} at once"
+    cause = f"the number of Jobs, {cluster_slots} at once"
+    fastest_rate = max(each.job_bytes_per_second for each in of_jobs)  # more slots help unless all banks are limited
+    return [*of_jobs, _Bound(total_seconds / cluster_slots, _SLOTS_SETTING, cause, fastest_rate), *of_banks]

@@ -16,6 +16,8 @@ from cinderbank.kube.paths import persistent_volume_path
 from cinderbank.kube.pvc.client import persistent_volume_facts
 from cinderbank.runs.intents import RESTORE_TAG, persistent_volume_name
 
+VOLUMES_UNCHECKED = "you may not read PersistentVolumes, so their state is the operator's, and up to five minutes old"
+
 
 def lost_reservations(api: KubeApi, restores: Mapping[str, Raw]) -> list[str]:
     """Return the labels of the restores that look reserved, although a new PVC would not get their volume. Raises

@@ -1,6 +1,7 @@
 """`restore --all --claims` lets the sync begin only if no claim is missed, and each has the data that was asked for."""
 
 import json
+import threading
 
 import pytest
 
@@ -12,7 +13,7 @@ from cinderbank.cli.restore.command import restore
 from cinderbank.cli.restore.reserve import reserve
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.spec_overrides import deep_merge
-from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path
+from cinderbank.kube.paths import kind_path, object_path, persistent_volume_path, pvc_path
 from cinderbank.runs.intents import RESTORE_TAG, persistent_volume_name
 from tests.fakes.kube import FakeKube
 from tests.ui import samples
@@ -119,6 +120,22 @@ def test_a_bank_that_has_lost_all_claims_has_not_given_one_up(site, capsys):
 def test_a_claim_that_only_the_bank_of_another_namespace_has_is_named(site, capsys):
     site.bank("spare", "main", "data", "wal")
     assert plan(site, capsys, "-A")["warnings"][-1].endswith("another namespace lists them: wal")
+
+
+def test_namespaces_are_planned_at_the_same_time(site, capsys):
+    site.bank("spare", "main", "data")
+    both = threading.Barrier(2, timeout=30)
+    waiting = {kind_path("RecoveryPoint", each) for each in ("spare", "team")}
+    list_all = site.kube.list_all
+
+    def list_together(path, *selectors):
+        if path in waiting:
+            waiting.remove(path)
+            both.wait()
+        return list_all(path, *selectors)
+
+    site.kube.list_all = list_together
+    assert reasons(plan(site, capsys, "-A")) == {} and not waiting
 
 
 def test_an_earlier_reservation_does_not_pass_for_an_earlier_time_or_another_site(site, capsys):

@@ -8,8 +8,9 @@ from cinderbank.cli.restore.recovery_progress import RecoveryProgress
 from cinderbank.facts import GIB
 
 
-def restore(done_gib=0, holds="Reconciling", reason="Transferring"):
-    status = {"observedGeneration": 1, "sizeBytes": 100 * GIB, "progress": {"bytesProcessed": done_gib * GIB}}
+def restore(done_gib=0, holds="Reconciling", reason="Transferring", zero_gib=0):
+    counts = {"bytesProcessed": done_gib * GIB, "bytesZero": zero_gib * GIB}
+    status = {"observedGeneration": 1, "sizeBytes": 100 * GIB, "progress": counts}
     status["conditions"] = [{"type": holds, "status": "True", "reason": reason, "message": "details"}]
     return {"kind": "VolumeRestore", "metadata": {"namespace": "team"}, "status": status}
 
@@ -40,6 +41,23 @@ def test_all_bytes_are_not_yet_the_end(progress):
     progress.give_up("team/c")
     progress.count("team/b", restore(101))
     assert progress.line(1100) == "1 of 3 PVCs, 1 with problems, 200 GiB of 280 GiB, 1.0 GiB/s, waiting for the volumes"
+
+
+@pytest.mark.parametrize(
+    ("planned", "line"),
+    [
+        ({"team/a": 30 * GIB}, "10 GiB of 30 GiB, 1.0 GiB/s, about 20s left"),
+        ({}, "10 GiB of 50 GiB, 1.0 GiB/s, up to 40s left"),
+    ],
+    ids=["planned", "of an earlier command"],
+)
+def test_holes_are_not_counted(planned, line):
+    progress = RecoveryProgress()
+    progress.expect(planned)
+    progress.count("team/a", restore())
+    progress.line(0)
+    progress.count("team/a", restore(60, zero_gib=50))
+    assert progress.line(10).endswith(line)
 
 
 def test_a_terminal_has_one_line_and_each_problem_once(progress, capsys, monkeypatch):

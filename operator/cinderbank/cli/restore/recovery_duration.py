@@ -1,0 +1,67 @@
+"""Adds the estimated duration to the plan of all namespaces."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from cinderbank.api.view import BackupBank, ClusterBackupBank
+from cinderbank.client.cluster import Cluster
+from cinderbank.client.diagnostics.operator_status import find_operators, read_setting
+from cinderbank.client.pvc.recovery_estimate import RecoveryLimits, estimate_recovery
+from cinderbank.client.restore.plan import RestorePlan
+from cinderbank.errors import CinderbankError
+from cinderbank.kube.objects import BACKUP_BANK, Raw
+
+
+@dataclass(frozen=True, slots=True)
+class PlanDuration:
+    """The arguments for `print_plan`. They are empty if the plan has no new restores."""
+
+    fields: dict[str, object] = field(default_factory=dict)
+    lines: list[tuple[str, str]] = field(default_factory=list)
+
+
+def duration_with_cluster_bank(plan: RestorePlan, parent: ClusterBackupBank) -> PlanDuration:
+    if not plan.rows:
+        return PlanDuration()
+    banks = dict.fromkeys(plan.namespaces, parent.spec.bank.limits)
+    status = parent.status
+    limits = RecoveryLimits(
+        banks, "spec.bank.limits", status.max_concurrent_transfers, status.cloud_requests_per_second
+    )
+    return _describe(plan, limits)
+
+
+def duration_with_own_banks(plan: RestorePlan, cluster: Cluster) -> PlanDuration:
+    """No status has the operator's settings in this case, so they are read from its Deployment."""
+    if not plan.rows:
+        return PlanDuration()
+    used = {(each.restore.metadata.namespace, each.resolved.bank_name) for each in plan.dry_runs}
+    banks = {}
+    operators: list[Raw] = []
+    with suppress(CinderbankError):  # an estimate never prevents a recovery, and what is unknown has its default
+        for bank in map(BackupBank, cluster.all(BACKUP_BANK, everywhere=True)):
+            if (bank.metadata.namespace, bank.metadata.name) in used:
+                banks[bank.metadata.namespace] = bank.spec.limits
+        operators = find_operators(Cluster(cluster.api, plan.rows[0]["namespace"]))
+    slots = _whole_number(operators, "MAX_CONCURRENT_TRANSFERS")
+    cloud_rate = _whole_number(operators, "CLOUD_REQUESTS_PER_SECOND")
+    return _describe(plan, RecoveryLimits(banks, "spec.limits", slots, cloud_rate))
+
+
+def _whole_number(operators: list[Raw], setting: str) -> int | None:
+    """Return the setting rounded down, or None unless the Deployment has it as a literal number."""
+    values = read_setting(operators[0], setting) if operators else []
+    digits = "".join(values).partition(".")[0]
+    return int(digits) if digits.isdecimal() else None
+
+
+def _describe(plan: RestorePlan, limits: RecoveryLimits) -> PlanDuration:
+    data_bytes = defaultdict(list)
+    for row in plan.rows:
+        data_bytes[row["namespace"]].append(row["transferBytes"])
+    estimate = estimate_recovery(data_bytes, limits)
+    as_json = {"seconds": estimate.seconds, "bytes": estimate.data_bytes, "limitedBy": estimate.setting}
+    return PlanDuration({"estimate": as_json}, [("Duration:", str(estimate))])
