@@ -241,7 +241,8 @@ def all_namespaces_with_their_own_banks_get_the_estimate_and_the_line(site):
     site.run(MINUTE)
     assert site.plan()["estimate"]["limitedBy"] == "spec.limits.concurrentTransfers"
     container = {"env": [{"name": "CINDERBANK_CLOUD_REQUESTS_PER_SECOND", "value": "1.0"}]}
-    deployment = {"spec": {"template": {"spec": {"containers": [container]}}}}
-    site.kube.put("/apis/apps/v1/deployments", {"metadata": {}, "items": [deployment]})
+    metadata = {"name": "operator", "labels": {"app.kubernetes.io/name": "cinderbank"}}
+    deployment = {"metadata": metadata, "spec": {"template": {"spec": {"containers": [container]}}}}
+    site.kube.put(f"/apis/apps/v1/namespaces/{site.operator_namespace}/deployments/operator", deployment)
     site.restore("--yes", "--wait", says=["Duration:", "CINDERBANK_CLOUD_REQUESTS_PER_SECOND", "3 of 3 PVCs"])
     site.sync()

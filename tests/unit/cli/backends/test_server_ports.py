@@ -62,8 +62,7 @@ def test_the_disks_are_backed_up_without_neutron(nova, shop):
 @pytest.mark.sweep
 def test_the_backup_of_a_volume_also_warns_without_neutron(nova, shop):
     nova.rule = lambda request: Answer(503) if request.path.startswith("/network") else None
-    [volume_id] = nova.cloud.things["volumes"]
-    assert len(re.findall("Warning: .*shop.*security groups", command(f"backup {volume_id} --bank ./bank")[1])) == 1
+    assert len(re.findall("Warning: .*shop.*security groups", command("backup shop-0 --bank ./bank")[1])) == 1
 
 
 def test_names_keep_their_spaces_and_are_not_taken_for_advice(nova):
