@@ -7,6 +7,7 @@ started is ended, also after Ctrl-C.
 
 from __future__ import annotations
 
+import os
 import signal
 import sys
 import traceback
@@ -46,6 +47,7 @@ from tests.bench.bench import Bench
 from tests.bench.ground import ground
 from tests.bench.measurement import PartResult
 from tests.bench.options import Options, parse
+from tests.bench.versions import CURRENT
 from tests.rig.paths import CLONE
 from tests.rig.progress import Progress
 
@@ -103,6 +105,8 @@ def _run(options: Options, progress: Progress) -> list[str]:
     def save(result: PartResult) -> None:
         _report(options, progress, {result.part: result})
 
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # else each process compiles the libraries again
+    CURRENT.compile()
     with ground(options) as stage:
         for name in options.parts:
             progress.say(f"part {name} begins")

@@ -33,16 +33,21 @@ class Version:
         variables = [f"{name}={value}" for name, value in self.environment.items()]
         return ["env", *variables, sys.executable, "-m", "cinderbank", *arguments]
 
+    def compile(self) -> None:
+        """Write the bytecode, as the image has it, so that no measurement pays for that."""
+        compileall.compile_dir(self.tree / "operator", quiet=1)
+
 
 CURRENT = Version(names.OWN, CLONE)
 
 
 def baseline() -> Version:
-    """Return release 0.5.0. The first call unpacks and compiles it, so that no measurement pays for that."""
+    """Return release 0.5.0. The first call unpacks and compiles it."""
     tree = CLONE / ".bench" / BASELINE_COMMIT
     if not tree.exists():
         tree.parent.mkdir(exist_ok=True)
         with tempfile.TemporaryDirectory(dir=tree.parent) as folder:
             releases.unpack(BASELINE_COMMIT, Path(folder, "tree")).rename(tree)
-    compileall.compile_dir(tree / "operator", quiet=1)
-    return Version(names.BASELINE, tree)
+    version = Version(names.BASELINE, tree)
+    version.compile()
+    return version
