@@ -25,12 +25,17 @@ from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.store.interface import ObjectStore
+from cinderbank.bank.store.resources import compute_slots
 from cinderbank.errors import DataCorrupt, InvalidSpec, SourceGone
 from cinderbank.facts import ENCRYPTION_TAG, VolumeId
 from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.image_reader import Holes
-from cinderbank.transfer.pipeline import BackupAttempt, TransferLimits, UnreadChunk, UploadSlots
+from cinderbank.transfer.pipeline import BackupAttempt, TransferLimits, UnreadChunk, UploadSlots, limits_for
 from cinderbank.transfer.progress import ProgressMeter
+
+_ENCODING_BYTES = 8 << 20
+"""The total size of the chunks that are encoded at once, with the default budget. It is less than in a backup, because
+a copy also needs memory for decoding and for packs, and too few chunks would remain in flight."""
 
 
 def run_copy(
@@ -158,7 +163,7 @@ class _CopyAttempt:
             geometry,
             self._keys,
             self._meter,
-            self._limits,
+            self._limits or _copy_limits(geometry.chunk_bytes),
             self._uploads,
             self._reader,
         )
@@ -203,6 +208,10 @@ class _CopyAttempt:
                 f" {source.backup_id}: size, snapshot time or content differ; it is not changed",
                 reason="CopyDiffers",
             )
+
+
+def _copy_limits(chunk_bytes: int) -> TransferLimits:
+    return limits_for(chunk_bytes)._replace(computing=compute_slots(chunk_bytes, _ENCODING_BYTES))
 
 
 def require_copyable(site: str, source: StoredBank, target: StoredBank) -> None:

@@ -157,22 +157,27 @@ class BackupReader:
         """Return a decoder for the chunks of this backup; use one per worker."""
         return Envelope(self._keys)
 
-    def most_chunks(self, reserved_bytes: int = 0) -> int:
-        """Return how many chunks a job can read at once, if it needs `reserved_bytes` for something else."""
+    def most_chunks(self, reserved_bytes: int = 0, *, disk_slots: int = 0) -> int:
+        """Return how many chunks a job can read at once, if it needs `reserved_bytes` for something else, and a second
+        buffer for each of the `disk_slots` chunks that may access a disk."""
         chunk_bytes = self.geometry.chunk_bytes
         reserved_bytes += 2 * self._decoders * chunk_bytes
+        disk_bytes = disk_slots * chunk_bytes
         if not self.geometry.block_bytes or len(self.manifest.sessions) == 1:
-            return max_chunks_in_memory(chunk_bytes, reserved_bytes)
+            return max_chunks_in_memory(chunk_bytes, reserved_bytes + disk_bytes)
+        cache_bytes = self._packs.most_bytes
         # Chunks in flight keep packs that the cache has dropped.
-        beside_cache = max_chunks_in_memory(chunk_bytes * 5 // 4, reserved_bytes + self._packs.most_bytes)
+        beside_cache = max_chunks_in_memory(chunk_bytes * 5 // 4, reserved_bytes + disk_bytes + cache_bytes)
         # With a large budget, that is most of their packs: up to half a chunk for each, and a copy while it is decoded.
-        with_own_packs = max_chunks_in_memory(chunk_bytes * 7 // 4, reserved_bytes)
-        return min(beside_cache, with_own_packs)
+        with_own_packs = max_chunks_in_memory(chunk_bytes * 7 // 4, reserved_bytes + disk_bytes)
+        # A chunk needs its packs and its second buffer at different times, so twice its size is also enough.
+        with_two_buffers = max_chunks_in_memory(2 * chunk_bytes, reserved_bytes + cache_bytes)
+        return max(min(beside_cache, with_own_packs), with_two_buffers)
 
-    def flight(self, least: int, reserved_bytes: int = 0, *, downloads: bool = True) -> ChunkPool:
-        """Return a pool that starts with `least` chunks in flight. Unless every chunk `downloads`, the store
-        does not bound the pool, and each download needs a `download_slot`."""
-        most = self.most_chunks(reserved_bytes)
+    def flight(self, least: int, reserved_bytes: int = 0, *, disk_slots: int = 0, downloads: bool = True) -> ChunkPool:
+        """Return a pool that starts with `least` chunks in flight, and grows up to `most_chunks`. Unless every chunk
+        `downloads`, the store does not bound the pool, and each download needs a `download_slot`."""
+        most = self.most_chunks(reserved_bytes, disk_slots=disk_slots)
         sources = self.lines if downloads else []
         return ChunkPool(self.lines, self.geometry.chunk_bytes, min(least, max(2, most)), most, sources=sources)
 

@@ -24,7 +24,7 @@ from cinderbank.transfer.progress import ProgressMeter
 
 ALL_ALLOCATED = (1 << ALLOCATION_BITS) - 1
 _SCAN_BYTES = 64 << 20
-"""A pass that mostly reads the disk starts with this much in flight. Ceph is a quarter faster than with 24 MiB."""
+"""A pass that mostly reads the disk starts with this much in flight, because Ceph spreads reads over many OSDs."""
 
 
 class ChunkDisk(Protocol):
@@ -54,9 +54,13 @@ def _scan_chunks(chunk_bytes: int) -> int:
     return min(MAX_CHUNKS_IN_FLIGHT, _SCAN_BYTES // chunk_bytes)
 
 
+def _max_scan_reads(chunk_bytes: int) -> int:
+    return scale_to_budget(_scan_chunks(chunk_bytes))
+
+
 def scan_slots(chunk_bytes: int) -> threading.Semaphore:
     """Return the slots for the reads of a pass that mostly reads the disk."""
-    return threading.Semaphore(scale_to_budget(_scan_chunks(chunk_bytes)))
+    return threading.Semaphore(_max_scan_reads(chunk_bytes))
 
 
 def write_disk(
@@ -145,9 +149,10 @@ def map_chunks(
     With `is_scan`, `work` mostly reads the disk, and must take `reader.download_slot` for anything that it fetches."""
     chunk_bytes, waiting = reader.geometry.chunk_bytes, deque[tuple[Entry | None, Future[bool]]]()
     min_chunks = _scan_chunks(chunk_bytes) if is_scan else limits_for(chunk_bytes).in_flight
+    disk_slots = _max_scan_reads(chunk_bytes) if is_scan else max_disk_accesses(chunk_bytes)
     skipped: Future[bool] = Future()
     skipped.set_result(False)
-    with reader.flight(min_chunks, max_disk_accesses(chunk_bytes) * chunk_bytes, downloads=not is_scan) as pool:
+    with reader.flight(min_chunks, disk_slots=disk_slots, downloads=not is_scan) as pool:
         for index, entry in chunks:
             is_skipped = skips_holes and entry is not None and entry.is_hole
             waiting.append((entry, skipped if is_skipped else pool.submit(work, index, entry)))
