@@ -57,7 +57,7 @@ def memory() -> Iterator[TransferMemory]:
 def trips(stage: Stage, a: Running, b: Running, memory: TransferMemory) -> Iterator[dict[str, Trip]]:
     """All volumes made and all backups asked for at once: they run side by side."""
     scene = make_scene(stage, a, b, "round-trip")
-    # A busy machine makes the store look distant, and that allows a job more memory.
+    # On a busy machine, more chunks in flight can be faster, and take more memory. This limits them to ten.
     for each in (scene.at_a, scene.at_b):
         each.run("patch", "bank", "main", "--type=merge", "-p", '{"spec":{"limits":{"concurrentRequests":4}}}')
     found = {}
@@ -126,7 +126,7 @@ def test_memory_does_not_follow_the_volume(kind: str, memory: TransferMemory) ->
     """1 GiB against 5 GiB, as seen while the trips ran."""
     small, large = memory.peaks_kib[kind, GIB], memory.peaks_kib[kind, 5 * GIB]
     print(f"peak of a {kind}: {small >> 10} MiB for 1 GiB, {large >> 10} MiB for 5 GiB")
-    assert max(small, large) < 200 << 10, "what docs/sizing.md states for a store nearby"
+    assert max(small, large) < 200 << 10, "an idle process, ten chunks in flight, and their copies"
 
 
 def test_a_snapshot_that_is_there_is_backed_up_and_stays(scene: Scene, a: Running, b: Running) -> None:

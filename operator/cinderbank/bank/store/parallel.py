@@ -59,13 +59,15 @@ class RequestLimiter:
             self._changed.wait_for(lambda: concurrency.may_begin(self.pace, sent_bytes))
             began_at = self.clock()
             self.pace = concurrency.record_start(self.pace, began_at, sent_bytes)
-            at_once, outcome = self.pace.running, RequestOutcome()
+            at_once = self.pace.running
+        outcome = RequestOutcome()
         try:
             self._notify_watchers()
             yield outcome
         finally:
             with self._changed:
-                now, state = self.clock(), self.pace
+                now = self.clock()
+                state = self.pace
                 if outcome.is_slow_down:
                     state = concurrency.record_slow_down(state, now, began_at, max(at_once, state.running))
                 state = concurrency.record_end(state, now, sent_bytes)
@@ -180,7 +182,8 @@ class ChunkPool(Executor):
         def can_start() -> bool:
             return self._has_free_slot() and len(pending) < MAX_PENDING_RESULTS
 
-        rest, has_more = iter(reads), True
+        rest = iter(reads)
+        has_more = True
         while has_more or pending:
             with self._changed:
                 while not ((starts := has_more and can_start()) or is_next_ready()):

@@ -6,7 +6,7 @@ the store, the network, the disk or the CPU is the limit (docs/adr/0066-transfer
     phase    what it does                          what follows
     START    measures the first size               GROW
     GROW     tries more chunks                     GROW if most of them paid off, else HOLD with those that did
-    HOLD     keeps the size for a long round       GROW and DRAIN alternately
+    HOLD     keeps the size for a long round       GROW and DRAIN alternately; DRAIN after a failed GROW
     DRAIN    lets the surplus chunks finish        SHRINK
     SHRINK   tries fewer chunks                    DRAIN if that cost nothing, else HOLD with the earlier size
 """
@@ -132,6 +132,8 @@ def _next_phase(window: Window, chunks_per_second: float, least: int, most: int)
     if useful_share >= _MIN_USEFUL_SHARE:
         is_slow = window.round.chunk_seconds >= _SLOW_CHUNK_SECONDS
         return _grow(accepted, _LEAP_FACTOR if is_slow else _GROWTH_FACTOR, most)
+    # The growth so far may have been noise. Growing again before it is tested would add up such errors.
+    window = window._replace(shrinks_next=True)
     if gain >= _MIN_GAIN:
         return _hold(window, min(window.size, ceil(_SPARE_FACTOR * useful_size)))
     return _hold(window, window.proven_size)

@@ -118,3 +118,15 @@ def test_it_follows_a_link_that_changes(seed):
         link.run(1000)
         link.run(500)
         assert fewest <= link.mean_size <= most
+
+
+def test_growth_that_only_seemed_to_pay_off_is_undone_before_the_next_trial(seed):
+    link = Link(seed, 0.001, cpu_capacity=25, jitter=0.02)
+    while link.window.size == LEAST:
+        link.run(1)
+    link.cpu_capacity = 33  # another process has ended just as the trial begins
+    link.run(2 * LEAST)
+    lucky_size = link.window.proven_size
+    assert lucky_size > LEAST
+    link.run(400)
+    assert max(link.sizes[: link.sizes.index(LEAST)]) == lucky_size
