@@ -34,9 +34,11 @@ from cinderbank.controllers.context.restore_index import RestoreIndex
 from cinderbank.controllers.error_status import ErrorReporter
 from cinderbank.controllers.policy.reconciler import PolicyReconciler
 from cinderbank.controllers.pvc.populator import PVC_LIST, Populator
+from cinderbank.controllers.runs.backups import BackupReconciler
 from cinderbank.controllers.runs.devices import delete_device
+from cinderbank.controllers.runs.queueing import is_in_set
 from cinderbank.controllers.runs.recent_reads import RecentReads
-from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, is_in_set
+from cinderbank.controllers.runs.restores import RestoreReconciler
 from cinderbank.controllers.runs.vanished import VanishedRuns, is_abandoned
 from cinderbank.controllers.standby.reconciler import StandbyReconciler
 from cinderbank.controllers.standby.restores import StandbyRestores

@@ -13,7 +13,9 @@ import pytest
 from cinderbank.app import DEFAULT_TRANSFER_SLOTS
 from cinderbank.backup.quota import backup_quota_states
 from cinderbank.backup.reconcile import BACKUP as BACKUPS
-from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, is_in_set
+from cinderbank.controllers.runs.backups import BackupReconciler
+from cinderbank.controllers.runs.queueing import is_in_set
+from cinderbank.controllers.runs.restores import RestoreReconciler
 from cinderbank.errors import Unavailable
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from cinderbank.backup.sets import CONSISTENT_TAG, SET_TAG, TOGETHER_TAG
-from cinderbank.controllers.runs.reconciler import is_in_set
+from cinderbank.controllers.runs.queueing import is_in_set
 from cinderbank.errors import OutcomeUnknown, OverQuota, Unavailable
 from cinderbank.facts import FreeQuota
 from cinderbank.kube.objects import VOLUME_BACKUP, Key, Raw, key_of

@@ -5,7 +5,9 @@ from datetime import datetime
 
 import pytest
 
-from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler, identity_of
+from cinderbank.controllers.runs.backups import BackupReconciler
+from cinderbank.controllers.runs.reconciler import identity_of
+from cinderbank.controllers.runs.restores import RestoreReconciler
 from cinderbank.facts import LostRanges
 from cinderbank.model import type_adapter
 from cinderbank.runs.state import Record

@@ -6,7 +6,7 @@ import pytest
 
 from cinderbank import lineage
 from cinderbank.backup.server_metadata import Flavor, Port
-from cinderbank.controllers.runs.reconciler import RestoreReconciler
+from cinderbank.controllers.runs.restores import RestoreReconciler
 from cinderbank.errors import Forbidden, SourceGone, Unavailable
 from cinderbank.facts import ServerFacts
 from cinderbank.kube.objects import VOLUME_RESTORE, key_of

@@ -11,7 +11,8 @@ from cinderbank.config import Settings
 from cinderbank.controllers.bank.lost_backups import LossDetector
 from cinderbank.controllers.bank.reconciler import BankReconciler
 from cinderbank.controllers.bank.recovery_points import MAX_SLICE_BACKUPS
-from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler
+from cinderbank.controllers.runs.backups import BackupReconciler
+from cinderbank.controllers.runs.restores import RestoreReconciler
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_RESTORE, key_of
 from cinderbank.kube.paths import object_path
 from cinderbank.model import parse_duration

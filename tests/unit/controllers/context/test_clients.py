@@ -11,7 +11,7 @@ import pytest
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.controllers.bank.copies import CopyReconciler
 from cinderbank.controllers.policy.backup_presence import holds_backup
-from cinderbank.controllers.runs.reconciler import RestoreReconciler
+from cinderbank.controllers.runs.restores import RestoreReconciler
 from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import BackupId, BankFacts, NamedBackup, VolumeId
 from cinderbank.kube.objects import Key

@@ -11,7 +11,7 @@ import pytest
 from cinderbank.api.backup_bank import BankLimits
 from cinderbank.api.view import VolumeStandby
 from cinderbank.controllers.context.orphans import CLEANUP_TIMEOUT, OrphanCleaner
-from cinderbank.controllers.runs.reconciler import BackupReconciler
+from cinderbank.controllers.runs.backups import BackupReconciler
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.kube.objects import VOLUME_BACKUP, Raw, key_of
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path, pvc_path

@@ -12,7 +12,8 @@ from typing import Any
 
 import pytest
 
-from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler
+from cinderbank.controllers.runs.backups import BackupReconciler
+from cinderbank.controllers.runs.restores import RestoreReconciler
 from cinderbank.facts import GIB, JobRunning, VolumeId
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Key
 from cinderbank.kube.work_queue import RunQueue, WorkQueue

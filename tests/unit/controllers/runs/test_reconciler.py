@@ -11,12 +11,9 @@ import pytest
 from cinderbank.api.volume_backup import VolumeBackupStatus
 from cinderbank.api.volume_restore import VolumeRestoreStatus
 from cinderbank.backup.steps import BackupMemory
-from cinderbank.controllers.runs.reconciler import (
-    BackupReconciler,
-    RestoreReconciler,
-    blocked_delay_seconds,
-    requeue_seconds,
-)
+from cinderbank.controllers.runs.backups import BackupReconciler
+from cinderbank.controllers.runs.reconciler import blocked_delay_seconds, requeue_seconds
+from cinderbank.controllers.runs.restores import RestoreReconciler
 from cinderbank.errors import BrokenInvariant, Conflict, Forbidden, Unavailable
 from cinderbank.facts import BackupId, Condition, ResolvedBackup
 from cinderbank.kube.objects import Key, Raw, key_of

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from cinderbank.api.volume_restore import VolumeRestoreSpec
-from cinderbank.controllers.runs.reconciler import RestoreReconciler, source_from_backup, source_from_recovery_point
+from cinderbank.controllers.runs.restores import RestoreReconciler, source_from_backup, source_from_recovery_point
 from cinderbank.errors import InvalidSpec, Unavailable
 from cinderbank.facts import NamedBackup
 from cinderbank.kube.objects import key_of

@@ -10,7 +10,8 @@ from unittest.mock import patch
 
 import pytest
 
-from cinderbank.controllers.runs.reconciler import BackupReconciler, RestoreReconciler
+from cinderbank.controllers.runs.backups import BackupReconciler
+from cinderbank.controllers.runs.restores import RestoreReconciler
 from cinderbank.errors import Conflict, InvalidSpec, OverQuota
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Key, Raw, key_of
 from cinderbank.kube.paths import object_path

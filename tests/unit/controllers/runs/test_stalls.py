@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from cinderbank.controllers.runs.reconciler import RestoreReconciler
+from cinderbank.controllers.runs.restores import RestoreReconciler
 from cinderbank.errors import Forbidden, InvalidSpec
 from cinderbank.jobs.job import TRANSFER
 from cinderbank.kube import jobs
