@@ -179,8 +179,9 @@ class Operator:
         self._context = context = self._make_context(api)
         self._recent_reads = RecentReads(self._event_order)
         backups = BackupReconciler(context, self._recent_reads)
-        self._pvc_watches = PvcWatches(api, settings.namespaces, self._on_event)
+        self._pvc_watches = PvcWatches(api, settings.namespaces, self._on_event, self._on_pvc_watch_broken)
         restores = RestoreReconciler(context, self._recent_reads, self._pvc_watches.is_watched)
+        self._resting_restores = restores.resting
         banks = BankReconciler(context)
         copies, errors = CopyReconciler(context, banks.reconcile), ErrorReporter(context)
         standby_restores = StandbyRestores(lambda key: self._queue.wake(key, SET_WAKE_SECONDS))
@@ -286,7 +287,7 @@ class Operator:
             watches.append(StandbyWatch(api, namespace, self._on_event, self._namespaces.is_lost))
         if not self._settings.namespaces:
             watches.append(OptionalWatch(api, kind_path(CLUSTER_BACKUP_BANK, None), self._on_event))
-            watches.append(OptionalWatch(api, NAMESPACES_PATH, self._cluster_banks.wake_all))
+            watches.append(OptionalWatch(api, NAMESPACES_PATH, self._cluster_banks.on_namespace))
         return watches
 
     def _shut_down(self) -> None:
@@ -361,7 +362,12 @@ class Operator:
         self._populator.see(raw)
         for key, peer in self._context.claim_restores.of_claim(pvc.namespace, pvc.name).items():
             if not peer.is_final:
+                self._resting_restores.forget(key)
                 self._queue.wake(key, SET_WAKE_SECONDS)  # the application may be down until the restore continues
+
+    def _on_pvc_watch_broken(self) -> None:
+        for key in self._resting_restores.end_unwatched():
+            self._queue.wake(key)
 
     def _on_listed(self, raw: Raw) -> None:
         self._event_order.deliver(raw, self._observe)
@@ -399,6 +405,7 @@ class Operator:
         return LARGE_POLICY_WAKE_SECONDS if len(volumes) > LARGE_POLICY_VOLUMES else POLICY_WAKE_SECONDS
 
     def _wake_dependent(self, key: Key) -> None:
+        self._resting_restores.forget(key)
         self._recent_reads.expire(key)
         self._queue.wake(key)
 
@@ -448,10 +455,11 @@ class Operator:
 
     def _on_deleted(self, key: Key) -> None:
         is_run = key.kind in (VOLUME_BACKUP, VOLUME_RESTORE)
-        if is_run and not self._context.inventory.is_finished(key):
-            self._look_for_orphans()
+        may_have_orphans = is_run and not self._context.inventory.is_finished(key)
         for dependent in self._context.inventory.forget(key):
             self._wake_dependent(dependent)
+        if may_have_orphans:
+            self._look_for_orphans()  # only now, because the search skips the runs in the inventory
         for observer in self._observers:
             observer.forget(key)
         if self._context.devices.are_enabled and is_run:

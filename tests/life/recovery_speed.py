@@ -11,7 +11,7 @@ from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path
 from tests.life import cluster_restore
-from tests.life.clock import DAY, MINUTE
+from tests.life.clock import DAY, HOUR, MINUTE
 from tests.life.cluster_restore import DATA, RESTORE
 from tests.life.shared_cluster import SECRETS, SPEC
 from tests.life.two_sites import CinderApi
@@ -107,6 +107,59 @@ def requests_are_shared_and_end_with_the_reservation(site):
     assert site.ticks[RESTORE] == 2 * len(DATA), site.ticks
     site.sync()
     assert {each["status"]["phase"] for each in site.all(RESTORE)} == {"Completed"}
+
+
+def _reserve_all(site):
+    site.fail_over()
+    site.restore("--yes", "--wait")
+    site.run(5)
+
+
+def _phases(site):
+    return {each["status"]["phase"] for each in site.all(RESTORE)}
+
+
+def reserved_restores_and_their_banks_rest(site):
+    _reserve_all(site)
+    paths = []
+    get = site.kube.get
+    site.kube.get = lambda path: paths.append(path) or get(path)
+    site.run(10 * MINUTE)
+    reads = Counter(path.split("/")[-2] for path in paths)
+    assert reads["volumerestores"] == reads["persistentvolumes"] == 2 * len(DATA), reads
+    assert not reads["persistentvolumeclaims"], reads
+    assert not any("maintenance" in each["status"] for each in site.all("BackupBank"))
+    site.run(HOUR)
+    assert all(each["status"]["maintenance"]["complete"] for each in site.all("BackupBank"))
+
+
+def reserved_restores_poll_again_when_the_watch_breaks(site):
+    _reserve_all(site)
+    connection = site.watches.connections["persistentvolumeclaims"]
+    site.may_watch_claims = False
+    connection.has_listed = False
+    connection.work()
+    site.run(5)
+    site.sync()
+    assert _phases(site) == {"Completed"}
+
+
+def a_reserved_restore_completes_although_the_watch_is_silent(site):
+    _reserve_all(site)
+    site.watches.connections["persistentvolumeclaims"].interrupt(HOUR, expires=False)
+    site.sync()
+    assert "Completed" not in _phases(site)
+    site.run(5 * MINUTE)
+    assert _phases(site) == {"Completed"}
+
+
+def a_recovered_namespace_gets_its_bank_although_lists_are_slow(site):
+    site.fail_over()
+    site.run(5)
+    site.operator._cluster_banks._wake_seconds = MINUTE
+    site.add_namespace("shop")
+    site.run(5)
+    assert "shop" in {each["metadata"]["namespace"] for each in site.all("BackupBank")}
 
 
 def the_sync_waits_for_a_deleted_persistent_volume(site):

@@ -192,6 +192,12 @@ class ResourceInventory:
             summary = self._objects.get(key)
             return summary is not None and summary.finished
 
+    def is_at_work(self, key: Key) -> bool:
+        """Return True if the object was last seen unfinished, and nobody had deleted it."""
+        with self._lock:
+            summary = self._objects.get(key)
+            return summary is not None and not (summary.finished or summary.deleting)
+
     def keys(self) -> frozenset[Key]:
         with self._lock:
             return frozenset(self._objects)

@@ -7,7 +7,15 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 
 from cinderbank.errors import CinderbankError, Unavailable
-from cinderbank.facts import ChunkPresence, Condition, JobRunning, TransferProgress, TransferSucceeded, size_gib
+from cinderbank.facts import (
+    ChunkPresence,
+    Condition,
+    JobRunning,
+    SelectedBackup,
+    TransferProgress,
+    TransferSucceeded,
+    size_gib,
+)
 from cinderbank.restore.compat.flattening import with_snapshots
 from cinderbank.restore.delta import with_delta_candidates
 from cinderbank.restore.delta_snapshot import with_delta_snapshots
@@ -189,7 +197,10 @@ def _read_unless_reverting(
 
 
 def _observe_plan(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
-    seen = _with_pvc_plan(with_pvc(_observe_backup(seen, context), context), context)
+    seen = _observe_backup(seen, context)
+    if isinstance(seen.selected, SelectedBackup):
+        return seen  # the choice is recorded first, whatever the PVC is
+    seen = _with_pvc_plan(with_pvc(seen, context), context)
     seen = with_delta_candidates(seen, context)
     if seen.found is None or seen.survey is None or seen.survey.chunks is not _UNCHECKED:
         return seen

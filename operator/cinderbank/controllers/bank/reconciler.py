@@ -38,6 +38,9 @@ ROLLED_BACK_DAYS = 7
 """How long the condition RolledBack stays. A validation after the next backup finds no trace of the rollback."""
 GC_RETRY_DELAY = timedelta(hours=1)
 """Delay after a garbage collection that failed or was incomplete, unless the interval is shorter."""
+RECOVERY_GC_DELAY = timedelta(hours=1)
+"""Delay of the first garbage collection while a namespace's bank has only backups of other sites. Otherwise the recovery
+of a cluster would begin with a Job for each namespace, which competes with the restores and finds nothing to free."""
 POLL_SECONDS = 60.0
 """The end of a job triggers a reconciliation at once; polling is the fallback."""
 NEXT_STEP_SECONDS = 1.0
@@ -281,11 +284,24 @@ def _check_interval(spec: BackupBankSpec) -> timedelta:
 def _seconds_to_gc(spec: BackupBankSpec, status: BackupBankStatus, now: datetime) -> float:
     before = status.maintenance
     if before is None or before.last_run_time is None:
-        return 0.0
+        return _seconds_to_first_gc(spec, status, now)
     interval = parse_duration(spec.maintenance.interval, "spec.maintenance.interval")
     if before.refused_reason is not None or not before.complete:
         interval = min(interval, GC_RETRY_DELAY)
     return seconds_until(before.last_run_time + interval, now, interval)
+
+
+def _seconds_to_first_gc(spec: BackupBankSpec, status: BackupBankStatus, now: datetime) -> float:
+    ready = find_condition(status.conditions, "Ready")
+    if ready is None or not spec.cluster_bank or not _has_only_other_sites(status):
+        return 0.0
+    return seconds_until(ready.last_transition_time + RECOVERY_GC_DELAY, now, RECOVERY_GC_DELAY)
+
+
+def _has_only_other_sites(status: BackupBankStatus) -> bool:
+    if status.counts is None or status.site_counts is None:
+        return False
+    return status.counts.backups > 0 and status.site_counts.backups == 0
 
 
 def maintain_bank(context: Context, key: Key, raw: Raw, spec: BackupBankSpec, status: BackupBankStatus) -> float | None:

@@ -76,6 +76,8 @@ class ClusterBankReconciler:
         self._failing: set[Key] = set()
         self._selected: dict[Key, set[str]] = {}
         """The namespaces that each ClusterBackupBank selected at its last reconciliation."""
+        self._absent: dict[Key, set[str]] = {}
+        """The namespaces that had a bank in the bucket then, but did not exist."""
         self._versions: dict[Key, object] = {}
         """What matters of each BackupBank and policy. Most of their status changes trigger no reconciliation."""
         self._wake_seconds = WAKE_SECONDS
@@ -106,6 +108,13 @@ class ClusterBankReconciler:
         for key in [*self._parents]:
             self._wake(key, self._wake_seconds)
 
+    def on_namespace(self, is_deleted: bool, raw: Raw) -> None:
+        """Queue all ClusterBackupBanks. A new namespace whose bank is in the bucket does not wait for `MAX_BUSY_SHARE`:
+        a recovery has created it, and makes the lists slow with its own load."""
+        for key in [*self._parents]:
+            is_recovered = raw["metadata"]["name"] in self._absent.get(key, ())
+            self._wake(key, WAKE_SECONDS if is_recovered else self._wake_seconds)
+
     def see(self, key: Key, raw: Raw) -> None:
         if self._parents and key.kind in (BACKUP_BANK, VOLUME_BACKUP_POLICY):
             found = AnyKind(raw)
@@ -118,6 +127,7 @@ class ClusterBankReconciler:
     def forget(self, key: Key) -> None:
         self._parents.pop(key, None)
         self._selected.pop(key, None)
+        self._absent.pop(key, None)
         self._failing.discard(key)
         if self._versions.pop(key, None):
             self.wake_all()
@@ -175,6 +185,7 @@ class ClusterBankReconciler:
         stored, store_error = self._list_stored_banks(spec)
         accepted = accepted_condition(raw, store_error)
         namespaces = self._read_namespaces(spec, stored)
+        self._absent[key] = set(stored) - namespaces.keys()
 
         # A new BackupBank is refused until the stored status has the condition Accepted. So the first reconciliation
         # only stores that condition, and the next one creates the children.

@@ -160,16 +160,21 @@ class PolicyReconciler:
             state = replace(state, bank_refusal=Forbidden(message, reason="BankReadOnly"))
         try:
             state = replace(state, spec=with_members(self._context, key, spec))
-            volumes, selection = self._selector.select(state)
-            # without volumes no run would begin, so nothing else would refresh the PVCs
-            if not selection.volumes and self._selector.pvcs_changed(state, selection):
-                volumes, selection = self._selector.select(state)
+            volumes, selection = self._select(state)
             coverage = check_coverage(self._context, self.objects, state, volumes, selection)
         except CinderbankError as error:
             return self._report_blocked(state, error, human=error.reason == NOT_ALLOWED)
         if state.suspended_site:
             return self._report_suspended(state, rules, volumes, selection, coverage)
         return self._run_policy(state, rules, delay, volumes, selection, coverage)
+
+    def _select(self, state: ValidPolicy) -> tuple[Sequence[VolumeFacts], Selection]:
+        """An empty selection rests on a fresh list of PVCs: no run would begin, so nothing else would refresh it."""
+        was_empty = not self._context.inventory.selection_of(state.key)
+        volumes, selection = self._selector.select(state, is_fresh=was_empty)
+        if not (was_empty or selection.volumes) and self._selector.pvcs_changed(state, selection):
+            return self._selector.select(state)
+        return volumes, selection
 
     def _report_suspended(
         self,

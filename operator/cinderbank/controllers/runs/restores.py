@@ -16,17 +16,21 @@ from cinderbank.bank.layout import is_backup_id, is_site, is_uuid
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.cluster_access import unrestricted
 from cinderbank.controllers.runs.recent_reads import RecentReads
-from cinderbank.controllers.runs.reconciler import RunReconciler
+from cinderbank.controllers.runs.reconciler import RunReconciler, identity_of
+from cinderbank.controllers.runs.resting_restores import RestingRestores
 from cinderbank.controllers.runs.shared_readings import SharedReadings
 from cinderbank.controllers.runs.standbys import KubeStandbys
 from cinderbank.errors import InvalidSpec, SourceGone, Unavailable
 from cinderbank.facts import BackupId, NamedBackup, VolumeId
 from cinderbank.kube.objects import RECOVERY_POINT, VOLUME_BACKUP, VOLUME_RESTORE, Key, Raw
 from cinderbank.kube.paths import object_path
+from cinderbank.restore.pvc.rollback import MAX_PVC_POLL_SECONDS, WAITING_FOR_PVC
 from cinderbank.restore.pvc_state import UndoSource
 from cinderbank.restore.reconcile import RESTORE
 from cinderbank.restore.steps import OnDelete, RestoreContext, RestoreMemory, RestoreRequest, RollbackContext
-from cinderbank.runs.state import Memory, Phase
+from cinderbank.runs import intents
+from cinderbank.runs.reconcile import ReconcileResult, RunKind
+from cinderbank.runs.state import Memory, Phase, Record, required
 from cinderbank.runs.steps import ReconcileContext, Records
 
 log = logging.getLogger(__name__)
@@ -45,6 +49,7 @@ class RestoreReconciler(RunReconciler):
     ) -> None:
         super().__init__(context, recent)
         self._are_pvcs_watched = are_pvcs_watched
+        self.resting = RestingRestores(context.api, are_pvcs_watched)
         self._readings = SharedReadings(context.clock)
         self._seen_at: dict[str, dict[str, datetime]] = {}
 
@@ -53,17 +58,30 @@ class RestoreReconciler(RunReconciler):
         super().see(key, raw)
 
     def forget(self, key: Key) -> None:
+        self.resting.forget(key)
         self._readings.forget(key.uid)
         self._seen_at.pop(key.uid, None)
         super().forget(key)
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
+        if VolumeRestore(raw).status.swap is not None and self.resting.still_rests(key, identity_of(raw)):
+            return MAX_PVC_POLL_SECONDS
+        self.resting.begin_reconciliation(key)
         if has_ranges_as_objects(raw):
             lost = LostRangesStatus.read(raw["status"]["lost"], "status.lost").dump()
             patch = {"metadata": {"resourceVersion": raw["metadata"]["resourceVersion"]}, "status": {"lost": lost}}
             raw = self._context.api.merge_patch(f"{object_path(key.kind, key.namespace, key.name)}/status", patch)
         self._context.claim_restores.see(key, raw)  # the watch may not have brought its last status yet
         return super().reconcile(key, raw)
+
+    def _take_step(
+        self, key: Key, kind: RunKind[Any], record: Record, run_context: ReconcileContext, bank_name: str
+    ) -> ReconcileResult:
+        result = super()._take_step(key, kind, record, run_context, bank_name)
+        may_rest = cast(RestoreContext, run_context).are_pvcs_watched and _only_waits_for_pvc(result)
+        if may_rest and not self.resting.rest(key, record.identity, required(result.memory.claim)):
+            return replace(result, requeue_after_seconds=0.0)
+        return result
 
     def _open_context(
         self, key: Key, raw: Raw, spec: Any, bank_name: str, records: Records, memory: Memory
@@ -132,6 +150,13 @@ class RestoreReconciler(RunReconciler):
             log.warning("the namespace or the CRD is being deleted: the restored volume is kept")
             return replace(request, on_delete=OnDelete.DETACH)
         return request
+
+
+def _only_waits_for_pvc(result: ReconcileResult) -> bool:
+    memory = result.memory
+    if memory.failures or intents.has_delta_snapshot(memory) or result.requeue_after_seconds != MAX_PVC_POLL_SECONDS:
+        return False
+    return any(each.reason == WAITING_FOR_PVC for each in result.report.conditions)
 
 
 def source_from_backup(raw: Mapping[str, Any], where: str) -> NamedBackup:

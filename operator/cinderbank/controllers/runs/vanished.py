@@ -45,6 +45,8 @@ class VanishedRuns:
             self._ledger.delete(entry)
             return
         key = _key_of(entry["data"], entry["metadata"]["labels"][RUN_LABEL])
+        if self._context.inventory.is_at_work(key):
+            return  # if that is out of date, the news of its deletion causes another search
         raw = find_object(self._context.api, key)  # no cache: only the API server proves that it is gone
         if raw is None or is_abandoned(raw):
             self._context.left.keep_vanished(key.uid, entry["data"])

@@ -44,6 +44,7 @@ from cinderbank.runs.pvc.interface import (
     RollbackChecks,
     allowed_file_system,
     has_volume,
+    is_bound,
     is_object_name,
     volume_mode_of,
 )
@@ -66,6 +67,10 @@ OLD_STORAGE_CLASS = "volume.beta.kubernetes.io/storage-class"
 
 _MAX_CACHED_PVCS = 50_000
 _LABEL_VALUE = re.compile("[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?")
+
+
+class _NotBoundError(Exception):
+    """The PersistentVolume is missing or names another PVC. That is not cached: its repair need not change the PVC."""
 
 
 class VolumeHandles(Cache[tuple[str, str], str]):
@@ -147,11 +152,16 @@ class KubePvcs:
     def _handle_of(self, pvc: PvcFacts) -> str:
         if pvc.phase != "Bound" or not pvc.volume_name:
             return ""
-        return self._handles.get((pvc.uid, pvc.version), partial(self._read_volume_handle, pvc))
+        try:
+            return self._handles.get((pvc.uid, pvc.version), partial(self._read_volume_handle, pvc))
+        except _NotBoundError:
+            return ""
 
     def _read_volume_handle(self, pvc: PvcFacts) -> str:
         found = self.find_persistent_volume(pvc.volume_name)
-        return found.volume_handle if found is not None and has_volume(pvc, found, found.volume_handle) else ""
+        if found is None or not is_bound(pvc, found):
+            raise _NotBoundError
+        return found.volume_handle if has_volume(pvc, found, found.volume_handle) else ""  # else another driver's
 
     def has_nodes_in(self, zone: str) -> bool:
         if not _LABEL_VALUE.fullmatch(zone):

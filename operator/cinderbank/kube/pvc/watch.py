@@ -28,12 +28,20 @@ watching is known to be permitted."""
 
 
 class PvcWatch(ListWatch):
-    """Watches the PVCs of one namespace ("" for all). `on_event` gets (is_gone, PVC), and may miss a deletion."""
+    """Watches the PVCs of one namespace ("" for all). `on_event` gets (is_gone, PVC), and may miss a deletion.
+    `on_broken` is called after each failure, when `is_current` is already False."""
 
-    def __init__(self, api: KubeApi, namespace: str, on_event: Callable[[bool, Raw], None]) -> None:
+    def __init__(
+        self,
+        api: KubeApi,
+        namespace: str,
+        on_event: Callable[[bool, Raw], None],
+        on_broken: Callable[[], None] = lambda: None,
+    ) -> None:
         path = pvc_path(namespace) if namespace else "/api/v1/persistentvolumeclaims"
         super().__init__(api, path, WATCH_SECONDS, OLDEST_VERSION)
         self._on_event = on_event
+        self._on_broken = on_broken
         self._watching_since: float | None = None
         """When the first watch after the last error began."""
 
@@ -65,6 +73,8 @@ class PvcWatch(ListWatch):
     def _on_end(self, error: Exception | None) -> float:
         if error is not None:
             self._watching_since = None
+            if not isinstance(error, SourceGone):  # after that, a new list follows at once and misses nothing
+                self._on_broken()
         match error:
             case None | SourceGone():
                 return RESTART_SECONDS
@@ -82,8 +92,14 @@ class PvcWatch(ListWatch):
 class PvcWatches:
     """Runs a `PvcWatch` for each of `namespaces`, or one for the cluster, in threads that end with the process."""
 
-    def __init__(self, api: KubeApi, namespaces: Sequence[str], on_event: Callable[[bool, Raw], None]) -> None:
-        self._watches = {each: PvcWatch(api, each, on_event) for each in namespaces or ("",)}
+    def __init__(
+        self,
+        api: KubeApi,
+        namespaces: Sequence[str],
+        on_event: Callable[[bool, Raw], None],
+        on_broken: Callable[[], None] = lambda: None,
+    ) -> None:
+        self._watches = {each: PvcWatch(api, each, on_event, on_broken) for each in namespaces or ("",)}
 
     def __iter__(self) -> Iterator[PvcWatch]:
         return iter(self._watches.values())

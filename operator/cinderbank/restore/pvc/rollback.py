@@ -67,6 +67,7 @@ from cinderbank.restore.pvc.rollback_steps import (
 )
 from cinderbank.restore.pvc_state import ROLLBACK_BLOCKED, PvcMode, RollbackDecision, RollbackStage, RollbackState
 from cinderbank.restore.steps import RestoreObserved
+from cinderbank.runs import intents
 from cinderbank.runs.pvc.interface import NewPvc, PvcFacts, is_bound
 from cinderbank.runs.rules import UNUSABLE_VOLUME, first_usable
 from cinderbank.runs.state import Phase, RunOutcome, required
@@ -75,6 +76,7 @@ from cinderbank.runs.steps import BackOff, Conclude, Step, Wait
 MAX_PVC_POLL_SECONDS = 300.0
 """Thousands of restores may wait for a GitOps sync. The watch of PVCs wakes them earlier. PersistentVolumes are not
 watched, so a client reads them itself before it relies on a reservation."""
+WAITING_FOR_PVC = "WaitingForClaim"
 CHECK_SECONDS = 5.0
 
 
@@ -98,13 +100,13 @@ def _wait_for_pvc(o: RestoreObserved, rollback: RollbackState) -> Step | None:
     _require_reserved(o)
     name = required(o.memory.claim).name
     seconds = _pvc_poll_seconds(o, rollback)
-    waiting = Wait(seconds, "WaitingForClaim", f'the volume is reserved; a PVC named "{name}" will get it')
+    waiting = Wait(seconds, WAITING_FOR_PVC, f'the volume is reserved; a PVC named "{name}" will get it')
     problem = _binding_error(o)
     return release_transfer_resources(o) or (BackOff(problem) if problem else waiting)
 
 
 def _pvc_poll_seconds(o: RestoreObserved, rollback: RollbackState) -> float:
-    has_work_left = o.claim is not None or o.memory.failures or o.delta_snapshots
+    has_work_left = o.claim is not None or o.memory.failures or intents.has_delta_snapshot(o.memory)
     if o.are_pvcs_watched and not has_work_left:
         return MAX_PVC_POLL_SECONDS
     return min(max((o.now - rollback.at).total_seconds() / 20, 0.5), MAX_PVC_POLL_SECONDS)

@@ -130,6 +130,33 @@ def test_the_driver_is_never_told_to_mount_what_is_no_volume(fs_type: str) -> No
     assert csi == {"driver": CSI_DRIVER, "volumeHandle": "vol-1"}
 
 
+class OneBoundPvc:
+    def __init__(self):
+        self.reads = 0
+        self.volume = persistent_volume_body(new_volume(), "shop")
+        self.volume["metadata"]["uid"] = "pv-1"
+        self.pvc = pvc_body(NewPvc(WANTED, 3, "uid-1")) | {"status": {"phase": "Bound"}}
+        self.pvc["metadata"] |= {"namespace": "shop", "uid": "pvc-1", "resourceVersion": "1"}
+
+    def list_all(self, path):
+        return [self.pvc]
+
+    def get(self, path):
+        self.reads += 1
+        return self.volume
+
+
+@pytest.mark.parametrize(("driver", "expected"), [(CSI_DRIVER, ["vol-1"]), ("nfs.csi.k8s.io", [])])
+def test_a_persistent_volume_is_read_until_it_refers_back_to_its_pvc(driver, expected):
+    api = OneBoundPvc()
+    api.volume["spec"]["csi"]["driver"] = driver
+    pvcs = KubePvcs(api, "shop", refusal=None)
+    assert not pvcs.bound_volumes()
+    api.volume["spec"]["claimRef"]["uid"] = "pvc-1"
+    assert list(pvcs.bound_volumes()) == list(pvcs.bound_volumes()) == expected
+    assert api.reads == 2
+
+
 class RefusingApi(KubeApi):
     def __init__(self) -> None:
         """No client."""

@@ -86,6 +86,17 @@ def test_without_the_right_nothing_is_listed_until_it_is_given(caplog, error, lo
     assert watch.is_current and "list" in server.requests
 
 
+def test_a_failure_is_reported_when_the_watch_no_longer_counts_as_current():
+    server = Server()
+    reports = []
+    watch = PvcWatch(server, "", lambda *_: None, lambda: reports.append(watch.is_current))
+    watch.follow()  # its version has expired, which is no failure
+    watch.follow()
+    server.error = Unavailable("no answer")
+    watch.follow()
+    assert reports == [False]
+
+
 def test_a_new_cluster_without_events_is_watched(monkeypatch):
     server = Server(count=0)
     server.watch = lambda path, version, seconds: iter(())
