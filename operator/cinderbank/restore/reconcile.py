@@ -37,6 +37,7 @@ from cinderbank.restore.pvc.rollback_binding import was_volume_bound
 from cinderbank.restore.pvc.rollback_checks import with_rollback_checks
 from cinderbank.restore.pvc.rollback_revert import MIN_FAILURES_TO_REVERT, should_revert
 from cinderbank.restore.pvc.rollback_set import with_peers
+from cinderbank.restore.pvc.rollback_steps import Advance
 from cinderbank.restore.pvc.without_backup import observe_empty, observe_undo, with_absence_check, with_retained_volume
 from cinderbank.restore.pvc_state import PvcMode, RollbackStage
 from cinderbank.restore.quota import with_quota_for, with_quota_to_begin
@@ -46,6 +47,7 @@ from cinderbank.restore.standby.plan import has_backup
 from cinderbank.restore.standby.rules import is_waiting, may_need_no_job
 from cinderbank.restore.steps import (
     CreateImage,
+    EndDryRun,
     OnDelete,
     PinBackup,
     ProveImage,
@@ -69,7 +71,7 @@ from cinderbank.runs.reconcile import RunKind
 from cinderbank.runs.retry import PERMANENT_FAILURES, fetch_messages
 from cinderbank.runs.rules import existing_images
 from cinderbank.runs.state import Phase, TempResource, required
-from cinderbank.runs.steps import Conclude, ReconcileContext, Step, is_bookkeeping
+from cinderbank.runs.steps import ReconcileContext, Step, is_bookkeeping
 from cinderbank.runs.transport.device import device_temporaries, with_device
 from cinderbank.runs.transport.glance import failed_uploads, may_have_image
 
@@ -350,11 +352,11 @@ def _verified_condition(memory: RestoreMemory) -> Condition:
 def _is_harmless(step: Step) -> bool:
     """Return True if the step may be decided on a spec and clients that are some seconds old. It only writes the
     status, which fails if the object has changed, or at worst creates an empty image in vain."""
-    if isinstance(step, Conclude):
-        return step.outcome.reason == "DryRun"
+    if type(step) is Advance:
+        return step.swap.stage is RollbackStage.RESERVED  # a later stage lets the others of its set delete their PVCs
     if isinstance(step, PinBackup):
         return step.standby is None  # otherwise the status asks a standby for its volume
-    return is_bookkeeping(step) or type(step) in (CreateImage, ProveImage, ProveVolume)
+    return is_bookkeeping(step) or type(step) in (CreateImage, ProveImage, ProveVolume, EndDryRun)
 
 
 RESTORE = RunKind(

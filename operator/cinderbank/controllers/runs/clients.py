@@ -23,7 +23,9 @@ from cinderbank.kube.client import find_object
 from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import VOLUME_BACKUP, Key, Raw
 from cinderbank.ports.bank import Bank
+from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.restore.standby_state import UNAVAILABLE, StandbyMode
+from cinderbank.restore.steps import RestoreMemory
 from cinderbank.runs import intents
 from cinderbank.runs.state import Memory
 
@@ -111,6 +113,8 @@ class RunClients:
                 return False
             if key.kind == VOLUME_BACKUP and is_committed(memory):
                 return True  # it deletes its temporary resources whatever has become of its BackupBank and its Secrets
+            if _is_releasing(spec, memory):
+                return True  # likewise
             self._open_again(key, raw, spec, bank_name, memory)
         except CinderbankError:
             return False  # the next reconciliation reports it
@@ -132,6 +136,14 @@ class RunClients:
             if not _is_ending(raw, spec, memory) or key.uid not in self._opened_nodes:
                 raise
         return self._opened_nodes[key.uid]
+
+
+def _is_releasing(spec: Any, memory: Memory) -> bool:
+    """Return True for a restore that has reserved its volume, and now gives up its Job, its image and its pin."""
+    if not isinstance(memory, RestoreMemory) or memory.swap is None or memory.outcome is not None:
+        return False
+    pvc = spec.target.persistent_volume_claim
+    return pvc is not None and pvc.mode is PvcMode.RESERVE and not intents.is_done(memory, intents.UNPIN)
 
 
 def _is_ending(raw: Raw, spec: Any, memory: Memory) -> bool:

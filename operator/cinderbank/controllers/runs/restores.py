@@ -78,7 +78,7 @@ class RestoreReconciler(RunReconciler):
         self, key: Key, kind: RunKind[Any], record: Record, run_context: ReconcileContext, bank_name: str
     ) -> ReconcileResult:
         result = super()._take_step(key, kind, record, run_context, bank_name)
-        may_rest = cast(RestoreContext, run_context).are_pvcs_watched and _only_waits_for_pvc(result)
+        may_rest = _only_waits_for_pvc(result) and cast(RestoreContext, run_context).are_pvcs_watched
         if may_rest and not self.resting.rest(key, record.identity, required(result.memory.claim)):
             return replace(result, requeue_after_seconds=0.0)
         return result
