@@ -84,14 +84,16 @@ class FakeCinder:
         snapshot = self.cloud.snapshots.get(snapshot_id)
         return None if snapshot is None else snapshot.facts()
 
-    def snapshots_tagged(self, key: str, value: str) -> Sequence[SnapshotFacts]:
+    def snapshots_tagged(self, key: str, value: str, *, volume_id: VolumeId | None = None) -> Sequence[SnapshotFacts]:
         self._faults.read("snapshots_tagged")
         self.cloud.settle()
         now = self.cloud.clock.now()
         return [
             snapshot.facts()
             for snapshot in self.cloud.snapshots.values()
-            if snapshot.metadata.get(key) == value and snapshot.visible_at <= now
+            if snapshot.metadata.get(key) == value
+            and snapshot.visible_at <= now
+            and volume_id in (None, snapshot.volume_id)
         ]
 
     def snapshots_named(self, name: str) -> Sequence[SnapshotFacts]:

@@ -55,12 +55,13 @@ class SmallCloud(Cloud):
         return Answer(body=things[name] if kind == "images" else {kind[:-1]: things[name]})
 
     def _found(self, kind: str, query: Mapping[str, str]) -> list[dict[str, Any]]:
-        """By name or by metadata, as both services filter."""
+        """By name, metadata or volume, as both services filter."""
         wanted = ast.literal_eval(query.get("metadata", "{}")).items()
+        equal = {field: query[field] for field in ("name", "volume_id") if field in query}.items()
         return [
             each
             for each in [*self.things.get(kind, {}).values()]
-            if query.get("name", each["name"]) == each["name"] and wanted <= each["metadata"].items()
+            if equal <= each.items() and wanted <= each["metadata"].items()
         ]
 
     def _add(self, kind: str, body: Mapping[str, Any]) -> dict[str, Any]:

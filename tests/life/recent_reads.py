@@ -1,9 +1,12 @@
 """Scenes about what a backup reads again: little while nothing changes, and all that matters while no watch works."""
 
+import itertools
 from collections import Counter
 
 from cinderbank.controllers.runs.recent_reads import MAX_AGE_SECONDS
+from cinderbank.errors import Unavailable
 from cinderbank.kube.paths import object_path
+from tests.fakes.faults import Crash
 from tests.life.clock import HOUR, MINUTE
 from tests.life.cluster import plural_of
 from tests.life.shared_cluster import SECRETS, SharedCluster
@@ -105,7 +108,45 @@ def a_backup_needs_few_requests(site):
     assert total.pop("S3") <= 55
     assert total["get backupbanks"] <= 5 and total["get volumebackups"] <= 6, total
     assert not total["list persistentvolumeclaims"]
-    assert total.total() <= 65, total  # tests/unit/kube/test_jobs.py counts those for the Job
+    assert total.total() <= 57, total  # tests/unit/kube/test_jobs.py counts those for the Job
+
+
+def a_restart_after_any_reconciliation_loses_nothing(site):
+    """Each backup has one restart, a reconciliation later than that of the one before."""
+    for number in itertools.count(1):
+        name = f"restart-{number}"
+        site.create(BACKUP, "team", name, {"source": {"volumeID": site.volume("team", "data").id}})
+        was_restarted = _run_with_restart(site, number)
+        status = site.get(BACKUP, "team", name)["status"]
+        assert (status["phase"], status["transferAttempt"]) == ("Completed", 1)
+        assert not status.get("intents") and _count_commits(site) == number + 1
+        assert len(site.cloud.volumes) == 1 and not site.cloud.snapshots and not site.cloud.images
+        if not was_restarted:
+            break
+    assert number > 12
+
+
+def _run_with_restart(site, number):
+    reconciled = []
+
+    def on_tick(key):
+        if key.kind == BACKUP:
+            reconciled.append(key)
+            if len(reconciled) == number:
+                raise Crash
+
+    site.on_tick = on_tick
+    site.run(MINUTE)
+    return len(reconciled) >= number
+
+
+def a_wait_for_a_slot_is_no_attempt(site):
+    site.faults.fail_next("start_job", Unavailable("all slots are in use", reason="NoTransferSlot"), times=2)
+    _create_backup(site)
+    site.run(MINUTE)
+    status = _status(site)
+    assert status["lastError"]["reason"] == "NoTransferSlot"
+    assert (status["phase"], status["transferAttempt"]) == ("Completed", 1)
 
 
 def an_unreported_cancel_prevents_the_job(site):

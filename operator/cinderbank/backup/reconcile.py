@@ -12,7 +12,7 @@ from cinderbank.backup.freeze_hooks import holds_freeze, max_wait_seconds
 from cinderbank.backup.quota import reserve_initial_quota, reserve_step_quota
 from cinderbank.backup.root_disk import RootImage, with_root_disk, with_root_images
 from cinderbank.backup.rules import next_step, with_updated_memory
-from cinderbank.backup.set_rules import is_snapshotting, observe_set, set_conditions
+from cinderbank.backup.set_rules import MoveOn, is_snapshotting, observe_set, set_conditions
 from cinderbank.backup.source import describe_pvc, describe_source
 from cinderbank.backup.steps import (
     BackupMemory,
@@ -21,7 +21,9 @@ from cinderbank.backup.steps import (
     CreateSnapshot,
     CreateVolume,
     EncryptedVolumes,
+    OpenSession,
     PinSource,
+    Seal,
 )
 from cinderbank.backup.transport import ceph
 from cinderbank.backup.transport.registry import TRANSPORTS
@@ -53,7 +55,7 @@ from cinderbank.runs.reconcile import RunKind
 from cinderbank.runs.retry import fetch_messages
 from cinderbank.runs.rules import UNUSABLE_SNAPSHOT, existing_images, first_usable
 from cinderbank.runs.state import Memory, Phase, TempResource, required
-from cinderbank.runs.steps import Conclude, ReconcileContext, Step, is_bookkeeping
+from cinderbank.runs.steps import Conclude, ReconcileContext, Step, can_status_wait, is_bookkeeping, job_slot_error
 from cinderbank.runs.transport.device import device_temporaries, with_attach_check, with_device
 from cinderbank.runs.transport.glance import UploadToImage, failed_uploads, may_have_image
 
@@ -143,7 +145,7 @@ def _with_work(o: BackupObserved, context: ReconcileContext, backup_id: BackupId
     o = with_source_parent(o, context)
     o = with_updated_memory(replace(o, messages=fetch_messages(_suspect_resources(o), memory, context.cinder)))
     step = next_step(o)
-    if assumes_session and not is_harmless(step):
+    if assumes_session and not is_harmless(step) and job_slot_error(step, context) is None:
         o = _with_bank(o, context, backup_id, cleaning=False)
         o = with_updated_memory(with_source_parent(o, context))
         step = next_step(o)
@@ -155,7 +157,16 @@ def is_harmless(step: Step) -> bool:
     resource in vain. Subclasses do not count, because one of them also deletes."""
     if isinstance(step, Conclude):
         return step.outcome.phase is Phase.COMPLETED  # the commit record has just been read
-    return is_bookkeeping(step) or type(step) in (PinSource, CreateSnapshot, CreateVolume, UploadToImage)
+    return is_bookkeeping(step) or type(step) in (PinSource, MoveOn, CreateSnapshot, CreateVolume, UploadToImage)
+
+
+def _can_status_wait(step: Step, before: BackupMemory) -> bool:
+    if type(step) is MoveOn:
+        # A follower only copies what its leader has stored. The stages of a leader direct the others, and the hooks.
+        return step.state.leader not in ("", before.backup_id)
+    if type(step) in (OpenSession, CreateSnapshot, CreateVolume, UploadToImage, Seal):
+        return True  # the intent is stored, and leads to the result in the cloud or in the bank
+    return can_status_wait(step, before)
 
 
 def _has_unused_session(o: BackupObserved) -> bool:
@@ -382,4 +393,5 @@ BACKUP = RunKind(
     progress=backup_progress,
     longest_wait_seconds=max_wait_seconds,
     is_harmless=is_harmless,
+    can_status_wait=_can_status_wait,
 )

@@ -338,7 +338,10 @@ def _wait_for_leader(leader: SetMember) -> Wait:
         return Wait(
             10 * SET_POLL_SECONDS, WAITING_FOR_QUOTA, f"the set waits for quota; see VolumeBackup {leader.name}"
         )
-    return _set_wait(f"waiting for VolumeBackup {leader.name}, which leads the set{format_awaited_hook(leader.set)}")
+    message = f"waiting for VolumeBackup {leader.name}, which leads the set{format_awaited_hook(leader.set)}"
+    if leader.stage is SetStage.WAITING_FOR_RUN:  # the larger the run, the more members wait, and the longer
+        return _set_wait(message, 10 * SET_POLL_SECONDS)
+    return _set_wait(message)
 
 
 def _set_wait(message: str, seconds: float = SET_POLL_SECONDS) -> Wait:

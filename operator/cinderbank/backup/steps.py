@@ -290,7 +290,6 @@ class Seal(Effect):
     """Write the commit record. From then on the backup exists."""
 
     intent = intents.COMMIT
-    is_result_observed = True
     durable = True
     ends_when_gone = True
 

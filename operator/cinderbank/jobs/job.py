@@ -145,16 +145,21 @@ class Slots(Generic[K]):
 
     def take(self, key: K, access: JobAccess, running: RunningJobs) -> None:
         """Take a slot, or raise Unavailable (No...Slot) if the object must wait. It then stays in the queue."""
+        if refusal := self.ask(key, access, running):
+            raise refusal
+        self.leave(key)
+
+    def ask(self, key: K, access: JobAccess, running: RunningJobs) -> Unavailable | None:
+        """Queue the object, and return why it must wait. None if it could take a slot now."""
         self.waiting[key] = access
         jobs = [RunningJob(*each) for each in running]
         limit = self._reached_limit(key, jobs)
         if not limit and key in self._eligible_keys(jobs):
-            self.leave(key)
-            return
+            return None
         self._offered_at.pop(key, None)
         queue = [each for each in self.waiting if self._namespace_of(each) == self._namespace_of(key)]
         problem = f"{limit} are in use" if limit else "another object is ahead in the queue"
-        raise no_slot_error(self._kind, queue.index(key) + 1, problem)
+        return no_slot_error(self._kind, queue.index(key) + 1, problem)
 
     def leave(self, key: K) -> None:
         self._offered_at.pop(key, None)

@@ -183,6 +183,8 @@ class KubeJobs:
         self._lock = threading.Lock()
         self._tracked: dict[Key, _TrackedJob] = {}
         self._absent: RecentValues[Key, bool] = RecentValues(_MAX_ABSENT_JOBS, ABSENT_SECONDS, self._clock)
+        self._running: RunningJobs = ()
+        """The Jobs of the last list, and those started since. While an object waits, `_watch` keeps this current."""
         self._closed = threading.Event()
         threading.Thread(target=self._watch, name=f"{kind.name}-jobs", daemon=True).start()
 
@@ -346,6 +348,13 @@ class KubeJobs:
         newest = max(found, key=lambda each: str(each["metadata"].get("creationTimestamp")), default={})
         return _join_fields(newest, "reason", "note")
 
+    def ask_slot(self, key: Key, access: JobAccess) -> Unavailable | None:
+        """Queue the object and return why, if the last list shows that `start` would refuse it. Sends no request."""
+        with self._lock:
+            if not self._slots.waiting or key in self._tracked:
+                return None  # the list may be old, or count the object's own last Job
+            return self._slots.ask(key, access, self._running)
+
     def start(self, key: Key, access: JobAccess, request: Request) -> None:
         kind = self._kind
         self._absent.discard(key)
@@ -357,7 +366,8 @@ class KubeJobs:
         with self._lock, _as_unavailable():
             if self._closed.is_set():
                 raise Unavailable("the operator is shutting down; no new jobs are started")
-            self._slots.take(key, access, self._running_jobs(self._unfinished_jobs()))
+            self._running = self._running_jobs(self._unfinished_jobs())
+            self._slots.take(key, access, self._running)
             template = self._api.get(self._path("podtemplates", TEMPLATE))
             if template is None:
                 where = f"{self._namespace}/{TEMPLATE}"
@@ -372,6 +382,7 @@ class KubeJobs:
             if job_volume(request):
                 access = replace(access, cloud=None)
             job = self._api.create(self._path("jobs"), body)
+            self._running = [*self._running, self._slots.job_of(key, access)]
             file = Job(request=request, access=access)
             self._tracked[key] = _TrackedJob(
                 job["metadata"]["uid"], self._clock(), current_access=access, secrets={*file.secrets()}
@@ -408,7 +419,8 @@ class KubeJobs:
                     self._force_delete_pods(found)
                 if time.monotonic() > deadline:
                     raise Unavailable(f"the Pod of Job {self._job_name(key)} is still terminating", reason="PodEnding")
-                time.sleep(0.1)
+                if found is not job:  # a deletion in the background is complete at once
+                    time.sleep(0.1)
                 found = self._api.get(path)
         if found is None:
             self._absent.put(key, True)
@@ -505,7 +517,8 @@ class KubeJobs:
                 self._report_container_changes()
                 with self._lock:
                     jobs = self._unfinished_jobs()
-                    notified = self._slots.offer(self._running_jobs(jobs))
+                    self._running = self._running_jobs(jobs)
+                    notified = self._slots.offer(self._running)
             except CinderbankError as error:
                 log.debug("cannot list Jobs: %s", error.message)
                 continue

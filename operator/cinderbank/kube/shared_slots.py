@@ -23,6 +23,9 @@ class SharedSlots:
         self._waiters[key] = None
         return False
 
+    def is_waiting(self, key: Key) -> bool:
+        return key in self._waiters
+
     def hold(self, key: Key) -> None:
         self._waiters.pop(key, None)
         self._holders.add(key)

@@ -360,7 +360,8 @@ class RunQueue:
 
     def _wake_next(self, queue: list[_QueuedRun]) -> None:
         for each in queue[: self._slots + self._count_detaching(queue) + MAX_UPDATED_POSITIONS]:
-            if each.waits:
+            lacks_shared_slot = each.shared is not None and each.shared.is_waiting(each.key)
+            if each.waits and not lacks_shared_slot:  # `_release_shared` wakes the others
                 self._wake(each.key)
 
     def _count_detaching(self, queue: list[_QueuedRun]) -> int:

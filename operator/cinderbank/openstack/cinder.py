@@ -120,8 +120,9 @@ class OpenStackCinder:
         major, minor, *_ = endpoint.max_microversion
         return int(major), int(minor)
 
-    def snapshots_tagged(self, key: str, value: str) -> Sequence[SnapshotFacts]:
+    def snapshots_tagged(self, key: str, value: str, *, volume_id: VolumeId | None = None) -> Sequence[SnapshotFacts]:
         call = Call("list", f"snapshots with metadata {key}={value}")
+        filters = {"volume_id": volume_id} if volume_id else {}
 
         def list_by_tag(tag: dict[str, str]) -> list[tuple[str, SnapshotFacts]]:
             found = list_items(
@@ -129,7 +130,7 @@ class OpenStackCinder:
                 "/snapshots/detail",
                 call,
                 key="snapshots",
-                params={"metadata": str(tag)},
+                params={"metadata": str(tag), **filters},
                 microversion=SNAPSHOTS_MICROVERSION,
             )
             # Filtered page by page: only a single page is limited in memory.
@@ -139,6 +140,8 @@ class OpenStackCinder:
                 if tag.items() <= (metadata := _metadata(item, call)).items()
             ]
 
+        if volume_id:  # such a list is of no use to other callers
+            return oldest_first([each for _, each in list_by_tag({key: value}) if each.volume_id == volume_id])
         return oldest_first(_list_tagged(self._lists.snapshots, key, value, list_by_tag))
 
     def snapshots_named(self, name: str) -> Sequence[SnapshotFacts]:

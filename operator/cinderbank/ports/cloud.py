@@ -64,8 +64,8 @@ class Cinder(Protocol):
     def find_snapshot(self, snapshot_id: SnapshotId) -> SnapshotFacts | None:
         """Return the snapshot, or None if this project has no snapshot with that id (404)."""
 
-    def snapshots_tagged(self, key: str, value: str) -> Sequence[SnapshotFacts]:
-        """Return all snapshots with metadata {key: value}, oldest first."""
+    def snapshots_tagged(self, key: str, value: str, *, volume_id: VolumeId | None = None) -> Sequence[SnapshotFacts]:
+        """Return all snapshots with metadata {key: value}, oldest first. With `volume_id`, only those of that volume."""
 
     def snapshots_named(self, name: str) -> Sequence[SnapshotFacts]:
         """Return all snapshots with exactly this name."""

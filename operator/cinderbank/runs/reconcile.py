@@ -8,6 +8,7 @@ changes.
 
 The caller may reuse the object and the clients of the last reconciliation. Only a harmless step relies on them. Before
 any other step, and before an error of the observation is recorded, `ReconcileContext.confirm_reads` reads them again.
+The caller may also carry the result of some steps over to the next reconciliation, which then publishes both.
 """
 
 from __future__ import annotations
@@ -46,7 +47,9 @@ from cinderbank.runs.steps import (
     RemoveFinalizer,
     Step,
     Wait,
+    can_status_wait,
     is_bookkeeping,
+    job_slot_error,
 )
 from cinderbank.runs.wait_limits import (
     MAX_DELAY_SECONDS,
@@ -81,6 +84,8 @@ class RunKind(Generic[L]):
     """Not used. Callers of version 0.3.0 may pass it."""
     is_harmless: Callable[[Step], bool] = field(default=is_bookkeeping, kw_only=True)
     """Returns True for a step that does no damage if it was decided on facts that are some seconds old."""
+    can_status_wait: Callable[[Step, Any], bool] = field(default=can_status_wait, kw_only=True)
+    """See the default. Its arguments are the step and the state before it."""
 
 
 AFTER_EFFECT_SECONDS = 0.05
@@ -163,6 +168,8 @@ def _take_step(kind: RunKind[L], initial: L, context: OfflineContext) -> Reconci
         step = kind.next_step(observed)
         memory = step.begun(memory, now)
         is_first_intent = bool(memory.intents) and not initial.memory.intents  # it admits the run for good
+        if not is_first_intent and (refusal := job_slot_error(step, context)):
+            raise refusal
         if (is_first_intent or not kind.is_harmless(step)) and _is_outdated(context, is_locked=step.durable):
             return _outdated_result(kind, initial, context)
         if step.durable:
@@ -180,6 +187,9 @@ def _take_step(kind: RunKind[L], initial: L, context: OfflineContext) -> Reconci
         if step is not None and step.durable:
             is_known = not isinstance(error, OutcomeUnknown | BrokenInvariant)
             memory = intents.mark_ended(memory, step.intent, context.clock.now(), is_known=is_known)
+        if error.reason == NO_TRANSFER_SLOT:
+            # No job was started, so nothing has been written under the number of this attempt.
+            memory = replace(memory, transfer_attempt=initial.memory.transfer_attempt)
         seed = initial.identity.uid
         memory = with_error(memory, error, now=now, seed=seed, performing=observed is not None)
     return _publish(kind, initial, context, memory, observed, step, error)
@@ -271,7 +281,10 @@ def _publish(
         memory = Conclude(outcome).perform(o, context, memory)
     try:
         report = _build_report(kind, initial, memory, observed, waiting)
-        if not _is_object_gone(initial.identity, step, error) and not _can_status_wait(initial.memory, step, error):
+        carry_over = context.carry_over if isinstance(context, ReconcileContext) else None
+        if carry_over and step and error is None and _may_carry_over(kind, initial, memory, step):
+            carry_over(memory)
+        elif not _is_object_gone(initial.identity, step, error):
             context.records.publish(memory, report)
         _emit_events(kind, initial, context.records, memory)
     except CinderbankError as write_error:
@@ -312,10 +325,17 @@ def _emit_events(kind: RunKind[L], initial: L, records: Records, memory: Memory)
         records.event(error.reason, error.message, warning=error.reason != NO_TRANSFER_SLOT)
 
 
-def _can_status_wait(before: Memory, step: Step | None, error: CinderbankError | None) -> bool:
-    """Return True if the next reconciliation, which follows at once, writes all that this one has to say."""
-    is_going_well = error is None and not before.failures and before.delay is None and before.outcome is None
-    return is_going_well and step is not None and step.is_result_observed
+def _may_carry_over(kind: RunKind[L], initial: L, memory: Memory, step: Step) -> bool:
+    """Return True if the status after a successful step may be left to the next reconciliation, which follows at once."""
+    before = initial.memory
+    if initial.identity.deleting or before.is_final:
+        return False  # the next reconciliation may write nothing
+    if memory.outcome != before.outcome:
+        return False  # a clean-up deletes only after the outcome is stored
+    error = before.current_error
+    if error is not None and error.reason != NO_TRANSFER_SLOT:
+        return False  # users and the members of its set must see that it has recovered
+    return kind.can_status_wait(step, before)
 
 
 def _is_object_gone(identity: RunIdentity, step: Step | None, error: CinderbankError | None) -> bool:

@@ -102,6 +102,10 @@ class ReconcileContext(OfflineContext):
     confirm_reads: Callable[[bool], bool] = field(default=lambda is_locked: True, kw_only=True)
     """Reads again what this reconciliation has taken over from the last one, and returns True if nothing has changed.
     Its argument is True if a write with the optimistic lock follows, which confirms the object itself."""
+    carry_over: Callable[[Memory], None] | None = field(default=None, kw_only=True)
+    """Passes a state to the next reconciliation without writing it. It may get lost. None if each must be written."""
+    ask_job_slot: Callable[[], CinderbankError | None] = field(default=lambda: None, kw_only=True)
+    """Queues the run and returns why, if its job is known to get no slot now. Constant within a reconciliation."""
     is_bank_read_only: bool = field(default=False, kw_only=True)
     try_bank: Callable[[], None] = field(default=lambda: None, kw_only=True)
     """Raises if the bank would refuse a new backup. Needed when the snapshot is taken before the session opens."""
@@ -122,8 +126,6 @@ class Step(ABC):
     __slots__ = ()
     intent: ClassVar[str] = ""
     durable: ClassVar[bool] = False
-    is_result_observed: ClassVar[bool] = False
-    """True if the next reconciliation finds the whole result by itself, so that no status is written for it."""
 
     def begun(self, memory: M, now: datetime) -> M:
         """Return the persisted state with the intent of this step recorded."""
@@ -373,6 +375,21 @@ def is_bookkeeping(step: Step) -> bool:
     """Return True if the step changes at most its own object, which the optimistic lock protects. Subclasses do not
     count: those of Wait run hooks."""
     return type(step) in (Idle, Wait, BackOff, AddFinalizer, RemoveFinalizer, ChooseTransport, Finish)
+
+
+def can_status_wait(step: Step, before: Memory) -> bool:
+    """Return True if the result of the step may be written together with that of the next step, or with its intent.
+    Nobody else may depend on that result, and after a crash the run must find it again, or repeat the step."""
+    if type(step) in (DeleteImage, DeleteVolume, DeleteSnapshot):
+        return before.outcome is not None  # a clean-up deletes whatever it still finds
+    return type(step) in (AddFinalizer, ChooseTransport)
+
+
+def job_slot_error(step: Step, context: OfflineContext) -> CinderbankError | None:
+    """Return the error that the step would get for lack of a job slot, if that is known without a request."""
+    if step.intent == intents.TRANSFER and isinstance(context, ReconcileContext):
+        return context.ask_job_slot()
+    return None
 
 
 IMAGE_IN_USE = "ImageInUse"

@@ -124,6 +124,8 @@ class TestSnapshots:
         assert snapshot.volume_id == source.id
         assert snapshot.size_gib == source.size_gib
         assert [it.id for it in site.cinder.snapshots_tagged(TAG, site.run)] == [snapshot.id]
+        assert [it.id for it in site.cinder.snapshots_tagged(TAG, site.run, volume_id=source.id)] == [snapshot.id]
+        assert not site.cinder.snapshots_tagged(TAG, site.run, volume_id=VolumeId(nobody()))
 
     def test_it_is_found_by_its_id(self, site: Site, snapshot: SnapshotFacts) -> None:
         assert site.cinder.find_snapshot(snapshot.id) == snapshot

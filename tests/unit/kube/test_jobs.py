@@ -281,6 +281,24 @@ def test_a_free_slot_is_kept_for_the_object_that_was_notified(
     jobs.close()
 
 
+def test_a_queue_is_joined_without_a_request_and_left_when_notified(cluster, monkeypatch):
+    monkeypatch.setattr("cinderbank.kube.jobs.WATCH_SECONDS", 0.02)
+    woken = SimpleQueue()
+    second, third = (Key("VolumeBackup", "team", name, f"uid-of-{name}") for name in ("second", "third"))
+    with closing(KubeJobs(TRANSFER, cluster, "here", 1, woken.put)) as jobs:
+        jobs.start(KEY, ACCESS, REQUEST)
+        assert jobs.ask_slot(second, ACCESS) is None  # without a queue, only `start` knows
+        with pytest.raises(Unavailable, match="position 1"):
+            jobs.start(second, ACCESS, REQUEST)
+        assert "position 2" in jobs.ask_slot(third, ACCESS).message
+        jobs.forget(second)
+        jobs.forget(KEY)
+        while woken.get(timeout=120) != third:
+            pass
+        assert jobs.ask_slot(third, ACCESS) is None
+        jobs.start(third, ACCESS, REQUEST)
+
+
 def test_an_absent_job_is_read_only_before_its_start(cluster, jobs):
     cluster.get = Mock(wraps=cluster.get)
     own = jobs.of(KEY, ACCESS)

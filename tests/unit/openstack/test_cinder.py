@@ -182,6 +182,12 @@ class TestLists:
         request = cloud.asked("GET", "/snapshots/detail")[0]
         assert request.headers["OpenStack-API-Version"] == "volume 3.22"
 
+    def test_snapshots_of_one_volume_even_if_the_filter_is_ignored(self, cloud, cinder):
+        listed = [SNAPSHOT, SNAPSHOT | {"volume_id": OTHER}]
+        cloud.cinder("GET", "/snapshots/detail", Answer(body={"snapshots": listed}))
+        assert [each.volume_id for each in cinder.snapshots_tagged("k", "v", volume_id=ID)] == [ID]
+        assert cloud.asked("GET", "/snapshots/detail")[0].query["volume_id"] == ID
+
     def test_pages_go_on_by_marker_whatever_host_the_link_names(self, cloud: Cloud, cinder: OpenStackCinder) -> None:
         links = [{"rel": "next", "href": "http://internal.example/volumes?marker=1"}]
         second = VOLUME | {"id": OTHER}

@@ -142,8 +142,8 @@ class NamespaceVolumes:
         own = self.cinder.snapshots_tagged(NAMESPACE_TAG, self._tag)
         return next((each for each in own if each.id == snapshot_id), None)
 
-    def snapshots_tagged(self, key: str, value: str) -> Sequence[SnapshotFacts]:
-        found = self.cinder.snapshots_tagged(key, value)
+    def snapshots_tagged(self, key: str, value: str, *, volume_id: VolumeId | None = None) -> Sequence[SnapshotFacts]:
+        found = self.cinder.snapshots_tagged(key, value, volume_id=volume_id)
         if key != STANDBY_TAG:  # the other tags are generated IDs, which a team cannot choose
             return found
         return [each for each in found if self._may_see_standby_snapshot(each)]
@@ -161,8 +161,8 @@ class NamespaceVolumes:
         else:
             self.require_bound(volume_id)
             self._mark_if_given(self._require_own(volume_id))
-        existing = self.cinder.snapshots_tagged(NAMESPACE_TAG, self._tag)
-        if sum(each.volume_id == volume_id for each in existing) >= MAX_SNAPSHOTS_PER_VOLUME:
+        existing = self.cinder.snapshots_tagged(NAMESPACE_TAG, self._tag, volume_id=volume_id)
+        if len(existing) >= MAX_SNAPSHOTS_PER_VOLUME:
             raise Conflict(
                 f"volume {volume_id} has {MAX_SNAPSHOTS_PER_VOLUME} temporary snapshots; waiting until its other"
                 " backups have deleted one",

@@ -3,6 +3,8 @@
 That is its own object, and the cloud and the bank that it has opened. They are reused until a watch reports a change,
 a reconciliation fails, or `MAX_AGE_SECONDS` have passed. A watch may be minutes behind, and Secrets have none. So a run
 takes only harmless steps on such facts, and `runs/reconcile.py` has them confirmed before any other.
+
+A run may also continue with a state that it has not written yet. Losing that state equals a crash before its write.
 """
 
 from __future__ import annotations
@@ -15,6 +17,7 @@ from cinderbank.cache import RecentValues
 from cinderbank.kube.event_order import EventOrder
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.status_writer import KubeRecords
+from cinderbank.runs.state import Memory
 
 MAX_AGE_SECONDS = 15.0
 """Also the longest delay until a running Job is sent the S3 keys of a changed Secret."""
@@ -30,6 +33,13 @@ class _Opening:
     bank_name: str
 
 
+@dataclass(frozen=True, slots=True)
+class _Unwritten:
+    memory: Memory
+    stored_status: Raw | None
+    """The status that `memory` is to replace."""
+
+
 class RecentReads:
     """Thread-safe, as long as no two threads work on the same key."""
 
@@ -40,6 +50,7 @@ class RecentReads:
         self._kept: set[Key] = set()
         self._openings: dict[Key, _Opening] = {}
         self._resumed: set[Key] = set()
+        self._unwritten: dict[Key, _Unwritten] = {}
 
     def resume(self, key: Key) -> Raw | None:
         """Begin a reconciliation. Return the object that the last one has kept, or None if all must be read again."""
@@ -71,12 +82,29 @@ class RecentReads:
         """End a reconciliation that went well, so that the next one may resume it."""
         self._kept.add(key)
 
+    def carrier(self, key: Key) -> Callable[[Memory], None] | None:
+        """Return `ReconcileContext.carry_over` for the records that were named to `follow`."""
+        records = self._records.find(key)
+        if records is None:
+            return None
+
+        def carry_over(memory: Memory) -> None:
+            self._unwritten[key] = _Unwritten(memory, records.latest.get("status"))
+
+        return carry_over
+
+    def take_unwritten(self, key: Key, raw: Raw) -> Memory | None:
+        """Return the state that was carried over, once. None if somebody else has written a status since."""
+        found = self._unwritten.pop(key, None)
+        return found.memory if found is not None and found.stored_status == raw.get("status") else None
+
     def expire(self, key: Key) -> None:
         """Record that an object on which the run depends has changed. Any thread may call this."""
         self._openings.pop(key, None)
 
     def forget(self, key: Key) -> None:
         self._records.discard(key)
+        self._unwritten.pop(key, None)
         self._kept.discard(key)
         self._openings.pop(key, None)
         self._resumed.discard(key)

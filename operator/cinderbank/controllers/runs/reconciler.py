@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
-from functools import partial
+from functools import cache, partial
 from typing import Any, ClassVar
 
 from cinderbank.api.run_status import RunStatus
@@ -35,6 +35,7 @@ from cinderbank.errors import AuthRefused, BrokenInvariant, CinderbankError, For
 from cinderbank.facts import BackupId, NamedBackup, PointKey
 from cinderbank.kube.client import is_torn_down
 from cinderbank.kube.hooks import PodHooks
+from cinderbank.kube.jobs import KubeJobs
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.kube.set_index import SetView
@@ -118,7 +119,7 @@ class RunReconciler(ABC):
                 self.records(key, raw).remove_finalizer()
                 return None
         try:
-            memory: Any = self.status.remembered(raw.get("status"))
+            memory: Any = self._recent.take_unwritten(key, raw) or self.status.remembered(raw.get("status"))
             spec = self.spec.read(raw.get("spec"), "spec")
         except InvalidSpec:
             dequeue(self._context, key)
@@ -255,11 +256,14 @@ class RunReconciler(ABC):
         open_nodes = None
         if spec.cloud_credentials_ref.nodes_cloud_name:
             open_nodes = partial(self._clients.open_nodes_cloud, key, raw, spec, memory)
+        access = context.job_access(bank, cloud) if bank else None
+        if access is not None and isinstance(context.transfers, KubeJobs):  # asking for a process costs no request
+            build = partial(build, ask_job_slot=cache(partial(context.transfers.ask_slot, key, access)))
         return build(
             cinder=cloud.cinder,
             glance=cloud.glance,
             bank=bank_port,
-            transfers=context.transfers.of(key, context.job_access(bank, cloud) if bank else None),
+            transfers=context.transfers.of(key, access),
             records=records,
             clock=context.clock,
             identities=context.identities,
@@ -284,6 +288,7 @@ class RunReconciler(ABC):
             ask_quota=partial(context.turns.quota.ask, key),
             take_turn=lambda: context.turns.take(key, raw, slots),
             count_runs=lambda: min(context.turns.count(key, raw), slots),
+            carry_over=self._recent.carrier(key),
             confirm_reads=partial(self._clients.confirm_reads, key, raw, spec, bank_name, memory),
         )
 
