@@ -24,6 +24,7 @@ from cinderbank.restore.encryption import secret_mark, with_secrets
 from cinderbank.restore.handover import is_data_transferred, keeps_volume, may_be_in_use
 from cinderbank.restore.placement import PlacementOptions, PreflightFacts
 from cinderbank.restore.pvc.binding import (
+    CreatePersistentVolume,
     proposed_pvc,
     pvc_temporaries,
     with_planned_class,
@@ -47,14 +48,17 @@ from cinderbank.restore.standby.plan import has_backup
 from cinderbank.restore.standby.rules import is_waiting, may_need_no_job
 from cinderbank.restore.steps import (
     CreateImage,
+    CreateVolume,
     EndDryRun,
     OnDelete,
     PinBackup,
+    PinReader,
     ProveImage,
     RestoreContext,
     RestoreMemory,
     RestoreObserved,
     RestoreRequest,
+    UnpinReader,
     read_shared,
 )
 from cinderbank.restore.transport import ceph
@@ -71,7 +75,15 @@ from cinderbank.runs.reconcile import RunKind
 from cinderbank.runs.retry import PERMANENT_FAILURES, fetch_messages
 from cinderbank.runs.rules import existing_images
 from cinderbank.runs.state import Phase, TempResource, required
-from cinderbank.runs.steps import ReconcileContext, Step, is_bookkeeping
+from cinderbank.runs.steps import (
+    AddFinalizer,
+    CancelTransfer,
+    DeleteImage,
+    ReconcileContext,
+    Step,
+    can_status_wait,
+    is_bookkeeping,
+)
 from cinderbank.runs.transport.device import device_temporaries, with_device
 from cinderbank.runs.transport.glance import failed_uploads, may_have_image
 
@@ -359,6 +371,22 @@ def _is_harmless(step: Step) -> bool:
     return is_bookkeeping(step) or type(step) in (CreateImage, ProveImage, ProveVolume, EndDryRun)
 
 
+def _can_status_wait(step: Step, before: RestoreMemory) -> bool:
+    if type(step) is AddFinalizer:
+        return False  # the first status shows clients that an operator is at work, and the plan may take a minute
+    if before.standby is not None:
+        return False  # its VolumeStandby follows the status
+    if type(step) is PinBackup:
+        return step.standby is None  # nothing is done on the plan before an intent stores it
+    if type(step) in (PinReader, CreateImage, CreateVolume, CreatePersistentVolume):
+        return True  # the intent is stored, and leads to the result
+    if type(step) is ProveImage:
+        return True  # the Job keeps its result until the intent of the volume has stored the proof
+    if type(step) in (CancelTransfer, DeleteImage, UnpinReader) and before.swap is not None:
+        return True  # the volume is reserved, and the restore releases whatever it still finds
+    return can_status_wait(step, before)
+
+
 RESTORE = RunKind(
     observation=RestoreObserved,
     observe=observe,
@@ -377,4 +405,5 @@ RESTORE = RunKind(
     progress=progress,
     may_be_in_use=may_be_in_use,
     is_harmless=_is_harmless,
+    can_status_wait=_can_status_wait,
 )
