@@ -108,7 +108,7 @@ def a_backup_needs_few_requests(site):
     assert total.pop("S3") <= 55
     assert total["get backupbanks"] <= 5 and total["get volumebackups"] <= 6, total
     assert not total["list persistentvolumeclaims"]
-    assert total.total() <= 57, total  # tests/unit/kube/test_jobs.py counts those for the Job
+    assert total.total() <= 59, total  # tests/unit/kube/test_jobs.py counts those for the Job
 
 
 def a_restart_after_any_reconciliation_loses_nothing(site):

@@ -380,9 +380,8 @@ def is_bookkeeping(step: Step) -> bool:
 def can_status_wait(step: Step, before: Memory) -> bool:
     """Return True if the result of the step may be written together with that of the next step, or with its intent.
     Nobody else may depend on that result, and after a crash the run must find it again, or repeat the step."""
-    if type(step) in (DeleteImage, DeleteVolume, DeleteSnapshot):
-        return before.outcome is not None  # a clean-up deletes whatever it still finds
-    return type(step) in (AddFinalizer, ChooseTransport)
+    is_deletion = type(step) in (DeleteImage, DeleteVolume, DeleteSnapshot)
+    return is_deletion and before.outcome is not None  # a clean-up deletes whatever it still finds
 
 
 def job_slot_error(step: Step, context: OfflineContext) -> CinderbankError | None:
