@@ -75,15 +75,7 @@ from cinderbank.runs.reconcile import RunKind
 from cinderbank.runs.retry import PERMANENT_FAILURES, fetch_messages
 from cinderbank.runs.rules import existing_images
 from cinderbank.runs.state import Phase, TempResource, required
-from cinderbank.runs.steps import (
-    AddFinalizer,
-    CancelTransfer,
-    DeleteImage,
-    ReconcileContext,
-    Step,
-    can_status_wait,
-    is_bookkeeping,
-)
+from cinderbank.runs.steps import CancelTransfer, DeleteImage, ReconcileContext, Step, can_status_wait, is_bookkeeping
 from cinderbank.runs.transport.device import device_temporaries, with_device
 from cinderbank.runs.transport.glance import failed_uploads, may_have_image
 
@@ -372,12 +364,8 @@ def _is_harmless(step: Step) -> bool:
 
 
 def _can_status_wait(step: Step, before: RestoreMemory) -> bool:
-    if type(step) is AddFinalizer:
-        return False  # the first status shows clients that an operator is at work, and the plan may take a minute
     if before.standby is not None:
         return False  # its VolumeStandby follows the status
-    if type(step) is PinBackup:
-        return step.standby is None  # nothing is done on the plan before an intent stores it
     if type(step) in (PinReader, CreateImage, CreateVolume, CreatePersistentVolume):
         return True  # the intent is stored, and leads to the result
     if type(step) is ProveImage:

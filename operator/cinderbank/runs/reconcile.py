@@ -332,9 +332,8 @@ def _may_carry_over(kind: RunKind[L], initial: L, memory: Memory, step: Step) ->
         return False  # the next reconciliation may write nothing
     if memory.outcome != before.outcome:
         return False  # a clean-up deletes only after the outcome is stored
-    error = before.current_error
-    if error is not None and error.reason != NO_TRANSFER_SLOT:
-        return False  # users and the members of its set must see that it has recovered
+    if before.failures:
+        return False  # users and the members of its set must see that it has recovered, or has left the queue
     return kind.can_status_wait(step, before)
 
 
