@@ -183,8 +183,9 @@ class KubeJobs:
         self._lock = threading.Lock()
         self._tracked: dict[Key, _TrackedJob] = {}
         self._absent: RecentValues[Key, bool] = RecentValues(_MAX_ABSENT_JOBS, ABSENT_SECONDS, self._clock)
-        self._running: RunningJobs = ()
-        """The Jobs of the last list, and those started since. While an object waits, `_watch` keeps this current."""
+        self._running: RunningJobs | None = None
+        """The Jobs of the last list, and those started since. While an object waits, `_watch` keeps this current.
+        None after it has failed to."""
         self._closed = threading.Event()
         threading.Thread(target=self._watch, name=f"{kind.name}-jobs", daemon=True).start()
 
@@ -351,7 +352,7 @@ class KubeJobs:
     def ask_slot(self, key: Key, access: JobAccess) -> Unavailable | None:
         """Queue the object and return why, if the last list shows that `start` would refuse it. Sends no request."""
         with self._lock:
-            if not self._slots.waiting or key in self._tracked:
+            if self._running is None or not self._slots.waiting or key in self._tracked:
                 return None  # the list may be old, or count the object's own last Job
             return self._slots.ask(key, access, self._running)
 
@@ -366,8 +367,9 @@ class KubeJobs:
         with self._lock, _as_unavailable():
             if self._closed.is_set():
                 raise Unavailable("the operator is shutting down; no new jobs are started")
-            self._running = self._running_jobs(self._unfinished_jobs())
-            self._slots.take(key, access, self._running)
+            running = self._running_jobs(self._unfinished_jobs())
+            self._running = running
+            self._slots.take(key, access, running)
             template = self._api.get(self._path("podtemplates", TEMPLATE))
             if template is None:
                 where = f"{self._namespace}/{TEMPLATE}"
@@ -382,7 +384,7 @@ class KubeJobs:
             if job_volume(request):
                 access = replace(access, cloud=None)
             job = self._api.create(self._path("jobs"), body)
-            self._running = [*self._running, self._slots.job_of(key, access)]
+            self._running = [*running, self._slots.job_of(key, access)]
             file = Job(request=request, access=access)
             self._tracked[key] = _TrackedJob(
                 job["metadata"]["uid"], self._clock(), current_access=access, secrets={*file.secrets()}
@@ -520,6 +522,7 @@ class KubeJobs:
                     self._running = self._running_jobs(jobs)
                     notified = self._slots.offer(self._running)
             except CinderbankError as error:
+                self._running = None  # the waiting objects then get the error from `start`, and report it
                 log.debug("cannot list Jobs: %s", error.message)
                 continue
             except Exception:  # without this thread, waiting objects are only retried by back-off

@@ -299,6 +299,27 @@ def test_a_queue_is_joined_without_a_request_and_left_when_notified(cluster, mon
         jobs.start(third, ACCESS, REQUEST)
 
 
+def test_a_queue_does_not_hide_that_jobs_cannot_be_listed(cluster, monkeypatch):
+    monkeypatch.setattr("cinderbank.kube.jobs.WATCH_SECONDS", 0.02)
+    second = Key("VolumeBackup", "team", "second", "uid-of-second")
+    refusals = SimpleQueue()
+
+    def refuse(path, *selectors):
+        refusals.put(path)
+        raise Forbidden("jobs is forbidden")
+
+    with closing(KubeJobs(TRANSFER, cluster, "here", 1, lambda key: None)) as jobs:
+        jobs.start(KEY, ACCESS, REQUEST)
+        with pytest.raises(Unavailable, match="position 1"):
+            jobs.start(second, ACCESS, REQUEST)
+        cluster.list_all = refuse
+        for _ in range(2):  # the second request shows that the first refusal was handled
+            refusals.get(timeout=120)
+        assert jobs.ask_slot(second, ACCESS) is None
+        with pytest.raises(Unavailable, match="jobs is forbidden"):
+            jobs.start(second, ACCESS, REQUEST)
+
+
 def test_an_absent_job_is_read_only_before_its_start(cluster, jobs):
     cluster.get = Mock(wraps=cluster.get)
     own = jobs.of(KEY, ACCESS)
