@@ -5,13 +5,14 @@ from collections import Counter
 
 from cinderbank.controllers.runs.recent_reads import MAX_AGE_SECONDS
 from cinderbank.errors import Unavailable
-from cinderbank.kube.paths import object_path
+from cinderbank.kube.paths import object_path, persistent_volume_path
 from tests.fakes.faults import Crash
 from tests.life.clock import HOUR, MINUTE
 from tests.life.cluster import plural_of
 from tests.life.shared_cluster import SECRETS, SharedCluster
 
 BANK, BACKUP = "BackupBank", "VolumeBackup"
+RESTORE = "VolumeRestore"
 
 
 def prepare(clock, folder):
@@ -126,11 +127,31 @@ def a_restart_after_any_reconciliation_loses_nothing(site):
     assert number > 12
 
 
-def _run_with_restart(site, number):
+def a_restart_after_any_reconciliation_keeps_one_reservation(site):
+    """The same for restores, through Glance."""
+    [backup] = site.all(BACKUP)
+    for number in itertools.count(1):
+        name = f"restart-{number}"
+        source = {"backupRef": {"name": backup["metadata"]["name"]}}
+        target = {"persistentVolumeClaim": {"name": name, "mode": "Reserve"}}
+        site.create(RESTORE, "team", name, {"source": source, "target": target, "transport": "Glance"})
+        was_restarted = _run_with_restart(site, number, RESTORE)
+        status = site.get(RESTORE, "team", name)["status"]
+        assert (site.reason(RESTORE, "team", name), status["transferAttempt"]) == ("WaitingForClaim", 1)
+        assert not any(each["step"].startswith("lost-") for each in status["intents"])
+        assert len(site.cloud.volumes) == len(site.kube.stored(persistent_volume_path())) == number + 1
+        assert not site.cloud.images and not site.jobs["transfer"].running
+        assert not any("/intents/" in key for key in site.stores["backups"].objects)
+        if not was_restarted:
+            break
+    assert number > 12
+
+
+def _run_with_restart(site, number, kind=BACKUP):
     reconciled = []
 
     def on_tick(key):
-        if key.kind == BACKUP:
+        if key.kind == kind and key.name == f"restart-{number}":
             reconciled.append(key)
             if len(reconciled) == number:
                 raise Crash

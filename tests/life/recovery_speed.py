@@ -133,6 +133,18 @@ def reserved_restores_and_their_banks_rest(site):
     assert all(each["status"]["maintenance"]["complete"] for each in site.all("BackupBank"))
 
 
+def a_resting_restore_notices_its_cancel_and_its_deletion(site):
+    _reserve_all(site)
+    canceled, deleted, *_ = (each["metadata"] for each in site.all(RESTORE))
+    count = len(site.cloud.volumes)
+    site.edit(RESTORE, canceled["namespace"], canceled["name"], cancel=True)
+    site.kube.remove(object_path(RESTORE, deleted["namespace"], deleted["name"]))
+    site.run(MINUTE)
+    assert site.get(RESTORE, canceled["namespace"], canceled["name"])["status"]["phase"] == "Canceled"
+    assert site.get(RESTORE, deleted["namespace"], deleted["name"]) is None
+    assert len(site.cloud.volumes) == count - 2
+
+
 def reserved_restores_poll_again_when_the_watch_breaks(site):
     _reserve_all(site)
     connection = site.watches.connections["persistentvolumeclaims"]
