@@ -280,6 +280,23 @@ def a_pvc_that_was_not_confirmed_is_not_restored(site):
     site.sync(DATA | {("team", "late"): "news"})
 
 
+def an_interrupt_says_that_the_command_must_be_repeated(site):
+    site.fail_over()
+    interrupts = [KeyboardInterrupt()]
+    _refuse_bank(site, "team", until=lambda: not interrupts)
+
+    def interrupt_after_the_first_restore(path):
+        if interrupts and site.restored():
+            raise interrupts.pop()
+
+    _before_each_request(site, interrupt_after_the_first_restore)
+    site.restore("--yes", "--wait", code=130, says=["Do not sync yet", "same command"])
+    site.run(5 * MINUTE)
+    assert site.restored() == [("shop", "data")]
+    site.restore("--yes", "--wait", says=["The sync may begin"])
+    site.sync()
+
+
 def a_wrong_type_creates_no_namespace_even_with_yes(site):
     site.fail_over()
     cinder = CinderApi(site.cloud, "https://cloud.invalid")

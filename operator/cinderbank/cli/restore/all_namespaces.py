@@ -71,7 +71,7 @@ def restore_cluster(cluster: Cluster, name: str, arguments: argparse.Namespace) 
         if not confirm(f"Create {what}?", arguments):
             say("Nothing was restored.")
             return FAILED
-    with closing(Recovery(cluster, plan, request, arguments)) as recovery:
+    with Recovery(cluster, plan, request, arguments) as recovery:
         if plan.objects:
             say("Waiting for the BackupBanks of the namespaces.")
             _check_and_start(planner, recovery, time.monotonic() + arguments.timeout if arguments.timeout else None)

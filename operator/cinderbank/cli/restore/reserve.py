@@ -6,7 +6,6 @@ import argparse
 import sys
 import time
 from collections.abc import Iterable, Set
-from contextlib import closing
 from dataclasses import replace
 
 from cinderbank.cli.backends.in_cluster import OperatorBackend, has_waited_enough
@@ -42,12 +41,12 @@ def reserve(backend: OperatorBackend, arguments: argparse.Namespace) -> int:
     code = review_plan(shown, arguments, asks=bool(plan.rows), fields=duration.fields, lines=duration.lines)
     if code is not None:
         return code
-    with closing(Recovery(backend.cluster, plan, request, arguments)) as recovery:
+    with Recovery(backend.cluster, plan, request, arguments) as recovery:
         return recovery.finish()
 
 
 class Recovery:
-    """The restores of one command. A label is NAMESPACE/PVC."""
+    """The restores of one command. Use it in a `with` block. A label is NAMESPACE/PVC."""
 
     def __init__(
         self, cluster: Cluster, plan: RestorePlan, request: ReserveRequest, arguments: argparse.Namespace
@@ -70,8 +69,17 @@ class Recovery:
         # The few PVCs that a user names get a line each.
         self._details = ProgressDisplay() if request.claim else None
 
-    def close(self) -> None:
+    def __enter__(self) -> Recovery:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         self._progress.clear()
+        if kind is KeyboardInterrupt:
+            # Only this command starts the later namespaces and waves, so waiting for the operator is not enough.
+            say(
+                "The restores that have begun continue in the cluster, but no others start. Do not sync yet: run the"
+                " same command again."
+            )
 
     def replace_plan(self, checked: RestorePlan) -> None:
         """Continue with the plan that the operator has checked, instead of its preview."""
