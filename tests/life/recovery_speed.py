@@ -297,6 +297,15 @@ def an_interrupt_says_that_the_command_must_be_repeated(site):
     site.sync()
 
 
+def an_estimate_names_the_unfinished_restores_that_it_omits(site):
+    site.fail_over()
+    site.jobs["transfer"].seconds_of = lambda request: 5 * MINUTE
+    assert "unfinished" not in site.restore("--yes", "--exclude-namespace=shop", says=["Duration:"]).text
+    site.restore("--dry-run", says=["Duration:", "2 unfinished restores"])
+    site.run(6 * MINUTE)
+    assert "unfinished" not in site.restore("--dry-run", says=["Duration:"]).text
+
+
 def a_wrong_type_creates_no_namespace_even_with_yes(site):
     site.fail_over()
     cinder = CinderApi(site.cloud, "https://cloud.invalid")

@@ -7,11 +7,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from cinderbank.api.view import BackupBank, ClusterBackupBank
+from cinderbank.client.advice import has_failed, has_succeeded
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.diagnostics.operator_status import find_operators, read_setting
 from cinderbank.client.pvc.recovery_estimate import RecoveryLimits, estimate_recovery
 from cinderbank.client.restore.plan import RestorePlan
-from cinderbank.errors import CinderbankError
+from cinderbank.errors import CinderbankError, format_count
 from cinderbank.kube.objects import BACKUP_BANK, Raw
 
 
@@ -64,4 +65,17 @@ def _describe(plan: RestorePlan, limits: RecoveryLimits) -> PlanDuration:
         data_bytes[row["namespace"]].append(row["transferBytes"])
     estimate = estimate_recovery(data_bytes, limits)
     as_json = {"seconds": estimate.seconds, "bytes": estimate.data_bytes, "limitedBy": estimate.setting}
-    return PlanDuration({"estimate": as_json}, [("Duration:", str(estimate))])
+    text = str(estimate)
+    if count := _count_unfinished(plan):
+        # They use the same slots, but the plan does not know how much data they have.
+        text += f". Add the time for {format_count(count, 'unfinished restore')} of an earlier command"
+    return PlanDuration({"estimate": as_json}, [("Duration:", text)])
+
+
+def _count_unfinished(plan: RestorePlan) -> int:
+    count = 0
+    for part in plan.namespaces.values():
+        for raw in part.existing.values():
+            if not has_succeeded(raw) and not has_failed(raw):
+                count += 1
+    return count
