@@ -219,6 +219,13 @@ def a_restore_that_is_deleted_after_its_success_counts_as_failed(site):
     site.restore("--yes", "--wait", code=1, says=["of shop/data was deleted", "2 of 3 PVCs, 1 with problems"])
 
 
+def a_refused_pvc_counts_in_the_total(site):
+    site.fail_over()
+    site.add_pvc("team", "data", "empty")
+    says = ["Not possible: team/data", "2 of 3 PVCs, 1 with problems"]
+    assert "of 2 PVCs" not in site.restore("--yes", "--wait", code=1, says=says).text
+
+
 def a_restore_that_fails_before_the_others_start_fails_the_command_without_wait(site):
     site.fail_over()
     _refuse_bank(site, "team", until=lambda: any(map(has_failed, site.all(RESTORE))))

@@ -101,7 +101,7 @@ class RecoveryProgress:
 
     def line(self, now: float) -> str:
         """Return the line for the monotonic time `now`, which also becomes a sample of the rate."""
-        labels = self._planned.union(self._done_bytes)
+        labels = self._planned.union(self._done_bytes, self._stalled)
         parts = [f"{len(self._succeeded)} of {len(labels)} PVCs"]
         if self._stalled:
             parts.append(f"{len(self._stalled)} with problems")

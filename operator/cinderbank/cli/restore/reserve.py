@@ -64,6 +64,8 @@ class Recovery:
         self._restores = self._followed.by_label
         self._progress = RecoveryProgress()
         self._progress.expect(_transfer_bytes(plan))
+        for label in _refused_pvcs(plan):
+            self._progress.give_up(label)
         for label, raw in _existing(plan).items():
             self._progress.count(label, raw)
         # The few PVCs that a user names get a line each.
@@ -84,7 +86,8 @@ class Recovery:
     def replace_plan(self, checked: RestorePlan) -> None:
         """Continue with the plan that the operator has checked, instead of its preview."""
         self._progress.clear()
-        for label in self._plan.objects.keys() - checked.objects.keys():
+        dropped = self._plan.objects.keys() - checked.objects.keys()
+        for label in dropped | _refused_pvcs(checked):
             self._progress.give_up(label)
         self._progress.expect(_transfer_bytes(checked))
         self._plan = checked
@@ -279,6 +282,11 @@ def _existing(plan: RestorePlan) -> dict[str, Raw]:
     for part in plan.namespaces.values():
         restores.update(part.existing)
     return restores
+
+
+def _refused_pvcs(plan: RestorePlan) -> set[str]:
+    """The other problems of a plan are about a whole namespace or a volume, whose PVCs are not known."""
+    return {label for label in plan.problems if "/" in label}
 
 
 def _transfer_bytes(plan: RestorePlan) -> dict[str, int]:
