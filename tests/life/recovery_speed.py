@@ -93,6 +93,26 @@ def many_namespaces_are_created_in_batches(site):
     site.sync(DATA | more)
 
 
+def a_repeat_with_many_pvcs_says_each_thing_once(site):
+    more = {("shop", f"web-{number}"): f"pages {number}" for number in range(9)}
+    for key, content in more.items():
+        site.add_pvc(*key, content)
+    site.back_up_all()
+    site.fail_over()
+    site.cloud.quotas[""] = {"volumes": 0, "snapshots": 100, "gigabytes": 1000}
+    site.restore("--yes", "--wait", code=1)
+    text = site.restore("--yes", "--wait", code=1, says=["already have a restore: shop/data", "and 2 more"]).text
+    assert "already has" not in text and text.count("What to do:") == text.count("Problem:") == 1, text
+    assert text.count(": QuotaTooSmall: ") == 10 and text.count("More PVCs report QuotaTooSmall") == 1, text
+    for metadata in (each["metadata"] for each in site.all(RESTORE)):
+        assert f"restore/{metadata['name']} in {metadata['namespace']}" in text, text
+    assert sum("already has restore/" in each for each in site.plan()["warnings"]) == 12
+    site.cloud.quotas.clear()
+    site.run(15 * MINUTE)
+    site.sync(DATA | more)
+    assert "is skipped" not in site.restore("--yes", "--wait", says=["these PVCs are skipped", "and 2 more"]).text
+
+
 def requests_are_shared_and_end_with_the_reservation(site):
     site.fail_over()
     reads = Counter()

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import shutil
 import sys
-from collections.abc import Mapping, Sequence
-from dataclasses import asdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict, replace
 from datetime import UTC, datetime
 
 from cinderbank.api.view import VolumeBackup, VolumeRestore
@@ -106,22 +106,38 @@ def report_results(
     """Print the results to stdout, and each problem with its advice to stderr. Return the exit code for `objects`.
     `skipped` has the reasons why other work was not started, by name. `fields` extend the JSON."""
     skipped = skipped or {}
+    shows_namespace = len({run_of(raw).metadata.namespace for raw in objects}) > 1
     if output == "json":
         refused = [{"name": name, **asdict(problem)} for name, problem in skipped.items()]
         print_json({"items": objects, **({"problems": refused} if refused else {}), **(fields or {})})
     else:
-        shows_namespace = len({run_of(raw).metadata.namespace for raw in objects}) > 1
         rows = list(map(_result_row, objects))
         locks = "locked-until" if any(row["locked-until"] for row in rows) else ""
         namespace = "namespace" if shows_namespace else ""
         print_table(f"{namespace} name phase snapshotAt backupID volumeID {locks}", rows)
     sys.stdout.flush()
+    problems: list[tuple[str, ObjectProblem]] = []
     for raw in objects:
         _warn_about_fallbacks(raw)
-    for name, problem in [*((title(raw), each) for raw in objects for each in find_problems(raw)), *skipped.items()]:
-        say("")
-        print_labeled([("Name:", name), *problem_lines(problem)], sys.stderr)
+        name = f"{title(raw)} in {run_of(raw).metadata.namespace}" if shows_namespace else title(raw)
+        problems += [(name, each) for each in find_problems(raw)]
+    _print_problems([*problems, *skipped.items()])
     return OK if all(map(has_succeeded, objects)) else FAILED
+
+
+def _print_problems(problems: Iterable[tuple[str, ObjectProblem]]) -> None:
+    """Print each distinct advice once, below the messages that it applies to. Each message follows its names."""
+    names_by_advice: dict[ObjectProblem, dict[ObjectProblem, list[str]]] = {}
+    for name, problem in problems:
+        advice = replace(problem, message="")
+        names_by_advice.setdefault(advice, {}).setdefault(problem, []).append(name)
+    for advice, names_by_problem in names_by_advice.items():
+        say("")
+        for problem, names in names_by_problem.items():
+            message_line, *_ = problem_lines(problem)
+            print_labeled([("Name:", ", ".join(names)), message_line], sys.stderr)
+        _, *advice_lines = problem_lines(advice)
+        print_labeled(advice_lines, sys.stderr)
 
 
 def _warn_about_fallbacks(raw: Raw) -> None:

@@ -81,9 +81,8 @@ def print_plan(
             print(f"The newest backups up to {format_local_and_utc(as_of)}:")
         print_table(sheet.columns, sheet.rows)
         print_labeled([kube_context.plan_line()])
-        print_labeled(
-            [*(("Cloud:", each) for each in sheet.clouds), *lines, *(("Warning:", text) for text in sheet.warnings)]
-        )
+        print_labeled([*(("Cloud:", each) for each in sheet.clouds), *lines])
+        print_labeled(("Warning:", text) for text in sheet.warnings_for_text())
         labels: dict[object, list[str]] = defaultdict(list)
         for label, problem in sheet.problems.items():
             labels[problem if problem.reason == NO_COMMON_RUN else label].append(label)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import shutil
 import sys
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Mapping
 
 from cinderbank.api.run_status import ProgressStatus, format_binary_size, format_short_duration
@@ -20,11 +20,12 @@ _RATE_WINDOW_SECONDS = 300.0
 """Long enough to even out the pauses between Jobs, and short enough to show that nothing moves any more."""
 _MIN_RATE_SECONDS = 10.0
 _LOG_SECONDS = 30.0
+_MAX_LINES_PER_REASON = 10
 
 
 class RecoveryProgress:
-    """On a terminal the line is redrawn, and otherwise repeated. Each problem gets a line of its own, once. Bytes are
-    the data to transfer, as in the plan, because holes take no time. A label is NAMESPACE/PVC."""
+    """On a terminal the line is redrawn, and otherwise repeated. The first PVCs with each problem get a line, once.
+    Bytes are the data to transfer, as in the plan, because holes take no time. A label is NAMESPACE/PVC."""
 
     def __init__(self) -> None:
         self._planned: set[str] = set()
@@ -36,7 +37,7 @@ class RecoveryProgress:
         self._moved_bytes = 0
         """Without what an earlier command has restored, which would inflate the rate."""
         self._samples: deque[tuple[float, int]] = deque()
-        self._reported: set[tuple[str, str]] = set()
+        self._labels_by_reason: dict[str, set[str]] = defaultdict(set)
         self._logged_at = -math.inf
         self._is_drawn = False
 
@@ -78,10 +79,16 @@ class RecoveryProgress:
 
     def report_problems(self, label: str, raw: Raw) -> None:
         for problem in find_problems(raw):
-            if problem.reason != NO_TRANSFER_SLOT and (label, problem.reason) not in self._reported:
-                self._reported.add((label, problem.reason))
+            labels = self._labels_by_reason[problem.reason]
+            if problem.reason == NO_TRANSFER_SLOT or label in labels:
+                continue
+            labels.add(label)
+            if len(labels) <= _MAX_LINES_PER_REASON:
                 self.clear()
                 say(f"{label}: {problem.reason}: {problem.message}")
+            elif len(labels) == _MAX_LINES_PER_REASON + 1:
+                self.clear()
+                say(f"More PVCs report {problem.reason}. If it lasts, the result names them.")
 
     def show(self, now: float) -> None:
         line = self.line(now)

@@ -66,6 +66,7 @@ class _NamespacePlan:
     left_out: Sequence[str] = ()
     finals: dict[str, Point] = field(default_factory=dict)
     """The PVCs that get the final backup of a move, whichever site the request names."""
+    kept_notes: dict[str, str] = field(default_factory=dict)
 
     def keep(self, label: str, data: existing_data.ExistingData) -> str:
         """Accept what the PVC has, and return the note for the plan."""
@@ -135,6 +136,7 @@ class _NamespacePlan:
             activity=self.activity,
             exceeds_resource_quota=bool(shortage),
             left_out=self.left_out,
+            kept_notes=self.kept_notes,
             originals=[label for label, each in self.existing.items() if each.is_original],
         )
 
@@ -385,7 +387,8 @@ class _ReservationPlanner:
             ):
                 conflicts[label] = problem
             else:
-                notes.append(part.keep(label, data))
+                part.kept_notes[label] = part.keep(label, data)
+                notes.append(part.kept_notes[label])
         self.notes[:0] = notes
         rollback = partial(part.command, self.request, ["rollback"])
         bound = {label: it for label, it in part.lookups.items() if label in conflicts and part.existing[label].volume}

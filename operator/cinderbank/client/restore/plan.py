@@ -17,12 +17,14 @@ from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.cluster import Cluster
 from cinderbank.client.creation import create_once
 from cinderbank.client.restore.dry_run import PlannedRestore, quota_warning
+from cinderbank.errors import format_names
 from cinderbank.facts import RunWarning
 from cinderbank.kube.objects import Raw
 from cinderbank.restore.standby.plan import NOT_USED
 
 COMMAND_ANNOTATION = "cinderbank.io/unfinished-command"
 """On a VolumeRestore until its command has ended: a digest of the options that select the backups."""
+_MAX_KEPT_NOTES = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +37,10 @@ class PlanTable:
     """Cloud, project and region."""
     reminders: Sequence[str] = field(default=(), kw_only=True)
     """The warnings that runs are mixed or newer backups are skipped. The output ends with them."""
+
+    def warnings_for_text(self) -> Sequence[str]:
+        """Return the warnings for people to read. JSON has all of `warnings`."""
+        return self.warnings
 
     @classmethod
     def of(
@@ -115,6 +121,31 @@ class RestorePlan(PlanTable):
     """In a part: the labels of the PVCs that still have the volume that was backed up."""
     left_out: Sequence[str] = ()
     """In a part of --all-pvcs: the labels of the retired and ephemeral PVCs that are not restored."""
+    kept_notes: Mapping[str, str] = field(default_factory=dict)
+    """In a part: the warning about each PVC that keeps its running restore or its restored volume, by label."""
+
+    def warnings_for_text(self) -> Sequence[str]:
+        """Sum up the PVCs that an earlier command has restored, if there are many."""
+        notes: dict[str, str] = {}
+        running: set[str] = set()
+        for part in self.namespaces.values():
+            notes.update(part.kept_notes)
+            running.update(part.existing)
+        if len(notes) <= _MAX_KEPT_NOTES:
+            return self.warnings
+        summaries = []
+        if running:
+            summaries.append(
+                f"these PVCs already have a restore: {format_names(sorted(running))}. To choose another backup for"
+                " one, cancel its restore. --dry-run -o json lists each with the time of its snapshot"
+            )
+        if bound := sorted(notes.keys() - running):
+            summaries.append(
+                "these PVCs are skipped, because they are bound to restored volumes, and may have been written since:"
+                f" {format_names(bound)}"
+            )
+        replaced = set(notes.values())
+        return [*summaries, *(text for text in self.warnings if text not in replaced)]
 
 
 def start_plan(cluster: Cluster, plan: RestorePlan) -> Iterator[Raw]:
