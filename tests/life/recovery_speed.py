@@ -6,7 +6,7 @@ from collections import Counter
 import requests
 
 from cinderbank.api.run_status import format_binary_size
-from cinderbank.client.advice import has_failed, is_reserved
+from cinderbank.client.advice import has_failed, is_reserved, is_stalled
 from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import Forbidden, Unavailable
 from cinderbank.kube.paths import namespace_path, object_path, persistent_volume_path
@@ -237,6 +237,67 @@ def a_restore_that_is_deleted_after_its_success_counts_as_failed(site):
 
     _before_each_request(site, delete_restore_of_shop)
     site.restore("--yes", "--wait", code=1, says=["of shop/data was deleted", "2 of 3 PVCs, 1 with problems"])
+
+
+def _stall_on_quota(site):
+    """Afterwards the restore's next try is minutes away."""
+    site.exact_seconds = HOUR
+    site.fail_over()
+    site.cloud.quotas[""] = {"volumes": 2, "snapshots": 100, "gigabytes": 1000}
+    assert "check the stalled" not in site.restore("--yes", "--wait", code=1).text
+    site.run(20 * MINUTE)
+
+
+def _failures(site):
+    return [each["status"].get("failures") for each in site.all(RESTORE)]
+
+
+def a_repeat_notices_the_raised_quota(site):
+    _stall_on_quota(site)
+    site.cloud.quotas.clear()
+    began = site.clock.seconds
+    assert "QuotaTooSmall" not in site.restore("--yes", "--wait", says=["The sync may begin"]).text
+    assert site.clock.seconds - began < 30
+    site.sync()
+
+
+def repeats_end_soon_and_cost_no_try_until_the_quota_is_raised(site):
+    _stall_on_quota(site)
+    began, failures = site.clock.seconds, _failures(site)
+    site.restore("--yes", "--wait", code=1, says=["QuotaTooSmall", "retries the stalled restores by itself, by"])
+    assert site.clock.seconds - began < MINUTE and _failures(site) == failures
+    site.cloud.quotas.clear()  # the operator has just read the old quota
+    site.restore("--yes", "--wait", says=["The sync may begin"])
+    site.sync()
+
+
+def a_repeat_notices_that_the_pods_have_started(site):
+    site.fail_over()
+    site.jobs["transfer"].pod_problem = "no node"
+    site.jobs["transfer"].seconds_of = lambda request: 30 * MINUTE
+    site.restore("--yes", "--wait", "--timeout=1h", code=1, says=["PodNotStarted"])
+    site.jobs["transfer"].pod_problem = ""
+    site.restore("--yes", "--wait", "--timeout=1h", says=["The sync may begin"])
+    site.sync()
+
+
+def a_user_who_may_not_patch_learns_when_the_operator_retries(site):
+    _stall_on_quota(site)
+    site.cloud.quotas.clear()
+    answer = site.kube.answer
+
+    def refuse_patches(verb, path, query, body):
+        if verb == "PATCH" and "annotations" in body.get("metadata", {}):  # the operator may still write
+            raise Forbidden("no role allows it", status_code=403)
+        return answer(verb, path, query, body)
+
+    site.kube.answer = refuse_patches
+    [retry_at] = [each["status"]["nextTryTime"] for each in site.all(RESTORE) if is_stalled(each)]
+    began = site.clock.seconds
+    site.restore("--yes", "--wait", code=1, says=[retry_at[:19].replace("T", " ")])
+    assert site.clock.seconds - began < 5
+    site.run(12 * MINUTE)
+    site.restore("--yes", "--wait", says=["The sync may begin"])
 
 
 def a_refused_pvc_counts_in_the_total(site):

@@ -108,6 +108,7 @@ def summarize(raw: Mapping[str, Any]) -> ResourceSummary:
     resource = view_by_kind(raw)
     generation, deleting = resource.metadata.generation, resource.is_deleting
     child = _to_child(resource) if isinstance(resource, RunView) else None
+    takes_sync_requests = isinstance(resource, BackupBank | VolumeBackupPolicy | VolumeRestore)
     return ResourceSummary(
         generation=generation,
         deleting=deleting,
@@ -120,7 +121,7 @@ def summarize(raw: Mapping[str, Any]) -> ResourceSummary:
         figures=_policy_metrics(resource) if isinstance(resource, VolumeBackupPolicy) else _standby_metrics(resource),
         version=_bank_version(resource) if isinstance(resource, BackupBank) else "",
         is_read_only=isinstance(resource, BackupBank) and is_read_only(resource.spec),
-        sync_request=sync_request_of(raw) if isinstance(resource, BackupBank | VolumeBackupPolicy) else "",
+        sync_request=sync_request_of(raw) if takes_sync_requests else "",
         is_default_policy=isinstance(resource, VolumeBackupPolicy) and is_default_policy(raw),
         uncopied_since=_uncopied_since(resource) if isinstance(resource, BackupBank) else None,
         committed=_committed_backup(resource.status) if isinstance(resource, VolumeBackup) and not deleting else None,

@@ -7,6 +7,7 @@ import sys
 import time
 from collections.abc import Iterable, Set
 from dataclasses import replace
+from datetime import UTC, datetime
 
 from cinderbank.cli.backends.in_cluster import OperatorBackend, has_waited_enough
 from cinderbank.cli.backends.select import request_of
@@ -20,7 +21,7 @@ from cinderbank.cli.restore.recovery_progress import RecoveryProgress
 from cinderbank.client.advice import has_failed, has_succeeded, is_stalled
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.poll_timer import PollTimer
-from cinderbank.client.pvc import recovery_order
+from cinderbank.client.pvc import recovery_order, stalled_restores
 from cinderbank.client.pvc.all_namespaces import problem_of
 from cinderbank.client.pvc.existing_data import OTHER_BACKUP
 from cinderbank.client.pvc.plan_reservations import assess_readiness, plan_reservations, with_readiness_problems
@@ -29,8 +30,13 @@ from cinderbank.client.pvc.reserved_volumes import VOLUMES_UNCHECKED, lost_reser
 from cinderbank.client.restore.plan import RestorePlan, start_plan
 from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest
 from cinderbank.client.suspension import is_suspended_here
+from cinderbank.client.times import format_local_and_utc
 from cinderbank.errors import CinderbankError, Forbidden, format_names
 from cinderbank.kube.objects import Raw
+from cinderbank.runs.quota import QUOTA_CACHE_TTL
+
+_RECHECK_SECONDS = 10.0
+"""How long the operator gets to check stalled restores again."""
 
 
 def reserve(backend: OperatorBackend, arguments: argparse.Namespace) -> int:
@@ -125,6 +131,8 @@ class Recovery:
         exit code. `has_timed_out` means that the time was over before all namespaces were checked."""
         for label, raw in _existing(self._plan).items():
             self._follow(label, raw)
+        if not has_timed_out:
+            self._recheck_stalled()
         is_settled = not has_timed_out and self._start_waves()
         if is_settled and (self._waits or not self._followed.unsettled):
             is_settled = self._wait_for(set(self._restores))
@@ -146,6 +154,38 @@ class Recovery:
         elif self._details is None:
             self._progress.count(label, raw)
             self._progress.report_problems(label, raw)
+
+    def _recheck_stalled(self) -> None:
+        """Renew the status of an earlier command's stalled restores, because the user may have corrected the cause."""
+        began = time.monotonic()
+        if not stalled_restores.request_reconciliation(self._cluster, self._stalled_earlier()):
+            return
+        self._progress.clear()
+        say("Waiting for the operator to check the stalled restores again.")
+        self._read_all_after(_RECHECK_SECONDS)
+        if any(map(stalled_restores.lacks_quota, self._stalled_earlier())):
+            # The operator may have reused a reading from just before the quota was raised. Ask again when that expires.
+            self._sleep_until(began + QUOTA_CACHE_TTL.total_seconds())
+            stalled_restores.request_reconciliation(self._cluster, self._stalled_earlier())
+            self._read_all_after(_RECHECK_SECONDS)
+
+    def _stalled_earlier(self) -> list[Raw]:
+        labels = _existing(self._plan).keys() & self._restores.keys()
+        if self._live_without_volume():
+            labels -= self._retired  # they would take the quota that the live PVCs need
+        restores = [self._restores[label] for label in sorted(labels)]
+        return [raw for raw in restores if stalled_restores.may_recover(raw)]
+
+    def _read_all_after(self, seconds: float) -> None:
+        self._sleep_until(time.monotonic() + seconds)
+        self._followed.read_all()
+
+    def _sleep_until(self, deadline: float) -> None:
+        """Sleep until this monotonic time, or until --timeout has passed."""
+        if self._arguments.timeout:
+            deadline = min(deadline, self._began + self._arguments.timeout)
+        while time.monotonic() < deadline:
+            self._cluster.pause()
 
     def _start_waves(self) -> bool:
         """Start each wave after the earlier ones have settled. Return False if the command's time is over first."""
@@ -209,6 +249,11 @@ class Recovery:
             is_any_stopped = any(is_stalled(each) or has_failed(each) for each in self._restores.values())
             return FAILED if plan.problems or readiness.problems or self._not_started() or is_any_stopped else OK
         if failure := self._describe_failure() or self._check_persistent_volumes():
+            if retry_at := stalled_restores.last_retry_at(self._restores.values(), datetime.now(UTC)):
+                say(
+                    f"The operator retries the stalled restores by itself, by {format_local_and_utc(retry_at)}. Until"
+                    " then, they may still report a cause that you have corrected."
+                )
             say(failure)
             return FAILED
         if suspended := [name for name in plan.namespaces if is_suspended_here(Cluster(self._api, name))]:
