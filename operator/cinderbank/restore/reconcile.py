@@ -49,7 +49,6 @@ from cinderbank.restore.standby.rules import is_waiting, may_need_no_job
 from cinderbank.restore.steps import (
     CreateImage,
     CreateVolume,
-    EndDryRun,
     OnDelete,
     PinBackup,
     PinReader,
@@ -75,7 +74,7 @@ from cinderbank.runs.reconcile import RunKind
 from cinderbank.runs.retry import PERMANENT_FAILURES, fetch_messages
 from cinderbank.runs.rules import existing_images
 from cinderbank.runs.state import Phase, TempResource, required
-from cinderbank.runs.steps import CancelTransfer, DeleteImage, ReconcileContext, Step, can_status_wait, is_bookkeeping
+from cinderbank.runs.steps import Conclude, CancelTransfer, DeleteImage, ReconcileContext, Step, can_status_wait, is_bookkeeping
 from cinderbank.runs.transport.device import device_temporaries, with_device
 from cinderbank.runs.transport.glance import failed_uploads, may_have_image
 
@@ -356,11 +355,13 @@ def _verified_condition(memory: RestoreMemory) -> Condition:
 def _is_harmless(step: Step) -> bool:
     """Return True if the step may be decided on a spec and clients that are some seconds old. It only writes the
     status, which fails if the object has changed, or at worst creates an empty image in vain."""
+    if isinstance(step, Conclude):
+        return step.outcome.reason == "DryRun"
     if type(step) is Advance:
         return step.swap.stage is RollbackStage.RESERVED  # a later stage lets the others of its set delete their PVCs
     if isinstance(step, PinBackup):
         return step.standby is None  # otherwise the status asks a standby for its volume
-    return is_bookkeeping(step) or type(step) in (CreateImage, ProveImage, ProveVolume, EndDryRun)
+    return is_bookkeeping(step) or type(step) in (CreateImage, ProveImage, ProveVolume)
 
 
 def _can_status_wait(step: Step, before: RestoreMemory) -> bool:

@@ -113,7 +113,6 @@ from cinderbank.restore.standby.rules import return_lease, standby_stage
 from cinderbank.restore.standby_state import UNDESCRIBED_TAG
 from cinderbank.restore.steps import (
     CREATING_STATUSES,
-    EndDryRun,
     OnDelete,
     PinBackup,
     PinReader,
@@ -464,8 +463,7 @@ def conclude_dry_run(o: RestoreObserved) -> Step | None:
     message = dry_run_summary(required(o.memory.plan)) + (
         f"; it would take the volume of VolumeStandby {use.name}" if use else ""
     )
-    outcome = RunOutcome(Phase.COMPLETED, "DryRun", message, o.now)
-    return Conclude(outcome) if o.memory.intents else EndDryRun(outcome)
+    return Conclude(RunOutcome(Phase.COMPLETED, "DryRun", message, o.now))
 
 
 def ensure_pinned(o: RestoreObserved) -> Step | None:

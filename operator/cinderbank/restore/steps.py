@@ -49,16 +49,8 @@ from cinderbank.runs.pvc.interface import (
     VolumeMode,
 )
 from cinderbank.runs.pvc.storage_class import StorageClassFacts
-from cinderbank.runs.state import M, Memory, Request, RunObserved, TransportChoice, required
-from cinderbank.runs.steps import (
-    Conclude,
-    Effect,
-    Finish,
-    OfflineContext,
-    ReconcileContext,
-    Step,
-    handle_refused_format,
-)
+from cinderbank.runs.state import Memory, Request, RunObserved, TransportChoice, required
+from cinderbank.runs.steps import Effect, ReconcileContext, Step, handle_refused_format
 
 T = TypeVar("T")
 
@@ -373,14 +365,6 @@ class PinBackup(Step):
             delta_uses_snapshot=self.delta_uses_snapshot or None,
             required_encryption=found.tags.get(ENCRYPTION_TAG),
         )
-
-
-@dataclass(frozen=True, slots=True)
-class EndDryRun(Conclude):
-    """Record the outcome as final at once, because nothing has to be cleaned up."""
-
-    def perform(self, o: RunObserved, context: OfflineContext, memory: M) -> M:
-        return Finish(replace(self.outcome, final=True)).perform(o, context, memory)
 
 
 @dataclass(frozen=True, slots=True)
