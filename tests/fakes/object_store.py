@@ -42,17 +42,21 @@ class _InTurn(Executor):
         return future
 
 
+def in_one_thread(call: Callable[..., Any], *arguments: Any) -> Any:
+    """Return the result of `call`, which makes its parallel calls one after another."""
+    context = copy_context()
+    context.run(EXECUTOR_FACTORY.set, lambda _: _InTurn())
+    return context.run(call, *arguments)
+
+
 def _no_hook(count: int, verb: str, key: str) -> None:
     pass
 
 
 def _hooked(hook: Callable[[int, str, str], object], count: int, verb: str, key: str) -> None:
     """A hook holds the lock of its store, so its own requests cannot come from other threads."""
-    if hook is _no_hook:
-        return
-    context = copy_context()
-    context.run(EXECUTOR_FACTORY.set, lambda _: _InTurn())
-    context.run(hook, count, verb, key)
+    if hook is not _no_hook:
+        in_one_thread(hook, count, verb, key)
 
 
 class MemoryStore:

@@ -31,7 +31,7 @@ from tests.fakes.faults import Crash, Faults
 from tests.fakes.glance import FakeGlance
 from tests.fakes.key_manager import FakeKeyManager
 from tests.fakes.nova import FakeNova
-from tests.fakes.object_store import MemoryStore
+from tests.fakes.object_store import MemoryStore, in_one_thread
 from tests.fakes.pods import FakeContainers
 from tests.life.clock import HOUR, MINUTE
 from tests.life.cluster import Cluster, Killed, serve
@@ -308,7 +308,9 @@ class Site:
         verify = self.invariants and words[0] in ("restore", "rollback") and self.invariants.before(self, words)
         try:
             with redirect_stdout(out), redirect_stderr(err):
-                code = cli.main(words)
+                # The simulated operator works while a command sleeps, which only one thread may do.
+                plans_in_parallel = "-A" in words or "--all-namespaces" in words
+                code = in_one_thread(cli.main, words) if plans_in_parallel else cli.main(words)
         except Killed:
             return None
         text = f"`cinderbank {' '.join(words)}` ended with {code}:\n{err.getvalue()}{out.getvalue()}"
