@@ -74,7 +74,15 @@ from cinderbank.runs.reconcile import RunKind
 from cinderbank.runs.retry import PERMANENT_FAILURES, fetch_messages
 from cinderbank.runs.rules import existing_images
 from cinderbank.runs.state import Phase, TempResource, required
-from cinderbank.runs.steps import Conclude, CancelTransfer, DeleteImage, ReconcileContext, Step, can_status_wait, is_bookkeeping
+from cinderbank.runs.steps import (
+    CancelTransfer,
+    Conclude,
+    DeleteImage,
+    ReconcileContext,
+    Step,
+    can_status_wait,
+    is_bookkeeping,
+)
 from cinderbank.runs.transport.device import device_temporaries, with_device
 from cinderbank.runs.transport.glance import failed_uploads, may_have_image
 
