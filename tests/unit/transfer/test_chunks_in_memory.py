@@ -2,6 +2,8 @@
 
 import os
 from dataclasses import replace
+from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -25,11 +27,13 @@ FULL, INCREMENTAL = BACKUPS[:2]
 
 @pytest.fixture
 def cores(request, monkeypatch):
-    monkeypatch.setattr(os, "sched_getaffinity", lambda pid: range(request.param))
+    """A machine with this many cores and no cgroup, whatever CPU limit the tests run under."""
     usable_cores.cache_clear()
     request.addfinalizer(usable_cores.cache_clear)
-    if usable_cores() < request.param:
-        pytest.skip("the container has a CPU limit")
+    with monkeypatch.context() as machine:
+        machine.setattr(os, "sched_getaffinity", lambda pid: range(request.param))
+        machine.setattr(Path, "read_text", Mock(side_effect=FileNotFoundError))
+        assert usable_cores() == request.param  # the cache keeps it for the test
 
 
 @pytest.fixture

@@ -56,7 +56,9 @@ class BackupReconciler(RunReconciler):
 
     def _record_result(self, key: Key, before: Memory, result: ReconcileResult, started_at: float) -> None:
         super()._record_result(key, before, result, started_at)
-        metrics, after, progress = self._context.metrics, cast(BackupMemory, result.memory), result.report.progress
+        metrics = self._context.metrics
+        after = cast(BackupMemory, result.memory)
+        progress = result.report.progress
         if after.missed_change != cast(BackupMemory, before).missed_change:
             metrics.missed_changes.inc()
         if progress is None or after.outcome is not None:
@@ -65,7 +67,8 @@ class BackupReconciler(RunReconciler):
         if attempt != before.transfer_attempt:
             old_read = old_stored = 0
         read = (progress.bytes_read or 0) if traits_of(before.transport).skips_unchanged else progress.bytes_processed
-        read, stored = max(read, old_read), max(progress.bytes_stored, old_stored)
+        read = max(read, old_read)
+        stored = max(progress.bytes_stored, old_stored)
         metrics.read_bytes.inc(read - old_read)
         metrics.stored_bytes.inc(stored - old_stored)
         self._counted_bytes[key.uid] = before.transfer_attempt, read, stored

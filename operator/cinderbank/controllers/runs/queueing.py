@@ -30,7 +30,8 @@ def dequeue(context: Context, key: Key) -> None:
 
 def reserve_quota(context: Context, key: Key, raw: Raw, request: Any, memory: Any, project: str = "") -> None:
     """Record for the other runs of the project how much quota this run holds, and how much it still needs."""
-    quota, now = context.turns.quota, context.clock.now()
+    quota = context.turns.quota
+    now = context.clock.now()
     if intents.has_cleaned_up(memory):
         quota.forget(key, now)
         return

@@ -114,7 +114,8 @@ class RestoreReconciler(RunReconciler):
         resolved = memory.resolved
         if resolved is not None:  # stays valid, whatever happens to the object that named it
             return NamedBackup(resolved.backup_id, resolved.bank_name, resolved.site)
-        source, api = spec.source, self._context.api
+        source = spec.source
+        api = self._context.api
         if source.undo_ref is not None:
             return NamedBackup(BackupId(""), "")
         if source.bank is not None:
@@ -162,7 +163,8 @@ def _only_waits_for_pvc(result: ReconcileResult) -> bool:
 def source_from_backup(raw: Mapping[str, Any], where: str) -> NamedBackup:
     """Return the backup that an untrusted VolumeBackup names. Raises Unavailable (BackupNotCompleted), InvalidSpec."""
     status = raw.get("status") or {}
-    backup_id, phase = status.get("backupID"), status.get("phase")
+    backup_id = status.get("backupID")
+    phase = status.get("phase")
     if phase == Phase.CLEANING_UP:  # a clean-up that is stuck must not hold up a restore
         phase = (status.get("outcome") or {}).get("phase", phase)
     if phase in (Phase.FAILED, Phase.CANCELED):
@@ -180,7 +182,8 @@ def source_from_backup(raw: Mapping[str, Any], where: str) -> NamedBackup:
 def source_from_recovery_point(raw: Mapping[str, Any], where: str) -> NamedBackup:
     """Return the backup that a RecoveryPoint names. Others can write the object, so a bad value raises InvalidSpec."""
     spec = raw.get("spec") or {}
-    backup_id, volume_id = spec.get("backupID"), spec.get("volumeID")
+    backup_id = spec.get("backupID")
+    volume_id = spec.get("volumeID")
     reference = spec.get("bankRef")
     bank = reference.get("name") if isinstance(reference, Mapping) else None
     if not isinstance(backup_id, str) or not is_backup_id(backup_id):

@@ -188,7 +188,7 @@ SLOW_DOWN = S3ErrorKind(
     Unavailable,
     "BankUnavailable",
     "the store is overloaded",
-    "the request is retried, with fewer requests at once",
+    "try again later, as the operator does by itself",
     _codes(
         "BandwidthLimitExceeded DownloadTrafficRateLimitExceeded ErrTooManyRequest QpsLimitExceeded"
         " RequestLimitExceeded RequestRateLimitExceeded RequestThrottled SlowDown SlowDownRead"
@@ -227,7 +227,7 @@ OUTAGE = S3ErrorKind(
     Unavailable,
     "BankUnavailable",
     "the store is unavailable",
-    "the request is retried",
+    "try again later, as the operator does by itself",
     _codes(
         "BadDigest ConditionalRequestConflict IncompleteBody InternalError InternalServerError"
         " OperationAborted RequestTimeout ServerBusy ServiceUnavailable TemporaryRedirect Unavailable"
