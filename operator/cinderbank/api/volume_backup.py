@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
+from functools import lru_cache
 from typing import Annotated, Literal, Self
 
 from pydantic import Field, ValidationError
@@ -212,9 +213,14 @@ class TimeoutsSpec(ApiModel):
 
     def to_domain(self) -> state.RunTimeouts:
         """Convert to the timeouts that the rules use. Raise InvalidSpec for an invalid duration."""
-        return state.RunTimeouts(
-            **{name: parse_duration(text, f"spec.timeouts.{camel_case(name)}") for name, text in self}
-        )
+        return _parse_timeouts(self)
+
+
+@lru_cache(maxsize=64)
+def _parse_timeouts(spec: TimeoutsSpec) -> state.RunTimeouts:
+    """Cached, because every reconciliation needs them, and nearly all runs have the same."""
+    durations = {name: parse_duration(text, f"spec.timeouts.{camel_case(name)}") for name, text in spec}
+    return state.RunTimeouts(**durations)
 
 
 SnapshotUUID = Annotated[str, *uuid_checks("must be a snapshot's UUID, as shown by `openstack volume snapshot list`")]

@@ -21,6 +21,7 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from difflib import get_close_matches
+from functools import partial
 from http.cookiejar import DefaultCookiePolicy
 from itertools import islice
 from pathlib import Path
@@ -377,10 +378,8 @@ def connect(
     RateLimiter. Raises InvalidSpec, AuthRefused, Forbidden, Unavailable.
     """
     plugin, http, verify = auth_plugin(cloud), _bounded_http(paced), _tls_verify_option(cloud, cacert)
-    session, anonymous = (
-        keystone_session.Session(auth=auth, session=http, verify=verify, user_agent="cinderbank")
-        for auth in (plugin, noauth.NoAuth())
-    )
+    session = _CatalogSession(auth=plugin, session=http, verify=verify, user_agent="cinderbank")
+    anonymous = keystone_session.Session(auth=noauth.NoAuth(), session=http, verify=verify, user_agent="cinderbank")
     # The constructor accepts only one float, but keystoneauth passes the value to requests: (connect, read).
     session.timeout = anonymous.timeout = (CONNECT_SECONDS, read_seconds)  # type: ignore[assignment]
     _log_in_through(anonymous, plugin, cloud)
@@ -555,6 +554,21 @@ class _HttpSession(requests.Session):
         address = urlsplit(url)
         key = repr((address.scheme, address.netloc, proxies, stream, verify, cert))
         return self._settings.get(key, lambda: merge(url, proxies, stream, verify, cert))
+
+
+class _CatalogSession(keystone_session.Session):
+    """Looks up each endpoint once for each token. keystoneauth would search the token's catalog for every request."""
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
+        self._endpoints: Cache[tuple[object, str], str | None] = Cache(size=32)
+
+    def get_endpoint(self, auth: BaseAuthPlugin | None = None, **wanted: Any) -> str | None:
+        look_up = partial(super().get_endpoint, auth, **wanted)
+        token = getattr(auth or self.auth, "auth_ref", None)
+        if token is None:
+            return look_up()  # it logs in first
+        return self._endpoints.get((token, repr(wanted)), look_up)
 
 
 def _bounded_http(rate_limited_send: RateLimitedSend) -> requests.Session:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 
@@ -27,10 +28,19 @@ COPIES = {
 class AgedCloud(Cloud):
     """Tokens are valid for an hour, and the first one is 55 minutes old."""
 
+    moved_to = None
+    """The URL that the catalogs of new tokens and the version documents name instead of the cloud's own."""
+
+    def _version(self, name, path):
+        return self._with_new_url(super()._version(name, path))
+
+    def _with_new_url(self, body):
+        return json.loads(json.dumps(body).replace(self.url, self.moved_to or self.url))
+
     def _token(self):
         body, issued = super()._token(), datetime.now(UTC) - timedelta(minutes=55 if self.tokens == 1 else 0)
         body["token"] |= {"issued_at": issued.isoformat(), "expires_at": (issued + timedelta(hours=1)).isoformat()}
-        return body
+        return self._with_new_url(body)
 
 
 @pytest.fixture
@@ -64,3 +74,11 @@ def test_the_old_token_serves_if_keystone_gives_no_new_one(cloud, cinder, status
     cloud.login = Answer(status, {})
     COPIES["into an image"](cinder)
     assert tokens_sent(cloud) == [1]
+
+
+def test_an_endpoint_that_has_moved_is_followed_with_the_next_token(cloud, cinder):
+    cinder.create_volume(None, **VOLUME)
+    cloud.moved_to = cloud.url.replace("127.0.0.1", "localhost")
+    COPIES["from an image"](cinder)
+    hosts = [each.headers["Host"] for each in cloud.requests if each.method == "POST" and "/volumes" in each.path]
+    assert [each.partition(":")[0] for each in hosts] == ["127.0.0.1", "localhost"]
