@@ -37,12 +37,14 @@ from tests.independent_reader.read_bank import Bank
 from tests.stage.namespace import Object, condition
 
 QUICK_PVC_COUNTS = (3, 30)
+COMPARED_ROUNDS = 3
+"""On a shared machine, the CPU time for the same work varies by a quarter from one run to the next."""
 IDLE_SECONDS = 620.0
 """Catalog syncs, idle policies and the list of all objects have intervals of ten minutes."""
 
 
 def run(bench: Bench, _stage: object) -> None:
-    """Measure each case once. No figure combines two groups, so each group can be run by itself."""
+    """Measure all cases. No figure combines two groups, so each group can be run by itself."""
     groups = {"baseline": _compare_versions, "pvcs": _compare_pvc_counts, "namespaces": _compare_namespace_counts}
     run_selected(bench, {name: partial(measure, bench) for name, measure in groups.items()})
 
@@ -52,9 +54,10 @@ def _compare_versions(bench: Bench) -> None:
     case = Case(names.COMPARED.format(count), count)
     versions = (baseline(), CURRENT)
     bench.drop(case.name)
-    for version in versions:
-        with ExitStack() as opened:
-            Installation(bench, opened, version, case).measure_first_run()
+    for number in range(1 if bench.options.quick else COMPARED_ROUNDS):
+        for version in versions:
+            with ExitStack() as opened:
+                Installation(bench, opened, version, case).measure_first_run(number)
 
 
 def _compare_pvc_counts(bench: Bench) -> None:
@@ -104,10 +107,10 @@ class Installation(Site):
         self._create_pvcs()
         self.start_operator()
 
-    def measure_first_run(self) -> None:
-        with self.measure(names.SETUP):
+    def measure_first_run(self, round_number: int = 0) -> None:
+        with self.measure(names.SETUP, round_number=round_number):
             self.set_up()
-        with self.measure(names.ONE_RUN):
+        with self.measure(names.ONE_RUN, round_number=round_number):
             self.back_up()
         self.bench.confirm(self.verify_backups)
         self.bench.save()

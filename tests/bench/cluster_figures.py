@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from operator import attrgetter
 from typing import NamedTuple
@@ -26,11 +26,20 @@ def _step(action: str, size: int, case: str = names.NAMESPACES, tool: str = name
     return _Step(action, tool, case.format(size))
 
 
+def median_rounds(rows: Iterable[Measurement]) -> list[Measurement]:
+    """Return one measurement of each step that has succeeded: the round with the median CPU time."""
+    rounds: dict[_Step, list[Measurement]] = {}
+    for row in rows:
+        if not row.error:
+            rounds.setdefault(_Step(row.action, row.tool, row.case), []).append(row)
+    return [sorted(each, key=_cpu_seconds)[len(each) // 2] for each in rounds.values()]
+
+
 def _figure(formula: Callable[..., float], *steps: _Step) -> Figure:
     """Return the figure that passes the measurements of these steps to the formula."""
 
     def compute(rows: Sequence[Measurement]) -> float | str:
-        measured = {_Step(row.action, row.tool, row.case): row for row in rows if not row.error}
+        measured = {_Step(row.action, row.tool, row.case): row for row in median_rounds(rows)}
         for step in steps:
             if step not in measured:
                 return why_missing(rows, *step)

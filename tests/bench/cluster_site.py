@@ -171,10 +171,12 @@ class Site:
         self.bench.calibrate()
 
     @contextmanager
-    def measure(self, action: str, since: Reading | None = None) -> Iterator[dict[str, datetime]]:
+    def measure(
+        self, action: str, since: Reading | None = None, round_number: int = 0
+    ) -> Iterator[dict[str, datetime]]:
         """Record what the operator uses until the end of the block, which may add the times of stages to the yielded
         dict. An error is recorded too, and raised."""
-        about = Measurement(action, self.version.tool, self.case.name)
+        about = Measurement(action, self.version.tool, self.case.name, round_number)
         first = since or self._read()
         stages: dict[str, datetime] = {}
         self.cloud.peak_temporary_volumes = 0

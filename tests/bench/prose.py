@@ -341,7 +341,8 @@ that `cinderbank init --cluster` sets, 30 minutes.
 {figures}
 
 Further runs compare this version with release 0.5.0, which has its own operator, Jobs and CRDs but the same libraries,
-and 50 PVCs in one namespace with 500. Their figures exclude the setup.
+and 50 PVCs in one namespace with 500. Their figures exclude the setup. The two versions alternate for three rounds, and
+the round with each one's median CPU time is shown.
 
 {runs}
 

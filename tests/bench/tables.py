@@ -487,7 +487,8 @@ def _titled_by_case(rows: Iterable[Measurement], action: str) -> list[Measuremen
 def _cluster(rows: Rows) -> Blanks:
     cases = list(dict.fromkeys(row.case for row in rows if row.case.endswith(names.NAMESPACES.format(""))))
     run = {row.action: row.counts for row in rows if row.case in cases[-1:] and not row.error}.get(names.ONE_RUN, {})
-    other_runs = _titled_by_case((row for row in rows if row.case not in cases), names.ONE_RUN)
+    other_rows = cluster_figures.median_rounds(row for row in rows if row.case not in cases)
+    other_runs = _titled_by_case(other_rows, names.ONE_RUN)
     return {
         "costs": "\n\n".join(_costs((row for row in rows if row.case == it), names.SERVICES, it) for it in cases),
         "figures": table(("", "result"), _titled(rows, cluster_figures.BY_NAMESPACES)),

@@ -47,6 +47,8 @@ def test_a_run_is_compared_with_the_baseline_and_with_fewer_pvcs() -> None:
         for tool, case, cpu, requests in (
             (names.BASELINE, names.COMPARED.format(20), 90, 9300),
             (names.OWN, names.COMPARED.format(20), 45, 5000),
+            (names.OWN, names.COMPARED.format(20), 80, 5300),
+            (names.OWN, names.COMPARED.format(20), 40, 4900),
             (names.OWN, names.ONE_NAMESPACE.format(50), 20, 100),
             (names.OWN, names.ONE_NAMESPACE.format(500), 240, 1000),
         )
