@@ -165,11 +165,7 @@ def _with_new_volume(seen: RestoreObserved, context: ReconcileContext) -> Restor
 def _observe_rollback(seen: RestoreObserved, context: ReconcileContext, stage: RollbackStage) -> RestoreObserved:
     """Observe a restore whose volume is reserved. Read little: an application may be down, or the wait may be long."""
     memory = seen.memory
-    if (
-        stage is RollbackStage.RESERVED
-        and intents.find(memory, intents.PIN)
-        and not intents.is_done(memory, intents.UNPIN)
-    ):
+    if stage is RollbackStage.RESERVED and intents.may_hold_pin(memory):
         seen = replace(seen, transfer=context.transfers.observe())
         if not memory.is_direct:
             seen = replace(seen, images=context.glance.images_named(intents.restore_image_name(seen.identity.uid)))

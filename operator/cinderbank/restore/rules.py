@@ -325,7 +325,7 @@ CREATE_INTENTS = (
 
 
 def _unpin(o: RestoreObserved) -> UnpinReader | None:
-    if intents.find(o.memory, intents.PIN) is None or intents.is_done(o.memory, intents.UNPIN):
+    if not intents.may_hold_pin(o.memory):
         return None
     is_given_up = o.memory.outcome is not None and o.memory.outcome.phase is not Phase.COMPLETED
     if o.is_offline and is_given_up:

@@ -70,6 +70,11 @@ def find(memory: Memory, step: str) -> StepIntent | None:
     return next((intent for intent in memory.intents if intent.step == step), None)
 
 
+def may_hold_pin(memory: Memory) -> bool:
+    """Return True if a restore has begun to pin its backup, and has not unpinned it. One from a standby never pins."""
+    return find(memory, PIN) is not None and not is_done(memory, UNPIN)
+
+
 def put(memory: M, intent: StepIntent) -> M:
     """Return the state with `intent` added or replaced. Keep the order, so that an unchanged status stays equal."""
     old = find(memory, intent.step)

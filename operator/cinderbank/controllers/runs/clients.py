@@ -143,7 +143,7 @@ def _is_releasing(spec: Any, memory: Memory) -> bool:
     if not isinstance(memory, RestoreMemory) or memory.swap is None or memory.outcome is not None:
         return False
     pvc = spec.target.persistent_volume_claim
-    return pvc is not None and pvc.mode is PvcMode.RESERVE and not intents.is_done(memory, intents.UNPIN)
+    return pvc is not None and pvc.mode is PvcMode.RESERVE and intents.may_hold_pin(memory)
 
 
 def _is_ending(raw: Raw, spec: Any, memory: Memory) -> bool:
