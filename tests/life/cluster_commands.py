@@ -118,7 +118,10 @@ def a_team_rolls_back_and_undoes(site):
     path = f"{namespace_path('team')}/persistentvolumeclaims/data"
     site.kube.delete(path, site.kube.get(path)["metadata"]["uid"])
     site.run(30)
-    site.team("restore --all-pvcs --yes --wait")
+    assert not site.refused, site.refused
+    # The last check before the sync reads the reserved PersistentVolume. Without that right, it only warns.
+    assert "may not read PersistentVolumes" in site.team("restore --all-pvcs --yes --wait").text
+    assert site.refused.pop().startswith("/api/v1/persistentvolumes/restored-")
     site.team("standby --all-pvcs --site site-b")
     assert site.get("VolumeStandby", "team", "site-b")["spec"]["cloudCredentialsRef"] == {"clusterBank": "cluster"}
     assert not site.refused, site.refused
