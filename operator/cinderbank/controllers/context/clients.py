@@ -132,7 +132,7 @@ class Context:
             )
         spec = BackupBankSpec.read(raw.get("spec"), "spec")
         # An unreadable bankID must not count as a missing one.
-        status = BackupBankStatus.read(raw.get("status"), "status")
+        status = BackupBankStatus.read(_without_protection(raw.get("status")), "status")
         ready, stalled = find_condition(status.conditions, "Ready"), find_condition(status.conditions, "Stalled")
         not_ready = ready is not None and ready.status == "False"
         error = bank_not_ready_error(
@@ -173,3 +173,10 @@ def status_conditions(raw: Raw, found: Iterable[facts.Condition], now: datetime)
     """Convert `found` to conditions for the status of `raw`; unchanged conditions keep their transition times."""
     previous = (raw.get("status") or {}).get("conditions")
     return merge_conditions(found, previous, raw["metadata"].get("generation", 0), now)
+
+
+def _without_protection(status: object) -> object:
+    """Omit the part of a BackupBank's status that lists each PVC. Every backup of the namespace would validate it."""
+    if not isinstance(status, dict):
+        return status
+    return {name: value for name, value in status.items() if name != "protection"}
