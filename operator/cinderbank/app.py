@@ -75,7 +75,7 @@ from cinderbank.kube.set_index import SetIndex
 from cinderbank.kube.standby_watch import StandbyWatch
 from cinderbank.kube.status_writer import KubeEvents, StatusWriter, WriteLimit
 from cinderbank.kube.watch import Informer, Resync
-from cinderbank.kube.work_queue import RunQueue, Work, Workers, WorkQueue, reconcile
+from cinderbank.kube.work_queue import RunQueue, Work, Workers, WorkQueue, is_between_steps, reconcile
 from cinderbank.logs import configure_logs, redact
 from cinderbank.metrics import Gauges, Metrics
 from cinderbank.openstack.rate_limit import RateLimiter
@@ -175,7 +175,9 @@ class Operator:
         self._lease = lease
         self._staggered_count = 0
         self._event_order = EventOrder()
-        self._queue: WorkQueue[Key] = WorkQueue(settings.max_concurrent_ticks, lambda key: key.namespace)
+        self._queue: WorkQueue[Key] = WorkQueue(
+            settings.max_concurrent_ticks, lambda key: key.namespace, goes_on_at_once=is_between_steps
+        )
         self._context = context = self._make_context(api)
         self._recent_reads = RecentReads(self._event_order)
         backups = BackupReconciler(context, self._recent_reads)

@@ -2,7 +2,8 @@
 
 Guarantees: a key is never processed twice at the same time. A key that is added while it is processed is processed
 again. Of several due times the earliest counts, and no request is dropped. Namespaces are served round-robin, however
-many keys each has, and none can hold all threads (`is_within_share`).
+many keys each has, and none can hold all threads (`is_within_share`). Within a namespace, the key that has been due
+longest comes first, except that a key may take up to `MAX_STEPS_IN_A_ROW` steps ahead of the others.
 """
 
 from __future__ import annotations
@@ -22,10 +23,11 @@ from typing import Generic, NamedTuple, TypeGuard, TypeVar
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, SourceGone, Unavailable
 from cinderbank.jobs.job import RETRY_SECONDS, TRANSFER, no_slot_error
 from cinderbank.kube.client import KubeApi, find_object
-from cinderbank.kube.objects import Key, Raw
+from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_RESTORE, Key, Raw
 from cinderbank.kube.shared_slots import SharedSlots
 from cinderbank.logs import log_context
 from cinderbank.runs.quota_reservations import Reservations
+from cinderbank.runs.reconcile import AFTER_EFFECT_SECONDS
 from cinderbank.runs.retry import NO_TRANSFER_SLOT
 
 log = logging.getLogger(__name__)
@@ -36,6 +38,9 @@ FIRST_RETRY_SECONDS = 1.0
 MAX_RETRY_SECONDS = 300.0
 CONFLICT_SECONDS = 0.5
 """Delay after a Conflict: somebody else changed the object, so it is read again without the back-off of an error."""
+MAX_STEPS_IN_A_ROW = 10
+"""A run that can go on at once does so while its reads are recent (docs/adr/0067). Behind hundreds of other runs, it
+would have to read everything again for each step. The limit keeps a run that never waits from starving the others."""
 MAX_UPDATED_POSITIONS = 5
 """This many waiting objects show their current position. Each costs a status write whenever the queue moves."""
 
@@ -56,6 +61,16 @@ class _Entry:
     running: bool = False
     started_at: float = float("-inf")
     failures: int = 0
+    steps_in_a_row: int = 0
+    """How often in a row the key has asked to go on at once. Above 0, it is ahead of the others of its namespace."""
+
+
+class _Due(NamedTuple):
+    """Sorts the requests that are due. False comes first."""
+
+    waits_its_turn: bool
+    due_at: float
+    sequence: int
 
 
 class WorkQueue(Generic[K]):
@@ -66,14 +81,17 @@ class WorkQueue(Generic[K]):
         threads: int | None = None,
         namespace_of: Callable[[K], Hashable] = lambda key: None,
         clock: Callable[[], float] = time.monotonic,
+        goes_on_at_once: Callable[[K, float], bool] = lambda key, after_seconds: False,
     ) -> None:
-        """`threads` is the number of keys that are processed at once; None sets no limit for a namespace."""
+        """`threads` is the number of keys that are processed at once; None sets no limit for a namespace.
+        `goes_on_at_once` returns True if the delay that a reconciliation has asked for only separates two steps."""
+        self._goes_on_at_once = goes_on_at_once
         self._threads = threads
         self._namespace_of = namespace_of
         self._clock = clock
         self._entries: dict[K, _Entry] = {}
         self._later: list[tuple[float, int, K]] = []
-        self._due: dict[Hashable, list[tuple[float, int, K]]] = {}
+        self._due: dict[Hashable, list[tuple[_Due, K]]] = {}
         """A heap for each namespace, in round-robin order. Like `_later`, it can contain outdated requests."""
         self._running: Counter[Hashable] = Counter()
         self._sequence = 0
@@ -110,21 +128,23 @@ class WorkQueue(Generic[K]):
             return None
 
     def take_due(self) -> K | None:
-        """Take the longest-due key of the next namespace that is within its share of threads; None if there is none."""
+        """Take the first due key of the next namespace that is within its share of threads; None if there is none."""
         with self._changed:
             now = self._clock()
             while self._later and self._later[0][0] <= now:
-                row = heapq.heappop(self._later)
-                heapq.heappush(self._due.setdefault(self._namespace_of(row[2]), []), row)
+                due_at, sequence, key = heapq.heappop(self._later)
+                waits_its_turn = not self._entries.get(key, _Entry()).steps_in_a_row
+                due = _Due(waits_its_turn, due_at, sequence)
+                heapq.heappush(self._due.setdefault(self._namespace_of(key), []), (due, key))
             running = self._running.total()
             for namespace in [*self._due]:
                 if self._threads is not None and not is_within_share(self._running[namespace], self._threads - running):
                     continue
                 rows = self._due.pop(namespace)
                 while rows:
-                    due_at, _, key = heapq.heappop(rows)
+                    due, key = heapq.heappop(rows)
                     entry = self._entries.get(key)
-                    if not _is_current(entry, due_at):
+                    if not _is_current(entry, due.due_at):
                         continue
                     entry.running, entry.due_at, entry.started_at = True, None, now
                     self._running[namespace] += 1
@@ -136,7 +156,13 @@ class WorkQueue(Generic[K]):
     def done(self, key: K, after_seconds: float | None = None) -> None:
         """Record that a reconciliation succeeded. `after_seconds` requests the next one."""
         with self._changed:
-            self._entries[key].failures = 0
+            entry = self._entries[key]
+            entry.failures = 0
+            goes_on = after_seconds is not None and self._goes_on_at_once(key, after_seconds)
+            if goes_on and entry.steps_in_a_row < MAX_STEPS_IN_A_ROW:
+                entry.steps_in_a_row += 1
+            else:
+                entry.steps_in_a_row = 0
             self._finish(key, after_seconds)
 
     def failed(self, key: K) -> float:
@@ -144,6 +170,7 @@ class WorkQueue(Generic[K]):
         with self._changed:
             entry = self._entries[key]
             entry.failures += 1
+            entry.steps_in_a_row = 0
             delay = min(MAX_RETRY_SECONDS, FIRST_RETRY_SECONDS * 2.0 ** min(entry.failures - 1, 20))
             delay *= random.uniform(0.8, 1.2)
             self._finish(key, delay)
@@ -389,6 +416,11 @@ class _QueuedRun(NamedTuple):
     key: Key
     queue_key: Hashable
     shared: SharedSlots | None
+
+
+def is_between_steps(key: Key, after_seconds: float) -> bool:
+    """Return True for a backup or restore that has taken a step, and waits for nothing before its next one."""
+    return key.kind in (VOLUME_BACKUP, VOLUME_RESTORE) and after_seconds <= AFTER_EFFECT_SECONDS
 
 
 def reconcile(

@@ -16,9 +16,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cinderbank.errors import Unavailable
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, Key
 from cinderbank.kube.paths import object_path
 from cinderbank.kube.watch import Informer
-from cinderbank.kube.work_queue import MAX_RETRY_SECONDS, Workers, WorkQueue
+from cinderbank.kube.work_queue import MAX_RETRY_SECONDS, MAX_STEPS_IN_A_ROW, Workers, WorkQueue, is_between_steps
 from tests.fakes.kube_server import WatchedKube, serving
 from tests.stage.cloud import until
 
@@ -258,3 +259,43 @@ def test_one_thread_serves_all() -> None:
         order.append(key[0])
         queue.done(key)
     assert order == [*"abcab"]
+
+
+def order_of_work(delays):
+    """Return the names in the order in which one thread works on them. `delays` has what each reconciliation returns."""
+    clock = Hands()
+    queue = WorkQueue(1, lambda key: key.namespace, clock, is_between_steps)
+    remaining = {key: iter(each) for key, each in delays.items()}
+    for key in delays:
+        queue.add(key)
+    order = ""
+    while key := queue.take_due():
+        order += key.name
+        clock.now += 1
+        queue.done(key, next(remaining[key], None))
+        clock.now += 1
+    return order
+
+
+def backup_key(name, namespace="team"):
+    return Key(VOLUME_BACKUP, namespace, name, name)
+
+
+def test_a_run_takes_its_steps_ahead_of_its_namespace_until_it_waits():
+    delays = {backup_key("a"): [0.0, 0.05, 0.1], backup_key("b"): [0.0]}
+    assert order_of_work(delays) == "aaabba"
+
+
+def test_a_run_that_never_waits_starves_nobody():
+    delays = {backup_key("a"): [0.0] * (MAX_STEPS_IN_A_ROW + 2), backup_key("b"): []}
+    assert order_of_work(delays) == "a" * (MAX_STEPS_IN_A_ROW + 1) + "baa"
+
+
+def test_steps_in_a_row_do_not_delay_another_namespace():
+    delays = {backup_key("a"): [0.0, 0.0], backup_key("b", "other"): [0.0]}
+    assert order_of_work(delays) == "ababa"
+
+
+def test_only_runs_go_ahead():
+    delays = {Key(BACKUP_BANK, "team", "a", "a"): [0.0], backup_key("b"): []}
+    assert order_of_work(delays) == "aba"
