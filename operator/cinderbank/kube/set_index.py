@@ -55,28 +55,20 @@ class SetIndex:
 
     def see(self, key: Key, raw: Raw) -> None:
         """Index a VolumeBackup that has spec.set or spec.hooks."""
-        metadata, spec = raw["metadata"], raw["spec"]
+        metadata, spec, member = raw["metadata"], raw["spec"], _parse_member(raw)
         version, labels = int(metadata["resourceVersion"]), metadata.get("labels") or {}
-        if self._has_seen(key, version):
-            return  # the watch and the member's reconciliations all bring the same version
-        member = _parse_member(raw)
         project = _json_key(key.namespace, spec.get("cloudCredentialsRef"))
         name = _json_key((spec.get("set") or {}).get("name", key.uid), spec.get("hooks") or [])
         run = (labels.get(POLICY_LABEL, ""), labels[RUN_LABEL]) if RUN_LABEL in labels else None
         with self._lock:
-            if self._has_seen(key, version):
-                return  # another thread was faster
+            if key in self._entries and version < self._entries[key][1]:
+                return
             self._entries[key] = (project, name), version
             new = _IndexedSet(project, run, (metadata.get("creationTimestamp", ""), name))
             ours = self._sets.setdefault((project, name), new)
             before, ours.members[key] = ours.members.get(key), member
             if member != before:
                 self._notify_members(ours, key, member)
-
-    def _has_seen(self, key: Key, version: int) -> bool:
-        """Return True if this version of the member, or a newer one, is indexed."""
-        entry = self._entries.get(key)
-        return entry is not None and version <= entry[1]
 
     def forget(self, key: Key) -> None:
         with self._lock:
