@@ -288,7 +288,10 @@ class KubeJobs:
             if code != SIGTERM_EXIT_CODE and code - 128 in [*Signals]:
                 code = 128 - code
             others = dict.fromkeys(line.decode(errors="replace") for line in lines if not line.startswith(b"{"))
-            events.end(code, describe_end(self._kind, code, [*others][-MAX_STDERR_LINES:]))
+            if terminated.get("reason") == "OOMKilled":
+                events.end(code, _describe_oom_kill(self._kind, pod))
+            else:
+                events.end(code, describe_end(self._kind, code, [*others][-MAX_STDERR_LINES:]))
             has_died = isinstance(events.facts, JobFailed) and events.facts.reason == self._kind.reason("{}Died")
             if has_died and (evicted is not None or code == SIGTERM_EXIT_CODE):
                 cause = (evicted or {}).get("message") or "it received SIGTERM"
@@ -611,6 +614,14 @@ def _container_name(pod: Raw) -> str:
     containers = pod["spec"]["containers"]
     return next(
         str(each["name"]) for each in containers if JOB_VOLUME in (m["name"] for m in each.get("volumeMounts") or ())
+    )
+
+
+def _describe_oom_kill(kind: JobKind, pod: Raw) -> str:
+    """Kubernetes reports OOMKilled both at the container's limit, and if the node has run out of memory."""
+    return (
+        f"the {kind.name} process was OOMKilled, because it reached its memory limit or node"
+        f" {pod['spec'].get('nodeName')} ran out of memory. Check the chart's value jobs.resources"
     )
 
 

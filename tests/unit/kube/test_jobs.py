@@ -138,6 +138,17 @@ def test_an_unknown_state_is_never_an_end(
         assert facts == expected
 
 
+def test_a_container_that_the_kernel_kills_for_its_memory_says_so(cluster, jobs):
+    jobs.of(KEY, ACCESS).start(REQUEST)
+    cluster.objects[JOB]["spec"]["template"]["spec"]["nodeName"] = "worker-3"
+    cluster.pod("Failed", {"terminated": {"exitCode": 137, "reason": "OOMKilled"}})
+    facts = jobs.of(KEY, ACCESS).observe()
+    assert (facts.reason, facts.retryable) == (DIED, True)
+    assert "was OOMKilled" in facts.message
+    assert "worker-3" in facts.message
+    assert "jobs.resources" in facts.message
+
+
 def test_a_pod_that_does_not_start_says_why(cluster: Cluster, jobs: KubeJobs, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(runner, "MAX_START_SECONDS", -1.0)
     jobs.of(KEY, ACCESS).start(REQUEST)
