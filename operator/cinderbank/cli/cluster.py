@@ -7,6 +7,7 @@ import shutil
 import sys
 import textwrap
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import TextIO
 
 from cinderbank.cli import kube_context
@@ -68,3 +69,18 @@ def problem_lines(problem: ObjectProblem) -> list[tuple[str, object]]:
         ("Meaning:", problem.meaning),
         ("What to do:", problem.action),
     ]
+
+
+def print_problems(name_label: str, problems: Iterable[tuple[str, ObjectProblem]], file: TextIO) -> None:
+    """Print each distinct advice once, below the messages that it applies to. Each message follows its names."""
+    names_by_advice: dict[ObjectProblem, dict[ObjectProblem, list[str]]] = {}
+    for name, problem in problems:
+        advice = replace(problem, message="")
+        names_by_advice.setdefault(advice, {}).setdefault(problem, []).append(name)
+    for advice, names_by_problem in names_by_advice.items():
+        print(file=file)
+        for problem, names in names_by_problem.items():
+            message_line, *_ = problem_lines(problem)
+            print_labeled([(name_label, ", ".join(names)), message_line], file)
+        _, *advice_lines = problem_lines(advice)
+        print_labeled(advice_lines, file)

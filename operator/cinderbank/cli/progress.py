@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import shutil
 import sys
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict
 from datetime import UTC, datetime
 
 from cinderbank.api.view import VolumeBackup, VolumeRestore
-from cinderbank.cli.cluster import print_labeled, problem_lines
+from cinderbank.cli.cluster import print_problems
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.object_lookup import run_of
 from cinderbank.cli.output.formats import bar_text, clean, print_json, print_table, say
@@ -121,23 +121,8 @@ def report_results(
         _warn_about_fallbacks(raw)
         name = f"{title(raw)} in {run_of(raw).metadata.namespace}" if shows_namespace else title(raw)
         problems += [(name, each) for each in find_problems(raw)]
-    _print_problems([*problems, *skipped.items()])
+    print_problems("Name:", [*problems, *skipped.items()], sys.stderr)
     return OK if all(map(has_succeeded, objects)) else FAILED
-
-
-def _print_problems(problems: Iterable[tuple[str, ObjectProblem]]) -> None:
-    """Print each distinct advice once, below the messages that it applies to. Each message follows its names."""
-    names_by_advice: dict[ObjectProblem, dict[ObjectProblem, list[str]]] = {}
-    for name, problem in problems:
-        advice = replace(problem, message="")
-        names_by_advice.setdefault(advice, {}).setdefault(problem, []).append(name)
-    for advice, names_by_problem in names_by_advice.items():
-        say("")
-        for problem, names in names_by_problem.items():
-            message_line, *_ = problem_lines(problem)
-            print_labeled([("Name:", ", ".join(names)), message_line], sys.stderr)
-        _, *advice_lines = problem_lines(advice)
-        print_labeled(advice_lines, sys.stderr)
 
 
 def _warn_about_fallbacks(raw: Raw) -> None:

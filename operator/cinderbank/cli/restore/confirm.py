@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from contextlib import redirect_stdout
 from dataclasses import asdict
 
 from cinderbank.cli import kube_context
-from cinderbank.cli.cluster import print_labeled, problem_lines
+from cinderbank.cli.cluster import print_labeled, print_problems
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import Row, print_json, print_table, say
 from cinderbank.cli.output.streams import flush_error
@@ -83,11 +82,7 @@ def print_plan(
         print_labeled([kube_context.plan_line()])
         print_labeled([*(("Cloud:", each) for each in sheet.clouds), *lines])
         print_labeled(("Warning:", text) for text in sheet.warnings_for_text())
-        labels: dict[object, list[str]] = defaultdict(list)
-        for label, problem in sheet.problems.items():
-            labels[problem if problem.reason == NO_COMMON_RUN else label].append(label)
-        for group in labels.values():
-            print_labeled([("Not possible:", ", ".join(group)), *problem_lines(sheet.problems[group[0]])])
+        print_problems("Not possible:", sheet.problems.items(), sys.stdout)
         print_labeled(("Attention:", text) for text in sheet.reminders)
 
 
