@@ -22,6 +22,7 @@ def key_remove(arguments: argparse.Namespace) -> int:
     """Remove an encryption key from the bank.
 
     The command fails unless your other configured keys can decrypt everything.
+    It does not ask for confirmation.
 
     Examples:
       cinderbank bank key remove 3f9a1c5e7b2d4086 --bank bank.yaml --dry-run
