@@ -99,6 +99,7 @@ from cinderbank.restore.pvc.reservation import (
     rollback_warnings,
 )
 from cinderbank.restore.pvc.rollback import clean_up_rollback, must_leave_volume, next_step_for_rollback
+from cinderbank.restore.pvc.rollback_binding import is_volume_given_away
 from cinderbank.restore.pvc.rollback_checks import require_no_obstacle
 from cinderbank.restore.pvc.rollback_set import fail_with_set
 from cinderbank.restore.pvc.without_backup import (
@@ -217,7 +218,9 @@ def _has_restored_volume(o: RestoreObserved) -> bool:
 
 def _delete_late_resources(o: RestoreObserved) -> Step | None:
     may_be_bound = _has_restored_volume(o) or o.memory.swap is not None or keeps_volume(o)
-    volumes = _duplicate_volumes(o) if may_be_bound else o.volumes
+    # The clean-up has deleted the volume that it knew, or has left it because somebody else has it.
+    late_volumes = [each for each in o.volumes if each.id != o.memory.created_volume_id]
+    volumes = _duplicate_volumes(o) if may_be_bound else late_volumes
     return delete_volumes(o, volumes) or delete_images(o, [*o.images, *o.drill_images])
 
 
@@ -289,8 +292,8 @@ def clean_up_everything(o: RestoreObserved) -> Step | None:
     pvc_step = clean_up_rollback(o) or (None if must_leave_volume(o) else clean_up_pvc(o))
     volumes = () if pvc_step or must_leave_volume(o) or keeps_volume(o) else o.volumes
     outcome = o.memory.outcome
-    if keeps_volume(o):
-        note = f". Volume {o.memory.created_volume_id} is kept, because it may be the only copy of the data"
+    if cause := _why_volume_is_kept(o):
+        note = f". Volume {o.memory.created_volume_id} is kept, because {cause}"
         outcome = replace(outcome, message=outcome.message.removesuffix("; nothing is kept") + note)
     steps = (
         end_transfer(o),
@@ -312,6 +315,14 @@ def clean_up_everything(o: RestoreObserved) -> Step | None:
         or wait_for_pv_deletion(o)
         or Finish(replace(outcome, final=True))
     )
+
+
+def _why_volume_is_kept(o: RestoreObserved) -> str | None:
+    if keeps_volume(o):
+        return "it may be the only copy of the data"
+    if is_volume_given_away(o):
+        return "another PVC may use it"
+    return None
 
 
 CREATE_INTENTS = (

@@ -392,8 +392,8 @@ def _pv_error(
 
 def pv_taken_error(name: str) -> ResourceFailed:
     return ResourceFailed(
-        f"PersistentVolume {name} already exists, and this restore did not create it. Delete it and create a "
-        "new VolumeRestore",
+        f"someone else has created PersistentVolume {name}, or has changed its claimRef or its labels. Create a new"
+        " VolumeRestore",
         reason="PersistentVolumeTaken",
     )
 

@@ -31,6 +31,7 @@ from cinderbank.restore.pvc.rollback_binding import (
     hand_back_pvc,
     has_new_volume,
     is_reserved_for_us,
+    is_volume_given_away,
     may_abandon,
     old_pvc,
     remove_pvc,
@@ -364,11 +365,13 @@ def _close_volume(o: RestoreObserved) -> CloseVolume | None:
 
 
 def must_leave_volume(o: RestoreObserved) -> bool:
-    """Return True if a failed restore must not delete its volume: a PVC has it, or would get an empty one."""
+    """Return True if a failed restore must not delete its volume: a PVC may have it, or would get an empty one."""
+    if was_volume_bound(o) or is_volume_given_away(o):
+        return True  # it may have data that no backup has
     state, outcome = o.memory.swap, o.memory.outcome
     is_half_done = (
         state is not None
         and state.stage.has_reached(RollbackStage.CLOSED)
         and state.decision is not RollbackDecision.REVERTING
     )
-    return was_volume_bound(o) or (is_half_done and outcome is not None and outcome.phase is Phase.FAILED)
+    return is_half_done and outcome is not None and outcome.phase is Phase.FAILED

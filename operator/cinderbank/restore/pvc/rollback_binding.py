@@ -26,6 +26,15 @@ def is_reserved_for_us(o: RestoreObserved, volume: PersistentVolumeFacts) -> boo
     return is_ours and volume.names_claim(o.identity.namespace, required(o.request.claim).name)
 
 
+def is_volume_given_away(o: RestoreObserved) -> bool:
+    """Return True if the new volume has a PersistentVolume that is no longer this restore's reservation. Someone has
+    changed its claimRef or created it again, so any PVC may have written to the volume."""
+    pv = o.persistent_volume
+    if pv is None or pv.volume_handle != o.memory.created_volume_id:
+        return False
+    return not is_reserved_for_us(o, pv)
+
+
 def old_pvc(o: RestoreObserved, rollback: RollbackState) -> PvcFacts | None:
     return o.claim if o.claim is not None and o.claim.uid == rollback.claim_uid else None
 

@@ -1,0 +1,75 @@
+"""An administrator takes the PersistentVolume of an unfinished restore. It stays with its volume, however that ends."""
+
+from dataclasses import replace
+
+import pytest
+
+from cinderbank.errors import OutcomeUnknown
+from cinderbank.restore.pvc_state import PvcMode
+from cinderbank.restore.steps import OnDelete, PvcRequest
+from tests.crash.swaps import Swaps, outcomes
+from tests.crash.test_swap import CLAIMS, installed, volumes
+
+CHANGES = {
+    "bound to another PVC": {"claim_name": "other", "claim_uid": "other-uid", "phase": "Bound"},
+    "released by another PVC": {"claim_name": "other", "claim_uid": "other-uid", "phase": "Released"},
+    "reserved for another namespace": {"claim_namespace": "other"},
+    "without a claimRef": {"claim_name": "", "claim_namespace": ""},
+    "created again without our label": {"uid": "second-uid", "restore_uid": ""},
+}
+
+
+def take(site, restore, change):
+    """Change the PersistentVolume of the restore, and return its new facts."""
+    name = restore.record.memory.claim.persistent_volume
+    site.claims.volumes[name] = replace(site.claims.volumes[name], **CHANGES[change])
+    return site.claims.volumes[name]
+
+
+def assert_left(site, restore, taken):
+    assert site.claims.volumes[taken.name].uid == taken.uid
+    assert site.cloud.volumes[taken.volume_handle].content == "data"
+    outcome = restore.record.memory.outcome
+    assert outcome.final
+    assert outcome.message.endswith(f"Volume {taken.volume_handle} is kept, because another PVC may use it")
+    assert "nothing is kept" not in outcome.message
+    assert not site.cloud.images
+
+
+@pytest.mark.parametrize("change", CHANGES)
+@pytest.mark.parametrize("is_canceled", [False, True])
+@pytest.mark.parametrize("mode", [PvcMode.CREATE, PvcMode.RESERVE])
+def test_a_taken_volume_stays(mode, is_canceled, change):
+    site = Swaps()
+    restore = site.add("back", PvcRequest("data", mode=mode), on_delete=OnDelete.DELETE)
+    site.run(until=lambda: "CreatePersistentVolume" in site.steps)
+    if mode is PvcMode.RESERVE:
+        site.run(seconds=600)
+    taken = take(site, restore, change)
+    site.edit(restore, cancel=is_canceled)
+    assert site.run()
+    assert outcomes([restore]) == ["Canceled" if is_canceled else "PersistentVolumeTaken"]
+    assert_left(site, restore, taken)
+
+
+def test_the_clean_up_after_an_unanswered_request_leaves_it_too():
+    site = Swaps()
+    site.faults.fail_next("create_volume", OutcomeUnknown("no response"))
+    restore = site.add("back", PvcRequest("data"))
+    site.run(until=lambda: "CreatePersistentVolume" in site.steps)
+    taken = take(site, restore, "bound to another PVC")
+    assert site.run(seconds=86400)
+    assert_left(site, restore, taken)
+
+
+@pytest.mark.parametrize("after_step", ["CreatePersistentVolume", "StopPods"])
+def test_a_rollback_keeps_the_old_volumes_and_leaves_the_taken_one(after_step):
+    site = installed()
+    restores = site.swap("back", *CLAIMS)
+    site.run(until=lambda: after_step in site.steps)
+    [restore, *_] = (each for each in restores if each.record.memory.claim.persistent_volume in site.claims.volumes)
+    taken = take(site, restore, "bound to another PVC")
+    assert site.run(seconds=86400)
+    assert volumes(site) == site.first
+    assert_left(site, restore, taken)
+    assert site.cloud.volumes.keys() == {*site.first, taken.volume_handle}
