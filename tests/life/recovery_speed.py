@@ -225,6 +225,26 @@ def a_taken_or_unreadable_persistent_volume_is_reported(site):
     site.restore(code=1, says=["deleted or taken: team/logs"])
 
 
+def a_volume_that_is_given_to_another_pvc_stays_and_the_repeat_restores_it_again(site):
+    _reserve_all(site)
+    path = _volume_path(site, "logs")
+    site.kube.merge_patch(path, {"spec": {"claimRef": {"name": "other"}}})
+    site.add_pvc("team", "other")
+    site.run(10)
+    site.volume("team", "other").content = "newer than any backup"
+    site.run(6 * MINUTE)
+    assert "deletionTimestamp" not in site.kube.get(path)["metadata"]
+    site.restore("--yes", "--wait", says=["The sync may begin"])
+    site.sync()
+    assert site.volume("team", "other").content == "newer than any backup"
+
+
+def a_plan_says_if_every_namespace_is_excluded(site):
+    site.fail_over()
+    done = site.command(*cluster_restore.COMMAND, "--dry-run", "--exclude-namespace=shop", "--exclude-namespace=team")
+    assert done.code == 64 and "leaves out every namespace" in done.text, done.text
+
+
 def a_restore_that_is_deleted_after_its_success_counts_as_failed(site):
     site.fail_over()
     _refuse_bank(site, "team", until=lambda: any(map(is_reserved, site.all(RESTORE))))

@@ -8,6 +8,7 @@ from tests.life import cluster_restore
 from tests.life.clock import DAY, MINUTE
 from tests.life.cluster_restore import COMMAND, DATA, PARENT
 from tests.life.recovery_site import DirectJobs
+from tests.life.recovery_speed import _volume_path
 from tests.life.site import KEYSTONE, SETTINGS
 
 RETIRED = {("shop", "archive"): "old prices", ("team", "cache"): "old orders"}
@@ -45,6 +46,15 @@ def live_pvcs_of_all_namespaces_get_the_quota(site):
     site.restore("--yes", "--wait", code=1, says=["Every live PVC has", "--skip-retired"])
     site.sync()
     site.restore("--yes", "--wait", "--skip-retired", says=["left out: shop/build, shop/archive, team/cache"])
+
+
+def a_stalled_retired_pvc_hides_no_lost_reservation(site):
+    _fail_over(site, volumes=4)
+    site.restore("--yes", "--wait", code=1, says=["Every live PVC has"])
+    site.kube.remove(_volume_path(site, "logs"))
+    assert (
+        "Every live PVC has" not in site.restore("--yes", "--wait", code=1, says=["deleted or taken: team/logs"]).text
+    )
 
 
 def a_resource_quota_goes_to_live_pvcs(site):
@@ -135,6 +145,8 @@ def a_standby_serves_live_pvcs_first(site):
     site.run(MINUTE)
     site.create(STANDBY, "shop", "warm", {"site": "site-a"})
     assert states() == {"shop/data": "Current", "shop/archive": "Failed"}
+    assert "use --standby never" in site.command(*COMMAND, "--dry-run").text
+    assert "use --standby never" not in site.command(*COMMAND, "--dry-run", "--standby=never").text
     site.cloud.quotas[""]["volumes"] = 3
     site.edit(STANDBY, "shop", "warm", selector={"namespaces": ["shop"], "pvcs": ["build"]})
     assert states() == dict.fromkeys(("shop/data", "shop/archive", "shop/build"), "Current")

@@ -248,7 +248,8 @@ class Recovery:
             # A restore that has started early can fail while later namespaces are still checked.
             is_any_stopped = any(is_stalled(each) or has_failed(each) for each in self._restores.values())
             return FAILED if plan.problems or readiness.problems or self._not_started() or is_any_stopped else OK
-        if failure := self._describe_failure() or self._check_persistent_volumes():
+        # The PersistentVolumes come first, because some failures say that all other PVCs have their volumes.
+        if failure := self._check_persistent_volumes() or self._describe_failure():
             if retry_at := stalled_restores.last_retry_at(self._restores.values(), datetime.now(UTC)):
                 say(
                     f"The operator retries the stalled restores by itself, by {format_local_and_utc(retry_at)}. Until"

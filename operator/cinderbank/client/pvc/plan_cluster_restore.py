@@ -86,6 +86,8 @@ class ClusterRestorePlanner:
             where = store.where()
         if names and (unknown := sorted(set(excluded).difference(names))):
             raise InvalidSpec(f"--exclude-namespace: {where} has no bank of {format_names(unknown)}")
+        if names and set(names) <= set(excluded):
+            raise InvalidSpec(f"--exclude-namespace leaves out every namespace that has a bank in {where}")
         names = [each for each in names if each not in excluded]
         previews = map_parallel(partial(self._attempt, partial(self._preview_namespace, bucket)), names)
         self._plans = all_namespaces.with_age_warnings(dict(zip(names, previews, strict=True)))
@@ -106,6 +108,11 @@ class ClusterRestorePlanner:
 
     def notes(self) -> list[str]:
         notes = [self._preflight.unchecked]
+        if self._preflight.may_use_standbys:
+            notes.append(
+                "this takes the usable volumes of VolumeStandbys, which then no longer update them. For a practice"
+                " restore, use --standby never"
+            )
         if is_read_only(self._spec.bank) or not self._spec.policy or self._spec.policy.suspend:
             notes.append(
                 f"ClusterBackupBank {self._name} is read-only or has no active policy, so it starts no backups"

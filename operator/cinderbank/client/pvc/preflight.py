@@ -34,6 +34,7 @@ class Preflight:
     quota: FreeQuota | None = None
     default_mappings: Mappings | None = None
     checks_chunks: bool = True
+    may_use_standbys: bool = False
 
     @classmethod
     def of_cinder(cls, cinder: Cinder, default_mappings: Mappings | None, *, may_use_standbys: bool) -> Preflight:
@@ -44,6 +45,7 @@ class Preflight:
                 offered,
                 None,
                 default_mappings,
+                may_use_standbys=True,
             )
         return cls("StorageClasses are checked after the confirmation", offered, cinder.quota_left(), default_mappings)
 
@@ -98,5 +100,6 @@ def read_preflight(cluster: Cluster, name: str, standby: str | None) -> Prefligh
     except CinderbankError as error:
         return Preflight(
             "volume types, zones, StorageClasses and Cinder's quota are checked after the confirmation, because the"
-            f" cloud cannot be queried from here: {error.message}"
+            f" cloud cannot be queried from here: {error.message}",
+            may_use_standbys=may_use_standbys,
         )
