@@ -65,7 +65,10 @@ def a_pause_stops_all_policies_and_its_end_makes_up_for_them(site):
         assert len(site.all(BACKUP)) == before and not any("run" in it["status"] for it in site.all(POLICY))
         assert [it["reason"] for it in site.summary["notProtected"]] == ["NoPolicy"] * 2, site.summary
 
+        assert "It is suspended" in site.admin("init --cluster --dry-run").text
+
         _follow(site, resume, NAMESPACE="team", POLICY="db")
+        assert "It is suspended" not in site.admin("init --cluster --dry-run").text
         site.run(3 * MINUTE)
         assert len(site.all(BACKUP)) >= before + 2 and site.summary["pvcs"]["protected"] == 2, site.summary
 

@@ -100,6 +100,8 @@ def parent_spec(arguments: argparse.Namespace, name: str, bank: Raw, old: Raw | 
             f"The default policy runs {schedule_in_words(policy.schedule)} ({policy.time_zone}), with a jitter of"
             f" {policy.jitter or '0s'}. RPO: {spec['policy'].get('rpo', 'none')}. It keeps: {retention_in_words(policy.retention)}."
         )
+        if policy.suspend:
+            say("It is suspended, so its schedule starts no backups; --set policy.suspend=false resumes it.")
         if policy.volumes.exclude_ephemeral:
             say("It leaves out generic ephemeral volumes; --set policy.excludeEphemeral=false includes them.")
     return spec
