@@ -7,6 +7,7 @@ import pytest
 from cinderbank.errors import OutcomeUnknown
 from cinderbank.restore.pvc_state import PvcMode
 from cinderbank.restore.steps import OnDelete, PvcRequest
+from cinderbank.runs.state import Transport
 from tests.crash.swaps import Swaps, outcomes
 from tests.crash.test_swap import CLAIMS, installed, volumes
 
@@ -58,8 +59,40 @@ def test_the_clean_up_after_an_unanswered_request_leaves_it_too():
     restore = site.add("back", PvcRequest("data"))
     site.run(until=lambda: "CreatePersistentVolume" in site.steps)
     taken = take(site, restore, "bound to another PVC")
+    site.run(until=lambda: restore.record.memory.is_final)
+    site.cloud.add_volume("copy", metadata=dict(site.cloud.volumes[taken.volume_handle].metadata))
     assert site.run(seconds=86400)
     assert_left(site, restore, taken)
+    assert "copy" in site.cloud.volumes
+
+
+@pytest.mark.parametrize("is_attached", [False, True])
+def test_a_volume_whose_pv_is_replaced_by_another_stays_if_it_is_in_use(is_attached):
+    site = Swaps()
+    restore = site.add("back", PvcRequest("data", mode=PvcMode.RESERVE))
+    site.run(seconds=600)
+    ours = site.claims.volumes.pop(restore.record.memory.claim.persistent_volume)
+    if is_attached:
+        site.cloud.volumes[ours.volume_handle].status = "in-use"
+    assert site.run()
+    assert outcomes([restore]) == ["PersistentVolumeGone"]
+    assert (ours.volume_handle in site.cloud.volumes) == is_attached
+
+
+def test_the_image_of_a_taken_clone_is_named_and_blocks_no_later_restore():
+    site = Swaps()
+    site.cloud.clones_images = True
+    reserve = PvcRequest("data", mode=PvcMode.RESERVE)
+    restore = site.add("back", reserve, transport=Transport.RAW)
+    site.run(seconds=600)
+    taken = take(site, restore, "bound to another PVC")
+    assert site.run()
+    [image_id] = site.cloud.images
+    assert f"It is a clone of image {image_id}" in restore.record.memory.outcome.message
+    assert taken.volume_handle in site.cloud.volumes
+    again = site.add("again", reserve)
+    site.run(seconds=600)
+    assert again.record.memory.swap is not None
 
 
 @pytest.mark.parametrize("after_step", ["CreatePersistentVolume", "StopPods"])

@@ -53,6 +53,29 @@ def a_volume_that_was_given_away_is_neither_cloned_nor_deleted(site):
     assert volume.id in site.cloud.volumes
 
 
+def a_restore_leaves_a_volume_that_is_given_away_before_it_has_its_pvc(site):
+    create = site.kube.create
+
+    def refuse_pvc(path, body):
+        if path == pvc_path("team"):
+            raise Unavailable("a webhook is down")
+        return create(path, body)
+
+    site.kube.create = refuse_pvc
+    site.complete(RESTORE, "copy", to_pvc("copy"), phase=None)
+    site.run(5 * MINUTE)
+    restore = site.get(RESTORE, "team", "copy")
+    path = persistent_volume_path(f"restored-{restore['metadata']['uid']}")
+    volume_ids = set(site.cloud.volumes)
+    site.kube.merge_patch(path, {"spec": {"claimRef": {"namespace": "shop", "name": "gift"}}})
+    site.add_pvc("shop", "gift")
+    site.run(30 * MINUTE)
+    assert site.reason(RESTORE, "team", "copy") == "PersistentVolumeTaken"
+    assert site.volume("shop", "gift").id == restore["status"]["volumeID"]
+    assert "deletionTimestamp" not in site.kube.get(path)["metadata"]
+    assert set(site.cloud.volumes) == volume_ids
+
+
 def a_restore_still_deletes_its_own_volume(site):
     volume = _restored_volume(site)
     _delete_restore(site)

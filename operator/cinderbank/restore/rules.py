@@ -87,6 +87,7 @@ from cinderbank.restore.pvc.binding import (
     clean_up_pvc,
     next_step_for_pvc,
     plan_pvc,
+    pv_taken_error,
     pvc_warnings,
     wait_if_volume_held,
     with_pvc_intents,
@@ -217,10 +218,9 @@ def _has_restored_volume(o: RestoreObserved) -> bool:
 
 
 def _delete_late_resources(o: RestoreObserved) -> Step | None:
-    may_be_bound = _has_restored_volume(o) or o.memory.swap is not None or keeps_volume(o)
-    # The clean-up has deleted the volume that it knew, or has left it because somebody else has it.
-    late_volumes = [each for each in o.volumes if each.id != o.memory.created_volume_id]
-    volumes = _duplicate_volumes(o) if may_be_bound else late_volumes
+    is_left = bool(_restored_volume(o))  # the clean-up has ended, so it has left that volume on purpose
+    may_be_bound = is_left or _has_restored_volume(o) or o.memory.swap is not None or keeps_volume(o)
+    volumes = _duplicate_volumes(o) if may_be_bound else o.volumes
     return delete_volumes(o, volumes) or delete_images(o, [*o.images, *o.drill_images])
 
 
@@ -292,15 +292,20 @@ def clean_up_everything(o: RestoreObserved) -> Step | None:
     pvc_step = clean_up_rollback(o) or (None if must_leave_volume(o) else clean_up_pvc(o))
     volumes = () if pvc_step or must_leave_volume(o) or keeps_volume(o) else o.volumes
     outcome = o.memory.outcome
+    image_step = delete_uploaded_images(o)
     if cause := _why_volume_is_kept(o):
         note = f". Volume {o.memory.created_volume_id} is kept, because {cause}"
+        if image_step and _has_image_a_clone(o):
+            # The wait for the volume's deletion would have no end, and would block the next restore of the PVC.
+            image_step = None
+            note += f". It is a clone of image {existing_images(o.images)[0].id}; delete that image after the volume"
         outcome = replace(outcome, message=outcome.message.removesuffix("; nothing is kept") + note)
     steps = (
         end_transfer(o),
         *(each.clean_up(o) for each in TRANSPORTS),
         pvc_step,
         delete_volumes(o, [each for each in volumes if each.status in DELETABLE_VOLUME]),
-        delete_uploaded_images(o),
+        image_step,
         delete_volumes(o, [each for each in volumes if each.status not in DELETABLE_VOLUME]),
         delete_delta_snapshot(o),  # last, because Cinder would first flatten a volume that still exists
     )
@@ -323,6 +328,10 @@ def _why_volume_is_kept(o: RestoreObserved) -> str | None:
     if is_volume_given_away(o):
         return "another PVC may use it"
     return None
+
+
+def _has_image_a_clone(o: RestoreObserved) -> bool:
+    return o.memory.last_error is not None and o.memory.last_error.reason == IMAGE_IN_USE
 
 
 CREATE_INTENTS = (
@@ -348,8 +357,17 @@ def conclude_if_canceled(o: RestoreObserved) -> Step | None:
     if not o.is_canceled:
         return None
     cause = "by spec.cancel" if o.request.cancel else "because the object was deleted"
-    message = f"canceled {cause} before the volume was ready; nothing is kept"
+    message = f"canceled {cause} before the volume was ready"
+    if not is_volume_given_away(o):
+        message += "; nothing is kept"
     return Conclude(RunOutcome(Phase.CANCELED, "Canceled", message, o.now))
+
+
+def fail_if_given_away(o: RestoreObserved) -> Step | None:
+    """Raise before a second volume or PersistentVolume replaces the one that someone else has taken."""
+    if is_volume_given_away(o):
+        raise pv_taken_error(o.new_volume_name)
+    return None
 
 
 def resolve_selector(o: RestoreObserved) -> Step | None:
@@ -548,6 +566,7 @@ RULES = (
     clean_up_everything,
     next_step_for_rollback,
     conclude_if_canceled,
+    fail_if_given_away,
     fail_with_set,
     next_step_for_undo,
     next_step_for_empty,

@@ -29,6 +29,7 @@ from cinderbank.model import GROUP
 from cinderbank.ports.clock import Clock
 from cinderbank.ports.cloud import Cinder, Glance
 from cinderbank.restore.pvc_state import PvcMode, RollbackStage
+from cinderbank.restore.standby_state import StandbyMode
 from cinderbank.runs import intents
 from cinderbank.runs.rules import existing_images
 from cinderbank.runs.transport.device import OFFERED
@@ -82,7 +83,7 @@ class OrphanCleaner:
         """Record and report the possible orphans of a VolumeBackup or VolumeRestore. Idempotent. Raises Unavailable."""
         metadata, status = raw["metadata"], raw.get("status") or {}
         outcome = status.get("outcome") or {}
-        is_in_use = raw["kind"] != VOLUME_BACKUP and not outcome.get("final") and self._release_pvc(VolumeRestore(raw))
+        is_in_use = raw["kind"] != VOLUME_BACKUP and self._release_volume(VolumeRestore(raw))
         steps = {str(each.get("step")) for each in status.get("intents") or ()}
         if outcome.get("final"):  # a snapshot may remain, and an unanswered request may still create something
             steps = {each for each in steps if intents.outlives_run(each)}
@@ -101,6 +102,8 @@ class OrphanCleaner:
                 volume = intents.drill_volume_name(uid)
             elif outcome.get("phase") == "Completed" or is_in_use:
                 tag = ""  # the restored volume is the user's
+            elif raw["spec"].get("standby") == StandbyMode.AS_IS:
+                tag = ""  # it was taken without the bank, so it may be the only copy of the data
         rows = [" ".join((each["kind"], each["id"], each.get("name", ""))) for each in status.get("temporaries") or ()]
         data = {
             "object": f"{raw['kind']} {metadata['namespace']}/{metadata['name']}",
@@ -152,33 +155,52 @@ class OrphanCleaner:
             self._store_record(f"left-{uid}", data, message)
             log.warning("%s", message)
 
-    def _release_pvc(self, restore: VolumeRestore) -> bool:
+    def _release_volume(self, restore: VolumeRestore) -> bool:
         """Release the PVC of a rollback, and delete a reserved PersistentVolume, which a later namespace of this name
         would otherwise get. Return True if the Cinder volume must stay, because a PVC has it or may need it."""
-        target, rollback, metadata = restore.spec.target.persistent_volume_claim, restore.status.swap, restore.metadata
-        if target is None or target.mode in (None, PvcMode.CREATE):
+        target = restore.spec.target.persistent_volume_claim
+        if target is None:
             return False
+        metadata = restore.metadata
         pvcs = KubePvcs(self._api, metadata.namespace, None)
+        name = intents.persistent_volume_name(metadata.uid)
         try:
-            pvc = pvcs.find_claim(target.name)
-            if pvc and rollback and pvc.is_held and pvc.uid == rollback.claim_uid:
-                pvcs.hold_claim(pvc, is_held=False)
-            is_replacing = rollback is not None and rollback.stage != RollbackStage.RESERVED
-            is_needed = is_replacing and not is_deleting_or_gone(self._api.get(namespace_path(metadata.namespace)))
-            if rollback and restore.status.claim and is_replacing and not is_needed:
-                names = filter(None, (restore.status.claim.persistent_volume, rollback.old_volume))
-                for pv in map(pvcs.find_persistent_volume, names):
-                    if pv and pv.is_reopened and pv.names_claim(metadata.namespace, target.name):
-                        pvcs.close_volume(pv, metadata.uid)
-            volume = pvcs.find_persistent_volume(intents.persistent_volume_name(metadata.uid))
-            if volume is None or volume.restore_uid != metadata.uid:
+            if restore.status.outcome and restore.status.outcome.final:
+                return pvcs.find_persistent_volume(name) is not None  # the clean-up has left it on purpose
+            is_needed = self._release_pvc(restore, target.name, pvcs)
+            volume = pvcs.find_persistent_volume(name)
+            if volume is None:
                 return False
+            if volume.restore_uid != metadata.uid or not volume.names_claim(metadata.namespace, target.name):
+                return True  # an administrator has taken it, and any PVC may have written to it
+            if target.mode in (None, PvcMode.CREATE):
+                return False  # the PVC is the restore's own, and goes with the namespace
             if volume.claim_uid or is_needed:
                 return True
             pvcs.delete_persistent_volume(volume.name, volume.uid)
         except Permanent as error:  # this must not block the deletion of the namespace
             log.warning("the PVC %s and its reserved volume stay as they are: %s", target.name, error.message)
             return True
+        return False
+
+    def _release_pvc(self, restore: VolumeRestore, pvc_name: str, pvcs: KubePvcs) -> bool:
+        """Let go of the PVC that a rollback holds. Return True if a PVC of this name may still need the new volume."""
+        rollback = restore.status.swap
+        if rollback is None:
+            return False
+        metadata = restore.metadata
+        pvc = pvcs.find_claim(pvc_name)
+        if pvc and pvc.is_held and pvc.uid == rollback.claim_uid:
+            pvcs.hold_claim(pvc, is_held=False)
+        if rollback.stage == RollbackStage.RESERVED:
+            return False
+        if not is_deleting_or_gone(self._api.get(namespace_path(metadata.namespace))):
+            return True
+        if restore.status.claim:
+            names = filter(None, (restore.status.claim.persistent_volume, rollback.old_volume))
+            for pv in map(pvcs.find_persistent_volume, names):
+                if pv and pv.is_reopened and pv.names_claim(metadata.namespace, pvc_name):
+                    pvcs.close_volume(pv, metadata.uid)
         return False
 
     def _create_record(self, name: str, data: Mapping[str, str]) -> None:

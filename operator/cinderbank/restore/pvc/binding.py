@@ -125,8 +125,11 @@ def proposed_pvc(seen: RestoreObserved) -> PvcVolume:
 def with_pvc_to_bind(seen: RestoreObserved, context: ReconcileContext) -> RestoreObserved:
     """Once the new volume exists, add the PVC and the PersistentVolume to the observation. Until there is a
     PersistentVolume, also add the StorageClass and whether the volume's zone has nodes."""
-    if seen.request.claim is None or all(v.status in CREATING_STATUSES for v in seen.volumes):
+    if seen.request.claim is None:
         return seen
+    if all(v.status in CREATING_STATUSES for v in seen.volumes):
+        # A ClusterBackupBank hides a volume whose PersistentVolume has been given to another team.
+        return with_pvc(seen, context) if intents.find(seen.memory, intents.PERSISTENT_VOLUME) else seen
     seen = with_pvc(seen, context)
     if seen.persistent_volume is not None:
         return seen
@@ -392,8 +395,7 @@ def _pv_error(
 
 def pv_taken_error(name: str) -> ResourceFailed:
     return ResourceFailed(
-        f"someone else has created PersistentVolume {name}, or has changed its claimRef or its labels. Create a new"
-        " VolumeRestore",
+        f"someone else has created, changed or replaced PersistentVolume {name}. Create a new VolumeRestore",
         reason="PersistentVolumeTaken",
     )
 

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from cinderbank.restore.pvc.binding import DeletePersistentVolume
 from cinderbank.restore.pvc.rollback_set import format_few_names, stage_poll_seconds
 from cinderbank.restore.pvc.rollback_steps import DisownClaim, ReleaseClaim, StopPods, WakeStatefulSet
 from cinderbank.restore.pvc_state import PvcMode, RollbackState
 from cinderbank.restore.steps import RestoreObserved
+from cinderbank.runs import intents
 from cinderbank.runs.pvc.interface import PersistentVolumeFacts, PvcFacts, is_bound
 from cinderbank.runs.state import required
 from cinderbank.runs.steps import Step, Wait
+from cinderbank.runs.transport.device import ATTACHED
 
 
 def was_volume_bound(o: RestoreObserved) -> bool:
@@ -27,12 +30,21 @@ def is_reserved_for_us(o: RestoreObserved, volume: PersistentVolumeFacts) -> boo
 
 
 def is_volume_given_away(o: RestoreObserved) -> bool:
-    """Return True if the new volume has a PersistentVolume that is no longer this restore's reservation. Someone has
-    changed its claimRef or created it again, so any PVC may have written to the volume."""
+    """Return True if someone has taken the new volume out of this restore's reservation, so that any PVC may have
+    written to it. They have changed the claimRef of its PersistentVolume, or have replaced that by another one."""
     pv = o.persistent_volume
-    if pv is None or pv.volume_handle != o.memory.created_volume_id:
-        return False
-    return not is_reserved_for_us(o, pv)
+    if pv is None:
+        return _is_used_without_its_pv(o)
+    has_our_volume = pv.restore_uid == o.identity.uid or pv.volume_handle == o.memory.created_volume_id
+    return has_our_volume and not is_reserved_for_us(o, pv)
+
+
+def _is_used_without_its_pv(o: RestoreObserved) -> bool:
+    """A PersistentVolume with another name cannot be looked up, but nothing else attaches a finished volume."""
+    had_pv = intents.made_something(o.memory, intents.PERSISTENT_VOLUME)
+    if not had_pv or intents.find(o.memory, DeletePersistentVolume.intent):
+        return False  # the attachment is that of a Job, or the last one of the PVC that the clean-up has deleted
+    return any(each.id == o.memory.created_volume_id and each.status in ATTACHED for each in o.volumes)
 
 
 def old_pvc(o: RestoreObserved, rollback: RollbackState) -> PvcFacts | None:

@@ -220,6 +220,51 @@ def test_half_a_swap_holds_no_claim_and_reserves_nothing_for_a_later_namespace(
     assert (volume in house.kube.objects, "restored" in house.temporaries()) == (stays, stays)
 
 
+OUR_TAG = {"cinderbank.io/restore-uid": "u-1"}
+OUR_PVC = {"namespace": "team", "name": "data"}
+OTHER_PVC = {"namespace": "other", "name": "data"}
+FAILED_WITH_LOST_REQUEST = {"outcome": {"phase": "Failed", "final": True}, "intents": [{"step": "lost-image"}]}
+
+
+def leave_restore(house, spec, status=None):
+    """Delete the namespace of a restore that has created its volume. Return True if that volume stays."""
+    house.cloud.add_volume("restored", metadata=OUR_TAG)
+    house.delete_namespace()
+    house.has_secrets = True
+    status = {"project": "p-1", "intents": [{"step": "volume"}], **(status or {})}
+    metadata = {"namespace": "team", "name": "back", "uid": "u-1"}
+    house.left.keep({"kind": "VolumeRestore", "metadata": metadata, "spec": spec, "status": status})
+    house.left.clean()
+    house.clock.advance(60)
+    return "restored" in house.temporaries()
+
+
+@pytest.mark.parametrize("mode", ["Create", "Reserve"])
+@pytest.mark.parametrize(
+    ("labels", "claim_ref", "status", "stays"),
+    [
+        (OUR_TAG, OUR_PVC, None, False),
+        (OUR_TAG, OTHER_PVC | {"uid": "c-2"}, None, True),
+        (OUR_TAG, OTHER_PVC, None, True),
+        (OUR_TAG, {}, None, True),
+        ({}, OUR_PVC | {"uid": "c-2"}, None, True),
+        (OUR_TAG, OTHER_PVC | {"uid": "c-2"}, FAILED_WITH_LOST_REQUEST, True),
+    ],
+)
+def test_a_volume_that_an_administrator_has_taken_stays(mode, labels, claim_ref, status, stays):
+    house = House()
+    path = persistent_volume_path("restored-u-1")
+    house.kube.put(path, {"metadata": {"name": "restored-u-1", "labels": labels}, "spec": {"claimRef": claim_ref}})
+    spec = {"target": {"persistentVolumeClaim": {"name": "data", "mode": mode}}}
+    assert leave_restore(house, spec, status) == stays
+    assert path in house.kube.objects or not stays
+
+
+@pytest.mark.parametrize(("standby", "stays"), [("AsIs", True), ("Auto", False)])
+def test_a_volume_that_may_be_the_only_copy_stays(standby, stays):
+    assert leave_restore(House(), {"standby": standby}) == stays
+
+
 @pytest.mark.parametrize(("is_namespace_deleted", "uid"), [(True, "u-1"), (False, None)])
 def test_half_an_undo_leaves_the_kept_volume_to_no_later_namespace(is_namespace_deleted, uid) -> None:
     house, path = House(), persistent_volume_path("first")
