@@ -1,6 +1,7 @@
-"""Scenes that run the `cinderbank` commands of three procedures of the manual, as they are written."""
+"""Scenes that run the `cinderbank` commands of procedures of the manual, as they are written."""
 
 import json
+import os
 import re
 import shlex
 from contextlib import contextmanager
@@ -9,11 +10,16 @@ from string import Template
 
 import yaml
 
+from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.kube.paths import pvc_path
+from tests.fakes.ceph import configured_cluster
 from tests.fakes.s3_server import serving
 from tests.life import cluster_commands
 from tests.life.clock import DAY, MINUTE
 from tests.life.cluster_commands import PARENT, POLICY
+from tests.life.cluster_restore import _SerialExecutor
+from tests.life.isolation_site import CheckedJobs
+from tests.life.site import KEYSTONE, SETTINGS
 
 DOCS = Path(__file__).parents[2] / "docs"
 BACKUP = "VolumeBackup"
@@ -28,7 +34,7 @@ def _reachable_bucket(site):
     with serving(site.stores["bucket"]) as s3:
         site.edit(PARENT, "", bank={"s3": {"endpoint": s3.url}})
         site.run(30)
-        yield
+        yield s3
 
 
 def _blocks(page, heading, language="sh"):
@@ -46,6 +52,16 @@ def _follow(site, block, **variables):
             assert done.code == 0, done.text
             outputs.append(done.out)
     return outputs
+
+
+def _become_site_b(site, bank):
+    EXECUTOR_FACTORY.set(lambda _: _SerialExecutor())
+    site.new_cluster()
+    site.cloud.volumes.clear()
+    site.add_secret(site.operator_namespace, "bank", {"access-key-id": b"user", "secret-access-key": b"secret"})
+    site.add_secret(site.operator_namespace, "openstack", {"clouds.yaml": b"clouds: {openstack: {}}"})
+    site.add_namespace("team")
+    site.install(bank={"site": "site-b", **bank})
 
 
 def _chunks(site, namespace):
@@ -111,3 +127,88 @@ def a_team_drills_a_backup_and_saves_the_result(site):
     site.create(drill["kind"], "team", drill["metadata"]["name"], drill["spec"])
     _, saved = _follow(site, commands)
     assert '"reason": "Verified"' in saved and not site.refused, saved
+
+
+def the_retention_of_a_cluster_changes_and_nothing_else(site):
+    [commands] = _blocks("policies.md", "Change the retention of a cluster")
+    selector = {"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}
+    site.create(POLICY, "team", "db", {"schedule": "@daily", "selector": selector, "retention": {"keepDaily": 2}})
+    with _reachable_bucket(site):
+        _, described = _follow(site, commands, NAMESPACE="shop")
+        assert re.search(r"Keeps: .*30", described), described
+        default = site.get(POLICY, "shop")["spec"]
+        assert (default["schedule"], default["retention"]["keepLast"]) == ("@daily", 3)
+        assert site.get(POLICY, "team", "db")["spec"]["retention"]["keepDaily"] == 2
+
+
+def a_new_s3_key_is_tested_and_stored(site):
+    [commands] = _blocks("credentials.md", "Rotate S3 and OpenStack credentials")
+    replace, _, check = commands.splitlines()
+    os.chdir(site.folder)
+    Path("new-id").write_text("new\n")
+    Path("new-secret").write_text("wrong\n")
+    with _reachable_bucket(site) as s3:
+        refused = site.command(*replace.split()[1:])
+        assert refused.code and "Nothing was changed" in refused.text, refused.text
+        Path("new-secret").write_text("hush\n")
+        doctor = shlex.split(Template(check).substitute(NAMESPACE="shop"))[1:]
+        s3.secrets = ["hush"]
+        assert re.search(r"S3 keys +BankCredentialsRefused", site.command(*doctor).out)
+        _follow(site, replace)
+        checked = site.command(*doctor).out
+        assert "S3 keys" in checked and "BankCredentialsRefused" not in checked, checked
+        site.admin("backup --pvc data -n shop --wait")
+
+
+def a_rehearsal_and_its_clean_up_leave_the_standby(site):
+    restore, listing, undo_step_4 = _blocks("disaster-recovery.md", "Prepare for a disaster")
+    ceph = {"name": "main", "authURL": KEYSTONE, "namespaces": [site.operator_namespace], "allowHTTP": True}
+    ceph["directory"] = str(configured_cluster(site.folder / "ceph", KEYSTONE).directory)
+    site.settings, site.job_runner = SETTINGS | {"CINDERBANK_CEPH_CLUSTERS": json.dumps([ceph])}, CheckedJobs
+    site.require = site.check_access = lambda *_: None  # the isolation of teams has its own scenes
+    site.received, site.job_seconds = [], 1
+    _become_site_b(site, {"accessMode": "ReadOnly", "s3": {"bucket": "bucket"}})
+    with _reachable_bucket(site):
+        site.admin("standby --all-pvcs --site site-a -n team --wait")
+        [standby] = site.cloud.volumes.values()
+        assert standby.name.startswith("cinderbank-standby-")
+        _follow(site, restore, SITE="site-a")
+        site.add_pvc("team", "data")
+        site.run(MINUTE)
+        copy = site.volume("team", "data")
+        assert copy.content == "orders" and copy.id != standby.id
+        site.admin("init --cluster --set accessMode=ReadWrite")
+        site.admin("init --cluster --now")
+        site.run(3 * MINUTE)
+
+        [listed] = _follow(site, listing, NAMESPACE="team")
+        header, *rows = listed.splitlines()
+        [own] = [row for row in rows if row[header.index("STANDBY-OF")] == " "]
+        assert len(rows) == 2 and own[header.index("RESTORED-VOLUME") :].startswith(copy.id), listed
+        assert standby.id not in listed
+        site.kube.remove(pvc_path("team", "data"))
+        [reserved] = _follow(site, listing, NAMESPACE="shop")
+        site.admin(f"cancel {re.search(r'restore/[^ ]+', reserved)[0]} -n shop")
+        site.run(2 * MINUTE)
+        _follow(site, undo_step_4, NAMESPACE="team", PVC="data")
+        site.run(2 * MINUTE)
+        assert list(site.cloud.volumes) == [standby.id] and not site.all(BACKUP)
+        backups = site.admin("bank list --bank cluster -n team").out
+        assert "site-a" in backups and "site-b" not in backups, backups
+        header, row = site.admin("get standbys -A").out.splitlines()
+        assert row[header.index("READY") :].startswith("True") and standby.content == "orders", row
+
+
+def a_rehearsal_opens_the_bank_beside_that_of_the_site(site):
+    restore, *_ = _blocks("disaster-recovery.md", "Prepare for a disaster")
+    _become_site_b(site, {"s3": {"bucket": "bucket", "prefix": "own"}})
+    with _reachable_bucket(site) as s3:
+        location = f"--endpoint {s3.url} --bucket bucket --prefix production"
+        secrets = "--set s3.credentialsSecretRef.name=bank --set encryption.keySecretRef.name=bank-key"
+        site.admin(f"init --cluster --site site-b {location} {secrets} --read-only --bank lost --yes")
+        _follow(site, restore.replace("--cluster-bank cluster", "--cluster-bank lost"), SITE="site-a")
+        site.add_pvc("team", "data")
+        site.run(MINUTE)
+        assert site.volume("team", "data").content == "orders"
+        site.back_up_all()
+        assert [it["spec"]["bankRef"]["name"] for it in site.all(BACKUP)] == ["cluster"]
