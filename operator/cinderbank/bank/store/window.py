@@ -4,6 +4,7 @@ The search measures chunks per second in rounds, and tries another size from tim
 the store, the network, the disk or the CPU is the limit (docs/adr/0066-transfers-find-their-concurrency.md).
 
     phase    what it does                          what follows
+    WARM_UP  opens connections, allocates buffers  START; with slow chunks it counts as START
     START    measures the first size               GROW
     GROW     tries more chunks                     GROW if most of them paid off, else HOLD with those that did
     HOLD     keeps the size for a long round       GROW and DRAIN alternately; DRAIN after a failed GROW
@@ -38,6 +39,7 @@ _HOLD_ROUNDS = 4
 
 
 class _Phase(Enum):
+    WARM_UP = auto()
     START = auto()
     GROW = auto()
     HOLD = auto()
@@ -66,7 +68,7 @@ class Window(NamedTuple):
     """The size to return to if a trial fails."""
     opened_at: float
     round: _Round
-    phase: _Phase = _Phase.START
+    phase: _Phase = _Phase.WARM_UP
     proven_chunks_per_second: float = 0.0
     shrinks_next: bool = False
 
@@ -112,7 +114,11 @@ def _min_round_seconds(window: Window, now: float) -> float:
 
 def _next_phase(window: Window, chunks_per_second: float, least: int, most: int) -> Window:
     accepted = window._replace(proven_size=window.size, proven_chunks_per_second=chunks_per_second)
-    if window.phase is _Phase.START:
+    is_slow = window.round.chunk_seconds >= _SLOW_CHUNK_SECONDS
+    if window.phase is _Phase.WARM_UP and not is_slow:
+        # Compared with this round, any size would seem to pay off.
+        return window._replace(phase=_Phase.START)
+    if window.phase in (_Phase.WARM_UP, _Phase.START):
         return _grow(accepted, _GROWTH_FACTOR, most)
     if window.phase is _Phase.HOLD:
         accepted = accepted._replace(shrinks_next=not window.shrinks_next)
@@ -130,7 +136,6 @@ def _next_phase(window: Window, chunks_per_second: float, least: int, most: int)
     useful_size = gain * window.proven_size
     useful_share = (useful_size - window.proven_size) / (window.size - window.proven_size)
     if useful_share >= _MIN_USEFUL_SHARE:
-        is_slow = window.round.chunk_seconds >= _SLOW_CHUNK_SECONDS
         return _grow(accepted, _LEAP_FACTOR if is_slow else _GROWTH_FACTOR, most)
     # The growth so far may have been noise. Growing again before it is tested would add up such errors.
     window = window._replace(shrinks_next=True)

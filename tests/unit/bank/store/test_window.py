@@ -130,3 +130,17 @@ def test_growth_that_only_seemed_to_pay_off_is_undone_before_the_next_trial(seed
     assert lucky_size > LEAST
     link.run(400)
     assert max(link.sizes[: link.sizes.index(LEAST)]) == lucky_size
+
+
+def test_a_slow_first_round_is_no_reason_to_keep_growing(seed):
+    """With TLS to a nearby store, the first round has half the throughput of later ones, whatever their size."""
+    noise = random.Random(seed)
+    now = 0.0
+    window = open_window(LEAST, now)
+    sizes = []
+    for number in range(400):
+        chunks_per_second = 15 if number < LEAST else 30
+        now += noise.uniform(0.9, 1.1) / chunks_per_second
+        window = record_chunk(window, now, window.size / chunks_per_second, LEAST, 40)
+        sizes.append(window.size)
+    assert max(sizes) == 2 * LEAST
