@@ -95,6 +95,18 @@ def test_the_image_of_a_taken_clone_is_named_and_blocks_no_later_restore():
     assert again.record.memory.swap is not None
 
 
+def test_the_clean_up_after_an_unanswered_request_does_not_wait_for_that_image():
+    site = Swaps()
+    site.cloud.clones_images = True
+    site.faults.fail_next("create_volume", OutcomeUnknown("no response"))
+    restore = site.add("back", PvcRequest("data", mode=PvcMode.RESERVE), transport=Transport.RAW)
+    site.run(until=lambda: "CreatePersistentVolume" in site.steps)
+    site.run(seconds=60)
+    taken = take(site, restore, "bound to another PVC")
+    assert site.run(seconds=3 * 86400)
+    assert taken.volume_handle in site.cloud.volumes
+
+
 @pytest.mark.parametrize("after_step", ["CreatePersistentVolume", "StopPods"])
 def test_a_rollback_keeps_the_old_volumes_and_leaves_the_taken_one(after_step):
     site = installed()

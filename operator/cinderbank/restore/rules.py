@@ -221,7 +221,9 @@ def _delete_late_resources(o: RestoreObserved) -> Step | None:
     is_left = bool(_restored_volume(o))  # the clean-up has ended, so it has left that volume on purpose
     may_be_bound = is_left or _has_restored_volume(o) or o.memory.swap is not None or keeps_volume(o)
     volumes = _duplicate_volumes(o) if may_be_bound else o.volumes
-    return delete_volumes(o, volumes) or delete_images(o, [*o.images, *o.drill_images])
+    # If the image of that volume still exists, the volume is its clone, and Glance would refuse forever.
+    images = [each for each in o.images if not (is_left and each.id == o.memory.image_proven)]
+    return delete_volumes(o, volumes) or delete_images(o, [*images, *o.drill_images])
 
 
 def _delete_restored_volume(o: RestoreObserved) -> Step | None:

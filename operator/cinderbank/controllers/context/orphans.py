@@ -10,7 +10,7 @@ In the bank nothing is deleted: maintenance ends the session of a backup that no
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -116,6 +116,8 @@ class OrphanCleaner:
         }
         if any(each.removeprefix(intents.LOST) == intents.DELTA_SNAPSHOT for each in steps):
             data["snapshot"] = intents.delta_snapshot_name(uid)
+        if tag and raw["kind"] != VOLUME_BACKUP:
+            data |= self._describe_restored_volume(VolumeRestore(raw))
         self._create_record(f"left-{uid}", data)
         if nodes_project := status.get("nodesProject"):  # its volume may have been moved there
             self._create_record(f"left-{uid}-nodes", {**data, "project": nodes_project})
@@ -182,6 +184,29 @@ class OrphanCleaner:
             log.warning("the PVC %s and its reserved volume stay as they are: %s", target.name, error.message)
             return True
         return False
+
+    def _describe_restored_volume(self, restore: VolumeRestore) -> dict[str, str]:
+        """Return the fields of a record that `_is_taken` reads."""
+        if restore.status.outcome and restore.status.outcome.final:
+            return {"cleanedVolume": restore.status.created_volume_id or ""}
+        if restore.spec.target.persistent_volume_claim is None:
+            return {}
+        name = intents.persistent_volume_name(restore.metadata.uid)
+        return {"persistentVolume": name, "binding": self._read_binding(name)}
+
+    def _is_taken(self, volumes: Sequence[VolumeFacts], data: Mapping[str, str]) -> bool:
+        """Return True if somebody has taken the restored volume. Weeks may have passed since it was recorded."""
+        if any(each.id == data.get("cleanedVolume") for each in volumes):
+            return True  # the restore's own clean-up has ended, so it has left that volume on purpose
+        if "persistentVolume" not in data:
+            return False
+        binding = self._read_binding(data["persistentVolume"])
+        return binding not in ("", data["binding"])
+
+    def _read_binding(self, name: str) -> str:
+        """Return a text that changes when this PersistentVolume is replaced or gets another PVC; empty if it is gone."""
+        pv = KubePvcs(self._api, self._namespace, None).find_persistent_volume(name)
+        return "" if pv is None else f"{pv.uid} {pv.claim_namespace}/{pv.claim_name} {pv.claim_uid}"
 
     def _release_pvc(self, restore: VolumeRestore, pvc_name: str, pvcs: KubePvcs) -> bool:
         """Let go of the PVC that a rollback holds. Return True if a PVC of this name may still need the new volume."""
@@ -274,6 +299,8 @@ class OrphanCleaner:
         key, _, value = data["tag"].partition("=")
         volumes = [each for each in (cinder.volumes_tagged(key, value) if key else ()) if _is_orphan(each, data)]
         snapshots = cinder.snapshots_tagged(key, value) if key else ()
+        if volumes and self._is_taken(volumes, data):
+            volumes, snapshots = [], ()  # its user's snapshots and copies can have our tag too
         if "snapshot" in data:  # a delta restore whose volume stays has no tag in its record
             snapshots = cinder.snapshots_named(data["snapshot"])
         if "standby" in data:

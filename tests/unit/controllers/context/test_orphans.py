@@ -226,7 +226,7 @@ OTHER_PVC = {"namespace": "other", "name": "data"}
 FAILED_WITH_LOST_REQUEST = {"outcome": {"phase": "Failed", "final": True}, "intents": [{"step": "lost-image"}]}
 
 
-def leave_restore(house, spec, status=None):
+def leave_restore(house, spec, status=None, meanwhile=lambda: None):
     """Delete the namespace of a restore that has created its volume. Return True if that volume stays."""
     house.cloud.add_volume("restored", metadata=OUR_TAG)
     house.delete_namespace()
@@ -234,6 +234,7 @@ def leave_restore(house, spec, status=None):
     status = {"project": "p-1", "intents": [{"step": "volume"}], **(status or {})}
     metadata = {"namespace": "team", "name": "back", "uid": "u-1"}
     house.left.keep({"kind": "VolumeRestore", "metadata": metadata, "spec": spec, "status": status})
+    meanwhile()
     house.left.clean()
     house.clock.advance(60)
     return "restored" in house.temporaries()
@@ -258,6 +259,34 @@ def test_a_volume_that_an_administrator_has_taken_stays(mode, labels, claim_ref,
     spec = {"target": {"persistentVolumeClaim": {"name": "data", "mode": mode}}}
     assert leave_restore(house, spec, status) == stays
     assert path in house.kube.objects or not stays
+
+
+@pytest.mark.parametrize(
+    ("claim_ref", "stays"),
+    [
+        (OUR_PVC | {"uid": "c-1"}, False),
+        (OUR_PVC | {"uid": "c-2"}, True),
+        (OTHER_PVC | {"uid": "c-2"}, True),
+        (OUR_PVC | {"uid": None}, True),
+        (None, True),
+    ],
+)
+def test_a_volume_that_is_taken_after_it_was_recorded_stays(claim_ref, stays):
+    house = House()
+    path = persistent_volume_path("restored-u-1")
+    metadata = {"name": "restored-u-1", "labels": OUR_TAG}
+    house.kube.put(path, {"metadata": metadata, "spec": {"claimRef": OUR_PVC | {"uid": "c-1"}}})
+
+    def take():
+        house.kube.merge_patch(path, {"spec": {"claimRef": claim_ref}})
+
+    assert leave_restore(house, {"target": {"persistentVolumeClaim": {"name": "data"}}}, meanwhile=take) == stays
+
+
+@pytest.mark.parametrize(("volume_id", "stays"), [("restored", True), ("deleted", False)])
+def test_a_volume_that_the_clean_up_has_left_stays_without_its_pv(volume_id, stays):
+    spec = {"target": {"persistentVolumeClaim": {"name": "data"}}}
+    assert leave_restore(House(), spec, FAILED_WITH_LOST_REQUEST | {"volumeID": volume_id}) == stays
 
 
 @pytest.mark.parametrize(("standby", "stays"), [("AsIs", True), ("Auto", False)])
