@@ -80,10 +80,14 @@ def put(memory: M, intent: StepIntent) -> M:
     old = find(memory, intent.step)
     if old is None:
         return replace(memory, intents=(*memory.intents, intent))
+    if intent == old:
+        return memory  # most reconciliations change no intent, and a copy of the state is slow
     return replace(memory, intents=tuple(intent if i is old else i for i in memory.intents))
 
 
 def drop(memory: M, step: str) -> M:
+    if find(memory, step) is None:
+        return memory
     return replace(memory, intents=tuple(i for i in memory.intents if i.step != step))
 
 

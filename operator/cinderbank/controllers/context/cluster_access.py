@@ -30,6 +30,7 @@ from cinderbank.ports.clock import Clock
 NOT_ALLOWED = "NotAllowedForTeams"
 NOT_SERVED = "NamespaceNotServed"
 _MAX_CACHED_HOMES = 100_000
+_MAX_CACHED_SPECS = 8
 
 
 def not_allowed_error(what: str, remedy: str) -> Unsupported:
@@ -121,6 +122,7 @@ class ClusterAccess:
         self._api = api
         self._clock = clock
         self._quota_locks: Cache[str, threading.Lock] = Cache(10_000)
+        self._specs: Cache[str, ClusterBackupBankSpec] = Cache(_MAX_CACHED_SPECS)
         self._parents: TtlCache[str, Raw | None] = TtlCache(SHARED_READ_SECONDS, SHARED_READ_SECONDS, time.monotonic)
 
     def selects(self, spec: ClusterBackupBankSpec, namespace: Raw | None) -> bool:
@@ -193,7 +195,7 @@ class ClusterAccess:
             else self._api.get(path)
         )
         if raw is not None and (was_admitted or self._find_selected(raw, namespace)):
-            return ClusterBackupBankSpec.read(raw.get("spec"), "spec")
+            return self._validated_spec(raw)
         raise Forbidden(
             f"ClusterBackupBank {name} does not exist, is not accepted, or does not select namespace {namespace}; ask"
             " an administrator",
@@ -204,8 +206,13 @@ class ClusterAccess:
         """Return the namespace if this ClusterBackupBank is in service and selects it."""
         if parent is None:
             return None
-        spec = ClusterBackupBankSpec.read(parent.get("spec"), "spec")
+        spec = self._validated_spec(parent)
         if not AnyKind(parent).holds("Accepted") or AnyKind(parent).is_deleting:
             return None
         found = self._api.get(namespace_path(namespace))
         return found if self.selects(spec, found) else None
+
+    def _validated_spec(self, parent: Raw) -> ClusterBackupBankSpec:
+        """Return the spec of a ClusterBackupBank that was just read. It is validated again only if it differs."""
+        spec = parent.get("spec")
+        return self._specs.get(repr(spec), lambda: ClusterBackupBankSpec.read(spec, "spec"))
