@@ -12,28 +12,20 @@ from typing import Any
 import pytest
 import yaml
 
-from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.config import installed_version, load_settings
 from cinderbank.errors import Forbidden
 from cinderbank.kube.jobs import IDENTITY_VOLUME
 from cinderbank.kube.pvc.client import KubePvcs
 from tests.rig.helm import helm
 from tests.stage.cloud import until
-from tests.stage.docs import blocks, shell
+from tests.stage.docs import blocks, chart_values, shell
 from tests.stage.namespace import Namespace
 from tests.stage.operator_process import OperatorProcess
 from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, PERSISTENT_VOLUMES, ROOT, Site, backup
 
-PAGES = {*ROOT.glob("docs/*.md"), *ROOT.glob("docs/reference/*.md")} - {ROOT / "docs/reference/commands.md"}
-DOCS = [path.read_text().replace("\\\n", "") for path in PAGES]
 REPOSITORY = "registry.example.org/cinderbank"
 IMAGE = f"{REPOSITORY}:{installed_version()}"
 _, WITH_HELM, WITH_KUBECTL, _, UNINSTALL = blocks("docs/getting-started.md")
-OUR_SET = re.compile(
-    r"cinderbank (init|backup|restore|rollback|retry|schedule|standby) [^`\n]*|--set FIELD"
-    rf"|--set ({'|'.join(VolumeRestoreSpec.model_json_schema()['properties'])})[.=]"
-)
-VALUES = sorted({each for text in DOCS for each in re.findall(r"--set ('[^']+'|[^\s`]+)", OUR_SET.sub("", text))})
 
 
 @pytest.fixture
@@ -60,7 +52,7 @@ def only(kind: str, objects: list[dict[str, Any]]) -> dict[str, Any]:
     return found
 
 
-@pytest.mark.parametrize("value", VALUES)
+@pytest.mark.parametrize("value", chart_values())
 def test_a_value_of_the_docs_is_taken(folder: Path, value: str) -> None:
     assert rendered(folder, "--set persistentVolumes=true", "--set", value)  # replaceClaims needs it
 

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import yaml
 
+from cinderbank.api.volume_restore import VolumeRestoreSpec
 from tests.stage.operator_process import ROOT
 from tests.stage.site import Site
 
@@ -34,6 +35,21 @@ def block_under(page: str, heading: str) -> str:
 
 def _blocks_in(text: str, language: str) -> list[str]:
     return re.findall(rf"^```{language}\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
+
+
+def chart_values() -> list[str]:
+    """Return the argument of each `--set` in the manual that is for Helm, and not for the CLI."""
+    restore_fields = "|".join(VolumeRestoreSpec.model_json_schema()["properties"])
+    for_cli = re.compile(
+        r"cinderbank (init|backup|restore|rollback|retry|schedule|standby) [^`\n]*|--set FIELD"
+        rf"|--set ({restore_fields})[.=]"
+    )
+    pages = {*ROOT.glob("docs/*.md"), *ROOT.glob("docs/reference/*.md")} - {ROOT / "docs/reference/commands.md"}
+    found: set[str] = set()
+    for page in pages:
+        text = for_cli.sub("", page.read_text().replace("\\\n", ""))
+        found.update(re.findall(r"--set ('[^']+'|[^\s`]+)", text))
+    return sorted(found)
 
 
 def prepared(folder: Path, site: Site) -> Path:

@@ -20,6 +20,7 @@ from cinderbank.cli.command import build_parser, options_of
 from cinderbank.controllers.cluster_bank.defaults import missing_references
 from cinderbank.errors import InvalidSpec
 from cinderbank.model import API_VERSION
+from tests.stage.docs import chart_values
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = sorted(
@@ -139,6 +140,13 @@ def test_the_manifests_parse(page):
                 parse_manifest(with_default_references(document) if page == "docs/teams.md" else document)
             elif not document.keys() & {"kind", "metadata", "scrape_configs"}:  # those are for other programs
                 assert is_valid_excerpt(document), document
+
+
+def test_each_value_for_helm_is_in_the_chart():
+    known = json.loads((ROOT / "deploy/chart/values.schema.json").read_text())["properties"]
+    names = {re.split(r"[.=]", value.strip("'"))[0] for value in chart_values()}
+    assert "jobs" in names
+    assert names <= known.keys()
 
 
 def test_mistakes_are_found():
