@@ -43,6 +43,22 @@ def test_every_character_reaches_the_api_server_which_reads_an_apply_as_yaml() -
     assert yaml.safe_load(received[1]) == {"status": {"name": "half of one: ?"}}
 
 
+def test_an_object_with_deeply_nested_fields_is_read() -> None:
+    body = b'{"a":' * 300 + b"1" + b"}" * 300
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.send_response(200)
+            self.end_headers()
+            self.wfile.write(body)
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
+        found = KubeApi(ApiClient(Configuration(host=f"http://127.0.0.1:{server.server_port}")), 20, 20).get("/x")
+        server.shutdown()
+    assert found == json.loads(body)
+
+
 class Clock:
     def __init__(self) -> None:
         self.now = 1000.0
