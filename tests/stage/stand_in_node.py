@@ -101,7 +101,7 @@ class StandInNode:
 
     def running(self) -> int:
         """Return the number of running processes."""
-        return sum(pod.process.poll() is None for pod in self._pods.values())
+        return sum(pod.process.poll() is None for pod in self._pods_now())
 
     def drain(self) -> None:
         """Evict all Pods, like `kubectl drain`."""
@@ -116,8 +116,12 @@ class StandInNode:
                     if error.status != 404:  # it ended by itself
                         raise
 
+    def _pods_now(self) -> list[_Pod]:
+        """Return a copy, because the node's own thread adds Pods at any time."""
+        return list(self._pods.values())
+
     def _log(self, name: str, lines: int) -> bytes | None:
-        pod = next((pod for pod in self._pods.values() if pod.folder.name == name), None)
+        pod = next((pod for pod in self._pods_now() if pod.folder.name == name), None)
         if pod is None or not self.answers:
             return None
         return (
