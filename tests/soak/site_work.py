@@ -123,6 +123,8 @@ class SiteWork:
     def collect(self) -> dict[str, Any]:
         """A collection from a shell, beside those of the operators; its report."""
         report = self._shell.collect()
+        if report.get("refusedDeletes"):
+            assert self.letter == "b" and "/site-a/" in report["refusedExample"], report
         overtaken = "" if report["refusal"] is None else " that was overtaken"
         self._ledger.count(f"{self.letter} collection{overtaken}")
         return report

@@ -14,6 +14,7 @@ from tests.rig.sigv4 import Keys
 from tests.stage.operator_process import ROOT
 
 OVERTAKEN = 75
+DELETES_REFUSED = 1
 LIMIT_SECONDS = 600.0
 """The timeout is generous: it only has to detect a hang."""
 
@@ -48,7 +49,7 @@ class BankShell:
 
     def collect(self) -> dict[str, Any]:
         """Run `gc --run` without a limit on deletions, and return its report. `refusal` is set if another collection
-        was faster."""
+        was faster, and `refusedDeletes` if the keys may not delete what another site has given up."""
         words = ["gc", "--run", "--max-delete-percent", "100", "-o", "json"]
         done = subprocess.run(
             [sys.executable, "-m", "cinderbank", "bank", *words, "--bank", str(self.file)],
@@ -57,6 +58,9 @@ class BankShell:
             text=True,
             timeout=LIMIT_SECONDS,
         )
-        assert done.returncode in (0, OVERTAKEN), done.stderr + done.stdout
         # An error ends it without a report: another collection has just freed what this one had listed.
-        return dict(json.loads(done.stdout)) if done.stdout else {"refusal": done.stderr}
+        report = dict(json.loads(done.stdout)) if done.stdout else {"refusal": done.stderr}
+        usual_code = DELETES_REFUSED if report.get("refusedDeletes") else 0
+        assert done.returncode in (usual_code, OVERTAKEN), done.stderr + done.stdout
+        assert not report.get("kept"), done.stderr + done.stdout
+        return report
