@@ -9,6 +9,9 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
+from cinderbank.cli import main
+from cinderbank.cli.exit_codes import USAGE
+from cinderbank.cli.object_lookup import COLUMNS, cell_of
 from cinderbank.cli.time_options import parse_moment, read_as_of
 from cinderbank.client.catalog.restored_volumes import describe_restore_origin, with_json_origin
 from cinderbank.client.times import parse_exact_time, parse_past_time
@@ -106,3 +109,29 @@ def test_no_suggested_command_has_the_format_for_people() -> None:
     """Its space would split the argument, and it lacks the fraction of a second."""
     for path in SOURCE.rglob("*.py"):
         assert not re.search(r"--[a-z-]+[ =]['\"]?\{format_time\(", path.read_text()), path
+
+
+@pytest.mark.parametrize(
+    ("line", "remedy"),
+    [
+        ("restore db --as-of 2025-10-26 00:30:05Z", "--as-of '2025-10-26 00:30:05Z'"),
+        ("rollback --pvc data --as-of=yesterday 6:30pm --yes", "--as-of 'yesterday 6:30pm'"),
+        ("bank list --since 2025-10-26 02:30:05+02:00", "--since '2025-10-26 02:30:05+02:00'"),
+        ("bank show db --bucket-time 2025-10-26 00:30", "--bucket-time '2025-10-26 00:30'"),
+    ],
+)
+def test_a_time_that_was_pasted_without_quotes_is_refused(line: str, remedy: str, capsys) -> None:
+    with pytest.raises(SystemExit) as exited:
+        main(line.split())
+    assert exited.value.code == USAGE
+    assert f"needs quotes: {remedy}" in capsys.readouterr().err
+
+
+def test_every_time_column_has_the_format() -> None:
+    for columns in COLUMNS.values():
+        for column in columns:
+            if column.path.endswith("Time") and column.name not in ("Age", "Lag"):
+                raw = "2025-10-26T00:30:05Z"
+                for field in reversed(column.path[1:].split(".")):
+                    raw = {field: raw}
+                assert cell_of(raw, column) == "2025-10-26 00:30:05Z", column.name

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import argparse
 import os
+import re
+import shlex
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from datetime import timedelta
@@ -25,6 +27,8 @@ from cinderbank.errors import CinderbankError
 CommandFunction = Callable[[argparse.Namespace], int]
 F = TypeVar("F", bound=CommandFunction)
 T = TypeVar("T")
+
+_TIME_OF_DAY = re.compile(r"\d\d?:\d\d(:[\d.]+)?([ap]m|z|[+-][\d:]+)?", re.IGNORECASE)
 
 
 class Option:
@@ -188,6 +192,7 @@ def parse(command: str, function: CommandFunction, words: Sequence[str]) -> argp
     """Parse the arguments of a command. Raises SystemExit after --help, and with `USAGE` if they are invalid."""
     parser = build_parser(f"cinderbank {command}", getdoc(function), vars(function)["options"])
     words = expand_abbreviations(command, options_of(function), words)
+    _refuse_unquoted_time(parser, options_of(function), words)
     parsed, unparsed = parser.parse_known_args(words)
     if unparsed:  # intermixed parsing accepts names between options, but can lose a `--` before a name with a dash
         parsed = parser.parse_intermixed_args(words)
@@ -204,6 +209,18 @@ def parse(command: str, function: CommandFunction, words: Sequence[str]) -> argp
         if option.successor and value != parser.get_default(name):
             warn_deprecated(command, option.names[0], option.successor)
     return parsed
+
+
+def _refuse_unquoted_time(parser: Parser, declared: Sequence[Option], words: Sequence[str]) -> None:
+    """Exit with `USAGE` if the shell has split a time in two. Its time of day would be taken for a name."""
+    time_options = [each for each in declared if each.how.get("metavar") == "TIME"]
+    for index, word in enumerate(words):
+        name, has_value, value = word.partition("=")
+        if not any(name in each.names for each in time_options):
+            continue
+        parts = [value, *words[index + 1 : index + 2]] if has_value else words[index + 1 : index + 3]
+        if len(parts) == 2 and _TIME_OF_DAY.fullmatch(parts[1]):
+            parser.error(f"a time with a space needs quotes: {name} {shlex.quote(' '.join(parts))}")
 
 
 def warn_deprecated(command: str, what: str, successor: str) -> None:

@@ -19,6 +19,7 @@ _cinderbank() { COMPREPLY=($(cinderbank __complete "${COMP_WORDS[@]:1:COMP_CWORD
 complete -o default -F _cinderbank cinderbank""",
     "zsh": """\
 _cinderbank() { compadd -- ${(f)"$(cinderbank __complete "${(@)words[2,CURRENT]}" 2>/dev/null)"} || _files; }
+(( $+functions[compdef] )) || { autoload -U compinit && compinit; }
 compdef _cinderbank cinderbank""",
     "fish": "complete -c cinderbank -a '(cinderbank __complete (commandline -opc)[2..] (commandline -ct) 2>/dev/null)'",
 }
@@ -39,12 +40,32 @@ def completion(arguments: argparse.Namespace) -> int:
 
 
 def complete(words: Sequence[str]) -> int:
-    *before, last = words or [""]
+    *before, last = _undo_word_breaks(words) or [""]
+    kept_prefix = ""
+    if last.startswith("--") and "=" in last:
+        option, _, last = last.partition("=")
+        before.append(option)
+        # Bash replaces only what follows the "=", and the other shells the whole word.
+        kept_prefix = f"{option}=" if words[-1].startswith(option) else ""
     with suppress(CinderbankError):
         for each in sorted(set(_list_candidates(before, last))):
             if each and each.startswith(last) and _SAFE_CHARACTERS.issuperset(each):
-                print(each)
+                print(kept_prefix + each)
     return OK
+
+
+def _undo_word_breaks(words: Sequence[str]) -> list[str]:
+    """Join what Bash splits at "=" and ":", such as `--context=arn:aws:eks`."""
+    joined: list[str] = []
+    follows_break = False
+    for word in words:
+        is_break = bool(word) and not word.strip("=:")
+        if joined and (is_break or follows_break):
+            joined[-1] += word
+        else:
+            joined.append(word)
+        follows_break = is_break
+    return joined
 
 
 def _list_candidates(before: list[str], last: str) -> Iterable[str]:

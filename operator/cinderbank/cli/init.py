@@ -626,7 +626,7 @@ def _tolerate_unreachable() -> Iterator[None]:
         if not is_unreachable(error):
             error.message = f"{error.message.rstrip('.')}. Nothing was changed"
             raise
-        say(f"The endpoint does not respond from here, but the cluster may reach it: {error.message}")
+        say(f"The endpoint cannot be used from here, but the cluster may reach it: {error.message}")
 
 
 def _store_secrets(cluster: Cluster, secrets: SecretData) -> None:

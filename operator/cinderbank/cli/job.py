@@ -74,7 +74,7 @@ def run(argv: Sequence[str]) -> NoReturn:
 
 
 @options(
-    Option("file", type=Path, help="the job file; it holds secrets"),
+    Option("file", type=Path, metavar="FILE", help="the job file; it holds secrets"),
     Option(
         "--until-stdin-closes",
         action="store_true",

@@ -88,7 +88,9 @@ def cell_of(raw: Raw, column: Column) -> str:
     """Return the text of an object's cell. Supports the two forms of JSONPath that the columns of our CRDs use."""
     match = re.search(r'type=="(\w+)"\)\]\.(\w+)', column.path)
     value = condition(raw, match[1]).get(match[2]) if match else value_at(raw, column.path[1:])
-    if column.type == "date" and (moment := parse_time_or_none(value)):
+    # A column with a future time is declared as a string, because kubectl prints a date as its age.
+    is_time = column.type == "date" or column.path.endswith("Time")
+    if is_time and (moment := parse_time_or_none(value)):
         return format_age(moment) if column.name in ("Age", "Lag") else format_time(moment)
     if isinstance(value, dict):
         return ",".join(f"{name}={text}" for name, text in value.items())

@@ -17,7 +17,11 @@ from cinderbank.cli.output.formats import json_text, say
 from cinderbank.client.diagnostics.support_bundle import collect_bundle
 
 
-@options(Option("file", nargs="?", help="the .tar.gz to create (default: a name with a timestamp)"), *CLUSTER, OUTPUT)
+@options(
+    Option("file", nargs="?", metavar="FILE", help="the .tar.gz to create (default: a name with a timestamp)"),
+    *CLUSTER,
+    OUTPUT,
+)
 def support_bundle(arguments: argparse.Namespace) -> int:
     """Collect diagnostics for a bug report in one archive.
 

@@ -14,7 +14,7 @@ from cinderbank.cli.bank_config.warnings import first_key_warning
 from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options
 
 
-@options(Option("file", type=Path, help="the file of the key to add"), CONFIRMATION, *BANK_AND_OUTPUT)
+@options(Option("file", type=Path, metavar="FILE", help="the file of the key to add"), CONFIRMATION, *BANK_AND_OUTPUT)
 def key_add(arguments: argparse.Namespace) -> int:
     """Add the encryption key in FILE to the keys that can decrypt the bank.
 

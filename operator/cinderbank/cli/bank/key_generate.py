@@ -13,7 +13,7 @@ from cinderbank.cli.command import BANK, OUTPUT, Option, options
 
 
 @options(
-    Option("file", type=Path, help="the file to create; it must not exist"),
+    Option("file", type=Path, metavar="FILE", help="the file to create; it must not exist"),
     Option(*BANK.names, metavar="FILE", help="ignored; accepted for consistency with the other subcommands"),
     OUTPUT,
 )

@@ -13,7 +13,7 @@ from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 
 @options(
     Option("old_id", metavar="OLD-ID", type=KEY_ID, help="ID of the key to replace, as shown by `key list`"),
-    Option("file", type=Path, help="the file of the new key"),
+    Option("file", type=Path, metavar="FILE", help="the file of the new key"),
     LISTINGS_ARE_CURRENT,
     *BANK_AND_OUTPUT,
 )

@@ -407,7 +407,7 @@ def problem_of_exception(error: Exception) -> S3Problem | None:
     if certificate is not None:
         return S3Problem.final(
             f"its TLS certificate is not trusted ({certificate.verify_message}); name a Secret with the "
-            "CA in the bank's caSecretRef"
+            "CA in the bank's caSecretRef, which the option --ca-file of init sets"
         )
     if isinstance(error, http.ProxyError):
         refused = _TUNNEL.search(str(error.original_error))

@@ -19,6 +19,11 @@ from cinderbank.cli.progress import ProgressDisplay
         ("re", "restore resume retry"),
         ("-n shop res", "restore resume"),
         ("--context=paris -n shop restore --dr", "--dry-run"),
+        ("--context = arn : aws : : eks resto", "restore"),  # as Bash splits the words
+        ("--namespace = shop bank li", "list"),
+        ("restore --standby = n", "never"),
+        ("get --output =", "json table wide"),
+        ("restore --standby=n", "--standby=never"),  # as zsh and fish pass it
         ("-n ", ""),
         ("nothing ", ""),
         ("operator --log-format ", "json text"),
