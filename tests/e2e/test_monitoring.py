@@ -348,7 +348,7 @@ def test_the_stamps_are_wrong(
     home.secret("openstack", {"clouds.yaml": site.cloud.clouds_yaml})
     shutil.copytree(ROOT / "operator/cinderbank", tmp_path / "cinderbank")
     with open(tmp_path / "cinderbank/ceph/object_versions.py", "a") as module:
-        module.write("chunk_stamps = lambda image, geometry: iter([HOLE] * geometry.chunk_count)\n")
+        module.write("chunk_stamps = lambda image, geometry: iter([HOLE_STAMP] * geometry.chunk_count)\n")
     write_client_files(site, tmp_path)
     cluster = {**cluster_entry(site, "rig", home.name), "directory": str(tmp_path)}
     volume_id = site.make_volume("missed", Content(size_gib=1, used_mib=2, head=b"the first backup verifies this"))
@@ -390,7 +390,7 @@ def test_a_version_has_a_bug(alert: Alert, monitored: Monitored, home: Namespace
     """The operator runs from a copy of the code that lacks a function. Then the correct version is installed."""
     shutil.copytree(ROOT / "operator/cinderbank", tmp_path / "cinderbank")
     with open(tmp_path / "cinderbank/controllers/policy/reconciler.py", "a") as module:
-        module.write("del judge_runs\n")
+        module.write("del decide_due_work\n")
     monitored.operator.settings["PYTHONPATH"] = str(tmp_path)
     try:
         monitored.restart()
