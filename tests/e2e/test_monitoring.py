@@ -260,6 +260,8 @@ def test_a_policy_has_no_valid_schedule(alert: Alert, monitored: Monitored, home
 
 @scenario("CinderbankSuspendedInUse")
 def test_a_volume_of_a_suspended_namespace_is_attached(alert: Alert, monitored: Monitored, home: Namespace) -> None:
+    # The API server records field managers only in an object that already has one, as after a sync from Git.
+    home.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": home.name, "labels": {"team": "shop"}}})
     alert.run(f"{sys.executable} -m cinderbank suspend -n NAMESPACE")
     assert "cinderbank-suspend" in home.run("get", "namespace", home.name, "--show-managed-fields", "-o", "yaml")
     home.apply(policy(monitored.volume_id))
