@@ -511,7 +511,10 @@ def _kill_and_repeat(sites, requests, pause_seconds, writer):
         # The target has the data of the first final run, and only the user knows that it is not in use there.
         sites.run()
         assert a.data() != old, done.text
-        sites.runs("resume -A --context b")
+        for namespace in ("shop", "team"):
+            # The repeat may have moved one of them, whose source then has to stay suspended.
+            if not b.data(namespace).items() <= a.data(namespace).items():
+                sites.runs(f"resume -n {namespace} --context b")
         done = sites.command(f"{ALL} --force-pvc *")
     assert done.code == 0, f"after {requests} requests: {done.text}"
     assert written <= {each.content for each in (*a.cloud.volumes.values(), *b.cloud.volumes.values())}
