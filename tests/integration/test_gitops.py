@@ -13,6 +13,7 @@ import yaml
 
 from tests.gitops import argocd, flux
 from tests.gitops.every_kind import RECORDERS, recorded
+from tests.stage.controllers import remove_finalizers
 from tests.stage.namespace import Namespace, Object, Refused, condition
 from tests.stage.operator_process import OperatorProcess
 from tests.stage.site import GROUP, Site, Stage, backup
@@ -214,13 +215,20 @@ def test_a_namespace_that_goes_takes_no_data_along(site: Site, home: Namespace) 
 NAMESPACED = "cinderbank-namespaced"
 
 
-def release(namespace: Namespace, crd: str) -> None:
-    """Let the object go if the operator did not: the other tests need the CRD back."""
-    found = namespace.get("crd", crd)
+def release_backups(site: Site) -> None:
+    """Remove the finalizers of all VolumeBackups, which would keep their CRD from being deleted."""
+    everywhere = json.loads(site.namespace("default").run("get", "vbk", "--all-namespaces", "-o", "json"))
+    for name in {each["metadata"]["namespace"] for each in everywhere["items"]}:
+        remove_finalizers(site.namespace(name), "vbk")
+
+
+def finish_deletion(site: Site, crd: str) -> None:
+    """Let the objects go if the operator did not: the other tests need the CRD back."""
+    cluster = site.namespace("default")
+    found = cluster.get("crd", crd)
     if found is not None and "deletionTimestamp" in found["metadata"]:
-        no_finalizers = '{"metadata":{"finalizers":null}}'
-        namespace.run("patch", "vbk", "delete", "--type=merge", "-p", no_finalizers)
-        namespace.wait_gone("crd", crd, seconds=LIMIT_SECONDS)
+        release_backups(site)
+        cluster.wait_gone("crd", crd, seconds=LIMIT_SECONDS)
 
 
 @pytest.mark.nightly
@@ -229,6 +237,7 @@ def test_a_crd_that_goes_takes_no_data_along(stage: Stage) -> None:
     which cannot read CRDs."""
     site = stage.site("b")
     site.install()
+    release_backups(site)  # those of earlier tests, whose operators are gone
     home = site.namespace(f"gitops-{os.urandom(3).hex()}")
     home.create()
     account: Object = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": NAMESPACED}}
@@ -258,7 +267,7 @@ def test_a_crd_that_goes_takes_no_data_along(stage: Stage) -> None:
         home.wait_gone("crd", crd, seconds=LIMIT_SECONDS)
     finally:
         running.kill()
-        release(home, crd)
+        finish_deletion(site, crd)
         site.install()
         home.delete("namespace", home.name)
 
