@@ -263,6 +263,14 @@ class PolicyObjects:
                     by_name[child.name] = child
         return list(by_name.values())
 
+    def with_unreported(self, key: Key, children: Sequence[Child], run_at: datetime) -> tuple[Child, ...]:
+        """Return `children`, and those backups of one run that the API server has but the watch has not reported."""
+        known = {each.name for each in children}
+        labels = f"{POLICY_LABEL}={key.name},{RUN_LABEL}={run_label(run_at)}"
+        listed = map(child_of, self._api.list_all(kind_path(VOLUME_BACKUP, key.namespace), labels))
+        unreported = [each for each in listed if each and each.name not in known and self._counts_for(key, each)]
+        return (*children, *unreported)
+
     def _counts_for(self, key: Key, child: Child) -> bool:
         """Return True if a backup with the policy's name and labels counts for its runs, its RPO and its retention."""
         if self._context.inventory.is_default_policy(key):

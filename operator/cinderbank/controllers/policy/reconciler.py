@@ -206,6 +206,10 @@ class PolicyReconciler:
         """Continue the run or, without one, apply retention. Write the status, and return the next delay."""
         state = _restart_expiry_after_gap(state, rules)
         work = decide_due_work(state, rules, repeat_delay, selection)
+        if work.begins_repeat and (last_run_at := work.decision.memory.last_run_at):
+            # The watch may not have reported the last run yet, whose backups replace the repeat of an older one.
+            state = replace(state, children=self.objects.with_unreported(state.key, state.children, last_run_at))
+            work = decide_due_work(state, rules, repeat_delay, selection)
         self._warn_of_root_disks(state, selection, work.decision)
         state, memory = self._begin_run(state, work.decision)
         is_starting = work.decision.began
