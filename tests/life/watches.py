@@ -224,7 +224,8 @@ class Watches:
             if self.connections[each.plural].due_at() == math.inf:
                 self._check_view(each.kind, listed[each.kind])
         existing = {key_of(raw) for raw in self.site.all(*listed)}
-        if any(key.kind in listed for key in self.operator._context.inventory.keys() - existing):
+        inventory = self.operator._context.inventory
+        if any(key.kind in listed for key in (inventory.keys() | inventory.unreported_keys()) - existing):
             self.list_at = self.site.clock.seconds + self.operator._settings.resync_interval_seconds
 
     def _check_view(self, kind, listed):

@@ -2,7 +2,8 @@
 
 It serves metrics, wakes waiting objects, and finds missed deletions. It may be out of date, so no irreversible decision
 relies on it: a reconciliation reads its object again, and a policy its backups before it deletes one. A policy gives
-its objects deterministic names, so a late view creates nothing twice.
+its objects deterministic names, so a late view creates nothing twice. They count from their creation on, so that it
+begins no run beside one that the watch has not reported.
 """
 
 from __future__ import annotations
@@ -77,6 +78,8 @@ class ResourceInventory:
         """The objects that depend on an object, by its namespace, kind and name."""
         self._children: dict[tuple[str, str, str], dict[str, Child]] = {}
         """The objects that a policy has created, by kind, namespace and policy, then by name."""
+        self._unreported: dict[Key, ResourceSummary] = {}
+        """The objects in `_children` that no watch or list has reported yet."""
         self._policies: dict[Name, Key] = {}
         self._selected: dict[Key, tuple[ProjectKey | None, frozenset[VolumeId]]] = {}
         """The project and volumes that each policy selected at its last reconciliation; empty after a start."""
@@ -90,6 +93,7 @@ class ResourceInventory:
         """Store an object's state, and return the work that it causes. Our own status writes do not requeue it."""
         key, after = key_of(raw), summarize(raw)
         with self._lock:
+            self._drop_unreported(key)
             before = self._objects.get(key)
             self._objects[key] = after
             # Users change the generation and request deletion. The operator writes the rest.
@@ -116,9 +120,28 @@ class ResourceInventory:
             next_try_at(raw) if before is None else None,
         )  # fmt: skip
 
+    def add_created(self, raw: Mapping[str, Any]) -> None:
+        """Count a new object among the children of its policy. The work that it causes is left to `see`."""
+        key, summary = key_of(raw), summarize(raw)
+        with self._lock:
+            if key in self._objects:
+                return  # the watch was faster, and may have a newer state
+            self._unreported[key] = summary
+            self._index_child(key, None, summary)
+
+    def unreported_keys(self) -> frozenset[Key]:
+        """Return the objects that only `add_created` has stored. `keys` lacks them."""
+        with self._lock:
+            return frozenset(self._unreported)
+
+    def _drop_unreported(self, key: Key) -> None:
+        if (summary := self._unreported.pop(key, None)) is not None:
+            self._drop_child(key, summary)
+
     def forget(self, key: Key) -> tuple[Key, ...]:
         """Remove a deleted object, and return the objects that depended on it."""
         with self._lock:
+            self._drop_unreported(key)
             summary = self._objects.pop(key, None)
             if summary is None:
                 return ()
@@ -206,7 +229,8 @@ class ResourceInventory:
         """Return keys of `kind` that were known before a full list began and are not in it."""
         present = set(listed)
         with self._lock:
-            return [key for key in self._objects if key.kind == kind and key in known_before and key not in present]
+            known = (*self._objects, *self._unreported)
+            return [key for key in known if key.kind == kind and key in known_before and key not in present]
 
     def _drop_references(self, key: Key, summary: ResourceSummary | None) -> None:
         for kind, name in () if summary is None else summary.references:

@@ -290,7 +290,7 @@ class Resync:
         started_at = time.monotonic()
         total = 0
         for kind in (each.kind for each in RESOURCES if each.watched):
-            before = self._inventory.keys()
+            before = self._inventory.keys() | self._inventory.unreported_keys()
             present = set()
             for raw in self._list_kind(kind):
                 present.add(key_of(raw))

@@ -196,3 +196,24 @@ def test_one_secret_may_have_the_keys_and_the_certificate() -> None:
     changed = inventory.see({**bank, "spec": {"s3": both, "copyTo": {"name": "far"}}})
     inventory.forget(changed.key)
     assert inventory.waiting_for(secret) == ()
+
+
+def test_the_first_event_of_a_created_backup_still_starts_it_and_wakes_its_policy():
+    known = ResourceInventory()
+    policy = raw(VOLUME_BACKUP_POLICY, "daily", "p-1")
+    known.see(policy)
+    backup = raw(name=child_name("daily", VOLUME, START), labels=child_labels("daily", VOLUME, START))
+    known.add_created(backup)
+    assert known.children("team", "daily") == (child_of(backup),)
+    update = known.see(backup)
+    assert (update.must_run, update.policy) == (True, key_of(policy))
+    assert known.children("team", "daily") == (child_of(backup),)
+
+
+def test_the_response_to_a_creation_does_not_replace_what_the_watch_has_reported():
+    known = ResourceInventory()
+    created = raw(name=child_name("daily", VOLUME, START), labels=child_labels("daily", VOLUME, START))
+    failed = {**created, "status": {"phase": "Failed", "outcome": {"final": True}}}
+    known.see(failed)
+    known.add_created(created)
+    assert known.children("team", "daily") == (child_of(failed),) != (child_of(created),)

@@ -4,7 +4,6 @@ import pytest
 
 from cinderbank.controllers.policy.reconciler import BATCH_SIZE, PolicyReconciler
 from cinderbank.errors import Forbidden
-from cinderbank.kube.objects import key_of
 from tests.unit.controllers.policy.test_reconciler import HOUR, POLICIES, House
 from tests.unit.controllers.policy.test_servers import with_servers
 from tests.unit.policy.children import volume
@@ -81,21 +80,6 @@ def test_a_repeat_continues_after_a_restart():
     later(house)
     sets = [each["spec"]["set"] for each in running(house).values()]
     assert sets == [{"name": sets[0]["name"], "size": BATCH_SIZE + 5}] * (BATCH_SIZE + 5)
-
-
-@pytest.mark.parametrize("spec", [{}, {"template": HOOKED}])
-def test_a_late_run_replaces_an_overdue_repeat_before_the_watch_reports_its_backups(spec):
-    house = House(**spec)
-    nights(house, 1, {2})
-    house.clock.advance(24 * HOUR + 1800)  # the operator was down
-    house.tick()
-    late_run = running(house)
-    assert late_run.keys() == {1, 2, 3}
-    backup_count = len(house.children())
-    policy = house.policy()
-    house.runs.reconcile(key_of(policy), policy)
-    assert len(house.children()) == backup_count
-    assert "BackupsRepeated" not in house.said
 
 
 def test_a_refused_repeat_is_not_tried_without_end():

@@ -26,11 +26,6 @@ class DueWork:
     repeat_at: datetime | None
     catch_up_at: datetime | None
 
-    @property
-    def begins_repeat(self) -> bool:
-        run = self.decision.memory.run
-        return self.decision.began and run is not None and bool(run.repeat)
-
 
 def decide_due_work(state: ValidPolicy, rules: RunRules, repeat_delay: timedelta, selection: Selection) -> DueWork:
     """Decide which run begins or continues. A scheduled run comes before a catch-up, and that before a repeat."""

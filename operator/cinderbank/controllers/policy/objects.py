@@ -263,14 +263,6 @@ class PolicyObjects:
                     by_name[child.name] = child
         return list(by_name.values())
 
-    def with_unreported(self, key: Key, children: Sequence[Child], run_at: datetime) -> tuple[Child, ...]:
-        """Return `children`, and those backups of one run that the API server has but the watch has not reported."""
-        known = {each.name for each in children}
-        labels = f"{POLICY_LABEL}={key.name},{RUN_LABEL}={run_label(run_at)}"
-        listed = map(child_of, self._api.list_all(kind_path(VOLUME_BACKUP, key.namespace), labels))
-        unreported = [each for each in listed if each and each.name not in known and self._counts_for(key, each)]
-        return (*children, *unreported)
-
     def _counts_for(self, key: Key, child: Child) -> bool:
         """Return True if a backup with the policy's name and labels counts for its runs, its RPO and its retention."""
         if self._context.inventory.is_default_policy(key):
@@ -447,10 +439,17 @@ class PolicyObjects:
         """Create an object with the policy's identifying `labels` and the extra labels `others`. Return it, or the one
         that the policy has created before. Raises InvalidSpec (ChildNameTaken) if another object has its name."""
         extra = {"annotations": dict(annotations)} if annotations else {}
+        created: Raw | None
         try:
-            return create_object(self._api, kind, key.namespace, name, spec, labels={**others, **labels}, **extra)
+            created = create_object(self._api, kind, key.namespace, name, spec, labels={**others, **labels}, **extra)
         except Conflict:
-            existing = self._api.get(object_path(kind, key.namespace, name))
+            created = self._find_own(kind, key, name, labels)
+        if created is not None:
+            self._context.inventory.add_created(created)
+        return created
+
+    def _find_own(self, kind: str, key: Key, name: str, labels: Mapping[str, str]) -> Raw | None:
+        existing = self._api.get(object_path(kind, key.namespace, name))
         if existing is None:
             return None
         has_labels = labels.items() <= (existing["metadata"].get("labels") or {}).items()

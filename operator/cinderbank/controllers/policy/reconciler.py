@@ -88,7 +88,7 @@ log = logging.getLogger(__name__)
 MAX_DELAY_SECONDS = 600.0
 """Longest time between two reconciliations, to find new and deleted volumes."""
 MIN_DELAY_SECONDS = 0.5
-"""Shortest time between two reconciliations: by then the watches have reported what the last one has created."""
+"""Shortest time between two reconciliations."""
 NEW_POLICY_AGE = timedelta(minutes=2)
 """A younger policy that selects nothing retries soon. This must be longer than a list of volumes is cached."""
 BATCH_SIZE = 20
@@ -206,10 +206,6 @@ class PolicyReconciler:
         """Continue the run or, without one, apply retention. Write the status, and return the next delay."""
         state = _restart_expiry_after_gap(state, rules)
         work = decide_due_work(state, rules, repeat_delay, selection)
-        if work.begins_repeat and (last_run_at := work.decision.memory.last_run_at):
-            # The watch may not have reported the last run yet, whose backups replace the repeat of an older one.
-            state = replace(state, children=self.objects.with_unreported(state.key, state.children, last_run_at))
-            work = decide_due_work(state, rules, repeat_delay, selection)
         self._warn_of_root_disks(state, selection, work.decision)
         state, memory = self._begin_run(state, work.decision)
         is_starting = work.decision.began

@@ -116,7 +116,7 @@ class House:
         """Tick until it rests."""
         for _ in range(ticks):
             there = {key_of(raw) for raw in [*self.children(), *self.drills()]}
-            for key in self.inventory.keys() - there:
+            for key in (self.inventory.keys() | self.inventory.unreported_keys()) - there:
                 if key.kind != VOLUME_BACKUP_POLICY:
                     self.inventory.forget(key)
             after = self.tick()

@@ -1,0 +1,78 @@
+"""A policy counts the backups that it has created before the watch reports them."""
+
+import threading
+
+import pytest
+
+from cinderbank.errors import Unavailable
+from cinderbank.kube.objects import VOLUME_BACKUP, key_of
+from cinderbank.kube.watch import Resync
+from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, House
+from tests.unit.policy.failing_runs import HOOKED, nights, running
+
+with_and_without_hooks = pytest.mark.parametrize("spec", [{}, {"template": HOOKED}])
+
+
+def reconcile_before_the_watch_reports(house):
+    """Return the names of the backups that this creates."""
+    before = {each["metadata"]["name"] for each in house.children()}
+    house.clock.advance(1)
+    policy = house.policy()
+    house.runs.reconcile(key_of(policy), policy)
+    return {each["metadata"]["name"] for each in house.children()} - before
+
+
+@with_and_without_hooks
+def test_a_late_run_replaces_an_overdue_repeat(spec):
+    house = House(**spec)
+    nights(house, 1, {2})
+    house.clock.advance(24 * HOUR + 1800)  # the operator was down
+    house.tick()
+    assert running(house).keys() == {1, 2, 3}
+    assert not reconcile_before_the_watch_reports(house)
+    assert "BackupsRepeated" not in house.said
+
+
+@pytest.mark.parametrize(("failing", "due_in_seconds"), [((), 24 * HOUR), ({2}, HOUR)], ids=["run", "repeat"])
+def test_a_late_run_does_not_begin_beside_a_resumed_one(failing, due_in_seconds):
+    house = House(template=HOOKED)
+    nights(house, 1, failing)
+    house.kube.failing["create"] = Unavailable("down")
+    house.clock.advance(due_in_seconds)
+    house.tick()
+    house.kube.failing.clear()
+    house.clock.advance(24 * HOUR + 1800)
+    house.tick()
+    assert running(house).keys() == {1, 2, 3}
+    assert not reconcile_before_the_watch_reports(house)
+    assert "VolumesLeftOut" in house.said
+
+
+@with_and_without_hooks
+def test_a_trigger_begins_no_run_beside_a_scheduled_one(spec):
+    house = House(**spec)
+    house.clock.advance(24 * HOUR)
+    house.tick()
+    house.change(trigger="now")
+    assert not reconcile_before_the_watch_reports(house)
+    assert "VolumesLeftOut" in house.said
+
+
+def test_the_periodic_list_finds_a_deletion_although_the_creation_was_never_reported():
+    house = House()
+    house.clock.advance(24 * HOUR)
+    house.tick()
+    deleted, *others = house.children()
+    del house.kube.objects[f"{BACKUPS}/{deleted['metadata']['name']}"]
+    listed = {VOLUME_BACKUP: others, house.policy()["kind"]: [house.policy()]}
+    Resync(
+        lambda kind: listed.get(kind, []),
+        house.inventory,
+        on_seen=house.inventory.see,
+        on_missing=house.inventory.forget,
+        interval_seconds=600,
+        stop=threading.Event(),
+    ).run_once()
+    known = {each.name for each in house.inventory.children("team", "nightly")}
+    assert known == {each["metadata"]["name"] for each in others}
+    assert not house.inventory.unreported_keys()
