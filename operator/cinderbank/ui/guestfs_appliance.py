@@ -14,6 +14,8 @@ from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, Source
 log = logging.getLogger(__name__)
 
 IDLE_SECONDS = 300.0
+_POLL_SECONDS = 0.05
+"""`run` polls, because `Condition.wait` can miss a signal, or lose its lock to the signal's exception."""
 
 
 class RunningAppliance(Protocol):
@@ -44,11 +46,10 @@ class Appliance(Generic[K, V]):
     def run(self) -> None:
         """Start and stop appliances until `stop` is called. In the main thread, a signal's exception stops the current
         one at once, even while it starts or is in use."""
-        while True:
-            with self._changed:
-                self._changed.wait_for(lambda: self._is_stopped or self._wanted is not None)
-                if self._is_stopped or (backup := self._wanted) is None:
-                    return
+        while not self._is_stopped:
+            if (backup := self._wanted) is None:
+                time.sleep(_POLL_SECONDS)
+                continue
             try:
                 with self._opener(backup) as appliance:
                     self._serve(backup, appliance)
@@ -88,7 +89,6 @@ class Appliance(Generic[K, V]):
             return None
 
         with self._changed:
-            self._changed.notify_all()  # `run` may not know yet that the appliance has died
             self._changed.wait_for(lambda: self._wanted != backup or find_free() is not None, wait_seconds)
             if self._wanted != backup:
                 raise self._failure or SourceGone("the files of this backup were closed; open them again")
@@ -106,24 +106,35 @@ class Appliance(Generic[K, V]):
 
     def _serve(self, backup: K, appliance: V) -> None:
         """Offer a started appliance to requests. Return once it is unwanted, dead or idle for too long."""
-        with self._changed:
-            self._open, self._released_at, ready_at = (backup, appliance), None, time.monotonic()
-            self._changed.notify_all()
-            try:
-                while not self._is_stopped and (self._is_in_use or self._wanted == backup):
-                    remaining_seconds = self._remaining_idle_seconds(ready_at)
-                    if self._is_in_use:
-                        self._changed.wait()
-                    elif appliance.is_usable and remaining_seconds > 0:
-                        self._changed.wait(remaining_seconds)
-                    elif remaining_seconds <= 0:
-                        self.choose(None)
-                    elif self._released_at is None:  # another start would end in the same way, for ever
-                        raise SourceGone("the virtual machine stopped before it was used; open the files again")
-                    else:
+        try:
+            with self._changed:
+                self._open, self._released_at, ready_at = (backup, appliance), None, time.monotonic()
+                self._changed.notify_all()
+            while True:
+                with self._changed:
+                    if not self._stays_open(backup, appliance, ready_at):
+                        self._open = None  # before the lock is released, so that no request gets it
                         return
-            finally:
-                self._open = None
+                time.sleep(_POLL_SECONDS)
+        finally:
+            self._open = None
+
+    def _stays_open(self, backup: K, appliance: V, ready_at: float) -> bool:
+        """The caller must hold the lock. An idle appliance is also deselected."""
+        if self._is_stopped:
+            return False
+        if self._is_in_use:
+            return True
+        if self._wanted != backup:
+            return False
+        if self._remaining_idle_seconds(ready_at) <= 0:
+            self.choose(None)
+            return False
+        if appliance.is_usable:
+            return True
+        if self._released_at is None:  # another start would end in the same way, for ever
+            raise SourceGone("the virtual machine stopped before it was used; open the files again")
+        return False
 
     def _remaining_idle_seconds(self, ready_at: float) -> float:
         return (self._released_at or ready_at) + self._idle_seconds - time.monotonic()

@@ -5,8 +5,10 @@ from __future__ import annotations
 import argparse
 import base64
 import queue
+import signal
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
@@ -66,6 +68,28 @@ def test_one_runs_at_a_time_and_a_lent_one_is_not_ended() -> None:
         assert starts.next(2) == ["end a", "start b"]
         machine.choose(None)
         assert starts.next(1) == ["end b"]
+
+
+def test_a_signal_that_does_not_interrupt_its_wait_still_ends_it() -> None:
+    machine = Appliance(starts := Starts())
+    machine.choose("a")
+
+    def signal_this_thread() -> list[str]:
+        try:
+            with machine.lent("a", 60):
+                signal.pthread_kill(threading.get_ident(), signal.SIGUSR1)
+                return starts.next(2)
+        finally:
+            machine.stop()
+
+    previous_handler = signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    try:
+        with ThreadPoolExecutor(1) as pool, pytest.raises(KeyboardInterrupt):
+            events = pool.submit(signal_this_thread)
+            machine.run()
+    finally:
+        signal.signal(signal.SIGUSR1, previous_handler)
+    assert events.result() == ["start a", "end a"]
 
 
 def test_an_idle_one_ends_and_can_be_woken() -> None:
