@@ -316,8 +316,8 @@ because the larger run lasts longer. The banks have the validation interval that
 
 The next tables exclude the setup. They compare 50 PVCs in one namespace with 500, and this version with release 0.5.0,
 which has its own operator, Jobs and CRDs but the same libraries. The two versions alternate for three rounds, and the round
-with each one's median CPU time is shown. Only the run of 500 PVCs lasts long enough to include a catalog sync, which creates
-a RecoveryPoint for each backup.
+with each one's median CPU time is shown. The two sizes are measured once each. A run that lasts longer than `catalog.interval`
+also includes a catalog sync, which creates a RecoveryPoint for each backup.
 
 {runs}
 
