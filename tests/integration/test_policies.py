@@ -77,7 +77,7 @@ class Operator:
             there = {key_of(each) for each in made}
             for each in [*made, raw]:
                 self.inventory.see(each)
-            for key in self.inventory.keys() - there - {key_of(raw)}:
+            for key in (self.inventory.keys() | self.inventory.unreported_keys()) - there - {key_of(raw)}:
                 self.inventory.forget(key)
             after = self.runs.reconcile(key_of(raw), raw)
             if after is None or after > 1:
