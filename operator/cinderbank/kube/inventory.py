@@ -122,7 +122,8 @@ class ResourceInventory:
 
     def add_created(self, raw: Mapping[str, Any]) -> None:
         """Count a new object among the children of its policy. The work that it causes is left to `see`."""
-        key, summary = key_of(raw), summarize(raw)
+        key = key_of(raw)
+        summary = summarize(raw)
         with self._lock:
             if key in self._objects:
                 return  # the watch was faster, and may have a newer state
