@@ -161,6 +161,34 @@ def _run_with_restart(site, number, kind=BACKUP):
     return len(reconciled) >= number
 
 
+def a_backup_ends_although_the_operator_dies_after_every_step(site):
+    _create_backup(site)
+    _run_with_restarts(site, BACKUP)
+    assert _status(site)["phase"] == "Completed" and _count_commits(site) == 2
+    assert len(site.cloud.volumes) == 1 and not site.cloud.snapshots and not site.cloud.images
+
+
+def a_restore_ends_although_the_operator_dies_after_every_step(site):
+    [backup] = site.all(BACKUP)
+    source = {"backupRef": {"name": backup["metadata"]["name"]}}
+    target = {"persistentVolumeClaim": {"name": "now", "mode": "Reserve"}}
+    site.create(RESTORE, "team", "now", {"source": source, "target": target, "transport": "Glance"})
+    _run_with_restarts(site, RESTORE)
+    assert site.reason(RESTORE, "team", "now") == "WaitingForClaim"
+    assert len(site.cloud.volumes) == 2 and not site.cloud.images
+
+
+def _run_with_restarts(site, kind):
+    """Let the operator crash after each reconciliation of the run. A restart takes five seconds."""
+
+    def on_tick(key):
+        if key.kind == kind and key.name == "now":
+            raise Crash
+
+    site.on_tick = on_tick
+    site.run(5 * MINUTE)
+
+
 def a_wait_for_a_slot_is_no_attempt(site):
     site.faults.fail_next("start_job", Unavailable("all slots are in use", reason="NoTransferSlot"), times=2)
     _create_backup(site)

@@ -5,6 +5,7 @@ a reconciliation fails, or `MAX_AGE_SECONDS` have passed. A watch may be minutes
 takes only harmless steps on such facts, and `runs/reconcile.py` has them confirmed before any other.
 
 A run may also continue with a state that it has not written yet. Losing that state equals a crash before its write.
+Its first result after a start of the operator is always written, so that it advances however often the operator crashes.
 """
 
 from __future__ import annotations
@@ -48,6 +49,8 @@ class RecentReads:
         self._clock = clock
         self._records: RecentValues[Key, KubeRecords] = RecentValues(MAX_RUNS)
         self._kept: set[Key] = set()
+        self._advanced: set[Key] = set()
+        """The runs that this process has reconciled successfully."""
         self._openings: dict[Key, _Opening] = {}
         self._resumed: set[Key] = set()
         self._unwritten: dict[Key, _Unwritten] = {}
@@ -81,11 +84,13 @@ class RecentReads:
     def keep(self, key: Key) -> None:
         """End a reconciliation that went well, so that the next one may resume it."""
         self._kept.add(key)
+        self._advanced.add(key)
 
     def carrier(self, key: Key) -> Callable[[Memory], None] | None:
-        """Return `ReconcileContext.carry_over` for the records that were named to `follow`."""
+        """Return `ReconcileContext.carry_over` for the records that were named to `follow`, or None if the result of
+        this reconciliation must be written."""
         records = self._records.find(key)
-        if records is None:
+        if records is None or key not in self._advanced:
             return None
 
         def carry_over(memory: Memory) -> None:
@@ -106,6 +111,7 @@ class RecentReads:
         self._records.discard(key)
         self._unwritten.pop(key, None)
         self._kept.discard(key)
+        self._advanced.discard(key)
         self._openings.pop(key, None)
         self._resumed.discard(key)
 
