@@ -6,7 +6,6 @@ import json
 import os
 import re
 import time
-from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -227,24 +226,21 @@ def test_a_standby_of_an_encrypted_volume(stage, scene, a, b):
 
 
 def test_the_operator_is_killed_after_each_step(scene: Scene, a: Running, source: Any) -> None:
-    # The result of some steps is stored only with the next one, so a run that is always killed after them never ends.
-    max_kills_per_step = 2
-
     def with_kills(body: Object) -> Any:
-        name, kills = body["metadata"]["name"], Counter()
-        step = re.compile(rf" INFO .*namespace={scene.at_a.name} name={name} .*step=(\w+)")
+        name, kills = body["metadata"]["name"], 0
+        step = re.compile(rf" INFO .*namespace={scene.at_a.name} name={name} .*step=")
         with a.operator.log.open() as log:
             log.seek(0, os.SEEK_END)
             scene.at_a.apply(body)
             while phase_of(scene.at_a.get(body["kind"], name) or {}) not in TERMINAL:
                 deadline = time.monotonic() + 5
-                while not (taken := step.findall(log.read())) and time.monotonic() < deadline:
+                while not (has_stepped := step.search(log.read())) and time.monotonic() < deadline:
                     time.sleep(0.005)
-                if taken and kills[taken[-1]] < max_kills_per_step:
+                if has_stepped:
                     a.operator.kill()
                     a.operator.start()
-                    kills[taken[-1]] += 1
-        assert len(kills) >= 6
+                    kills += 1
+        assert kills >= 6
         return ended(scene.at_a, body)
 
     done = with_kills(backup("backup", source=source, transport="Device"))
