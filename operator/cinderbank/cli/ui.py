@@ -51,14 +51,32 @@ def ui(arguments: argparse.Namespace) -> int:
     for number in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) is signal.SIG_DFL:  # a signal that is ignored, as under nohup, stays ignored
             signal.signal(number, signal.default_int_handler)
-    with suppress(KeyboardInterrupt), UiServer(arguments.port, actions, _print_link, downloads) as server:
+    with suppress(KeyboardInterrupt), ExitStack() as stack:
+        server = stack.enter_context(UiServer(arguments.port, actions, _print_link, downloads))
         say("Open this link in a browser. It works once; then a new one appears here. Ctrl-C ends the command.")
-        threading.Thread(target=server.serve_forever, args=(0.1,), name="server", daemon=True).start()
-        try:
-            appliance.run()  # in this thread, so that a signal deletes its pin and its folder
-        finally:
-            server.shutdown()
+        # Without a shutdown, the thread would use a closed socket. Without the thread, a shutdown would never end.
+        with _interrupts_deferred():
+            threading.Thread(target=server.serve_forever, args=(0.1,), name="server", daemon=True).start()
+            stack.callback(server.shutdown)
+        appliance.run()  # in this thread, so that a signal deletes its pin and its folder
     return 0
+
+
+@contextmanager
+def _interrupts_deferred() -> Iterator[None]:
+    """Raise the KeyboardInterrupt of a signal only at the end of the block."""
+    stop_signals = signal.SIGINT, signal.SIGTERM, signal.SIGHUP
+    interrupting = [each for each in stop_signals if signal.getsignal(each) is signal.default_int_handler]
+    received: list[int] = []
+    try:
+        for each in interrupting:
+            signal.signal(each, lambda number, _: received.append(number))
+        yield
+    finally:
+        for each in interrupting:
+            signal.signal(each, signal.default_int_handler)
+    if received:
+        raise KeyboardInterrupt
 
 
 @contextmanager
