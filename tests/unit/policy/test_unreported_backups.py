@@ -1,13 +1,18 @@
 """A policy counts the backups that it has created before the watch reports them."""
 
 import threading
+from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
+from cinderbank.controllers.policy.selector import PolicySelector
 from cinderbank.errors import Unavailable
 from cinderbank.kube.objects import VOLUME_BACKUP, key_of
 from cinderbank.kube.watch import Resync
+from cinderbank.policy.volume_selection import Floor
 from tests.unit.controllers.policy.test_reconciler import BACKUPS, HOUR, House
+from tests.unit.policy.children import volume_id
 from tests.unit.policy.failing_runs import HOOKED, nights, running
 
 with_and_without_hooks = pytest.mark.parametrize("spec", [{}, {"template": HOOKED}])
@@ -20,6 +25,17 @@ def reconcile_before_the_watch_reports(house):
     policy = house.policy()
     house.runs.reconcile(key_of(policy), policy)
     return {each["metadata"]["name"] for each in house.children()} - before
+
+
+def set_floor(monkeypatch, floor):
+    """Give the policy a floor, as the default policy of a ClusterBackupBank has."""
+    select = PolicySelector.select
+
+    def select_with_floor(*arguments, **options):
+        volumes, selection = select(*arguments, **options)
+        return volumes, replace(selection, floor=floor)
+
+    monkeypatch.setattr(PolicySelector, "select", select_with_floor)
 
 
 @with_and_without_hooks
@@ -56,6 +72,17 @@ def test_a_trigger_begins_no_run_beside_a_scheduled_one(spec):
     house.change(trigger="now")
     assert not reconcile_before_the_watch_reports(house)
     assert "VolumesLeftOut" in house.said
+
+
+def test_a_late_run_replaces_the_catch_up_of_a_volume_that_became_overdue_after_its_time(monkeypatch):
+    house = House()
+    nights(house, 1)
+    house.clock.advance(24 * HOUR + 1800)  # the operator was down
+    set_floor(monkeypatch, Floor(overdue_at={volume_id(2): house.clock.now() - timedelta(minutes=10)}))
+    house.tick()
+    assert running(house).keys() == {1, 2, 3}
+    assert not reconcile_before_the_watch_reports(house)
+    assert "VolumesLeftOut" not in house.said
 
 
 def test_the_periodic_list_finds_a_deletion_although_the_creation_was_never_reported():

@@ -5,7 +5,7 @@ a reconciliation fails, or `MAX_AGE_SECONDS` have passed. A watch may be minutes
 takes only harmless steps on such facts, and `runs/reconcile.py` has them confirmed before any other.
 
 A run may also continue with a state that it has not written yet. Losing that state equals a crash before its write.
-Its first result after a start of the operator is always written, so that it advances however often the operator crashes.
+Its first result after a start of the operator is always written, so that no crash loop repeats one step forever.
 """
 
 from __future__ import annotations
