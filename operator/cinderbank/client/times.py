@@ -84,7 +84,11 @@ def format_local_and_utc(moment: datetime) -> str:
 
 def _to_utc(given: str, parsed: ParsedTime, default_time: time) -> datetime:
     try:
-        found = datetime.combine(parsed.day, parsed.clock or default_time, parsed.zone).astimezone(UTC)
+        wall = datetime.combine(parsed.day, parsed.clock or default_time, parsed.zone)
+        found = wall.astimezone(UTC)
+        if parsed.clock:
+            # Daylight saving time gives some times two readings. The earlier one selects no backup after the damage.
+            found = min(found, wall.replace(fold=1).astimezone(UTC))
         found.astimezone()  # fails now if the time cannot be shown in the local zone
     except (ValueError, OverflowError, OSError):
         raise _time_error(given) from None

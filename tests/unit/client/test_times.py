@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import time
 from contextlib import suppress
 from datetime import UTC, datetime
 from zoneinfo import ZoneInfo
@@ -88,6 +89,22 @@ def test_all_options_read_the_same(given, utc):
 )
 def test_a_period_begins_with_its_day_and_its_dates_are_in_utc(given, utc):
     assert parse_boundary(given, NOW, PARIS) == datetime.fromisoformat(f"{utc}Z")
+
+
+@pytest.fixture
+def machine_in_paris():
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("TZ", "Europe/Paris")
+        time.tzset()
+        yield
+    time.tzset()
+
+
+@pytest.mark.usefixtures("machine_in_paris")
+@pytest.mark.parametrize("zone", ["", " Europe/Paris"])
+@pytest.mark.parametrize("day", ["2026-03-29", "2026-10-25"], ids=["skipped", "repeated"])
+def test_a_time_with_two_readings_means_the_earlier_one(day, zone):
+    assert parse_past_time(f"{day} 02:30{zone}", NOW) == datetime.fromisoformat(f"{day} 00:30Z")
 
 
 def test_an_abbreviation_of_another_zone_is_not_guessed():
