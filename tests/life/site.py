@@ -165,9 +165,10 @@ class Mortal:
 
         def write(path, body, *more, **options):
             is_step = path.startswith("/api/v1/") or (verb == "apply" and self._begins_a_stage(path, body["status"]))
-            self._may_die(is_step and "dryRun" not in path)
+            is_dry_run = "dryRun" in path or "dryRun" in options  # a deletion has it in its DeleteOptions
+            self._may_die(is_step and not is_dry_run)
             answer = request(path, body, *more, **options)
-            self._may_die(is_step and "dryRun" not in path)
+            self._may_die(is_step and not is_dry_run)
             return answer
 
         return write
