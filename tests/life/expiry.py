@@ -4,7 +4,6 @@ The simulation's own records say which volumes are gone, and since when. A polic
 but never later.
 """
 
-from collections import defaultdict
 from datetime import datetime, timedelta
 
 from cinderbank.client.cluster import condition
@@ -13,9 +12,7 @@ from tests.life.team import DISKS
 
 EXPIRY = {"12h": timedelta(hours=12), "3d": timedelta(days=3)}
 LONGEST_EXPIRED = timedelta(days=2)
-"""Adopted backups are kept for two scheduled runs."""
-DELETES_PER_RUN = 10
-"""The lowest default of `maxDeletesPerRun`. A larger backlog takes more runs, so no fixed time can bound it."""
+"""Adopted backups are kept for two scheduled runs, and each run may delete only ten backups."""
 
 
 class Expiry:
@@ -25,14 +22,10 @@ class Expiry:
         """When the cloud last had each volume."""
         self.periods = {}
         """For each disk: its policy and its volume, and since when the backups of each deleted volume are expiring."""
-        self.backup_uids = defaultdict(set)
-        self.deletions = defaultdict(list)
-        """For each policy: when each of its VolumeBackups was found deleted."""
 
     def observe(self, *, is_disturbed):
         now = self.site.clock.now()
         for app in DISKS:
-            self._record_deletions(app, now)
             for volume_id, since in self._reported(app).items():
                 assert volume_id not in self.site.cloud.volumes, f"expiry: volume {volume_id} is not gone"
                 assert since >= self.last_seen.get(volume_id, since), f"expiry: {volume_id} existed after {since}"
@@ -57,8 +50,6 @@ class Expiry:
         rules = policy["spec"]["retention"]
         if rules.get("adopt") != "Prune":
             return
-        if self._has_deleted_all_it_may(app):
-            return  # the rest is due with the first run that deletes fewer
         recorded = [
             (it, max(at, working_since)) for disk in self.team.of(app) for it, at in self.periods[disk][1].items()
         ]
@@ -67,26 +58,13 @@ class Expiry:
                 left = self._remaining(app, volume_id)
                 assert not left, f"expiry: {left} of {volume_id}, which is gone since {since}. {policy['status']}"
 
-    def _record_deletions(self, app, now):
-        uids = {raw["metadata"]["uid"] for raw in self._objects(app)}
-        self.deletions[app] += [now for _ in self.backup_uids[app] - uids]
-        self.backup_uids[app] = uids
-
-    def _has_deleted_all_it_may(self, app):
-        """Judges by the objects that have disappeared since the last run began, not by the count in the status."""
-        began_at = datetime.fromisoformat(self.team.policy(app)["status"]["lastRunTime"])
-        return len([at for at in self.deletions[app] if at > began_at]) >= DELETES_PER_RUN
-
-    def _objects(self, app):
-        return [*self.site.kube.list_all(kind_path("VolumeBackup", "team"), f"cinderbank.io/policy={app}")]
-
     def _reported(self, app):
         listed = self.team.policy(app)["status"].get("goneVolumes", ())
         return {each["volumeID"]: datetime.fromisoformat(each["sinceTime"]) for each in listed}
 
     def _remaining(self, app, volume_id):
         """Returns the IDs of the policy's backups of this volume that nothing entitles to stay."""
-        objects = self._objects(app)
+        objects = [*self.site.kube.list_all(kind_path("VolumeBackup", "team"), f"cinderbank.io/policy={app}")]
         held = {raw["status"].get("backupID") for raw in objects if raw["spec"].get("hold")}
         stored = [each for disk in self.team.of(app) for each in self.team.whole(disk) if each.run]
         # Only adoption sets a hold here, and it has no reason to hold the last backup of a volume.
