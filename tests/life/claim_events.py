@@ -9,6 +9,7 @@ from cinderbank.facts import JobFailed
 from cinderbank.kube.paths import object_path, persistent_volume_path, pvc_path, secret_path
 from cinderbank.ports.jobs import RestoreTransfer
 from tests.life.clock import HOUR, MINUTE
+from tests.life.expiry import NO_BACKLOG
 from tests.life.jobs import JOB_SECONDS
 from tests.life.team import CLAIMS
 
@@ -175,7 +176,7 @@ def rebuild_with_empty_volumes(life):
     if not runs or not _lose_the_cluster(life, with_volumes=True):
         return False
     team = life.team
-    team.policies["db"]["spec"]["retention"] |= {"adopt": "Prune", "expireGoneAfter": "12h"}
+    team.policies["db"]["spec"]["retention"] |= {"adopt": "Prune", "expireGoneAfter": "12h"} | NO_BACKLOG
     team.sync(fills=False)
     life.site.run(MINUTE)
     team.take_empty_volumes()

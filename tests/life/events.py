@@ -15,7 +15,7 @@ from cinderbank.ports.jobs import BackupTransfer
 from tests.fakes.cinder import FakeCinder
 from tests.life.claim_events import CLAIM_ACTS
 from tests.life.clock import HOUR, MINUTE
-from tests.life.expiry import EXPIRY
+from tests.life.expiry import EXPIRY, NO_BACKLOG
 from tests.life.other_site import fail_over_and_back
 from tests.life.promises import asking_for
 from tests.life.recovery_site import fail_over_to_a_standby
@@ -59,7 +59,7 @@ def apply_a_policy_that_adopts_and_expires(life):
     for raw in life.kube.list_all(kind_path("VolumeBackup", "team"), f"cinderbank.io/policy={app}"):
         life.kube.drop(object_path("VolumeBackup", "team", raw["metadata"]["name"]))
     rules = {"adopt": life.rng.choice(("Keep", "Prune", "Prune")), "expireGoneAfter": life.rng.choice([*EXPIRY])}
-    return _apply_anew(life, app, {"retention": rules})
+    return _apply_anew(life, app, {"retention": rules | NO_BACKLOG})
 
 
 def _restore(life, *words):

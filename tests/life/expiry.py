@@ -12,7 +12,9 @@ from tests.life.team import DISKS
 
 EXPIRY = {"12h": timedelta(hours=12), "3d": timedelta(days=3)}
 LONGEST_EXPIRED = timedelta(days=2)
-"""Adopted backups are kept for two scheduled runs, and each run may delete only ten backups."""
+"""Adopted backups are kept for two scheduled runs."""
+NO_BACKLOG = {"maxDeletesPerRun": 10_000}
+"""For policies that adopt and expire. With the default limit, a backlog takes any number of runs, and has no deadline."""
 
 
 class Expiry:
