@@ -470,6 +470,9 @@ def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupB
     access = _choose_s3_keys(cluster, arguments, credentials.name, old) if credentials else None
     authorities = _read_authorities(cluster, arguments, spec)
     entries = _new_entries(arguments, spec, access, authorities)
+    is_first_init = not BackupBank(old).status.bank_id
+    if is_first_init and arguments.key_file:
+        _warn_about_other_keys(cluster, spec, arguments.key_file)
     if access is None:
         say("The object store is not tested from here, because only the operator can assume the role.")
         return entries
@@ -477,7 +480,6 @@ def _bank_secrets(cluster: Cluster, arguments: argparse.Namespace, spec: BackupB
         location = s3_location_of(spec, str(folder / "ca") if authorities else None)
         with closing(S3Store(location, access)) as store:
             view = _view_of(store, spec)
-            is_first_init = not BackupBank(old).status.bank_id
             if not vars(arguments).get("cluster"):
                 _print_consequences(view, spec)
             elif prefix := _find_namespace_bank(view, store.where(), spec, is_first_init=is_first_init):
@@ -550,6 +552,25 @@ def _require_key(cluster: Cluster, store: ObjectStore, spec: BackupBankSpec, new
     needed = set(chain.from_iterable(list_keys(store).wrapped.values()))
     if needed and needed.isdisjoint(parse_kek(key, entry).id for entry, key in keys.items()):
         raise InvalidSpec(f"{store.where()} is encrypted; give the key {' or '.join(sorted(needed))} with --key-file")
+
+
+def _warn_about_other_keys(cluster: Cluster, spec: BackupBankSpec, key_file: Path) -> None:
+    """Name the keys that a bank gets besides the given one. They are kept, because they may be the only copies."""
+    if spec.encryption is None or is_read_only(spec):
+        return
+    name = spec.encryption.key_secret_ref.name
+    given = read_key_file(key_file)
+    others = []
+    for entry, key in sorted((cluster.secret(name) or {}).items()):
+        with suppress(InvalidSpec):  # an entry that is no key decrypts nothing
+            if parse_kek(key, entry).id != given.id:
+                others.append(entry)
+    if others:
+        say(
+            f"Warning: Secret {name} already has other encryption keys, which will also decrypt this bank's backups:"
+            f" {format_names(others)}. If one was stolen, it must be removed before the first backup"
+            " (docs/stolen-keys.md)."
+        )
 
 
 def _warn_about_lock(spec: BackupBankSpec, before: BackupBankSpec) -> bool:
