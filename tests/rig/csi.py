@@ -138,6 +138,7 @@ def _service(site: Site, binary: str, *arguments: str, ready: Callable[[], bool]
         name=name,
         argv=(str(state / "bin" / binary), *arguments),
         cwd=_folder(site),
+        env={"KUBECONFIG": ""},  # the provisioner prefers the caller's variable to --kubeconfig
         log=state / "log" / f"{name}.log",
         ready=ready,
         ports=() if port is None else (port,),
