@@ -99,7 +99,12 @@ ALONE = {
     "ceph": pytest("-s", "tests/contract/ceph", "tests/e2e/test_ceph.py"),
     "swift": ["-m", "tests.contract.swift", "-q", "--durations=5", "tests/contract/bank", "tests/contract/swift"],
     "rebuild": pytest("-s", "tests/e2e/test_rebuild.py"),
-    "cluster-bank": pytest("-s", "tests/e2e/test_cluster_bank.py", "tests/e2e/test_cluster_bank_tasks.py"),
+    "cluster-bank": pytest(
+        "-s",
+        "tests/e2e/test_cluster_bank.py",
+        "tests/e2e/test_cluster_bank_tasks.py",
+        "tests/e2e/test_cluster_bank_stolen_keys.py",
+    ),
     "cloudnative-pg": pytest("-s", "tests/e2e/test_cloudnative_pg.py"),
     "flux": pytest("-s", "tests/e2e/test_flux.py"),
     "velero": pytest("-s", "tests/e2e/test_velero.py"),

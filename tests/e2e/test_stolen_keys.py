@@ -80,10 +80,8 @@ def test_the_runbook_as_written(a, b, name, is_encrypted, tmp_path):
     bucket.ravage()
 
     reader, program, new = bucket.keys("--read-only"), cli_program(there.folder), LockedBucket(bucket.server)
-    (there.folder / "new.yaml").write_text(
-        f"endpoint: {new.server.endpoint}\nbucket: {new.name}\nprefix: {PREFIX}\nsite: {SITE}\nkeyFiles: {key_file}\n"
-        "accessKeyIDFile: access-key-id\nsecretAccessKeyFile: secret-access-key\nlock: {mode: Governance, days: 1}\n"
-    )
+    (there.folder / "new-id").write_text(new.server.keys.access_key)
+    (there.folder / "new-secret").write_text(new.server.keys.secret_key)
     variables = {
         "KUBECONFIG": str(there.kubeconfig),
         "AWS_ACCESS_KEY_ID": reader.access_key,
@@ -94,6 +92,7 @@ def test_the_runbook_as_written(a, b, name, is_encrypted, tmp_path):
         "KEY_FILE": str(key_file) * is_encrypted,
         "NAMESPACE": there.namespace.name,
         "SITE": SITE,
+        "NEW_BUCKET": new.name,
         "BACKUP_IDS": made[1],
     }
     first, *rest = blocks("docs/stolen-keys.md")

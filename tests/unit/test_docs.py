@@ -176,7 +176,7 @@ def test_the_recovery_pages_have_the_steps_that_follow_a_restore() -> None:
         "disaster-recovery": ("--failover-from", "(failback.md)"),
         "failback": ("full backup",),
         "files": ("`apt-get install guestfish libguestfs-tools", "force_tcg"),
-        "stolen-keys": ("`lock: {mode:",),
+        "stolen-keys": ("\nlock: {mode:",),
     }
     for page, texts in needed.items():
         assert [each for each in texts if each not in (ROOT / f"docs/{page}.md").read_text()] == [], page

@@ -1,0 +1,110 @@
+"""The secrets of an undamaged ClusterBackupBank are stolen: the commands of docs/stolen-keys.md resume its backups."""
+
+from __future__ import annotations
+
+import json
+from base64 import b64decode, b64encode
+
+import pytest
+import yaml
+
+from tests.e2e.test_cluster_bank import (
+    LIMIT_SECONDS,
+    RESTORE,
+    bucket,  # noqa: F401
+    create_pvc_with_data,
+    first_backup,
+    unique,
+    volume_id,
+)
+from tests.rig import s3
+from tests.stage.cloud import until
+from tests.stage.cluster_bank import CHECK, CREATE, administrator, limited_to, team_member
+from tests.stage.docs import blocks
+from tests.stage.locked_bucket import LockedBucket
+from tests.stage.namespace import condition
+
+pytestmark = [
+    pytest.mark.nightly,
+    pytest.mark.timeout(3600),
+    pytest.mark.alone,
+    pytest.mark.pods,
+    pytest.mark.usefixtures("shared_nodes"),
+]
+
+OPEN, HISTORY, _RESTORE_DAMAGED, GENERATE_KEY, DESCRIBE_BANK, RESCUE = blocks("docs/stolen-keys.md")
+REPLACE_CREDENTIALS, SAVE, RECREATE = blocks("docs/stolen-keys.md", "sh")
+
+
+def revoke_credentials(admin):
+    """Give the operator an access key that the store does not know, as after a revocation."""
+    admin.home.patch("secret", "cluster-s3", {"data": {"access-key-id": b64encode(b"revoked").decode()}})
+    admin.home.wait("cbank", "cluster", lambda it: condition(it, "Ready")["status"] == "False", seconds=LIMIT_SECONDS)
+
+
+def completed_ids(home):
+    statuses = [each.get("status", {}) for each in home.items("vbk")]
+    return {each["backupID"] for each in statuses if each.get("phase") == "Completed"}
+
+
+def gone_ids(home):
+    statuses = [each["status"] for each in home.items("vbk")]
+    return {each["backupID"] for each in statuses if each.get("loss", {}).get("reason") == "BackupGone"}
+
+
+def next_backup_id(home, earlier):
+    until(lambda: completed_ids(home) - earlier, LIMIT_SECONDS, "a new backup")
+    [found] = completed_ids(home) - earlier
+    return found
+
+
+def listed_ids(admin, bank):
+    printed = admin.runs(f"cinderbank bank list --bank '{bank}' -o json 2>/dev/null")
+    return {each["backupID"] for each in json.loads(printed)["backups"]}
+
+
+def test_backups_resume_after_stolen_credentials_and_then_after_a_stolen_key(stage, bucket, tmp_path):  # noqa: F811
+    site, names = stage.site("b"), unique("stolen")
+    home, server = site.namespace(*names), s3.ready_store(stage.rig, s3.MINIO)
+    new_bucket = LockedBucket(server).name
+    variables = bucket | {"SITE": "site-a", "NEW_BUCKET": new_bucket, "KEY_FILE": "bank.key"}
+    with administrator(site, tmp_path / "admin", names, {}, **variables) as admin:
+        original = create_pvc_with_data(site, home)
+        admin.runs(limited_to(CREATE, names))
+        admin.runs(CHECK)
+        first = first_backup(home)["status"]["backupID"]
+        # The default policy keeps one backup for each day, and both are needed below.
+        admin.runs("cinderbank init --cluster --set policy.retention.keepLast=2")
+        (admin.folder / "new-id").write_text(server.keys.access_key)
+        (admin.folder / "new-secret").write_text(server.keys.secret_key)
+
+        def in_old_bank(block, **more):
+            return admin.runs(OPEN + block, S3_PREFIX=f"production/{home.name}", **more)
+
+        revoke_credentials(admin)
+        assert "Exit code" not in in_old_bank(HISTORY)
+        admin.runs(REPLACE_CREDENTIALS)
+        admin.runs("cinderbank init --cluster --now")
+        old_ids = {first, next_backup_id(home, {first})}
+
+        revoke_credentials(admin)
+        admin.runs(GENERATE_KEY)
+        in_old_bank(DESCRIBE_BANK)
+        in_old_bank(RESCUE, BACKUP_IDS=" ".join(old_ids))
+        admin.runs(SAVE)
+        admin.runs(limited_to(RECREATE, names))
+        newest = next_backup_id(home, old_ids)
+
+        [saved_key] = yaml.safe_load((admin.folder / "old-keys.yaml").read_text())["data"].values()
+        (admin.folder / "saved.key").write_bytes(b64decode(saved_key))
+        old_bank = f"s3://{bucket['S3_BUCKET']}/production/{home.name}?endpoint={server.endpoint}"
+        assert listed_ids(admin, f"{old_bank}&keyFiles=saved.key") == old_ids
+        for prefix, wanted in (("current", {newest}), ("rescued/production", old_ids)):
+            url = f"s3://{new_bucket}/{prefix}/{home.name}?endpoint={server.endpoint}"
+            assert listed_ids(admin, f"{url}&keyFiles=new.key") == wanted
+            refusal = admin.runs(f"! cinderbank bank check --level full --bank '{url}&keyFiles=bank.key'")
+            assert f"0 ok, 0 damaged, {len(wanted)} could not be checked" in refusal and "bank key add" in refusal
+
+        until(lambda: gone_ids(home) == old_ids, 3 * LIMIT_SECONDS, "the loss of the old bank's VolumeBackups")
+        team_member(site, home.name, tmp_path / "team").runs(RESTORE)
+        assert site.volume_sha256(volume_id(home, "copy")) == site.volume_sha256(original)
