@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 from base64 import b64decode, b64encode
 
 import pytest
@@ -17,7 +18,7 @@ from tests.e2e.test_cluster_bank import (
     unique,
     volume_id,
 )
-from tests.rig import s3
+from tests.rig import apt, s3
 from tests.stage.cloud import until
 from tests.stage.cluster_bank import CHECK, CREATE, administrator, limited_to, team_member
 from tests.stage.docs import blocks
@@ -33,7 +34,7 @@ pytestmark = [
 ]
 
 OPEN, HISTORY, _RESTORE_DAMAGED, GENERATE_KEY, DESCRIBE_BANK, RESCUE = blocks("docs/stolen-keys.md")
-REPLACE_CREDENTIALS, SAVE, RECREATE = blocks("docs/stolen-keys.md", "sh")
+SELECT_ALL, REPLACE_CREDENTIALS, SAVE, RECREATE, DELETE_OLD = blocks("docs/stolen-keys.md", "sh")
 
 
 def revoke_credentials(admin):
@@ -64,6 +65,7 @@ def listed_ids(admin, bank):
 
 
 def test_backups_resume_after_stolen_credentials_and_then_after_a_stolen_key(stage, bucket, tmp_path):  # noqa: F811
+    apt.ensure(stage.rig, [] if shutil.which("jq") else ["jq"])
     site, names = stage.site("b"), unique("stolen")
     home, server = site.namespace(*names), s3.ready_store(stage.rig, s3.MINIO)
     new_bucket = LockedBucket(server).name
@@ -78,8 +80,8 @@ def test_backups_resume_after_stolen_credentials_and_then_after_a_stolen_key(sta
         (admin.folder / "new-id").write_text(server.keys.access_key)
         (admin.folder / "new-secret").write_text(server.keys.secret_key)
 
-        def in_old_bank(block, **more):
-            return admin.runs(OPEN + block, S3_PREFIX=f"production/{home.name}", **more)
+        def in_old_bank(block):
+            return admin.runs(OPEN + block, S3_PREFIX=f"production/{home.name}")
 
         revoke_credentials(admin)
         assert "Exit code" not in in_old_bank(HISTORY)
@@ -90,10 +92,13 @@ def test_backups_resume_after_stolen_credentials_and_then_after_a_stolen_key(sta
         revoke_credentials(admin)
         admin.runs(GENERATE_KEY)
         in_old_bank(DESCRIBE_BANK)
-        in_old_bank(RESCUE, BACKUP_IDS=" ".join(old_ids))
+        in_old_bank(SELECT_ALL + RESCUE)
         admin.runs(SAVE)
         admin.runs(limited_to(RECREATE, names))
         newest = next_backup_id(home, old_ids)
+        until(lambda: gone_ids(home) == old_ids, 3 * LIMIT_SECONDS, "the loss of the old bank's VolumeBackups")
+        admin.runs(DELETE_OLD)
+        assert completed_ids(home) == {newest}
 
         [saved_key] = yaml.safe_load((admin.folder / "old-keys.yaml").read_text())["data"].values()
         (admin.folder / "saved.key").write_bytes(b64decode(saved_key))
@@ -105,6 +110,5 @@ def test_backups_resume_after_stolen_credentials_and_then_after_a_stolen_key(sta
             refusal = admin.runs(f"! cinderbank bank check --level full --bank '{url}&keyFiles=bank.key'")
             assert f"0 ok, 0 damaged, {len(wanted)} could not be checked" in refusal and "bank key add" in refusal
 
-        until(lambda: gone_ids(home) == old_ids, 3 * LIMIT_SECONDS, "the loss of the old bank's VolumeBackups")
         team_member(site, home.name, tmp_path / "team").runs(RESTORE)
         assert site.volume_sha256(volume_id(home, "copy")) == site.volume_sha256(original)
