@@ -14,12 +14,15 @@ if TYPE_CHECKING:
 DRIVERS = Path(__file__).with_name("drivers")
 # A busy machine of two cores takes most of a minute for ten Python services at once.
 READY_TIMEOUT_SECONDS = 600
+# Keystone's AuthContextMiddleware keeps the caller's token in an attribute that all threads share. With several
+# threads, a request can get the roles of another caller.
+KEYSTONE_THREADS = 1
 
 
 def site_services(site: Site) -> list[Service]:
     """In the order in which they are best started."""
     return [
-        web_service(site, "keystone", f"{site.auth_url}", (200,), 8),
+        web_service(site, "keystone", f"{site.auth_url}", (200,), KEYSTONE_THREADS),
         web_service(site, "glance", f"{site.image_url}/versions", (200, 300), 16),
         _cinder(site, "cinder-volume"),
         _cinder(site, "cinder-scheduler"),
