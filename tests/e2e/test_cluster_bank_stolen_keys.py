@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shutil
 from base64 import b64decode, b64encode
+from contextlib import ExitStack
 
 import pytest
 import yaml
@@ -34,13 +35,26 @@ pytestmark = [
 ]
 
 OPEN, HISTORY, _RESTORE_DAMAGED, GENERATE_KEY, DESCRIBE_BANK, RESCUE = blocks("docs/stolen-keys.md")
-SELECT_ALL, REPLACE_CREDENTIALS, SAVE, RECREATE, DELETE_OLD = blocks("docs/stolen-keys.md", "sh")
+LIST_BANKS, SELECT_ALL, REPLACE_CREDENTIALS, SAVE, RECREATE, START_RUN, DELETE_OLD = blocks("docs/stolen-keys.md", "sh")
+[COPY_OFFSITE] = (each for each in blocks("docs/copies.md", "sh") if "$OFFSITE_BUCKET" in each)
+PACKAGES = {"jq": "jq", "aws": "awscli"}
 
 
 def revoke_credentials(admin):
     """Give the operator an access key that the store does not know, as after a revocation."""
     admin.home.patch("secret", "cluster-s3", {"data": {"access-key-id": b64encode(b"revoked").decode()}})
     admin.home.wait("cbank", "cluster", lambda it: condition(it, "Ready")["status"] == "False", seconds=LIMIT_SECONDS)
+
+
+def read_only_credentials(admin, server):
+    """The variables of new credentials under the policy that step 1 prints."""
+    keys = s3.restricted_keys(server, json.loads(admin.runs(f"{OPEN.rstrip()} 2>/dev/null")))
+    return {"AWS_ACCESS_KEY_ID": keys.access_key, "AWS_SECRET_ACCESS_KEY": keys.secret_key}
+
+
+def copy_offsite(admin, home, bucket_name):
+    admin.runs(COPY_OFFSITE, OFFSITE_BUCKET=bucket_name)
+    admin.runs(f"kubectl -n {home.name} wait bank/cluster --for=condition=Copied --timeout=10m")
 
 
 def completed_ids(home):
@@ -65,12 +79,13 @@ def listed_ids(admin, bank):
 
 
 def test_backups_resume_after_stolen_credentials_and_then_after_a_stolen_key(stage, bucket, tmp_path):  # noqa: F811
-    apt.ensure(stage.rig, [] if shutil.which("jq") else ["jq"])
+    apt.ensure(stage.rig, [package for program, package in PACKAGES.items() if not shutil.which(program)])
     site, names = stage.site("b"), unique("stolen")
     home, server = site.namespace(*names), s3.ready_store(stage.rig, s3.MINIO)
-    new_bucket = LockedBucket(server).name
+    new_bucket, old_offsite, new_offsite = (LockedBucket(server).name for _ in range(3))
     variables = bucket | {"SITE": "site-a", "NEW_BUCKET": new_bucket, "KEY_FILE": "bank.key"}
-    with administrator(site, tmp_path / "admin", names, {}, **variables) as admin:
+    with administrator(site, tmp_path / "admin", names, {}, **variables) as admin, ExitStack() as at_end:
+        at_end.callback(admin.home.run, "delete", "cbank", "offsite", "--ignore-not-found", "--wait=false")
         original = create_pvc_with_data(site, home)
         admin.runs(limited_to(CREATE, names))
         admin.runs(CHECK)
@@ -80,32 +95,49 @@ def test_backups_resume_after_stolen_credentials_and_then_after_a_stolen_key(sta
         (admin.folder / "new-id").write_text(server.keys.access_key)
         (admin.folder / "new-secret").write_text(server.keys.secret_key)
 
+        reader = read_only_credentials(admin, server)
+        folders = admin.runs(LIST_BANKS, AWS_EC2_METADATA_DISABLED="true", **reader)
+        assert folders.split() == [f"production/{home.name}/"]
+
         def in_old_bank(block):
-            return admin.runs(OPEN + block, S3_PREFIX=f"production/{home.name}")
+            printed = admin.runs(OPEN + block, S3_PREFIX=f"production/{home.name}", **reader)
+            assert "AccessDenied" not in printed
+            return printed
 
         revoke_credentials(admin)
         assert "Exit code" not in in_old_bank(HISTORY)
         admin.runs(REPLACE_CREDENTIALS)
         admin.runs("cinderbank init --cluster --now")
         old_ids = {first, next_backup_id(home, {first})}
+        copy_offsite(admin, home, old_offsite)
 
         revoke_credentials(admin)
         admin.runs(GENERATE_KEY)
         in_old_bank(DESCRIBE_BANK)
         in_old_bank(SELECT_ALL + RESCUE)
         admin.runs(SAVE)
+        admin.runs("kubectl delete cbank offsite")
         admin.runs(limited_to(RECREATE, names))
+        assert len(home.items("vbk")) == len(old_ids), "a run began before the administrator could set the selectors"
+        admin.runs(START_RUN)
         newest = next_backup_id(home, old_ids)
         until(lambda: gone_ids(home) == old_ids, 3 * LIMIT_SECONDS, "the loss of the old bank's VolumeBackups")
         admin.runs(DELETE_OLD)
         assert completed_ids(home) == {newest}
+        copy_offsite(admin, home, new_offsite)
 
         [saved_key] = yaml.safe_load((admin.folder / "old-keys.yaml").read_text())["data"].values()
         (admin.folder / "saved.key").write_bytes(b64decode(saved_key))
-        old_bank = f"s3://{bucket['S3_BUCKET']}/production/{home.name}?endpoint={server.endpoint}"
-        assert listed_ids(admin, f"{old_bank}&keyFiles=saved.key") == old_ids
-        for prefix, wanted in (("current", {newest}), ("rescued/production", old_ids)):
-            url = f"s3://{new_bucket}/{prefix}/{home.name}?endpoint={server.endpoint}"
+        for old_bucket in (bucket["S3_BUCKET"], old_offsite):
+            url = f"s3://{old_bucket}/production/{home.name}?endpoint={server.endpoint}"
+            assert listed_ids(admin, f"{url}&keyFiles=saved.key") == old_ids
+        new_banks = {
+            f"{new_bucket}/current": {newest},
+            f"{new_offsite}/current": {newest},
+            f"{new_bucket}/rescued/production": old_ids,
+        }
+        for location, wanted in new_banks.items():
+            url = f"s3://{location}/{home.name}?endpoint={server.endpoint}"
             assert listed_ids(admin, f"{url}&keyFiles=new.key") == wanted
             refusal = admin.runs(f"! cinderbank bank check --level full --bank '{url}&keyFiles=bank.key'")
             assert f"0 ok, 0 damaged, {len(wanted)} could not be checked" in refusal and "bank key add" in refusal
