@@ -127,13 +127,13 @@ def test_a_ceph_key_for_the_operators_namespace_serves_a_team(stage, bucket, tmp
 @pytest.mark.nightly
 def test_the_quick_start_of_the_readme(stage, bucket, tmp_path):
     as_admin, as_team = blocks("README.md")[3:5]
-    log_in, init, *wait_and_show = as_admin.removeprefix(INSTALL).splitlines()
+    log_in, generate_key, init, *wait_and_show = as_admin.removeprefix(INSTALL).splitlines()
     site, names = stage.site("b"), unique("readme")
     home = site.namespace(*names)
     with administrator(site, tmp_path / "admin", names, {}, **bucket) as admin:
         original = create_pvc_with_data(site, home)
         with_openrc(admin.folder)
-        admin.runs("\n".join([log_in, limited_to(init, names), *wait_and_show]))
+        admin.runs("\n".join([log_in, generate_key, limited_to(init, names), *wait_and_show]))
         [first] = home.items("vbk")
         assert (first["status"]["phase"], first["status"]["source"]["volumeID"]) == ("Completed", original)
         team_member(site, home.name, tmp_path / "team").runs(as_team)

@@ -251,7 +251,9 @@ def test_the_tutorial_after_the_installation(here: Person, there: Person, volume
         return shell(f"exec 2>&1\n{commands}", person.folder, *programs, KUBECONFIG=str(person.kubeconfig), **variables)
 
     *at_a, at_b, deletion = blocks("docs/tutorial.md")[3:]
-    print(run(here, "".join(at_a)), run(there, at_b))
+    print(run(here, "".join(at_a)))
+    (there.folder / "bank.key").write_bytes((here.folder / "bank.key").read_bytes())
+    print(run(there, at_b))
     [policy] = here.items("get", "policies")
     assert (policy["spec"]["schedule"], policy["spec"]["retention"]["keepDaily"]) == ("0 2 * * *", 7)
     print(run(here, deletion))
