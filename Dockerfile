@@ -47,7 +47,7 @@ RUN export DEBIAN_FRONTEND=noninteractive PATH="$PATH:/usr/sbin" \
     && truncate --size +32M /opt/appliance/root && resize2fs -f /opt/appliance/root \
     && touch /opt/appliance/README.fixed && chmod -R a+rX /opt/appliance \
     && apt-get clean && rm -rf /boot/* /usr/lib/modules /var/lib/apt/lists/*
-ARG VERSION=0.6.0
+ARG VERSION=0.7.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="cinderbank-files" \
       org.opencontainers.image.description="The command cinderbank with libguestfs, to fetch single files from backups of Cinder volumes" \
@@ -79,7 +79,7 @@ RUN if [ "$LIBRBD" != no ] && command -v apt-get >/dev/null; then \
     fi
 # The official Python images have no bytecode, so each Job would spend a second compiling the standard library.
 RUN python3 -c 'import compileall, sysconfig; compileall.compile_dir(sysconfig.get_path("stdlib"), quiet=2)'
-ARG VERSION=0.6.0
+ARG VERSION=0.7.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="cinderbank" \
       org.opencontainers.image.description="Kubernetes operator that backs up OpenStack Cinder volumes into an S3 bank and restores them at any site" \

@@ -288,7 +288,7 @@ spec:
       containers:
       - name: operator
         args: ["operator"]
-        image: localhost/cinderbank:0.6.0
+        image: localhost/cinderbank:0.7.0
         imagePullPolicy: IfNotPresent
         securityContext:
           allowPrivilegeEscalation: false
@@ -369,7 +369,7 @@ template:
     containers:
     - name: job
       args: ["job"]
-      image: localhost/cinderbank:0.6.0
+      image: localhost/cinderbank:0.7.0
       imagePullPolicy: IfNotPresent
       securityContext:
         allowPrivilegeEscalation: false

@@ -47,7 +47,7 @@ spec:
       containers:
       - name: operator
         args: ["operator"]
-        image: cinderbank:0.6.0
+        image: cinderbank:0.7.0
         imagePullPolicy: IfNotPresent
         securityContext:
           allowPrivilegeEscalation: false

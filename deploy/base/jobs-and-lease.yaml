@@ -142,7 +142,7 @@ template:
     containers:
     - name: job
       args: ["job"]
-      image: cinderbank:0.6.0
+      image: cinderbank:0.7.0
       imagePullPolicy: IfNotPresent
       securityContext:
         allowPrivilegeEscalation: false

@@ -4,7 +4,8 @@
     PYTHONHASHSEED=0 PYTHONPATH=TREE/operator:TREE python tests/golden/make_cluster.py tests/golden/RELEASE/cluster
 
 A ClusterBackupBank has backed up the namespaces `team` and `shop` twice. In `shop`, a team's policy has taken over two
-PVCs. The namespace `vms` has its own bank, with two runs of a server that boots from an image.
+PVCs. The namespace `vms` has its own bank, with two runs of a server that boots from an image. Since version 0.6.0, that
+server has a port, and the default policy has stood in for the policy of `shop`, whose new hook finds no Pod.
 
 | file | has |
 |---|---|
@@ -20,10 +21,12 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.life.clock import ProcessClock
+from tests.life.clock import DAY, ProcessClock
 
 clock = ProcessClock(5)
 
+from cinderbank.backup.server_metadata import Port, PortSecurity  # noqa: E402
+from tests.fakes.nova import FakeNova  # noqa: E402
 from tests.life.shared_cluster import SECRETS, SPEC, SharedCluster  # noqa: E402
 
 POLICY = "VolumeBackupPolicy"
@@ -37,6 +40,22 @@ def add_teams(site):
     site.install()
     selector = {"persistentVolumeClaims": {"matchLabels": {"app": "db"}}}
     site.create(POLICY, "shop", "db", {"schedule": "@daily", "selector": selector})
+
+
+def give_servers_a_port():
+    describe = FakeNova.describe
+    port = Port(network="private", addresses=("192.0.2.10",), security=PortSecurity(enabled=True, groups=("web",)))
+    FakeNova.describe = lambda *arguments: describe(*arguments).model_copy(update={"ports": (port,)})
+
+
+def let_the_default_policy_stand_in(site):
+    hook = {"name": "freeze", "podSelector": {"matchLabels": {"app": "db"}}, "before": "true"}
+    site.edit(POLICY, "shop", "db", template={"spec": {"hooks": [hook]}})
+    site.volume("shop", "table").content = "second prices"
+    site.volume("shop", "log").content = "second changes"
+    site.run(2.2 * DAY, may_doze=True)
+    site.run(300)
+    assert any("cinderbank.io/stands-in-for" in each["metadata"]["annotations"] for each in site.all("VolumeBackup"))
 
 
 def add_server(site):
@@ -77,12 +96,14 @@ def make(folder):
     with TemporaryDirectory() as name:
         site = SharedCluster(clock, Path(name), seed=5)
         add_teams(site)
+        give_servers_a_port()
         server_id = add_server(site)
         run_all(site, "first")
         site.volume("team", "data").content = "second orders"
         site.cloud.root_disks[server_id].content = "second system"
         run_all(site, "second")
         assert [each["status"]["phase"] for each in site.all("VolumeBackup")] == ["Completed"] * 10
+        let_the_default_policy_stand_in(site)
         assert site.summary["pvcs"]["protected"] == 3, site.summary
         save(site, folder)
 

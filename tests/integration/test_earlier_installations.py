@@ -22,7 +22,7 @@ from tests.stage.namespace import Namespace, Refused
 from tests.stage.releases import RELEASES
 from tests.stage.site import OPERATOR_ACCOUNT, OPERATOR_NAMESPACE, ROOT, Site, backup
 
-FIRST, SECOND, THIRD, FOURTH, FIFTH = RELEASES
+FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = RELEASES
 WHOLE = "kubectl apply -k deploy/; kubectl apply -k deploy/persistent-volumes"
 PARTS = "kubectl apply -k crds/; kubectl apply -k deploy/base; kubectl apply -k deploy/rbac-cluster"
 NAMESPACED = """
@@ -163,7 +163,7 @@ def is_partial(path: str) -> bool:
 
 
 @nightly
-@pytest.mark.parametrize("release", [SECOND, THIRD, FOURTH, FIFTH])
+@pytest.mark.parametrize("release", [SECOND, THIRD, FOURTH, FIFTH, SIXTH])
 def test_every_named_template_of_a_release_is_still_there(release: str) -> None:
     search = """git grep -h -o 'define "[^"]*"' {} -- deploy/chart"""
     released = set(shell(search.format(release), ROOT).splitlines())
@@ -195,9 +195,9 @@ def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: Clus
     ("release", "earlier", "now"),
     [(FIRST, WHOLE, WHOLE), (FIRST, PARTS, PARTS), (FIRST, WHOLE, ONE_FILE), (SECOND, ONE_FILE, ONE_FILE), (SECOND, ONE_FILE, WHOLE),
      (THIRD, ONE_FILE, ONE_FILE), (THIRD, WHOLE, WHOLE), (FOURTH, ONE_FILE, ONE_FILE), (FOURTH, WHOLE, WHOLE),
-     (FIFTH, ONE_FILE, ONE_FILE), (FIFTH, WHOLE, WHOLE)],
+     (FIFTH, ONE_FILE, ONE_FILE), (FIFTH, WHOLE, WHOLE), (SIXTH, ONE_FILE, ONE_FILE), (SIXTH, WHOLE, WHOLE)],
     ids=["first-whole", "first-parts", "first-to-one-file", "second-one-file", "second-to-whole", "third-one-file", "third-whole",
-         "fourth-one-file", "fourth-whole", "fifth-one-file", "fifth-whole"],
+         "fourth-one-file", "fourth-whole", "fifth-one-file", "fifth-whole", "sixth-one-file", "sixth-whole"],
 )  # fmt: skip
 def test_kubectl_upgrades_an_installation(release: str, earlier: str, now: str, cluster: Cluster) -> None:
     # Other tests have applied the CRDs, under managers that a user's cluster does not have.
@@ -212,8 +212,8 @@ def test_kubectl_upgrades_an_installation(release: str, earlier: str, now: str, 
 @nightly
 @pytest.mark.parametrize(
     ("release", "earlier"),
-    [(FIRST, WHOLE), (SECOND, ONE_FILE), (THIRD, ONE_FILE), (FOURTH, ONE_FILE), (FIFTH, ONE_FILE)],
-    ids=["first", "second", "third", "fourth", "fifth"],
+    [(FIRST, WHOLE), (SECOND, ONE_FILE), (THIRD, ONE_FILE), (FOURTH, ONE_FILE), (FIFTH, ONE_FILE), (SIXTH, ONE_FILE)],
+    ids=["first", "second", "third", "fourth", "fifth", "sixth"],
 )
 def test_the_chart_takes_over_an_installation(release: str, earlier: str, cluster: Cluster) -> None:
     cluster.install(release, earlier.replace("--server-side", "--server-side --force-conflicts"))

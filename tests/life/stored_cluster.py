@@ -1,29 +1,13 @@
 """Scenes in which today's operator takes over the cluster that version 0.5.0 has left (tests/golden/make_cluster.py)."""
 
-import json
-from pathlib import Path
-
+from tests.life.golden_cluster import take_over
 from tests.life.shared_cluster import SharedCluster
 
-FOLDER = Path(__file__).parents[1] / "golden/3eb6abe2/cluster"
 POLICY, BACKUP = "VolumeBackupPolicy", "VolumeBackup"
 
 
 def prepare(clock, folder):
-    site = SharedCluster(clock, folder)
-    cloud = json.loads((FOLDER / "cloud.json").read_text())
-    clock.advance(cloud["seconds"])
-    for volume_id, fields in cloud["volumes"].items():
-        site.cloud.add_volume(volume_id, **fields)
-    for path in (FOLDER / "bucket").rglob("*"):
-        if path.is_file():
-            site.stores["backups"].put(path.relative_to(FOLDER / "bucket").as_posix(), path.read_bytes())
-    for path, raw in json.loads((FOLDER / "objects.json").read_text()).items():
-        site.kube.objects[path] = raw
-        site.kube._version = max(site.kube._version, int(raw["metadata"]["resourceVersion"]))
-    site.restart()
-    site.run(90)
-    return site
+    return take_over(SharedCluster(clock, folder), "3eb6abe2")
 
 
 def _ready_backups(site):

@@ -10,8 +10,8 @@ import yaml
 
 ROOT = Path(__file__).resolve().parents[2]
 GOLDEN = ROOT / "tests/golden/objects"
-RELEASES = ("40f5e9e", "1ea27619", "25a3c5f8", "d1297eaa", "3eb6abe2")
-"""The commits of versions 0.1.0, 0.2.0, 0.3.0, 0.4.0 and 0.5.0."""
+RELEASES = ("40f5e9e", "1ea27619", "25a3c5f8", "d1297eaa", "3eb6abe2", "eb1d62bc")
+"""The commits of versions 0.1.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0 and 0.6.0."""
 
 
 def unpack(release, folder):

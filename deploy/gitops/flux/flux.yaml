@@ -8,7 +8,7 @@ spec:
   interval: 1h
   url: https://git.example.org/cinderbank  # FILL-IN
   ref:
-    tag: v0.6.0
+    tag: v0.7.0
 ---
 apiVersion: kustomize.toolkit.fluxcd.io/v1
 kind: Kustomization

@@ -19,6 +19,7 @@ from cinderbank.cli import main
 from tests.fakes.object_store import MemoryStore
 from tests.fakes.stamped_volume import StampedVolume
 from tests.fakes.volumes import Volume
+from tests.stage.releases import RELEASES
 from tests.unit.bank.data.test_round_trip import read_all
 from tests.unit.bank.test_independent_reader import restore
 from tests.unit.bank.test_upgrade import Golden
@@ -61,10 +62,14 @@ def test_all_are_there() -> None:
         "patches",
         "encrypted-patches",
         "patches",
+        "encrypted-patches",
+        "patches",
+        "locks",
         "locks",
         "locks",
         "locks",
         "encrypted",
+        "stamps",
         "stamps",
         "stamps",
     ]
@@ -101,6 +106,7 @@ def test_the_independent_reader_restores_it(golden: Path, tmp_path: Path) -> Non
         ("25a3c5f8/patches", 11, range(2, 10)),
         ("d1297eaa/patches", 11, range(2, 10)),
         ("3eb6abe2/patches", 11, range(2, 10)),
+        ("eb1d62bc/patches", 11, range(2, 10)),
     ],
 )
 def test_stored_block_hashes_give_a_patch_if_they_match_and_else_a_full_chunk(name, last, objects) -> None:
@@ -112,7 +118,7 @@ def test_stored_block_hashes_give_a_patch_if_they_match_and_else_a_full_chunk(na
     assert len(volume.objects(last + 1)[0]) in objects
 
 
-@pytest.mark.parametrize("name", ["locks/claims", "25a3c5f8/locks", "d1297eaa/locks", "3eb6abe2/locks"])
+@pytest.mark.parametrize("name", ["locks/claims", *(f"{each}/locks" for each in RELEASES[2:])])
 def test_the_claims_of_locks_are_read(name) -> None:
     store = Golden(name).store
     assert [str(each.locked_until) for each in listing.list_oldest_first(store)] == [
@@ -122,7 +128,7 @@ def test_the_claims_of_locks_are_read(name) -> None:
     ]
 
 
-@pytest.mark.parametrize("name", ["stamps/encrypted", "d1297eaa/stamps", "3eb6abe2/stamps"])
+@pytest.mark.parametrize("name", ["stamps/encrypted", *(f"{each}/stamps" for each in RELEASES[3:])])
 def test_stored_stamps_spare_the_reading_of_unchanged_chunks(name) -> None:
     golden = Golden(name)
     volume = StampedVolume(b"", golden.store, block_bytes=64, options={"keks": golden.bank().keys.keks})
@@ -131,7 +137,7 @@ def test_stored_stamps_spare_the_reading_of_unchanged_chunks(name) -> None:
     assert volume.chunks_read_by(3) == [0, 3]
 
 
-@pytest.mark.parametrize("release", ["d1297eaa", pytest.param("3eb6abe2", marks=pytest.mark.sweep)])
+@pytest.mark.parametrize("release", ["d1297eaa", *(pytest.param(it, marks=pytest.mark.sweep) for it in RELEASES[4:])])
 def test_a_directory_bank_restores_after_a_deletion(
     release: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
