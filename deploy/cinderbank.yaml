@@ -7397,7 +7397,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 817f587e9f06ac61
+    cinderbank.io/schema-hash: 508c5c1332838316
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -9025,6 +9025,10 @@ spec:
                           maxLength: 1024
                         restored:
                           description: True if a restore created the backed-up volume.
+                          type: boolean
+                        missesObjective:
+                          description: True if the backup was made in a ClusterBackupBank, and is not
+                            known to meet its objective now, or at asOf.
                           type: boolean
                     maxItems: 64
               placement:

@@ -492,6 +492,7 @@ class RunBackup:
     members: tuple[str, ...] = ()
     missing: str = ""
     is_restored: bool = False
+    misses_objective: bool = False
 
     @property
     def run_key(self) -> tuple[str, str, str]:

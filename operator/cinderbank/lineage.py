@@ -63,7 +63,10 @@ RUN_NUMBER_TAG = "cinderbank.io/run-number"
 STAND_IN_TAG = "cinderbank.io/stands-in-for"
 """Only on a backup that a default policy made for a member of a team's consistency group: POLICY/SIZE, the name of the
 team's policy and the number of members in this run."""
-RUN_TAGS = (RUN_SIZE_TAG, RUN_NUMBER_TAG, STAND_IN_TAG)
+PROTECTS_UNTIL_TAG = "cinderbank.io/protects-until"
+"""Only on a policy's backup in a ClusterBackupBank: when it misses the objective, as in 2026-01-31T02:00:00Z. A recovery
+site has only the bank, and learns the lost cluster's objective from this."""
+RUN_TAGS = (RUN_SIZE_TAG, RUN_NUMBER_TAG, STAND_IN_TAG, PROTECTS_UNTIL_TAG)
 """The tags that are copied from the VolumeBackup's annotations of the same names."""
 PROJECT_TAG = "cinderbank.io/project"
 """Only on a backup that was made without Kubernetes: the id of its OpenStack project."""
@@ -218,10 +221,23 @@ class StandIn:
         return None if found is None else cls(found[1], int(found[2]))
 
 
+def protects_until_tags(deadline: datetime) -> dict[str, str]:
+    return {PROTECTS_UNTIL_TAG: f"{deadline.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"}
+
+
+def read_protects_until(tags: Mapping[str, str]) -> datetime | None:
+    try:
+        return datetime.strptime(tags.get(PROTECTS_UNTIL_TAG, ""), "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
+    except ValueError:
+        return None
+
+
 def run_tags(tags: Mapping[str, str]) -> dict[str, str]:
     found = {name: str(count) for name in (RUN_SIZE_TAG, RUN_NUMBER_TAG) if (count := read_count(tags, name))}
     if stand_in := StandIn.read(tags):
         found[STAND_IN_TAG] = stand_in.to_tag()
+    if deadline := read_protects_until(tags):
+        found |= protects_until_tags(deadline)
     return found
 
 

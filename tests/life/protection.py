@@ -259,6 +259,33 @@ def a_pvc_that_was_removed_does_not_hold_back_its_group(site):
     assert _restored_data(site) == "more orders"
 
 
+def _lose_a_run_of_log(site):
+    """At 16:05, the run of 16:00 has only `data`. That of 14:00 meets the objective until 17:00."""
+    volume_id = site.volume("team", "log").id
+    broken = JobFailed("DataCorrupt", "broken", retryable=False)
+    site.jobs["transfer"].failure_of = lambda request: (
+        broken if "Backup" in type(request).__name__ and volume_id in repr(request) else None
+    )
+    site.volume("team", "data").content = "more orders"
+    _pass(site, 2)
+
+
+def same_run_goes_back_only_within_the_objective(site):
+    _lose_a_run_of_log(site)
+    _pass(site, 1)
+    assert _listed(site) == {"log": "BackupsFailed"}, site.summary
+    assert _restored_data(site) == "more orders"
+
+
+def a_restore_can_be_repeated_after_its_run_has_missed_the_objective(site):
+    _lose_a_run_of_log(site)
+    site.edit(PARENT, "", policy={"suspend": True})
+    assert _restored_data(site) == "orders"
+    _pass(site, 1)
+    done = site.command("restore", "--all-pvcs", "-n", "team", "--same-run", "--yes", "--wait")
+    assert done.code == 0, done.text
+
+
 def creating_a_policy_again_postpones_no_backup(site):
     for _ in range(4):
         uid = site.create(POLICY, "team", "db", YEARLY)["metadata"]["uid"]

@@ -4,7 +4,15 @@ import pytest
 
 from tests.life.discovery import scenes_of
 
-SLOW = ["creating_*", "a_suspended_*", "a_teams_own_*", "an_own_bank_*", "a_later_run_*", "a_failing_pvc_*"]
+SLOW = [
+    "creating_*",
+    "a_suspended_*",
+    "a_teams_own_*",
+    "an_own_bank_*",
+    "a_later_run_*",
+    "a_failing_pvc_*",
+    "a_restore_can_*",
+]
 
 
 @pytest.mark.parametrize("scene", scenes_of("protection", sweep=SLOW))

@@ -202,6 +202,8 @@ class RunBackupStatus(ApiModel):
     """The volumes that the run lacks, if it was checked."""
     is_restored: bool = Field(alias="restored", default=False)
     """True if a restore created the backed-up volume."""
+    misses_objective: bool = False
+    """True if the backup was made in a ClusterBackupBank, and is not known to meet its objective now, or at asOf."""
 
 
 class ResolvedStatus(ApiModel):

@@ -15,6 +15,7 @@ a backup. Whether a run is complete is an input, which `run_history` has read fr
 | `members` | the volume IDs of a complete group |
 | `missing` | what an incomplete run lacks. A run with neither this nor `is_complete` was not checked. |
 | `is_restored` | a restore has created the volume. Older backups in the history may then have another volume ID. |
+| `misses_objective` | it is too old to protect a PVC of its ClusterBackupBank |
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ class RunChoiceMode(Enum):
     GROUPS = auto()
     """Each consistency group gets its newest complete run, and every other volume its newest backup."""
     SAME_RUN = auto()
-    """The other volumes also go back to a complete run, if it is recent."""
+    """The other volumes also go back to a complete run, if it is recent and meets the objective."""
     ONE_RUN = auto()
     """All volumes get the newest run that has a backup of each."""
     MIXED = auto()
@@ -243,6 +244,8 @@ def _choose_same_run(ungrouped: Histories) -> list[_Decision]:
         backup = next((each for each in history if each.is_complete), None)
         if backup is None:
             continue
+        if backup.misses_objective and backup != history[0]:
+            continue  # the PVC has counted as protected by its newer backup, whatever became of the others
         last = last_of_policy.get((backup.site, backup.policy))
         if last is not None and last.original_run != backup.original_run:
             continue  # the policy has a later complete run, so it no longer selects this volume

@@ -37,13 +37,15 @@ class RunMember:
     name: str
     membership: Membership
     is_restored: bool
+    objective: timedelta | None = None
+    """For how long after its snapshot the backup meets the objective of its ClusterBackupBank; None in other banks."""
 
     @classmethod
     def of(cls, about: BackupDescription) -> RunMember:
         name = "/".join(lineage.source_pvc(about.tags, about.volume_metadata) or [about.volume_name or about.volume_id])
         key = PointKey(about.site, about.backup_id, about.volume_id)
         is_restored = lineage.RESTORED_FROM in about.volume_metadata
-        return cls(key, about.snapshot_at, name[:100], membership_of(about), is_restored)
+        return cls(key, about.snapshot_at, name[:100], membership_of(about), is_restored, _read_objective(about))
 
     def to_unchecked_backup(self) -> RunBackup:
         return RunBackup(
@@ -58,6 +60,15 @@ class RunMember:
         )
 
 
+def _read_objective(about: BackupDescription) -> timedelta | None:
+    if deadline := lineage.read_protects_until(about.tags):
+        return deadline - about.snapshot_at
+    if lineage.HOME_BANK_TAG in about.tags:
+        # A manual backup, or one of version 0.6.0 or earlier. The objective may have been of any length.
+        return timedelta(0)
+    return None
+
+
 @dataclass(slots=True)
 class HistoryReader:
     """Reads volume histories, and caches runs, so use it for one state of a bank. Raises what its callbacks raise."""
@@ -65,6 +76,8 @@ class HistoryReader:
     list_site: Callable[[str], SiteListing]
     read_usable: Callable[[Sequence[PointKey]], Iterable[RunMember]]
     """Leaves out backups that are deleted, damaged, unreadable or too new."""
+    wanted_at: datetime | None = None
+    """The time of which the restore wants the data. Without it, no backup is compared with the objective."""
     _runs: dict[object, list[RunMember]] = field(default_factory=dict)
     _reads: int = 0
 
@@ -88,7 +101,10 @@ class HistoryReader:
     def _check_runs(self, backups: Sequence[RunMember]) -> tuple[RunBackup, ...]:
         """Check the runs of one volume, newest first, until each of its groups has a complete one. The backups without
         a group count as one more group here."""
-        history = [each.to_unchecked_backup() for each in backups]
+        history = [
+            replace(each.to_unchecked_backup(), misses_objective=self._misses_objective(each, newest=backups[0]))
+            for each in backups
+        ]
         runs_seen: set[str] = set()
         complete_by_group: dict[str, list[RunMember]] = {}
         incomplete_by_position: dict[int, list[RunMember]] = {}
@@ -110,6 +126,13 @@ class HistoryReader:
             expected = complete_by_group.get(history[position].group, newest_complete)
             history[position] = _as_incomplete(history[position], members, expected)
         return tuple(history)
+
+    def _misses_objective(self, backup: RunMember, newest: RunMember) -> bool:
+        """The objective of the newest backup applies too, because an administrator may have shortened it."""
+        objectives = [each.objective for each in (backup, newest) if each.objective is not None]
+        if self.wanted_at is None or not objectives:
+            return False
+        return self.wanted_at - backup.snapshot_at > min(objectives)
 
     def _is_within_reach(self, own: Membership, runs_back: int) -> bool:
         """Return True if this run is worth the reads. Only a consistency group ever goes further back."""

@@ -491,7 +491,8 @@ class BackupSearch:
 
         point = next(each for each in self._points() if each.key[:2] == (chosen.site, chosen.backup_id))
         older = (each.key for each in self._backups_before(point))
-        return HistoryReader(cache(list_site), read_usable).history(chain([point.key], older))
+        wanted_at = min(self.now, self.selector.as_of or self.now)
+        return HistoryReader(cache(list_site), read_usable, wanted_at).history(chain([point.key], older))
 
     def _backups_before(self, chosen: Point) -> Iterator[Point]:
         """Yield the earlier matches of the chosen volume, then those that the selector found before its restore."""

@@ -52,7 +52,10 @@ PVC_OPTIONS = (
     ],
     Option("--statefulset", metavar="NAME", help="with --replace or --undo: select all PVCs of this StatefulSet"),
     Option("-l", "--selector", metavar="LABELS", help="with --replace or --undo: select the PVCs with these labels"),
-    _flag("--same-run", text="use the newest complete run of each policy, if it is at most two runs back"),
+    _flag(
+        "--same-run",
+        text="use the newest complete run of each policy, if it is at most two runs back and within the objective",
+    ),
     _flag("--mixed-runs", text="use the newest backup of each volume, even from different runs; overrides --same-run"),
     _flag("-A", "--all-namespaces", text="with --all-pvcs: restore every namespace, each from its own BackupBank"),
     _flag("--skip-retired", text="with --all-pvcs: leave out the PVCs that later complete runs of their policy lack"),

@@ -189,8 +189,19 @@ def _mismatch_reason(
     is_gone = data.snapshot_at > chosen.snapshot_at and all(each.backup_id != data.backup_id for each in history)
     if data.backup_id == chosen.backup_id or (is_gone and request.as_of and request.as_of >= data.snapshot_at):
         return ""
+    if request.same_run and _has_missed_objective_since(data, history, chosen):
+        return ""
     reason = f"but this command would now choose the snapshot of {format_time(chosen.snapshot_at)}"
     return f"{reason}. This volume may be the only copy of the newer data" if is_gone and data.backup_id else reason
+
+
+def _has_missed_objective_since(data: ExistingData, history: Sequence[RunBackup], chosen: RunBackup) -> bool:
+    """Return True if an earlier attempt of the command took the last complete run, and only time has passed since.
+    Data from a rehearsal differs: it was restored before the chosen backup was made."""
+    complete = next((each for each in history if each.is_complete), None)
+    if chosen.group or complete is None or complete.backup_id != data.backup_id:
+        return False
+    return complete.misses_objective and data.restored_at > chosen.snapshot_at
 
 
 def _leftover_reason(data: ExistingData, request: UserRestoreRequest) -> str:

@@ -24,6 +24,7 @@ from cinderbank.controllers.policy.coverage import check_coverage
 from cinderbank.controllers.policy.drills import run_drills
 from cinderbank.controllers.policy.due_work import DueWork, decide_due_work
 from cinderbank.controllers.policy.memory import persist_memory
+from cinderbank.controllers.policy.objective import objective_tags
 from cinderbank.controllers.policy.objects import PolicyObjects, VerifiedBackups
 from cinderbank.controllers.policy.retention import PolicyRetention
 from cinderbank.controllers.policy.selector import PolicySelector
@@ -315,6 +316,7 @@ class PolicyReconciler:
         names = {each.id: each.name for each in selection.volumes}
         size = len(limit_volumes(selection.volumes, state.spec.max_volumes, set())) + len(selection.unseen)
         number_of = cache(partial(run_number, state.children))
+        objective = objective_tags(self._context.api, state, memory.run.at) if missing else {}
         batch_size = min(max(BATCH_SIZE, len(chosen) // _BATCHES_PER_LARGE_RUN), _MAX_BATCH_SIZE)
         for volume_id in (each for each in sets if each in missing):
             if created == batch_size:
@@ -327,7 +329,7 @@ class PolicyReconciler:
                 name = names.get(volume_id, "")
                 attempt = chosen[volume_id]
                 number = number_of(attempt.run_at if attempt else memory.run.at)
-                tags = {RUN_SIZE_TAG: str(size), RUN_NUMBER_TAG: str(number)}
+                tags = {RUN_SIZE_TAG: str(size), RUN_NUMBER_TAG: str(number), **objective}
                 tags |= stand_in_tags(selection.floor, volume_id)
                 self.objects.create_child(
                     state.key, state.spec, volume_id, memory.run, server, sets[volume_id], attempt, name, tags

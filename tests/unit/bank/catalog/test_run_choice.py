@@ -170,6 +170,40 @@ def test_restores_and_standbys_choose_alike(case):
     assert targets == {name: each.backup_id for name, each in bank.choose(names).backups.items()}
 
 
+IN_CLUSTER_BANK = lineage.home_bank_tags("cluster", "id")
+
+
+def cluster_run(day, volumes, objective_days):
+    return run(day, volumes, tags=IN_CLUSTER_BANK | lineage.protects_until_tags(NOW + timedelta(day + objective_days)))
+
+
+# The bank, and what --same-run gives on day 100.
+OBJECTIVE_CASES = {
+    "within the objective": (cluster_run(98, "ab", 3) + cluster_run(99, "a", 3), "a98 b98"),
+    "beyond it": (cluster_run(98, "ab", 1.5) + cluster_run(99, "a", 1.5), "a99 b98"),
+    "it was shortened": (cluster_run(98, "ab", 3) + cluster_run(99, "a", 1.5), "a99 b98"),
+    "there is nothing newer": (cluster_run(90, "ab", 1), "a90 b90"),
+    "0.6.0 does not record it": (run(98, "ab", tags=IN_CLUSTER_BANK) + run(99, "a", tags=IN_CLUSTER_BANK), "a99 b98"),
+    "an invalid record": (
+        run(98, "ab", tags=IN_CLUSTER_BANK | {lineage.PROTECTS_UNTIL_TAG: "soon"}) + cluster_run(99, "a", 3),
+        "a99 b98",
+    ),
+}
+
+
+@pytest.mark.parametrize("case", OBJECTIVE_CASES)
+def test_same_run_does_not_go_back_beyond_the_objective(case):
+    made, expected = OBJECTIVE_CASES[case]
+    bank = Bank(made)
+    assert bank.shown(bank.choose("ab", RunChoiceMode.SAME_RUN)) == expected
+
+
+def test_the_objective_counts_back_from_as_of():
+    bank = Bank(cluster_run(1, "ab", 1.5) + cluster_run(2, "a", 1.5))
+    assert bank.shown(bank.choose("ab", RunChoiceMode.SAME_RUN, as_of=NOW + timedelta(days=2.4))) == "a1 b1"
+    assert bank.shown(bank.choose("ab", RunChoiceMode.SAME_RUN, as_of=NOW + timedelta(days=2.6))) == "a2 b1"
+
+
 def test_a_standby_names_the_missing_volume_and_advances_only_groups_together():
     made = hooks(1, "abc", 3) + hooks(2, "ab", 3) + hooks(3, "ab", 3) + run(3, "de", policy="plain")
     scan = Bank(made).scan([*"abde"])
