@@ -24,8 +24,10 @@ from cinderbank.bank.catalog.search_cache import SearchCache
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.data import commit
 from cinderbank.bank.data.commit import HeartbeatWriter
+from cinderbank.bank.data.damage_scope import DamageWriter
 from cinderbank.bank.data.incremental import choose_base, previous_backup
 from cinderbank.bank.data.reader import BackupReader, find_chunks
+from cinderbank.bank.data.reporting_reader import DamageRecorder, ReportingReader
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.chunk import is_envelope
 from cinderbank.bank.format.crypto import KeyEncryptionKey, WrappedKey, key_missing_error, list_keys
@@ -335,6 +337,19 @@ class StoredBank:
         key = layout.probe(self.site, str(uuid4()))
         with delete_on_exit(self.store, key):
             self.store.put(key, b"probe")
+
+    @contextmanager
+    def reporting(self, backup: BackupReader) -> Iterator[BackupReader]:
+        """Yield a reader of the same backup that reports the damage that it meets, unless the bank is read-only."""
+        recorder = self._damage_recorder(backup.manifest.key)
+        try:
+            yield ReportingReader(backup.store, backup.manifest, self.keys, recorder)
+        finally:
+            recorder.flush()
+
+    def _damage_recorder(self, backup: layout.CommitKey) -> DamageRecorder:
+        writer = None if self.read_only else DamageWriter(self.store, self.site, self.keys, self.now)
+        return DamageRecorder(self.store, writer, backup)
 
     # The methods of ports.Bank, in its order; their docstrings are there.
 

@@ -15,6 +15,7 @@ from datetime import UTC, datetime
 from functools import partial
 
 from cinderbank.bank import layout
+from cinderbank.bank.data.damage_scope import find_reported_object
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.manifest import MAX_MANIFEST_BYTES, Manifest, object_digest
 from cinderbank.bank.format.records import COMMIT_OK, BaseRef, CommitRecord, DeclaredLock, SessionIntent, to_json
@@ -72,6 +73,8 @@ def commit_backup(
         raise DataCorrupt(problem, reason="ManifestNotEncrypted")
     if existing is None:
         _require_pins(store, key, manifest.intent_id)
+        if lost := find_reported_object(store, manifest, keys):
+            raise _session_error(key.backup_id, f"it reuses {lost.key}, which was found damaged in the meantime")
         declared = ensure_locked(store, manifest, keys, lock, now)
         body = _verify_manifest(key, name, digest, store.get(name, MAX_MANIFEST_BYTES))
         with_lock(store, declared, now()).put(layout.second_copy(name), body)

@@ -71,6 +71,13 @@ class PackCache:
                 raise
             yield futures
 
+    def forget(self, packs: Sequence[StoredObject]) -> None:
+        """Drop these packs, or their errors, so that the next use fetches them again."""
+        with self._lock:
+            for pack in packs:
+                self._futures.pop(pack, None)
+                self._in_memory.pop(pack, None)
+
     def _is_full(self) -> bool:
         return len(self._futures) > MAX_CACHED_PACKS or sum(it.stored_bytes for it in self._futures) > self.most_bytes
 
@@ -83,7 +90,5 @@ class PackCache:
             self._evict_with_error(pack, future, error)
 
     def _evict_with_error(self, pack: StoredObject, future: Future[Pack], error: BaseException) -> None:
-        with self._lock:
-            self._futures.pop(pack, None)
-            self._in_memory.pop(pack, None)
+        self.forget([pack])
         future.set_exception(error)

@@ -139,6 +139,10 @@ class BackupReader:
         return reader
 
     @property
+    def store(self) -> ObjectStore:
+        return self._store
+
+    @property
     def keys(self) -> BackupKeys | None:
         """The keys of this backup; None when it is not encrypted."""
         return self._keys

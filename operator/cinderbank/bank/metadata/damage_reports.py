@@ -1,4 +1,4 @@
-"""Reads and writes the damage reports of a bank: what checks and restore drills found damaged.
+"""Reads and writes the damage reports of a bank: what checks, readers and restore drills found damaged.
 
 The damage is the union of all reports, so their order, the clocks of the sites and an interrupted check do not matter.
 Memory holds one report, and the requested part of the damage.
@@ -15,7 +15,7 @@ from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
-from uuid import UUID
+from uuid import UUID, uuid4
 
 from cinderbank.bank import layout
 from cinderbank.bank.format.records import Fields, to_json
@@ -98,6 +98,8 @@ class RangeSet:
 NAME = "cinderbank-scrub"
 DRILL = "drill"
 """The level in the report of a restore drill."""
+READ = "read"
+"""The level in the report of a reader that has met damage, such as a restore. It counts like that of a check."""
 MAX_REPORT_BYTES = 1024 * 1024
 MAX_SESSIONS = 1000
 MAX_BACKUPS = 2000
@@ -246,6 +248,13 @@ def report_drill(store: ObjectStore, here: str, drill: str, backup: layout.Commi
     key = layout.scrub(here, layout.ulid(UUID(drill).int))
     damage = Damage(backups={backup.session: backup.volume_id})
     put_report(store, key, DamageReport(now, DRILL, damage))
+
+
+def put_new_report(store: ObjectStore, here: str, report: DamageReport) -> str:
+    """Write a report under a new key of the site `here`, and return that key."""
+    key = layout.scrub(here, layout.ulid(uuid4().int))
+    put_report(store, key, report)
+    return key
 
 
 def put_report(store: ObjectStore, key: str, report: DamageReport) -> None:
