@@ -28,7 +28,7 @@ from cinderbank.stores.filesystem import (
     translate_os_error,
 )
 from cinderbank.stores.host_lock import HOST_RECORDS, LOCK_FILE
-from cinderbank.stores.ownership import make_directories
+from cinderbank.stores.ownership import PRIVATE_DIRECTORY, make_directories
 
 log = logging.getLogger(__name__)
 
@@ -119,7 +119,7 @@ def prepare_directory(store: FilesystemStore, *, creates: bool) -> None:
         )
     try:
         with suppress(FileExistsError):
-            os.mkdir(path, 0o700)  # it will hold the content of disks
+            os.mkdir(path, PRIVATE_DIRECTORY)
         with suppress(PermissionError):  # a parent need not be readable
             parent = os.open(os.path.dirname(os.path.realpath(path)), os.O_RDONLY | os.O_DIRECTORY)
             try:

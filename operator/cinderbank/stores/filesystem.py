@@ -24,7 +24,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.store.interface import Body, DeleteFailure, ListingRow, PeekResult, body_bytes
 from cinderbank.errors import CinderbankError, DataCorrupt, Forbidden, InvalidSpec, StoreFull, Unavailable
 from cinderbank.stores.host_lock import NO_SPACE_ERRNOS, WRITER_OFFSETS, Host, HostLock
-from cinderbank.stores.ownership import match_bank_owner
+from cinderbank.stores.ownership import PRIVATE_DIRECTORY, PRIVATE_FILE, BankAccess
 
 TEMP_DIRECTORY = ".cinderbank.tmp"
 HEADER_KEYS = (layout.BANK, layout.second_copy(layout.BANK))
@@ -225,16 +225,17 @@ class FilesystemStore:
     def put(self, key: str, body: Body, if_absent: bool = False) -> bool:
         names, lock = _split_key(key), self.acquire_host_lock()
         with self._io_slots, self._operation(key, writes=True) as stack:
-            folder = self._open_path(stack, [TEMP_DIRECTORY], creates=True)[-1]
+            access = BankAccess.read(self._root)
+            folder = self._open_path(stack, [TEMP_DIRECTORY], creates_with=access)[-1]
             temporary = f"{lock.writer}-{uuid.uuid4().hex}"
             stack.callback(_discard, temporary, folder)
-            _write_durably(temporary, folder, body, self._root)
+            _write_durably(temporary, folder, body, access)
             if self._has_links is None:
                 self._has_links = _can_link(temporary, folder)
             # A deletion removes the directories that it has emptied, also those that were just made for this file.
             for _ in range(MAX_PLACE_ATTEMPTS):
                 with ExitStack() as attempt, suppress(FileNotFoundError):
-                    path = self._open_path(attempt, names[:-1], creates=True)
+                    path = self._open_path(attempt, names[:-1], creates_with=access)
                     is_stored = self._place_file(lock, (folder, temporary), (path[-1], names[-1]), if_absent)
                     # Also if the object existed: its writer may have been killed before this step.
                     self._sync_path(path)
@@ -318,18 +319,21 @@ class FilesystemStore:
                 self._opened_root = os.open(self.path, _DIRECTORY)
             return self._opened_root
 
-    def _open_path(self, stack: ExitStack, folders: Sequence[str], *, creates: bool = False) -> list[int]:
-        """Open the root and these nested directories below it. Return all descriptors, the root's first."""
+    def _open_path(
+        self, stack: ExitStack, folders: Sequence[str], *, creates_with: BankAccess | None = None
+    ) -> list[int]:
+        """Open the root and these nested directories below it. Return all descriptors, the root's first. With
+        `creates_with`, missing directories are created with that access."""
         path = [self._open_root(stack)]
         if not self._had_header and self._has_header():
             self._had_header = True
         for name in folders:
-            if creates and not _exists(name, path[-1]):
+            if creates_with and not _exists(name, path[-1]):
                 with suppress(FileExistsError):
-                    os.mkdir(name, dir_fd=path[-1])
+                    os.mkdir(name, PRIVATE_DIRECTORY, dir_fd=path[-1])
             path.append(_open_directory(stack, name, path[-1]))
-            if creates:  # also if it existed: its creator may have been killed before this step
-                match_bank_owner(path[-1], self._root)
+            if creates_with:  # also if it existed: its creator may have been killed before this step
+                creates_with.apply(path[-1])
         return path
 
     def _has_header(self) -> bool:
@@ -405,11 +409,11 @@ def _read_exactly(file: int, size_bytes: int) -> bytes:
     return body
 
 
-def _write_durably(name: str, folder: int, body: Body, root: int) -> None:
+def _write_durably(name: str, folder: int, body: Body, access: BankAccess) -> None:
     """Create a file and sync it, without copying the pieces of the body."""
-    file = os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666, dir_fd=folder)
+    file = os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE_FILE, dir_fd=folder)
     try:
-        match_bank_owner(file, root)
+        access.apply(file)
         for piece in body if isinstance(body, tuple) else (body,):
             rest = memoryview(piece)
             while rest.nbytes:

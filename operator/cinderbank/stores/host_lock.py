@@ -29,7 +29,7 @@ from urllib.parse import quote
 
 from cinderbank.errors import Forbidden
 from cinderbank.stores import mounts
-from cinderbank.stores.ownership import match_bank_owner
+from cinderbank.stores.ownership import PRIVATE_DIRECTORY, PRIVATE_FILE, BankAccess
 
 LOCK_FILE = ".cinderbank.lock"
 HOST_RECORDS = ".cinderbank.hosts"
@@ -77,9 +77,9 @@ class HostLock:
         self._thread_lock = threading.Lock()
         self._is_recorded = False
         self.writer = secrets.choice(WRITER_OFFSETS)
-        self._file = os.open(LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o666, dir_fd=root)
+        self._file = os.open(LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, PRIVATE_FILE, dir_fd=root)
         try:
-            match_bank_owner(self._file, root)
+            BankAccess.read(root).apply(self._file)
             with self.exclusive():
                 self._join_writers()
         except BaseException:
@@ -145,13 +145,16 @@ class HostLock:
                 folder = self._root
                 for name in (HOST_RECORDS, self._host.record_name):
                     with suppress(FileExistsError):
-                        os.mkdir(name, dir_fd=folder)
+                        os.mkdir(name, PRIVATE_DIRECTORY, dir_fd=folder)
                         is_new = name != HOST_RECORDS
-                    # Only root needs to read the directory, which may be another user's.
-                    access = os.O_PATH if os.geteuid() else os.O_RDONLY
-                    folder = os.open(name, access | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=folder)
+                    try:
+                        folder = os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=folder)
+                    except PermissionError:
+                        if name == HOST_RECORDS:
+                            raise
+                        break  # another user has recorded this host, and only the name of the record matters
                     stack.callback(os.close, folder)
-                    match_bank_owner(folder, self._root)
+                    BankAccess.read(self._root).apply(folder)
             self._is_recorded = True
         except OSError as error:
             if error.errno not in NO_SPACE_ERRNOS or not self._host.shares_locks:  # deleting must work on a full disk

@@ -6,7 +6,6 @@ import errno
 import os
 import random
 import shutil
-import stat
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
@@ -287,12 +286,3 @@ def test_one_process_among_many_creates_each_object(root, monkeypatch, has_links
     winners = sorted((place, name) for name in "abc" for place in (root / name).read_text().split())
     assert winners == sorted((each.name, each.read_text()) for each in (root / "raced").iterdir())
     assert len(winners) == 15
-
-
-def test_files_get_the_mode_that_the_umask_allows(store, root):
-    before = os.umask(0o027)
-    try:
-        store.put("a/b", b"")
-    finally:
-        os.umask(before)
-    assert [stat.S_IMODE((root / each).stat().st_mode) for each in ("a", "a/b")] == [0o750, 0o640]
