@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from hashlib import sha256
@@ -66,7 +66,9 @@ team's policy and the number of members in this run."""
 PROTECTS_UNTIL_TAG = "cinderbank.io/protects-until"
 """Only on a policy's backup in a ClusterBackupBank: when it misses the objective, as in 2026-01-31T02:00:00Z. A recovery
 site has only the bank, and learns the lost cluster's objective from this."""
-RUN_TAGS = (RUN_SIZE_TAG, RUN_NUMBER_TAG, STAND_IN_TAG, PROTECTS_UNTIL_TAG)
+POD_GROUP_TAG = "cinderbank.io/pod-group"
+"""Only on the backup of a PVC that shares a Pod with others of its policy; see `PodGroup`."""
+RUN_TAGS = (RUN_SIZE_TAG, RUN_NUMBER_TAG, STAND_IN_TAG, PROTECTS_UNTIL_TAG, POD_GROUP_TAG)
 """The tags that are copied from the VolumeBackup's annotations of the same names."""
 PROJECT_TAG = "cinderbank.io/project"
 """Only on a backup that was made without Kubernetes: the id of its OpenStack project."""
@@ -232,12 +234,39 @@ def read_protects_until(tags: Mapping[str, str]) -> datetime | None:
         return None
 
 
+@dataclass(frozen=True, slots=True)
+class PodGroup:
+    """The value of `POD_GROUP_TAG`: NAME/SIZE, or NAME/SIZE/inherited."""
+
+    name: str
+    """A digest of the names of its PVCs, so it depends neither on Pods, nor on volume IDs, nor on the policy."""
+    size: int
+    is_inherited: bool = False
+    """True if the Pods did not show the whole group in this run, so that it was taken over from an earlier one."""
+
+    @classmethod
+    def of(cls, pvcs: Collection[str], *, is_inherited: bool = False) -> PodGroup:
+        """Return the group of these PVCs, each given as NAMESPACE/NAME."""
+        return cls(sha256(" ".join(sorted(pvcs)).encode()).hexdigest()[:16], len(pvcs), is_inherited)
+
+    def to_tag(self) -> str:
+        suffix = "/inherited" if self.is_inherited else ""
+        return f"{self.name}/{self.size}{suffix}"
+
+    @classmethod
+    def read(cls, tags: Mapping[str, str]) -> PodGroup | None:
+        found = re.fullmatch("([0-9a-f]{16})/([1-9][0-9]{0,4})(/inherited)?", tags.get(POD_GROUP_TAG, ""))
+        return None if found is None else cls(sys.intern(found[1]), int(found[2]), is_inherited=bool(found[3]))
+
+
 def run_tags(tags: Mapping[str, str]) -> dict[str, str]:
     found = {name: str(count) for name in (RUN_SIZE_TAG, RUN_NUMBER_TAG) if (count := read_count(tags, name))}
     if stand_in := StandIn.read(tags):
         found[STAND_IN_TAG] = stand_in.to_tag()
     if deadline := read_protects_until(tags):
         found |= protects_until_tags(deadline)
+    if pod_group := PodGroup.read(tags):
+        found[POD_GROUP_TAG] = pod_group.to_tag()
     return found
 
 

@@ -13,6 +13,9 @@ rules:
 - apiGroups: [""]  # new PVCs that name a policy; without this permission, the operator lists them every two minutes
   resources: ["persistentvolumeclaims"]
   verbs: ["watch"]
+- apiGroups: [""]  # which PVCs share a Pod, once for each run; without this permission, they are backed up ungrouped
+  resources: ["pods"]
+  verbs: ["list"]
 ---
 # Source: cinderbank/templates/watch-claims.yaml
 apiVersion: rbac.authorization.k8s.io/v1

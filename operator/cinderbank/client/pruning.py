@@ -78,7 +78,14 @@ def _in_newest_complete_runs(usable: Sequence[BackupRow]) -> set[str]:
     """Return the backups in each volume's newest complete run, as a restore finds it. The groups of a policy are not
     enough here: only the tags connect a run with its repeats, and tell apart two sets of one name."""
     newest_first = sorted(usable, key=lambda each: each.point.at, reverse=True)
-    memberships = {each.point.key.backup_id: _membership_of(each) for each in newest_first}
+    in_groups: dict[str, Membership] = {each.point.key.backup_id: _membership_of(each) for each in newest_first}
+    # The PVCs of a Pod are also part of their policy's run, which a rollback of several applications needs whole.
+    in_runs = {backup_id: own.without_pod_group() for backup_id, own in in_groups.items()}
+    return _in_newest_complete_units(in_groups) | _in_newest_complete_units(in_runs)
+
+
+def _in_newest_complete_units(memberships: Mapping[str, Membership]) -> set[str]:
+    """`memberships` are by backup ID, and newest first."""
     runs: dict[str, dict[str, Membership]] = defaultdict(dict)
     for backup_id, own in memberships.items():
         runs[own.original_run][backup_id] = own
@@ -106,7 +113,12 @@ def _in_runs_with_unlisted_members(usable: Sequence[BackupRow], now: datetime) -
     for own in map(_membership_of, usable):
         runs[own.original_run].append(own)
     recent = {each.point.key.backup_id: _membership_of(each) for each in usable if now - each.point.at <= SETTLING_TIME}
-    return {backup_id for backup_id, own in recent.items() if not own.is_complete_with(runs[own.original_run])}
+    needed: set[str] = set()
+    for backup_id, own in recent.items():
+        run = runs[own.original_run]
+        if not (own.is_complete_with(run) and own.without_pod_group().is_complete_with(run)):
+            needed.add(backup_id)
+    return needed
 
 
 def _members_if_complete(own: Membership, run: Mapping[str, Membership]) -> list[str]:
@@ -200,6 +212,7 @@ def _to_child(backup: BackupRow, run_at: datetime, now: datetime) -> Child:
         set_size=lineage.read_count(point.tags, lineage.SET_SIZE_TAG) or 1,
         run_size=lineage.read_count(point.tags, lineage.RUN_SIZE_TAG),
         stand_in=lineage.StandIn.read(point.tags),
+        pod_group=lineage.PodGroup.read(point.tags),
         has_volume_group=lineage.GROUP_TAG in point.tags,
         has_hooks=CONSISTENT_TAG in point.tags,
         is_consistent=point.tags.get(CONSISTENT_TAG) == "true",

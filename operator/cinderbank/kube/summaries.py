@@ -284,6 +284,7 @@ def _to_child(run: RunView) -> Child | None:
         run_size=lineage.read_count(metadata.annotations, lineage.RUN_SIZE_TAG),
         run_number=lineage.read_count(metadata.annotations, lineage.RUN_NUMBER_TAG),
         stand_in=lineage.StandIn.read(metadata.annotations),
+        pod_group=lineage.PodGroup.read(metadata.annotations),
         cluster_bank=sys.intern(spec.cloud_credentials_ref.cluster_bank or ""),
         has_volume_group=lineage.GROUP_TAG in spec.tags,
         leftover_kinds=tuple(each.kind for each in status.temporaries if stuck and each.kind in ("snapshot", "volume")),

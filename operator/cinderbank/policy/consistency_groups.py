@@ -7,6 +7,7 @@ only in the part of a run that they cover, because each serves another restore. 
 | kind | covers | expected volumes | any other good backup |
 |---|---|---|---|
 | `SERVER` | one server in one attempt | `server_volumes` | is a group alone if it has no server |
+| `POD` | the PVCs that share a Pod, in one attempt | `pod_group.size` | is a group alone if it has no such group |
 | `SET` | one spec.set | `set_size` | is a group alone if it has no set |
 | `RESTORE` | a run or a stand-in group as a restore sees it | `run_size`, `stand_in.size` | |
 | `STAND_IN` | a team's group in one attempt of a default policy | `stand_in.size` | is a group alone if it is no stand-in |
@@ -14,10 +15,11 @@ only in the part of a run that they cover, because each serves another restore. 
 | `HOOKS` | a `RUN` with hooks | the same | is a group alone if it has no hooks |
 | `FROZEN` | a `RUN` whose hooks held for all backups at once | the same | is a group alone if it has no hooks |
 | `CONSISTENT` | one backup whose hooks held | its own | is a group alone if it has no hooks |
+| `TOGETHER` | volumes that need each other, if their snapshots were taken together | as in their other group | is a group alone if it needs no other |
 
-The last column lets a volume's new backups replace its old groups after it has left its server, or the hooks were removed.
-Groups are ranked for each volume, not by their members. So a group is replaced as soon as each of its volumes has a newer
-one, also after the selection, the server or the hooks have changed.
+The last column lets a volume's new backups replace its old groups after it has left its server or Pod, or the hooks were
+removed. Groups are ranked for each volume, not by their members. So a group is replaced as soon as each of its volumes has a
+newer one, also after the selection, the server or the hooks have changed.
 """
 
 from __future__ import annotations
@@ -27,10 +29,12 @@ from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, S
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import IntEnum, auto
+from functools import lru_cache
 from itertools import groupby
 
 from cinderbank.bank.catalog.membership import ExpectedVolumes, Membership, is_complete
 from cinderbank.facts import VolumeId
+from cinderbank.lineage import SET_TAG, is_root_disk_id, run_from_tags
 from cinderbank.policy.volume_selection import Child, ChildState, newest_good_backups
 
 Lineages = Mapping[VolumeId, VolumeId]
@@ -47,9 +51,11 @@ class GroupKind(IntEnum):
     RUN = auto()
     RESTORE = auto()
     STAND_IN = auto()
+    POD = auto()
+    TOGETHER = auto()
 
 
-INTERDEPENDENT_KINDS = (GroupKind.SERVER, GroupKind.HOOKS)
+INTERDEPENDENT_KINDS = (GroupKind.SERVER, GroupKind.POD, GroupKind.HOOKS)
 """The members of these groups are of little use without each other."""
 
 
@@ -76,10 +82,13 @@ def complete_groups(children: Iterable[Child], lines: Lineages) -> list[Consiste
         sets = _complete_sets(good.values())
         groups += _groups_of_one_backup(good.values(), kinds)
         groups += _complete_servers(good)
+        groups += _complete_pods(good.values())
         groups += sets
         if _is_complete_attempt(attempt, sets, lineages_so_far, lines):
             groups += _groups_of_complete_attempt(attempt, kinds)
     groups += _restorable_runs(backups)
+    if GroupKind.TOGETHER in kinds:
+        groups += [replace(each, kind=GroupKind.TOGETHER) for each in groups if _is_taken_together(each)]
     groups.sort(key=lambda each: each.head.run_at)
     groups.reverse()
     return groups
@@ -94,7 +103,39 @@ def _applicable_kinds(children: Sequence[Child]) -> set[GroupKind]:
         found |= {GroupKind.HOOKS, GroupKind.FROZEN, GroupKind.CONSISTENT}
     if any(each.stand_in for each in children):
         found.add(GroupKind.STAND_IN)
+    if any(each.pod_group for each in children):
+        found.add(GroupKind.POD)
+    if any(_kinds_that_bind(each) for each in children):
+        found.add(GroupKind.TOGETHER)
     return found
+
+
+def _kinds_that_bind(child: Child) -> list[GroupKind]:
+    """Return the kinds of the groups whose other volumes this backup needs."""
+    applies = {
+        GroupKind.SERVER: bool(child.server_volumes),
+        GroupKind.POD: child.pod_group is not None,
+        GroupKind.HOOKS: child.has_hooks,
+        GroupKind.STAND_IN: child.stand_in is not None,
+        GroupKind.RUN: child.has_volume_group,
+        GroupKind.SET: _is_manual_set(child.set_name),
+    }
+    return [kind for kind, is_bound in applies.items() if is_bound]
+
+
+@lru_cache(maxsize=4096)
+def _is_manual_set(name: str) -> bool:
+    run = run_from_tags({SET_TAG: name})
+    return run is not None and not run.is_of_policy
+
+
+def _is_taken_together(group: ConsistencyGroup) -> bool:
+    """Return True if the members need each other, and their snapshots are only moments apart. A root disk is always
+    copied later, so it says nothing about the others."""
+    snapshots = [each for each in group.members if not is_root_disk_id(each.volume_id)]
+    if len(snapshots) > 1 and any(each.is_apart for each in snapshots):
+        return False
+    return group.kind in _kinds_that_bind(group.head)
 
 
 def _groups_of_one_backup(good: Iterable[Child], applicable: Collection[GroupKind]) -> Iterator[ConsistencyGroup]:
@@ -102,6 +143,10 @@ def _groups_of_one_backup(good: Iterable[Child], applicable: Collection[GroupKin
         kinds = []
         if not child.server_volumes:
             kinds.append(GroupKind.SERVER)
+        if not child.pod_group:
+            kinds.append(GroupKind.POD)
+        if not _kinds_that_bind(child):
+            kinds.append(GroupKind.TOGETHER)
         if not child.stand_in:
             kinds.append(GroupKind.STAND_IN)
         if not child.has_hooks:
@@ -117,6 +162,16 @@ def _complete_servers(good: Mapping[VolumeId, Child]) -> Iterator[ConsistencyGro
         members = [good[each] for each in volumes if each in good]
         if is_complete(ExpectedVolumes(ids=volumes), _volumes_of(members)):
             yield _make_group(GroupKind.SERVER, members)
+
+
+def _complete_pods(good: Iterable[Child]) -> Iterator[ConsistencyGroup]:
+    pods: dict[tuple[str, int], list[Child]] = defaultdict(list)
+    for child in good:
+        if child.pod_group is not None:
+            pods[child.pod_group.name, child.pod_group.size].append(child)
+    for (_, size), members in pods.items():
+        if is_complete(ExpectedVolumes(count=size), _volumes_of(members)):
+            yield _make_group(GroupKind.POD, members)
 
 
 def _complete_sets(good: Iterable[Child]) -> list[ConsistencyGroup]:
@@ -238,7 +293,7 @@ def newest_group_members(children: Iterable[Child], lines: Lineages, volumes: Co
 
 
 def recovery_points(children: Iterable[Child], lines: Lineages) -> dict[VolumeId, Child]:
-    """Return each volume's newest good backup whose server group and hook group are complete."""
+    """Return each volume's newest good backup whose groups of a server, of a Pod and of hooks are complete."""
     backups = list(children)
     kinds = _applicable_kinds(backups).intersection(INTERDEPENDENT_KINDS)
     groups = complete_groups(backups, lines) if kinds else []

@@ -236,6 +236,9 @@ def _protects_its_members(group: ConsistencyGroup) -> bool:
         return bool(group.head.server_id)  # a server with one volume
     if group.kind is GroupKind.CONSISTENT:
         return group.head.is_consistent  # the newest backup whose hooks held
+    if group.kind is GroupKind.TOGETHER:
+        # The volume has joined a group since, which was never taken together. This set was.
+        return bool(group.head.set_name) and not group.head.is_apart
     if group.kind is GroupKind.STAND_IN:
         return group.head.stand_in is not None  # the team's group had one volume when it was last complete
     return False

@@ -12,7 +12,7 @@ from fnmatch import fnmatchcase
 from hashlib import blake2b
 
 from cinderbank.facts import BackupId, ServerFacts, VolumeFacts, VolumeId
-from cinderbank.lineage import StandIn, origin_volume_id, source_pvc
+from cinderbank.lineage import PodGroup, StandIn, origin_volume_id, source_pvc
 from cinderbank.runs.intents import is_temporary
 
 MAX_SELECTED_PVCS = 5000
@@ -256,6 +256,8 @@ class Child:
     """True if its policy has spec.group."""
     stand_in: StandIn | None = field(default=None, kw_only=True)
     """Set if a default policy has made it for a member of a team's consistency group."""
+    pod_group: PodGroup | None = field(default=None, kw_only=True)
+    """Set if its PVC shares a Pod with other PVCs of its policy."""
     cluster_bank: str = field(default="", kw_only=True)
     """The ClusterBackupBank whose cloud it uses, and so its bank is the cluster's too. Empty for a cloud Secret."""
 

@@ -3,8 +3,9 @@
 `is_complete` is the one definition, for restores, standbys, servers, retention and `bank prune`. Each passes the
 volumes that it expects: those of a whole run, or of a part such as one server.
 
-A consistency group is formed by hooks, spec.group, one server, or a set that no policy made; a policy's automatic set is
-no group. A default policy that stands in for a team's policy with hooks continues that policy's group.
+A consistency group is formed by hooks, spec.group, one server, the PVCs that share a Pod and a policy, or a set that no
+policy made; a policy's automatic set is no group. A default policy that stands in for a team's policy with hooks
+continues that policy's group.
 """
 
 from __future__ import annotations
@@ -17,6 +18,8 @@ from dataclasses import dataclass, replace
 from cinderbank import lineage
 from cinderbank.facts import PointKey
 from cinderbank.ports.bank import BackupDescription
+
+_POD_GROUP_PREFIX = "pod/"
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +49,7 @@ class Membership:
     original_run: str
     """The same as `run`, except in the repeat of a failed backup."""
     group: str = ""
-    """The consistency group. That of a policy or a server has the same name in every run."""
+    """The consistency group. That of a policy, a server or a Pod has the same name in every run."""
     size: int = 0
     """The number of volumes in the run."""
     server_volumes: tuple[str, ...] = ()
@@ -71,6 +74,10 @@ class Membership:
     def knows_its_size(self) -> bool:
         """False only for some backups of version 0.4.0 or earlier."""
         return bool(self.size or self.server_volumes)
+
+    def without_pod_group(self) -> Membership:
+        """Return the backup as a part of its whole run, if only a Pod has put it into a group."""
+        return replace(self, group="", group_size=0) if self.group.startswith(_POD_GROUP_PREFIX) else self
 
     def is_completed_by(self, other: Membership) -> bool:
         """Return True if the other backup counts towards the volumes that this one expects."""
@@ -169,6 +176,9 @@ def _in_policy_run(member: Membership, run: lineage.TaggedRun, namespace: str, t
     elif lineage.CONSISTENT_TAG in tags or lineage.GROUP_TAG in tags:
         # The policy has hooks or spec.group. Its volumes need each other even if a hook has failed.
         member = replace(member, group=f"policy/{policy}")
+    elif pod_group := lineage.PodGroup.read(tags):
+        # The name is the same whichever policy backs up these PVCs, so a stand-in continues the team's group.
+        member = replace(member, group=_POD_GROUP_PREFIX + pod_group.name, group_size=pod_group.size)
     size = lineage.read_count(tags, lineage.RUN_SIZE_TAG) or _size_of_old_run(member, tags)
     return replace(member, policy=policy, original_run=run.original_id, size=size)
 

@@ -11,6 +11,7 @@ from cinderbank.controllers.policy.sets import group_dependent_volumes
 from cinderbank.controllers.policy.status import ValidPolicy, has_nothing_remaining
 from cinderbank.facts import VolumeId
 from cinderbank.policy.floor import with_due_catch_up, with_floor_groups
+from cinderbank.policy.pod_groups import last_pod_groups
 from cinderbank.policy.retry import attempts_due_in, pending_retries, with_due_retry
 from cinderbank.policy.schedule import Run, RunDecision, RunMemory, RunRules, decide_run
 from cinderbank.policy.volume_selection import Child, RetryAttempt, Selection, limit_volumes
@@ -39,9 +40,11 @@ def decide_due_work(state: ValidPolicy, rules: RunRules, repeat_delay: timedelta
     decision, catch_up_at = with_due_catch_up(
         decision, selection.floor, covered if can_run else (), children, state.since, state.now
     )
-    units = group_dependent_volumes(covered, selection.servers, has_hooks=state.spec.is_one_unit)
     repeat_limit = (state.spec.repeat or PolicyRepeat()).limit
     earlier = _backups_of_earlier_runs(state, decision.memory.run)
+    units = group_dependent_volumes(
+        covered, selection.servers, has_hooks=state.spec.is_one_unit, pod_groups=last_pod_groups(earlier)
+    )
     repeats = pending_retries(repeat_limit, repeat_delay, with_floor_groups(units, selection.floor), earlier)
     decision, repeat_at = with_due_retry(decision, rules, repeats if can_run else (), children, state.now)
     run = decision.memory.run

@@ -26,6 +26,7 @@ from cinderbank.controllers.policy.due_work import DueWork, decide_due_work
 from cinderbank.controllers.policy.memory import persist_memory
 from cinderbank.controllers.policy.objective import objective_tags
 from cinderbank.controllers.policy.objects import PolicyObjects, VerifiedBackups
+from cinderbank.controllers.policy.pod_groups import PodGroupReader
 from cinderbank.controllers.policy.retention import PolicyRetention
 from cinderbank.controllers.policy.selector import PolicySelector
 from cinderbank.controllers.policy.sets import build_set_specs, divide_into_sets, group_dependent_volumes
@@ -57,6 +58,7 @@ from cinderbank.policy.coverage import Coverage
 from cinderbank.policy.deleted_volumes import has_observation_gap
 from cinderbank.policy.floor import stand_in_tags
 from cinderbank.policy.health import missed_servers_condition
+from cinderbank.policy.pod_groups import pod_group_tags
 from cinderbank.policy.schedule import (
     Concurrency,
     Run,
@@ -104,6 +106,7 @@ class PolicyReconciler:
         self._context = context
         self.objects = PolicyObjects(context, clock)
         self._selector = PolicySelector(context, self.objects)
+        self._pod_groups = PodGroupReader(context, self.objects, clock)
         self._clock = clock
         self._stagger = RunStagger()
 
@@ -308,9 +311,10 @@ class PolicyReconciler:
         created = 0
         errors: list[CinderbankError] = []
         has_hooks = state.spec.is_one_unit
-        divided = divide_into_sets(sorted(chosen), selection.servers, has_hooks=has_hooks)
+        pod_groups = self._pod_groups.groups_in(memory.run, state, selection, chosen)
+        divided = divide_into_sets(sorted(chosen), selection.servers, has_hooks=has_hooks, pod_groups=pod_groups)
         all_ids = [*(each.id for each in selection.volumes), *selection.unseen]
-        units = group_dependent_volumes(all_ids, selection.servers, has_hooks=has_hooks)
+        units = group_dependent_volumes(all_ids, selection.servers, has_hooks=has_hooks, pod_groups=pod_groups)
         sets = build_set_specs(state.key.name, memory.run.at, divided, frozenset(plan.left_out), units)
         missing = frozenset(plan.create)
         names = {each.id: each.name for each in selection.volumes}
@@ -331,6 +335,7 @@ class PolicyReconciler:
                 number = number_of(attempt.run_at if attempt else memory.run.at)
                 tags = {RUN_SIZE_TAG: str(size), RUN_NUMBER_TAG: str(number), **objective}
                 tags |= stand_in_tags(selection.floor, volume_id)
+                tags |= pod_group_tags(pod_groups, volume_id)
                 self.objects.create_child(
                     state.key, state.spec, volume_id, memory.run, server, sets[volume_id], attempt, name, tags
                 )

@@ -235,9 +235,9 @@ def _lost_names(verdicts: Iterable[RetentionVerdict]) -> list[str]:
 
 
 def _sibling_volumes(children: Sequence[Child], volumes: frozenset[VolumeId]) -> set[VolumeId]:
-    """Return the volumes that have shared a server, or a set with hooks, with one of `volumes`."""
+    """Return the volumes that have shared a server, a Pod, or a set with hooks, with one of `volumes`."""
     ours = [each for each in children if each.volume_id in volumes]
-    sets = {each.set_name for each in ours if each.has_hooks and each.set_name}
+    sets = {each.set_name for each in ours if each.set_name and (each.has_hooks or each.pod_group)}
     siblings = {each.volume_id for each in children if each.set_name in sets}
     for each in ours:
         siblings.update(each.server_volumes)

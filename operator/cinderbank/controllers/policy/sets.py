@@ -1,7 +1,8 @@
 """Divides the backups of a run into sets, whose members take their snapshots together (backup/set_rules.py).
 
-All sets of a run begin at once. If the quota is too small for that, they begin one after the other. So each server is a
-set of its own, unless there are hooks: they run once for each set, so there are as few sets as possible.
+All sets of a run begin at once. If the quota is too small for that, they begin one after the other. So each server, and
+each group of PVCs that share a Pod, is a set of its own, and no other volume can tear it. Hooks run once for each set,
+so with them there are as few sets as possible.
 """
 
 from __future__ import annotations
@@ -12,17 +13,19 @@ from datetime import datetime
 from cinderbank.api.volume_backup import BackupSet
 from cinderbank.backup.sets import MAX_SET_MEMBERS
 from cinderbank.facts import ServerFacts, VolumeId
+from cinderbank.policy.pod_groups import PodGroups, join_overlapping, volumes_by_group
 from cinderbank.policy.volume_selection import child_name
 
 
 def divide_into_sets(
-    volumes: Sequence[VolumeId], servers: Iterable[ServerFacts], *, has_hooks: bool
+    volumes: Sequence[VolumeId], servers: Iterable[ServerFacts], *, has_hooks: bool, pod_groups: PodGroups | None = None
 ) -> list[list[VolumeId]]:
-    """Return the volumes of each set. Only a server with more than `MAX_SET_MEMBERS` volumes is split."""
-    server_of = {volume_id: each.id for each in reversed([*servers]) for volume_id in each.volume_ids}
+    """Return the volumes of each set. Only a group with more than `MAX_SET_MEMBERS` volumes is split."""
+    group_of = {volume_id: each.name for volume_id, each in (pod_groups or {}).items()}
+    group_of |= {volume_id: each.id for each in reversed([*servers]) for volume_id in each.volume_ids}
     groups: dict[str, list[VolumeId]] = {}
     for volume_id in volumes:
-        groups.setdefault(server_of.get(volume_id, volume_id), []).append(volume_id)
+        groups.setdefault(group_of.get(volume_id, volume_id), []).append(volume_id)
     dedicated: list[list[VolumeId]] = []
     shared: list[list[VolumeId]] = []
     for group in groups.values():
@@ -36,16 +39,13 @@ def divide_into_sets(
 
 
 def group_dependent_volumes(
-    volumes: Sequence[VolumeId], servers: Iterable[ServerFacts], *, has_hooks: bool
-) -> list[list[VolumeId]]:
-    """Group the volumes that need each other: all if there are hooks, else those of servers that share a volume."""
+    volumes: Sequence[VolumeId], servers: Iterable[ServerFacts], *, has_hooks: bool, pod_groups: PodGroups | None = None
+) -> list[Sequence[VolumeId]]:
+    """Group the volumes that need each other: all if there are hooks, else those that share a server or a Pod."""
     if has_hooks:
         return [list(volumes)]
-    unit_of = {each: [each] for each in volumes}
-    for server in servers:
-        joined = sorted({member for each in server.volume_ids for member in unit_of.get(each, ())})
-        unit_of |= dict.fromkeys(joined, joined)
-    return [unit for each, unit in unit_of.items() if each == unit[0]]
+    of_servers = [each.volume_ids for each in servers]
+    return join_overlapping(volumes, [*of_servers, *volumes_by_group(pod_groups or {})])
 
 
 def build_set_specs(

@@ -26,6 +26,7 @@ from cinderbank.kube.client import KubeApi
 from cinderbank.kube.paths import namespace_path, persistent_volume_path, pvc_path
 from cinderbank.kube.pvc import rollback_checks
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL, add_options, class_facts, read_driver_options, zone_of
+from cinderbank.kube.pvc.mounts import pvcs_of_pod
 from cinderbank.lineage import RESTORED_BACKUP
 from cinderbank.runs.intents import RESTORE_TAG
 from cinderbank.runs.pvc.creator import creator_tags
@@ -275,9 +276,7 @@ class KubePvcs:
 
 
 def _is_scheduled_with_pvc(pod: Mapping[str, Any], pvc: str) -> bool:
-    spec = pod.get("spec") or {}
-    pvc_names = ((each.get("persistentVolumeClaim") or {}).get("claimName") for each in spec.get("volumes") or ())
-    return bool(spec.get("nodeName")) and pvc in pvc_names
+    return bool((pod.get("spec") or {}).get("nodeName")) and pvc in pvcs_of_pod(pod)
 
 
 def _pod_facts(pod: Mapping[str, Any]) -> PodFacts:
