@@ -8,14 +8,13 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from tests.life.clock import DAY, MINUTE, START
+from tests.life.three_teams.runbook import Runbook
 from tests.life.three_teams.site import (
-    BACKUP,
     BANK,
     MAIN_BUCKET,
     OBJECTIVE_SECONDS,
     OFFSITE_BUCKET,
     ORDERLY_PVCS,
-    OWN_BUCKET,
     PARENT,
     UNRULY,
 )
@@ -33,7 +32,6 @@ class Verdict:
     source: str
     namespace: str
     pvc: str
-    is_own_bank_only: bool
 
 
 def _names(entries):
@@ -44,11 +42,25 @@ class Invariants:
     def __init__(self, site, records):
         self.site = site
         self.records = records
+        self.runbook = Runbook(site, records.rot)
+        self._kept_until = {}
+        self._of_earlier_owners = set()
+        """The IDs of the backups of namespaces that were deleted."""
 
     def check(self):
         self._protected_pvcs_can_be_restored()
+        self._the_runbook_restores_protected_pvcs()
         self._other_teams_stay_protected()
         self._copies_outlast_their_originals()
+        self._requests_cost_no_backup()
+        self._a_name_gives_no_backups()
+
+    def must_keep(self, backups, seconds):
+        self._kept_until |= dict.fromkeys(backups, self.site.clock.seconds + seconds)
+
+    def must_hide(self, namespace):
+        """For a namespace that has been deleted."""
+        self._of_earlier_owners |= {each.id for each in self._backups_in_the_bank(namespace)}
 
     def next_deadline(self):
         """Returns when the newest backup of a PVC of the other teams becomes too old."""
@@ -84,6 +96,21 @@ class Invariants:
         for verdict in self._verdicts_of_the_namespaces():
             assert verdict not in unfounded, self._explain(verdict)
 
+    def _the_runbook_restores_protected_pvcs(self):
+        missed = self._lasting(self._verdicts_that_the_runbook_misses)
+        for verdict in self._verdicts():
+            assert verdict not in missed, self._explain_recovery(verdict)
+
+    def _requests_cost_no_backup(self):
+        for backup, until in self._kept_until.items():
+            if self.site.clock.seconds < until:
+                assert self.records.deleted_at(backup) is None, f"requests: {backup} was deleted"
+
+    def _a_name_gives_no_backups(self):
+        if self._of_earlier_owners:
+            listed = {each["spec"]["backupID"] for each in self.site.all("RecoveryPoint")}
+            assert not listed & self._of_earlier_owners, f"owner: a team sees {listed & self._of_earlier_owners}"
+
     def _other_teams_stay_protected(self):
         uncounted = self._uncounted_pvcs()
         for namespace, pvc in ORDERLY_PVCS:
@@ -110,9 +137,8 @@ class Invariants:
     def _verdicts_of_the_cluster(self):
         """The status lists all other PVCs, as there are only a few."""
         status = self.site.summary
-        own_bank_only = _names(status.get("ownBankOnly", ()))
         names = self.site.bound_pvcs().keys() - _names(status.get("notProtected", ()))
-        return [Verdict(PARENT, *each, each in own_bank_only) for each in sorted(names)]
+        return [Verdict(PARENT, *each) for each in sorted(names)]
 
     def _verdicts_of_the_namespaces(self):
         verdicts = []
@@ -120,7 +146,7 @@ class Invariants:
             namespace = bank["metadata"]["namespace"]
             for entry in bank["status"].get("protection", {}).get("pvcs", ()):
                 if not entry.get("reason"):
-                    verdicts.append(Verdict(BANK, namespace, entry["name"], entry.get("ownBankOnly", False)))
+                    verdicts.append(Verdict(BANK, namespace, entry["name"]))
         return verdicts
 
     def _uncounted_pvcs(self):
@@ -128,9 +154,21 @@ class Invariants:
         counted = {(each.namespace, each.pvc) for each in self._verdicts_of_the_cluster()}
         return {each for each in self.site.bound_pvcs().keys() - counted if not self.site.is_excluded(*each)}
 
+    def _verdicts(self):
+        return [*self._verdicts_of_the_cluster(), *self._verdicts_of_the_namespaces()]
+
     def _unfounded_verdicts(self):
-        verdicts = [*self._verdicts_of_the_cluster(), *self._verdicts_of_the_namespaces()]
-        return {each for each in verdicts if not self._is_recent(self._newest_for(each))}
+        return {each for each in self._verdicts() if not self._is_recent(self._newest_for(each))}
+
+    def _verdicts_that_the_runbook_misses(self):
+        recovery = self.runbook.recover()
+        return {each for each in self._verdicts() if not self._is_recent(self._recovered_at(each, recovery))}
+
+    def _explain_recovery(self, verdict):
+        recovery = self.runbook.recover()
+        claim = f"the {verdict.source} counts {verdict.namespace}/{verdict.pvc}"
+        found = self._describe(self._recovered_at(verdict, recovery))
+        return f"runbook: {claim}, but for a failover at {self.site.clock.now():%F %T} it {found}.\n{recovery.output}"
 
     def _explain(self, verdict):
         claim = f"the {verdict.source} counts {verdict.namespace}/{verdict.pvc}"
@@ -139,25 +177,23 @@ class Invariants:
     # What the records say.
 
     def _newest_for(self, verdict):
-        return self._newest_at(verdict.namespace, verdict.pvc, may_be_in_own_bank=verdict.is_own_bank_only)
+        return self._newest_at(verdict.namespace, verdict.pvc)
 
-    def _newest_at(self, namespace, pvc, may_be_in_own_bank=False):
+    def _recovered_at(self, verdict, recovery):
+        """Returns the time of the data that the PVC gets back, if that is from its own volume."""
+        content = recovery.contents.get(f"{verdict.namespace}/{verdict.pvc}")
+        snapshot = self.records.snapshots.by_content.get(content)
+        volume_id = self.site.bound_pvcs().get((verdict.namespace, verdict.pvc))
+        return snapshot.at if snapshot and snapshot.volume_id == volume_id else -math.inf
+
+    def _newest_at(self, namespace, pvc):
         """Returns the time of the newest snapshot of the PVC's volume that the namespace can restore."""
         volume_id = self.site.bound_pvcs().get((namespace, pvc))
-        backups = self._backups_in_cluster_banks(namespace)
-        if may_be_in_own_bank:
-            backups += self.records.committed(OWN_BUCKET)
-        snapshots = filter(None, map(self.records.snapshot_in, backups))
+        snapshots = filter(None, map(self.records.snapshot_in, self._backups_in_the_bank(namespace)))
         return max((each.at for each in snapshots if each.volume_id == volume_id), default=-math.inf)
 
-    def _backups_in_cluster_banks(self, namespace):
-        """A copy counts only if a VolumeBackup has adopted it. Otherwise it would hide that its original is gone."""
-        backups = self.records.committed(MAIN_BUCKET)
-        specs = [each["spec"] for each in self.site.all(BACKUP)]
-        adopted = {each.get("backupID") for each in specs if each.get("bankRef") == {"name": "offsite"}}
-        mere_copies = {each.id for each in backups} - adopted
-        backups += [each for each in self.records.committed(OFFSITE_BUCKET) if each.id not in mere_copies]
-        return [each for each in backups if each.prefix == f"production/{namespace}/"]
+    def _backups_in_the_bank(self, namespace):
+        return [each for each in self.records.committed(MAIN_BUCKET) if each.prefix == f"production/{namespace}/"]
 
     def _is_recent(self, at):
         return self.site.clock.seconds - at <= OBJECTIVE_SECONDS

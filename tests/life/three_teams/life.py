@@ -4,7 +4,7 @@ import logging
 import random
 
 from tests.life.clock import DAY, HOUR, MINUTE
-from tests.life.three_teams import acts
+from tests.life.three_teams import acts, mishaps
 from tests.life.three_teams.invariants import Invariants
 from tests.life.three_teams.records import Records
 from tests.life.three_teams.site import (
@@ -40,9 +40,7 @@ def the_watches_stall(life):
 
 def the_operator_is_away_for_a_week(life):
     """Not quite a week: the copies of the backups that were deleted last must stay, and the others may go."""
-    life.site.clock.advance(7 * DAY - 2 * HOUR)
-    life.site.restart()
-    life.site.run(OBJECTIVE_SECONDS - PERIOD_SECONDS, may_doze=True)  # the delay that the objective allows a run
+    life.stop_the_operator_for(7 * DAY - 2 * HOUR)
 
 
 def the_administrator_deselects_the_team(life):
@@ -95,13 +93,16 @@ OTHER_EVENTS = (
     the_administrator_deselects_the_team,
     the_team_rests,
 )
-EVENTS = {each.__name__: each for each in (*acts.ACTS, *OTHER_EVENTS)}
+EVENTS = {each.__name__: each for each in (*acts.ACTS, *mishaps.MISHAPS, *OTHER_EVENTS)}
 TOUR = (
     acts.deletes_copies,
     acts.passes_off_another_pvc,
     the_watches_stall,
     the_administrator_deselects_the_team,
+    mishaps.backups_are_requested_at_random_times,
     the_operator_is_away_for_a_week,
+    mishaps.a_drill_meets_a_flipped_bit_that_all_backups_need,
+    mishaps.another_team_gets_the_name_of_a_namespace,
     the_team_rests,
 )
 """It must evaluate every invariant."""
@@ -114,7 +115,8 @@ class Life(logging.Handler):
         self.bugs = []
         self.rng = random.Random(seed)
         self.site = ThreeTeams(clock, folder, seed)
-        self.invariants = Invariants(self.site, Records(self.site))
+        self.records = Records(self.site)
+        self.invariants = Invariants(self.site, self.records)
         self.team = UnrulyTeam(self.site, random.Random(f"team {seed}"))
         self.site.populate()
 
@@ -153,6 +155,11 @@ class Life(logging.Handler):
             self.site.run(1)  # the polls that were thinned out catch up
             assert not self.bugs, f"bug: {self.bugs[0]}"
             self.invariants.check()
+
+    def stop_the_operator_for(self, seconds):
+        self.site.clock.advance(seconds)
+        self.site.restart()
+        self.site.run(OBJECTIVE_SECONDS - PERIOD_SECONDS, may_doze=True)  # the delay that the objective allows a run
 
     def _ensure_a_bound_pvc(self):
         if not self.team.volumes():

@@ -5,12 +5,15 @@ Nothing here asks the operator or uses its code. The backups are read by tests/i
 
 import base64
 import re
+from collections import ChainMap
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from types import SimpleNamespace
 
 from tests.independent_reader.read_bank import Bank, Refused
 from tests.life.shared_cluster import SECRETS
+from tests.life.three_teams.rot import Rot
+from tests.life.three_teams.site import MAIN_BUCKET
 
 KEY = base64.b64decode(SECRETS["bank-key"]["key"])
 COMMIT_RECORD = re.compile(r"(?P<prefix>.*)sites/(?P<site>[^/]+)/seals/(?P<id>\w{26})\.[\w-]+")
@@ -35,14 +38,18 @@ class Backup:
 
 
 class _Snapshots(dict):
-    """The snapshots of a fake cloud. Applications write all the time, so each has a content of its own."""
+    """The snapshots of a fake cloud. Applications write all the time, so each has a content of its own. Only the
+    `unchanging` volumes always have the same, which is as recent as their last snapshot."""
 
     def __init__(self, clock):
         self.clock = clock
         self.by_content = {}
+        self.unchanging = set()
 
     def __setitem__(self, snapshot_id, snapshot):
         snapshot.content = f"the data in snapshot {snapshot_id}"
+        if snapshot.volume_id in self.unchanging:
+            snapshot.content = f"the data in volume {snapshot.volume_id}"
         self.by_content[snapshot.content] = Snapshot(snapshot.volume_id, self.clock.seconds)
         super().__setitem__(snapshot_id, snapshot)
 
@@ -84,6 +91,7 @@ class Records:
         self.buckets = site.stores
         self.snapshots = _Snapshots(site.clock)
         site.cloud.snapshots = self.snapshots
+        self.rot = Rot(site.stores[MAIN_BUCKET])
         self._contents = {}
         """For each backup that was read: its content, and the objects that this took."""
 
@@ -100,9 +108,20 @@ class Records:
         """Returns None if the backup cannot be restored, or has data that is from no volume of the cluster's cloud."""
         return self.snapshots.by_content.get(self.content_of(backup))
 
+    def has_data_of(self, backup, volume_id):
+        snapshot = self.snapshot_in(backup)
+        return snapshot is not None and snapshot.volume_id == volume_id
+
+    def chunk_keys_of(self, backup):
+        """Returns the objects that hold the data of a backup that `content_of` has read."""
+        _, read = self._contents[backup]
+        return sorted(key for key in read if "/chunks/" in key)
+
     def content_of(self, backup):
-        """Returns None if the backup cannot be restored."""
+        """Returns None if the backup cannot be restored. Damage that is excused does not count."""
         objects = self.buckets[backup.bucket].objects
+        if backup.bucket == MAIN_BUCKET and self.rot.flips:
+            objects = ChainMap(self.rot.excused(), objects)
         if backup.tombstone in objects:
             return None
         if backup in self._contents:

@@ -13,8 +13,9 @@ from cinderbank.runs.intents import is_temporary
 from tests.fakes.faults import Faults
 from tests.fakes.pods import Freeze
 from tests.life.clock import HOUR, MINUTE
+from tests.life.cluster_restore import RecoveryCluster
 from tests.life.jobs import Jobs
-from tests.life.shared_cluster import SECRETS, Prefix, SharedCluster
+from tests.life.shared_cluster import SECRETS, Prefix
 from tests.life.site import Cloud, FakeClouds, OnFakes, Store
 from tests.life.watches import Staleness
 
@@ -26,6 +27,8 @@ RESTORE = "VolumeRestore"
 
 UNRULY = "team"
 """The only namespace in which the control plane runs Pods and collects garbage."""
+LAB = "lab"
+"""The namespace of mishaps.py."""
 DATABASE = {"matchLabels": {"app": "db"}}
 EXCLUDED = {"backup": "none"}
 ORDERLY_PVCS = (("shop", "prices"), ("ledger", "tables"), ("ledger", "journal"))
@@ -52,6 +55,13 @@ class Bucket(Store):
         super().__init__(clock, faults)
         self.written_at = {}
         """When each key was first written, in seconds. A key stays here after its deletion."""
+        self.has_been_read = {}
+        """For each object with a flipped bit: whether anybody has downloaded it since."""
+
+    def get(self, key, max_bytes):
+        if key in self.has_been_read:
+            self.has_been_read[key] = True
+        return super().get(key, max_bytes)
 
     def _index(self, *keys):
         super()._index(*keys)
@@ -120,7 +130,7 @@ class _Jobs(Jobs):
         return self.site.own_cloud.images.get(image_id) or super()._image(image_id)
 
 
-class ThreeTeams(SharedCluster):
+class ThreeTeams(RecoveryCluster):
     job_runner = _Jobs
     exact_seconds = 20
 
@@ -181,6 +191,16 @@ class ThreeTeams(SharedCluster):
                 volume = self.kube.get(persistent_volume_path(pvc["spec"]["volumeName"]))
                 found[pvc["metadata"]["namespace"], pvc["metadata"]["name"]] = volume["spec"]["csi"]["volumeHandle"]
         return found
+
+    def delete_namespace(self, name):
+        """As the namespace controller does it: all content is deleted, and the namespace goes when it is empty."""
+        self.kube.merge_patch(namespace_path(name), {"metadata": {"deletionTimestamp": f"{self.clock.now():%FT%TZ}"}})
+        while content := [path for path in self.kube.objects if f"/namespaces/{name}/" in path]:
+            for path in content:
+                self.kube.remove(path)
+            self.run(MINUTE)
+        if self.kube.get(namespace_path(name)):
+            self.kube.drop(namespace_path(name))
 
     def is_excluded(self, namespace, pvc):
         labels = self.kube.get(pvc_path(namespace, pvc))["metadata"].get("labels", {})
