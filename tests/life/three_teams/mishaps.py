@@ -5,7 +5,7 @@ archive whose data never changes.
 """
 
 from cinderbank.facts import JobFailed
-from cinderbank.kube.paths import namespace_path
+from cinderbank.kube.paths import namespace_path, pvc_path
 from cinderbank.ports.jobs import BackupTransfer
 from tests.life.clock import DAY, HOUR, MINUTE
 from tests.life.three_teams.site import (
@@ -117,6 +117,15 @@ def one_pvc_of_a_pod_fails(life):
     life.site.jobs["transfer"].failure_of = lambda request: None
 
 
+def a_pvc_is_created_again_without_its_data(life):
+    _ensure_the_lab(life)
+    pvc = life.rng.choice(OF_ONE_POD)
+    life.site.kube.remove(pvc_path(LAB, pvc))
+    life.site.run(MINUTE)
+    life.site.add_pvc(LAB, pvc)
+    _wait_for_a_scheduled_run(life)
+
+
 def another_team_gets_the_name_of_a_namespace(life):
     _ensure_the_lab(life)
     life.site.delete_namespace(LAB)
@@ -132,5 +141,6 @@ MISHAPS = (
     a_drill_meets_a_flipped_bit_in_a_group,
     a_bit_of_the_archive_flips_and_a_month_passes,
     one_pvc_of_a_pod_fails,
+    a_pvc_is_created_again_without_its_data,
     another_team_gets_the_name_of_a_namespace,
 )
