@@ -18,3 +18,8 @@ def test_the_advice_fits_the_cause(play, scene):
 @pytest.mark.parametrize("scene", scenes_of("recovery_speed", sweep=["a*"], nightly=["many*"]))
 def test_a_recovery_starts_early_and_reads_little(play, scene):
     play(scene)
+
+
+@pytest.mark.parametrize("scene", scenes_of("recreated_pvcs"))
+def test_a_recreated_pvc(play, scene):
+    play(scene)

@@ -18,6 +18,7 @@ from cinderbank.client.advice import ObjectProblem, explain_reason
 from cinderbank.client.pvc import disaster_recovery, existing_data, operator_managed, recovery_order
 from cinderbank.client.pvc.lookup import owners_of_pvcs, volumes_of_pvcs
 from cinderbank.client.pvc.moved_pvcs import belongs_to_site, newer_final_backup
+from cinderbank.client.pvc.recreated_pvcs import find_recreated_pvc
 from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory
 from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.choice import (
@@ -36,7 +37,7 @@ from cinderbank.client.restore.requests import AllPvcsRequest, ReserveRequest, r
 from cinderbank.client.run_specs import pvc_spec, requested_pvcs
 from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import CinderbankError, InvalidSpec, format_names
-from cinderbank.facts import BackupSelector
+from cinderbank.facts import BackupSelector, RunWarning
 from cinderbank.kube.objects import BACKUP_BANK, VOLUME_RESTORE, Raw
 from cinderbank.kube.standby_backups import recovery_points
 from cinderbank.restore.pvc_state import PvcMode
@@ -317,10 +318,14 @@ class _ReservationPlanner:
         # Read in this order, so that a restore that ends in between is seen as running, or its PVC as bound.
         history, volumes = RestoreHistory(backend.cluster.all(VOLUME_RESTORE)), volumes_of_pvcs(backend.cluster)
         part, specs, request = _NamespacePlan(backend, history, sources, other_banks), {}, self.request
+        warnings: dict[str, list[RunWarning]] = {}
         for pvc, source in sources.items():
             label, bank = f"{backend.namespace}/{pvc}", other_banks.get(pvc)
             spec = pvc_spec(request, bank or backend.bank_name, backend.credentials, source)
             listed = self.catalog.get((backend.namespace, source), ())
+            if recreated := find_recreated_pvc(backend.cluster, source, listed, request):
+                spec = deep_merge(spec, {"source": {"bank": {"selector": {"volumeID": recreated.last.key.volume_id}}}})
+                warnings[label] = [recreated.warning(label)]
             if data := existing_data.read_existing(backend.cluster, history, pvc, volumes.get(pvc, ""), listed):
                 part.existing[label] = data
                 if existing_data.needs_dry_run(data, request) or backend.gaps():
@@ -348,7 +353,7 @@ class _ReservationPlanner:
         plans, part.choice = with_refusals(plans, choice, command), choice
         part.lookups = {it.label: it for it in with_warnings(plans, choice, request) if it.label in part.existing}
         new = backend.with_lost([it for it in plans if it.label not in part.existing])
-        new = apply_choice(backend, request, new, choice)
+        new = [each.noting(warnings.get(each.label, [])) for each in apply_choice(backend, request, new, choice)]
         part.plans = part.with_advice_for_missing(request, disaster_recovery.with_source_warnings(new, last_at))
         self.parts.append(part)
 

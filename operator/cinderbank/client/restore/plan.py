@@ -26,6 +26,8 @@ COMMAND_ANNOTATION = "cinderbank.io/unfinished-command"
 """On a VolumeRestore until its command has ended: a digest of the options that select the backups."""
 _MAX_KEPT_NOTES = 10
 
+PVC_RECREATED = "PVCRecreated"
+
 
 @dataclass(frozen=True, slots=True)
 class PlanTable:
@@ -70,14 +72,14 @@ class PlanTable:
 
 
 def reminders_of(plans: Sequence[PlannedRestore]) -> list[str]:
-    """Return the warnings to repeat at the end: mixed runs, skipped backups, and unused standbys, which may have newer
-    data than the bank."""
+    """Return the warnings to repeat at the end: mixed runs, skipped backups, recreated PVCs, and unused standbys,
+    which may have newer data than the bank."""
     placed = (it for each in plans for it in or_empty(each.restore.status.placement, PlacementStatus).warnings)
     both = (
         *(it for each in plans for it in each.choice_warnings),
         *(RunWarning(it.reason, it.message) for it in placed),
     )
-    found = Counter(each for each in both if each.reason in (RUNS_DIFFER, NEWER_SKIPPED, NOT_USED))
+    found = Counter(each for each in both if each.reason in (RUNS_DIFFER, NEWER_SKIPPED, NOT_USED, PVC_RECREATED))
     texts = [each.message for each in sorted(found, key=lambda each: (each.reason != RUNS_DIFFER, -found[each]))]
     more = [f"the plan has {len(texts) - MAX_WARNINGS} more warnings of this kind"] * (len(texts) > MAX_WARNINGS)
     return [*texts[:MAX_WARNINGS], *more]

@@ -1,0 +1,40 @@
+"""Scenes in which a PVC was deleted, created again with a new volume, and backed up."""
+
+import re
+
+from cinderbank.kube.paths import pvc_path
+from tests.life import cluster_restore
+from tests.life.clock import HOUR, MINUTE
+from tests.life.cluster_restore import DATA
+
+RUNBOOK = ("--cluster-bank=cluster", "--site=site-a", "--same-run", "--yes", "--wait")
+
+
+def prepare(clock, folder):
+    site = cluster_restore.prepare(clock, folder)
+    site.run(HOUR, may_doze=True)
+    site.kube.remove(pvc_path("team", "data"))
+    site.run(MINUTE)
+    site.add_pvc("team", "data", "orders of the new volume")
+    site.back_up_all()
+    assert site.summary["pvcs"]["protected"] == 3, site.summary
+    return site
+
+
+def the_runbook_restores_the_last_volume_and_a_rollback_the_earlier_one(site):
+    site.fail_over()
+    done = site.restore(*RUNBOOK, says=["Attention:", "PVC team/data was created again"])
+    site.sync(DATA | {("team", "data"): "orders of the new volume"})
+
+    as_of = re.search(r"--as-of=\S+", done.text)[0]
+    done = site.command("rollback", "--pvc", "data", "-n", "team", as_of, "--yes")
+    assert done.code == 0, done.text
+    assert site.volume("team", "data").content == "orders"
+
+
+def in_its_own_namespace_the_user_chooses(site):
+    site.kube.remove(pvc_path("team", "data"))
+    site.run(6 * MINUTE)
+    done = site.command("restore", "--all-pvcs", "-n", "team", "--site=site-a", "--same-run", "--yes", "--wait")
+    assert done.code == 1 and "SelectorAmbiguous" in done.text, done.text
+    assert not site.restored()
