@@ -68,7 +68,9 @@ PROTECTS_UNTIL_TAG = "cinderbank.io/protects-until"
 site has only the bank, and learns the lost cluster's objective from this."""
 POD_GROUP_TAG = "cinderbank.io/pod-group"
 """Only on the backup of a PVC that shares a Pod with others of its policy; see `PodGroup`."""
-RUN_TAGS = (RUN_SIZE_TAG, RUN_NUMBER_TAG, STAND_IN_TAG, PROTECTS_UNTIL_TAG, POD_GROUP_TAG)
+SCHEDULED_TAG = "cinderbank.io/scheduled"
+"""`false` on the backups of a policy's run outside its schedule. `true` where a scheduled run could be taken for one."""
+RUN_TAGS = (RUN_SIZE_TAG, RUN_NUMBER_TAG, STAND_IN_TAG, PROTECTS_UNTIL_TAG, POD_GROUP_TAG, SCHEDULED_TAG)
 """The tags that are copied from the VolumeBackup's annotations of the same names."""
 PROJECT_TAG = "cinderbank.io/project"
 """Only on a backup that was made without Kubernetes: the id of its OpenStack project."""
@@ -267,7 +269,17 @@ def run_tags(tags: Mapping[str, str]) -> dict[str, str]:
         found |= protects_until_tags(deadline)
     if pod_group := PodGroup.read(tags):
         found[POD_GROUP_TAG] = pod_group.to_tag()
+    if tags.get(SCHEDULED_TAG) in ("true", "false"):
+        found[SCHEDULED_TAG] = tags[SCHEDULED_TAG]
     return found
+
+
+def is_unscheduled_run(tags: Mapping[str, str], run_time: str, *, has_trigger: bool = False) -> bool:
+    """Return True if a backup of a policy is from a run outside its schedule. `run_time` is that of the run's first
+    attempt, as in `RUN_TAG`. Version 0.6.0 and earlier wrote no `SCHEDULED_TAG`, but schedules have only whole minutes."""
+    if SCHEDULED_TAG in tags:
+        return tags[SCHEDULED_TAG] == "false"
+    return has_trigger or not run_time.endswith("00")
 
 
 def origin_volume_id(volume_id: str, volume_metadata: Mapping[str, str]) -> str:

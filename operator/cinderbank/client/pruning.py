@@ -42,14 +42,28 @@ def retention_verdicts(
     lineages = {each.volume_id: each.volume_id for each in children}
     rules = replace(retention, now=now)
     usable = [each for each in backups if _state_of(each, now) is ChildState.GOOD]
+    scheduled = [each for each in usable if not _is_unscheduled(each)]
     needed = dict.fromkeys(_in_newest_complete_runs(usable), RetentionReason.WHOLE_SET)
+    needed |= dict.fromkeys(_in_newest_complete_runs(scheduled), RetentionReason.WHOLE_SET)
     if may_be_stale:
         needed |= dict.fromkeys(_in_runs_with_unlisted_members(usable, now), RetentionReason.WHOLE_SET)
     needed |= dict.fromkeys(_other_disks_of_kept_backups(rules, children, zone), RetentionReason.WHOLE_SERVER)
     needed |= dict.fromkeys(_in_last_sets_with_root_disk(usable), RetentionReason.WHOLE_SERVER)
+    needed |= dict.fromkeys(_in_last_sets_with_root_disk(scheduled), RetentionReason.WHOLE_SERVER)
     without_run = {each.point.key.backup_id for each in backups if _needs_at_most_its_server(each)}
     needed |= backups_in_kept_groups(rules, children, zone, lineages, without_run=without_run)
     return evaluate_retention(rules, children, zone, needed=needed)
+
+
+def _is_unscheduled(backup: BackupRow) -> bool:
+    """Return True for a backup that a policy made outside its schedule. Nothing records the schedule of a cron job."""
+    point = backup.point
+    run = lineage.run_from_tags(point.tags, point.backup_name)
+    if run is not None and run.is_of_policy:
+        return lineage.is_unscheduled_run(point.tags, run.first_attempt or run.label)
+    # With a backupName in the template and without a set, only this tag shows the policy's run.
+    run_time = point.tags.get(lineage.RUN_TAG, "").partition("-")[0]
+    return bool(run_time) and lineage.is_unscheduled_run(point.tags, run_time)
 
 
 def _needs_at_most_its_server(backup: BackupRow) -> bool:
@@ -213,6 +227,7 @@ def _to_child(backup: BackupRow, run_at: datetime, now: datetime) -> Child:
         run_size=lineage.read_count(point.tags, lineage.RUN_SIZE_TAG),
         stand_in=lineage.StandIn.read(point.tags),
         pod_group=lineage.PodGroup.read(point.tags),
+        is_unscheduled=_is_unscheduled(backup),
         has_volume_group=lineage.GROUP_TAG in point.tags,
         has_hooks=CONSISTENT_TAG in point.tags,
         is_consistent=point.tags.get(CONSISTENT_TAG) == "true",

@@ -251,6 +251,8 @@ def _to_child(run: RunView) -> Child | None:
     began_at = min(run_at, status.started_at or run_at)
     if isinstance(run, VolumeBackup) and run.spec.source.snapshot_id:
         began_at = min(began_at, status.snapshot_taken_at or began_at)  # an existing snapshot may be of any age
+    attempt = RetryAttempt.read(labels.get(REPEAT_LABEL, ""))
+    first_run = labels[RUN_LABEL] if attempt is None else labels[REPEAT_LABEL].partition("-")[0]
     return Child(
         name=metadata.name,
         uid=metadata.uid,
@@ -276,7 +278,7 @@ def _to_child(run: RunView) -> Child | None:
         is_apart=_set_condition_status(run.condition("Together")) == "False",
         is_canceled=phase == "Canceled" or (spec.cancel and state is ChildState.FAILED),
         is_unsupported=run.condition("Ready").reason == "RootDiskUnsupported",
-        attempt=RetryAttempt.read(labels.get(REPEAT_LABEL, "")),
+        attempt=attempt,
         identity=_volume_identity(metadata.namespace, labels[VOLUME_LABEL], source, status.claim),
         is_adopted=isinstance(run, VolumeBackup) and bool(run.status.adopted or spec.backup_id),
         project=sys.intern(status.project or ""),
@@ -287,6 +289,8 @@ def _to_child(run: RunView) -> Child | None:
         pod_group=lineage.PodGroup.read(metadata.annotations),
         cluster_bank=sys.intern(spec.cloud_credentials_ref.cluster_bank or ""),
         has_volume_group=lineage.GROUP_TAG in spec.tags,
+        is_unscheduled=lineage.is_unscheduled_run(metadata.annotations, first_run, has_trigger=TRIGGER_LABEL in labels),
+        snapshot_at=status.snapshot_taken_at,
         leftover_kinds=tuple(each.kind for each in status.temporaries if stuck and each.kind in ("snapshot", "volume")),
     )
 

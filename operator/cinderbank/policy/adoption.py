@@ -19,6 +19,7 @@ from zoneinfo import ZoneInfo
 
 from cinderbank.backup.steps import BackupRequest
 from cinderbank.facts import VolumeId
+from cinderbank.policy.cluster_rules import ClusterRules, kept_by_clusters
 from cinderbank.policy.retention import RetentionRules, evaluate_retention
 from cinderbank.policy.schedule import RunRules
 from cinderbank.policy.volume_selection import Child, ChildState, RetryAttempt, child_name, read_run_label
@@ -94,13 +95,22 @@ def find_orphaned_backups(owner: PolicyIdentity, site: str, found: Iterable[Back
 
 
 def find_probably_held(
-    retention: RetentionRules, left: Sequence[Child], children: Iterable[Child], zone: ZoneInfo
+    retention: RetentionRules,
+    left: Sequence[Child],
+    children: Iterable[Child],
+    zone: ZoneInfo,
+    clusters: Iterable[ClusterRules] = (),
 ) -> set[str]:
     """Return the names of the orphaned backups (`left`) that retention would have deleted before their VolumeBackups
     were lost. Something has kept them, probably a hold."""
     before = [*left, *(it for it in children if it.is_adopted)]
     rules = replace(retention, max_deletes_per_run=len(before), prunes_adopted=True, expired=frozenset())
-    return {it.child.name for it in evaluate_retention(rules, before, zone) if not it.kept} & {it.name for it in left}
+    if rules.now is not None and before:
+        # The old policy is known to have worked only until its last backup. Nothing has expired since.
+        rules = replace(rules, now=min(rules.now, max(it.point_at for it in before)))
+    without_expiry = [replace(each, rules=replace(each.rules, expired=frozenset())) for each in clusters]
+    verdicts = evaluate_retention(rules, before, zone, needed=kept_by_clusters(without_expiry, before, {}))
+    return {it.child.name for it in verdicts if not it.kept} & {it.name for it in left}
 
 
 def previous_owner_deadline(rules: RunRules, backups: Iterable[Child]) -> datetime | None:

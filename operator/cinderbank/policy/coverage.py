@@ -55,7 +55,7 @@ def evaluate_coverage(
     usable, selected = protectable_ids(volumes), {it.id for it in selection.volumes}
     present = {it.id: it for it in volumes if it.id in usable}
     identities, last_run = _identities_and_last_runs(children, listed, present, claims)
-    first_run = {it.volume_id: it.run_at for it in sorted(children, key=lambda c: c.run_at, reverse=True)}
+    first_run = {it.volume_id: it.began_at for it in sorted(children, key=lambda c: c.run_order, reverse=True)}
     bound = {pvc: volume_id for volume_id, pvc in claims.items()}
     restored: dict[str, list[VolumeFacts]] = defaultdict(list)
     for volume in present.values():
@@ -123,8 +123,8 @@ def _identities_and_last_runs(
     present: Mapping[VolumeId, VolumeFacts],
     pvcs: Mapping[VolumeId, str],
 ) -> tuple[dict[VolumeId, VolumeIdentity], dict[VolumeId, datetime]]:
-    oldest_first = sorted(children, key=lambda each: each.run_at)
-    last_run = {each.volume_id: each.run_at for each in oldest_first}
+    oldest_first = sorted(children, key=lambda each: each.run_order)
+    last_run = {each.volume_id: each.began_at for each in oldest_first}
     recorded = {each.volume_id: each.identity for each in oldest_first if each.identity is not None}
     identities = {}
     for each in (*last_run, *listed):

@@ -24,6 +24,14 @@ def has_observation_gap(timetable: CronSchedule, judged_until: datetime | None, 
     return judged_until is not None and now - timetable.next_after(judged_until) > MAX_OBSERVATION_GAP
 
 
+def expired_volumes(
+    gone_since: Mapping[VolumeId, datetime], expiry: timedelta | None, now: datetime
+) -> frozenset[VolumeId]:
+    if expiry is None:
+        return frozenset()
+    return frozenset(volume_id for volume_id, since in gone_since.items() if now - since >= expiry)
+
+
 def expiry_candidates(
     volumes: Sequence[VolumeFacts], children: Sequence[Child], coverage: Coverage, project: str
 ) -> list[VolumeId]:
@@ -31,7 +39,7 @@ def expiry_candidates(
     must still confirm each deletion with Cinder."""
     present = {each.id for each in volumes}
     missing: dict[VolumeId, list[Child]] = defaultdict(list)
-    for child in sorted(children, key=lambda each: each.run_at):
+    for child in sorted(children, key=lambda each: each.run_order):
         if child.volume_id not in present and child.volume_id not in coverage.lines:
             missing[child.volume_id].append(child)
     if not missing:
@@ -67,7 +75,7 @@ def _index_by_name(volumes: Sequence[VolumeFacts], pvcs: Mapping[VolumeId, str])
 def _are_backups_needed(backups: Iterable[Child], by_name: VolumesByName, protected: Collection[VolumeId]) -> bool:
     """Return True if a deleted volume's identity is unknown, or if a volume with its PVC or name has another origin or
     no good backup. `backups` are those of the deleted volume, oldest first."""
-    recorded = [(each.identity, each.run_at) for each in backups if each.identity is not None]
+    recorded = [(each.identity, each.began_at) for each in backups if each.identity is not None]
     if not recorded:
         return True
     last_identity, last_at = recorded[-1]

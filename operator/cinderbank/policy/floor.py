@@ -139,7 +139,7 @@ def with_due_catch_up(
     last_run_at = memory.last_run_at or since
     # A scheduled time at which the team's policies had all PVCs starts no run.
     last_chance_at = max(last_run_at, memory.judged_until or last_run_at)
-    tried = {it.volume_id for it in children if it.run_at >= last_chance_at or it.state is ChildState.WORKING}
+    tried = {it.volume_id for it in children if it.began_at >= last_chance_at or it.state is ChildState.WORKING}
     left_out = [each for each in selected if each in floor.overdue_at and each not in tried]
     times = [floor.overdue_at[each] for each in left_out]
     due_at = min((each for each in times if each > last_run_at), default=None)

@@ -52,7 +52,7 @@ def backups_succeeded_condition(
     children: Iterable[Child], selected: Collection[VolumeId], repeat_at: datetime | None
 ) -> tuple[Condition, bool]:
     """Return the BackupsSucceeded condition, and whether a user must act: a backup is Stalled or has failed again."""
-    backups = sorted((each for each in children if each.volume_id in selected), key=lambda each: each.run_at)
+    backups = sorted((each for each in children if each.volume_id in selected), key=lambda each: each.run_order)
     if stuck := [each for each in backups if each.state is ChildState.WORKING and each.reason]:
         message = (
             f"VolumeBackups cannot continue: {_format_backups(stuck)}; their Stalled condition explains what to do"

@@ -3,8 +3,11 @@
 A backup is deleted only if none of these steps keeps it:
 
 1. The keep rules, for each volume separately and by snapshot time (`_evaluate_volume`, or `_evaluate_expired`).
-2. Adoption, ownership, and the complete groups that a restore needs (`_protection`, `backups_in_kept_groups`).
+2. Adoption, ownership, the first days of an unscheduled backup, the complete groups that a restore needs, and the rules
+   of a ClusterBackupBank (`_protection`, `backups_in_kept_groups`, `policy.cluster_rules`).
 3. The limit of deletions for one run (`_limit_deletions`).
+
+The rules for volumes and for groups are applied to each of the `policy.histories`.
 
 Only good backups count as copies: Completed, and neither lost nor damaged. Nothing is deleted just because time passes
 without a new backup, except by expireGoneAfter (`policy.deleted_volumes`). docs/reference/policies.md explains each
@@ -20,7 +23,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
 from functools import partial
@@ -36,9 +39,12 @@ from cinderbank.policy.consistency_groups import (
     group_histories,
     server_histories,
 )
+from cinderbank.policy.histories import histories_of
 from cinderbank.policy.volume_selection import Child, ChildState
 
 MIN_DELETES_PER_RUN = 10
+MIN_UNSCHEDULED_LIFETIME = timedelta(hours=48)
+"""Somebody has asked for such a backup, often before a risky change, and the next run must not take it away."""
 
 
 class RetentionReason(StrEnum):
@@ -51,6 +57,8 @@ class RetentionReason(StrEnum):
     MONTHLY = "Monthly"
     YEARLY = "Yearly"
     WITHIN = "Within"
+    UNSCHEDULED = "Unscheduled"
+    CLUSTER_RULES = "ClusterRules"
     ADOPTED = "Adopted"
     NOT_OWNER = "NotOwner"
     WHOLE_SERVER = "WholeServer"
@@ -96,7 +104,10 @@ class RetentionRules:
     """None means twice the number of volumes, but at least `MIN_DELETES_PER_RUN`."""
     within: timedelta | None = None
     now: datetime | None = None
-    """`within` counts from this time if the newest backup is later, because it was made while the clock was wrong."""
+    """`within` counts from this time if the newest backup is later, because it was made while the clock was wrong.
+    Without it, no unscheduled backup has outlived `MIN_UNSCHEDULED_LIFETIME`."""
+    has_schedule: bool = field(default=True, kw_only=True)
+    """See `has_schedule`."""
     expired: frozenset[VolumeId] = frozenset()
     """Volumes that are gone, and whose backups no keep rule keeps any more."""
     prunes_adopted: bool = False
@@ -114,6 +125,12 @@ class RetentionVerdict:
     def is_due_for_deletion(self) -> bool:
         """True if the backup is deleted now, or as soon as the limit of deletions allows it."""
         return not self.kept or RetentionReason.DELETES_LIMITED in self.why
+
+
+def has_schedule(children: Iterable[Child], *, is_suspended: bool) -> bool:
+    """Return False for a policy that only triggers have ever run. They are its schedule, and the keep rules alone decide.
+    A policy that is suspended later, as during an incident, still has its schedule."""
+    return not is_suspended or any(not each.is_unscheduled for each in children)
 
 
 def evaluate_retention(
@@ -164,7 +181,15 @@ def _protection(
         return needed[child.name]
     if child.name in retention.not_owned:
         return RetentionReason.NOT_OWNER
+    if retention.has_schedule and _is_recent_unscheduled(child, retention.now):
+        return RetentionReason.UNSCHEDULED
     return None
+
+
+def _is_recent_unscheduled(child: Child, now: datetime | None) -> bool:
+    if not child.is_unscheduled or child.state is not ChildState.GOOD:
+        return False
+    return now is None or now - (child.ended_at or child.point_at) <= MIN_UNSCHEDULED_LIFETIME
 
 
 def _limit_deletions(verdicts: Collection[RetentionVerdict], allowed: int) -> tuple[RetentionVerdict, ...]:
@@ -187,7 +212,9 @@ def backups_in_kept_groups(
     """Return the reason to keep each backup, by name, that a complete group needs. Without this, the per-volume rules
     would keep backups of different runs after a run in which one volume failed. `without_run` names the backups that
     are known not to be from a policy's run."""
-    kept = _kept_groups(retention, complete_groups(children, lines), zone, lines)
+    kept: list[ConsistencyGroup] = []
+    for history in histories_of(children):
+        kept += _kept_groups(retention, complete_groups(history, lines), zone, lines)
     reasons: dict[str, RetentionReason] = {}
     for group in sorted(kept, key=lambda each: each.kind):  # the first kind gives the reason
         if group.kind is GroupKind.RUN and all(each.name in without_run for each in group.members):
@@ -286,7 +313,7 @@ def _evaluate_volume(retention: RetentionRules, children: list[Child], zone: Zon
     failed = [each for each in newest_first if each.state is ChildState.FAILED]
     bad = [each for each in newest_first if each.state in (ChildState.FAILED, ChildState.LOST)]
     is_newest_bad = bool(bad) and (not good or bad[0].point_at > good[0].point_at)
-    reasons = _keep_reasons(retention, good, zone)
+    reasons = _keep_reasons_in_any_history(retention, good, zone)
     for child in good:
         if reasons[child.name]:
             yield _keep(child, *reasons[child.name])
@@ -305,6 +332,17 @@ def _evaluate_volume(retention: RetentionRules, children: list[Child], zone: Zon
             yield _keep(child, RetentionReason.NEWEST_FAILED)  # it shows why the older backups stay
         else:
             yield _delete(child, RetentionReason.OLD_FAILURE)  # it has no data
+
+
+def _keep_reasons_in_any_history(
+    retention: RetentionRules, good: list[Child], zone: ZoneInfo
+) -> dict[str, list[RetentionReason]]:
+    found: dict[str, list[RetentionReason]] = {child.name: [] for child in good}
+    for history in histories_of(good):
+        newest_first = sorted(history, key=_age_order, reverse=True)
+        for name, reasons in _keep_reasons(retention, newest_first, zone).items():
+            found[name] += [each for each in reasons if each not in found[name]]
+    return found
 
 
 def _keep_reasons(retention: RetentionRules, good: list[Child], zone: ZoneInfo) -> dict[str, list[RetentionReason]]:

@@ -17,6 +17,8 @@ from cronsim import CronSim, CronSimError
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import VolumeId
+from cinderbank.lineage import SCHEDULED_TAG
+from cinderbank.policy.clock_jumps import is_in_future
 from cinderbank.policy.volume_selection import Child, ChildState, trigger_digest
 
 # `cronsim` returns wall clock times. This module converts them so that daylight saving time neither skips nor repeats a
@@ -56,6 +58,9 @@ class CronSchedule:
 
     def next_after(self, after: datetime) -> datetime:
         return next(self.times_after(after))
+
+    def includes(self, at: datetime) -> bool:
+        return self.next_after(at - timedelta(seconds=1)) == at
 
     def times_after(self, after: datetime) -> Iterator[datetime]:
         """Yield all times later than `after`, in order and without end."""
@@ -281,9 +286,9 @@ def decide_run(
     until, ahead_until = memory.judged_until, None
     assert until is not None
     if until > now + MAX_CLOCK_SKEW:
-        # a time that is reached again creates nothing twice, as backups are named after their run
         until, ahead_until = now, until
         memory = replace(memory, judged_until=until)
+    memory = _without_future_times(memory, now)
     is_abandoned = False
     if memory.run is not None and not selected and all(child.run_at != memory.run.at for child in children):
         # The run's volumes disappeared before it created a backup, so it must not count as done.
@@ -302,13 +307,53 @@ def decide_run(
         memory = replace(memory, missed=memory.missed + missed, last_missed_at=verdict.judged_until)
     if not selected:
         return RunDecision(memory, False, missed, next_at, ahead_until)
-    run = None if verdict.at is None else Run(verdict.at)
+    run = None if verdict.at is None else Run(_time_of_scheduled_run(verdict.at, children))
     if rules.trigger and rules.trigger != memory.last_trigger:
         # One run serves both the trigger and a due schedule, and keeps the scheduled time and name.
         run = Run(now.replace(microsecond=0) if run is None else run.at, rules.trigger)
     if run is not None:
         memory = replace(memory, run=run, last_run_at=run.at, deleted_in_run=0, last_repeat_at=None)
     return RunDecision(memory, run is not None, missed, next_at, ahead_until)
+
+
+def _without_future_times(memory: RunMemory, now: datetime) -> RunMemory:
+    """Undo what a clock that was ahead has left. Retries and catch-up runs would wait for these times."""
+
+    def plausible(at: datetime | None) -> datetime | None:
+        return now.replace(microsecond=0) if at is not None and is_in_future(at, now) else at
+
+    if memory.run is not None:
+        return memory  # its backups are recognized by the time of the run
+    last_repeat_at = memory.last_repeat_at
+    return replace(
+        memory,
+        last_run_at=plausible(memory.last_run_at),
+        last_missed_at=plausible(memory.last_missed_at),
+        last_repeat_at=None if last_repeat_at and is_in_future(last_repeat_at, now) else last_repeat_at,
+    )
+
+
+def _time_of_scheduled_run(scheduled_at: datetime, children: Sequence[Child]) -> datetime:
+    """Return the time that names a scheduled run. If a clock that was ahead has reached this time before, the names are
+    taken by backups of older data, and the run would create nothing. It then gets the next second."""
+    is_taken = any(each.run_at == scheduled_at and is_in_future(each.run_at, each.point_at) for each in children)
+    return scheduled_at + timedelta(seconds=1) if is_taken else scheduled_at
+
+
+def schedule_tags(
+    timetable: CronSchedule, children: Sequence[Child], run: Run, first_run_at: datetime
+) -> dict[str, str]:
+    """Return the tag that tells retention whether a backup of `run` is scheduled, also if the schedule changes later.
+    `first_run_at` is the time of that run, or of the one that it retries."""
+    if earlier := [each for each in children if each.run_at == first_run_at]:
+        is_scheduled = not earlier[0].is_unscheduled
+    else:
+        minute = first_run_at.replace(second=0)
+        is_scheduled = timetable.includes(minute) and first_run_at == _time_of_scheduled_run(minute, children)
+    if not is_scheduled:
+        return {SCHEDULED_TAG: "false"}
+    # Without the tag, `lineage.is_unscheduled_run` would go by these two signs.
+    return {SCHEDULED_TAG: "true"} if run.trigger or first_run_at.second else {}
 
 
 def with_runs_skipped(

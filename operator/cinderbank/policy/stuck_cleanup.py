@@ -16,7 +16,7 @@ from cinderbank.runs.quota import Allocation, QuotaNeed, find_shortage
 def leftovers_by_volume(volumes: Iterable[VolumeFacts], children: Iterable[Child]) -> dict[VolumeId, list[QuotaNeed]]:
     """Return the quota of the resources that each volume's backups have failed to delete, oldest backup first."""
     by_id, found = {each.id: each for each in volumes}, dict[VolumeId, list[QuotaNeed]]()
-    for child in sorted((each for each in children if each.leftover_kinds), key=lambda each: each.run_at):
+    for child in sorted((each for each in children if each.leftover_kinds), key=lambda each: each.run_order):
         if (volume := by_id.get(child.volume_id)) is not None:
             found.setdefault(volume.id, []).append(quota_held_by(volume, child.leftover_kinds))
     return found

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from enum import StrEnum
 from fnmatch import fnmatchcase
@@ -260,6 +260,29 @@ class Child:
     """Set if its PVC shares a Pod with other PVCs of its policy."""
     cluster_bank: str = field(default="", kw_only=True)
     """The ClusterBackupBank whose cloud it uses, and so its bank is the cluster's too. Empty for a cloud Secret."""
+    is_unscheduled: bool = field(default=False, kw_only=True)
+    """True if its run, or the run that it retries, was outside the schedule; see `lineage.is_unscheduled_run`."""
+    snapshot_at: datetime | None = field(default=None, kw_only=True, compare=False)
+    """The time of its snapshot by the cloud's clock."""
+    uncorrected: Child | None = field(default=None, kw_only=True, compare=False)
+    """Set if `policy.clock_jumps` has corrected its times."""
+
+    @property
+    def as_recorded(self) -> Child:
+        """Return the backup with the times that its object has."""
+        if self.uncorrected is None:
+            return self
+        return replace(self, point_at=self.uncorrected.point_at, ended_at=self.uncorrected.ended_at, uncorrected=None)
+
+    @property
+    def began_at(self) -> datetime:
+        """Return the time of its run, unless the clock was ahead then. `run_at` only identifies the run."""
+        return min(self.run_at, self.point_at)
+
+    @property
+    def run_order(self) -> tuple[datetime, datetime]:
+        """Return the key that sorts backups by their runs, the oldest first."""
+        return self.began_at, self.run_at
 
     @property
     def first_run_at(self) -> datetime:
@@ -340,7 +363,7 @@ def is_reserved_label(key: str) -> bool:
 
 
 def last_by_volume(children: Iterable[Child]) -> dict[VolumeId, Child]:
-    return {each.volume_id: each for each in sorted(children, key=lambda each: each.run_at)}
+    return {each.volume_id: each for each in sorted(children, key=lambda each: each.run_order)}
 
 
 def newest_good_backups(children: Iterable[Child]) -> dict[VolumeId, Child]:

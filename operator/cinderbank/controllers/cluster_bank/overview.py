@@ -36,6 +36,7 @@ from cinderbank.kube.objects import RECOVERY_POINT, key_of
 from cinderbank.kube.paths import kind_path
 from cinderbank.kube.summaries import is_default_policy
 from cinderbank.model import parse_duration
+from cinderbank.policy.clock_jumps import with_plausible_times
 from cinderbank.policy.objective import ClusterCloud, Objective
 from cinderbank.policy.volume_selection import last_by_volume, newest_good_backups
 
@@ -95,7 +96,8 @@ def judge_namespace(
 
 def _active_policies(context: Context, required: Requirements, state: NamespaceState) -> Iterator[ActivePolicy]:
     inventory = context.inventory
-    backups = [*filter(required.cloud.is_source_of, inventory.policy_backups(state.name))]
+    now = context.clock.now()
+    backups = [*filter(required.cloud.is_source_of, with_plausible_times(inventory.policy_backups(state.name), now))]
     for raw in state.policies.values():
         key = key_of(raw)
         try:
@@ -110,7 +112,8 @@ def _active_policies(context: Context, required: Requirements, state: NamespaceS
             default_uid = AnyKind(state.policies.get(required.name, raw)).metadata.uid
             objective = objective_of(required.default_policy, default_uid)
         bank_name = spec.template.spec.bank_ref.name
-        last = last_by_volume(filter(required.cloud.is_source_of, inventory.children(state.name, key.name)))
+        own_backups = with_plausible_times(inventory.children(state.name, key.name), now)
+        last = last_by_volume(filter(required.cloud.is_source_of, own_backups))
         selected = inventory.selection_of(key)
         yield ActivePolicy(
             objective,

@@ -36,6 +36,7 @@ from cinderbank.policy.adoption import (
     name_prefix_of_policy,
     previous_owner_deadline,
 )
+from cinderbank.policy.cluster_rules import ClusterRules
 from cinderbank.policy.coverage import Coverage
 from cinderbank.policy.deleted_volumes import expiry_candidates
 from cinderbank.policy.retention import RetentionRules
@@ -55,6 +56,7 @@ def find_and_adopt_orphans(
     retention: RetentionRules,
     volumes: Sequence[VolumeFacts],
     selected: Sequence[VolumeFacts],
+    clusters: Sequence[ClusterRules] = (),
 ) -> OrphanSearch:
     """Find the policy's backups that have no VolumeBackup; adopt a batch if the spec says so. Errors are returned."""
     result, spec = OrphanSearch(), tick.spec.retention
@@ -76,7 +78,8 @@ def find_and_adopt_orphans(
             return result
         _require_sole_writer(context, tick)
         result = replace(result, is_alone=as_of >= quiet_at)
-        held = find_probably_held(retention, orphans.ours, tick.children, rules.timetable.zone)
+        left = [replace(each, bank=tick.spec.template.spec.bank_ref.name) for each in orphans.ours]
+        held = find_probably_held(retention, left, tick.children, rules.timetable.zone, clusters)
         return replace(result, adopted=_adopt_orphans(context, objects, tick, bank, scan, orphans, held))
     except CinderbankError as error:
         return replace(result, error=error)

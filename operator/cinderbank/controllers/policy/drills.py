@@ -12,6 +12,7 @@ from cinderbank.errors import CinderbankError, Conflict
 from cinderbank.facts import Condition, VolumeId
 from cinderbank.kube.objects import VOLUME_RESTORE
 from cinderbank.model import parse_duration
+from cinderbank.policy.clock_jumps import with_plausible_times
 from cinderbank.policy.drills import RunInterval, drilled_condition, plan_drills
 from cinderbank.policy.schedule import RunRules
 from cinderbank.policy.volume_selection import ChildState
@@ -30,7 +31,8 @@ def run_drills(
     spec = state.spec.drill
     if spec is None:
         return outcome
-    drills = context.inventory.children(state.key.namespace, state.key.name, VOLUME_RESTORE)
+    recorded = context.inventory.children(state.key.namespace, state.key.name, VOLUME_RESTORE)
+    drills = with_plausible_times(recorded, state.now)
     max_running = 0 if state.spec.suspend else spec.max_concurrent
     try:
         interval = parse_duration(spec.interval, "spec.drill.interval")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -29,7 +30,9 @@ from cinderbank.kube.paths import kind_path, object_path, pvc_path
 from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.kube.summaries import child_of
 from cinderbank.lineage import root_disk_id
-from cinderbank.policy.consistency_groups import Lineages, newest_group_members, recovery_points
+from cinderbank.policy.clock_jumps import with_plausible_times
+from cinderbank.policy.consistency_groups import Lineages, recovery_points
+from cinderbank.policy.histories import newest_in_groups
 from cinderbank.policy.schedule import Run
 from cinderbank.policy.volume_selection import (
     CREATED_ANNOTATION,
@@ -237,11 +240,12 @@ class PolicyObjects:
     def children(self, key: Key) -> tuple[Child, ...]:
         """Return the policy's backups from the inventory. Those in a bank's cached damage list have the state LOST."""
         damaged_in = cache(lambda bank: self._bank_state(key.namespace, bank).damaged)
+        recorded = self._context.inventory.children(key.namespace, key.name)
         return tuple(
             replace(child, state=ChildState.LOST)
             if child.state is ChildState.GOOD and child.stored in damaged_in(child.bank)
             else child
-            for child in self._context.inventory.children(key.namespace, key.name)
+            for child in with_plausible_times(recorded, self._context.clock.now())
             if self._counts_for(key, child)
         )
 
@@ -344,6 +348,7 @@ class PolicyObjects:
             for raw in self._api.list_all(path, labels)
             if (child := child_of(raw)) is not None and self._counts_for(key, child)
         ]
+        listed = list(with_plausible_times(listed, self._context.clock.now()))
         found |= {child.name: child for child in listed}
         if not min_good:
             return tuple(found.values())
@@ -359,15 +364,16 @@ class PolicyObjects:
             is_known = child.volume_id not in volumes and all(self._presence.last(key.namespace, child))
             return is_intact(child) and (is_known or self._presence.ask(key.namespace, child, bank_of(child.bank)))
 
-        verified_runs: dict[VolumeId, set[datetime]] = {it: set() for it in volumes}
+        # Retention counts the scheduled backups among themselves, so the newest of them must exist too.
+        verified_runs: dict[tuple[VolumeId, bool], set[datetime]] = defaultdict(set)
         good = (child for child in listed if child.state is ChildState.GOOD)
         for child in sorted(good, key=lambda child: (child.point_at, child.name), reverse=True):
-            runs = verified_runs[child.volume_id]
+            runs = verified_runs[child.volume_id, child.is_unscheduled]
             if is_present(child) if len(runs) < min_good else is_intact(child):
                 runs.add(child.first_run_at)
             else:
                 found[child.name] = replace(child, state=ChildState.LOST)
-        while lost := [it for it in newest_group_members(found.values(), lines or {}, volumes) if not is_present(it)]:
+        while lost := [it for it in newest_in_groups(found.values(), lines or {}, volumes) if not is_present(it)]:
             found |= {it.name: replace(it, state=ChildState.LOST) for it in lost}
         return tuple(found.values())
 
@@ -469,7 +475,7 @@ class PolicyObjects:
         and delete nothing, if the object has changed since retention selected it."""
         path = object_path(VOLUME_BACKUP, key.namespace, child.name)
         raw = self._api.get(path)
-        if raw is None or child.hold or child_of(raw) != child:
+        if raw is None or child.hold or child_of(raw) != child.as_recorded:
             return False
         if raw["metadata"]["labels"][POLICY_LABEL] != key.name:
             return False  # by its labels it now belongs to another policy

@@ -67,6 +67,7 @@ from cinderbank.policy.schedule import (
     RunPlan,
     RunRules,
     plan_run,
+    schedule_tags,
     with_run_ended,
     with_runs_skipped,
 )
@@ -320,6 +321,8 @@ class PolicyReconciler:
         names = {each.id: each.name for each in selection.volumes}
         size = len(limit_volumes(selection.volumes, state.spec.max_volumes, set())) + len(selection.unseen)
         number_of = cache(partial(run_number, state.children))
+        timetable = state.spec.to_rules(state.key.uid).timetable
+        schedule_tags_of = cache(partial(schedule_tags, timetable, state.children, memory.run))
         objective = objective_tags(self._context.api, state, memory.run.at) if missing else {}
         batch_size = min(max(BATCH_SIZE, len(chosen) // _BATCHES_PER_LARGE_RUN), _MAX_BATCH_SIZE)
         for volume_id in (each for each in sets if each in missing):
@@ -335,6 +338,7 @@ class PolicyReconciler:
                 number = number_of(attempt.run_at if attempt else memory.run.at)
                 tags = {RUN_SIZE_TAG: str(size), RUN_NUMBER_TAG: str(number), **objective}
                 tags |= stand_in_tags(selection.floor, volume_id)
+                tags |= schedule_tags_of(attempt.run_at if attempt else memory.run.at)
                 tags |= pod_group_tags(pod_groups, volume_id)
                 self.objects.create_child(
                     state.key, state.spec, volume_id, memory.run, server, sets[volume_id], attempt, name, tags

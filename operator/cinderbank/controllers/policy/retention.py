@@ -10,21 +10,26 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.policy.adoption import confirm_gone, find_and_adopt_orphans, find_gone_volumes
+from cinderbank.controllers.policy.cluster_rules import read_cluster_rules
 from cinderbank.controllers.policy.memory import persist_memory
 from cinderbank.controllers.policy.objects import COPIES_MISSING, PolicyObjects
 from cinderbank.controllers.policy.ownership import DeletionGuard
 from cinderbank.controllers.policy.status import PolicyResult, ValidPolicy
 from cinderbank.errors import CinderbankError, Permanent, Unavailable
 from cinderbank.facts import VolumeFacts, VolumeId
+from cinderbank.policy.cluster_rules import ClusterRules, kept_by_clusters
+from cinderbank.policy.deleted_volumes import expired_volumes
 from cinderbank.policy.retention import (
+    RetentionReason,
     RetentionRules,
     RetentionVerdict,
     backups_in_kept_groups,
     evaluate_retention,
+    has_schedule,
     with_delete_limit,
 )
 from cinderbank.policy.schedule import RunMemory, RunRules
@@ -60,6 +65,7 @@ class PolicyRetention:
         self._outcome = outcome
         self._zone = run_rules.timetable.zone
         self._lineages = outcome.coverage.watched
+        self._clusters: Sequence[ClusterRules] = ()
         self._guard = DeletionGuard(context, state.key.namespace, adopts=state.spec.retention.adopt == "Prune")
 
     def apply(
@@ -79,26 +85,30 @@ class PolicyRetention:
         spec = state.spec.retention
         gone_since: Mapping[VolumeId, datetime] = {}
         try:
-            rules = replace(spec.to_domain(), now=state.now)
+            is_on_schedule = has_schedule(state.children, is_suspended=state.spec.suspend)
+            rules = replace(spec.to_domain(), now=state.now, has_schedule=is_on_schedule)
             expiry = spec.to_expiry()
             # If the policy finds no volume at all, wrong credentials or a disaster are likelier than a clean-up.
             if expiry is not None and selected:
                 gone_since = find_gone_volumes(self._context, state, volumes, self._outcome.coverage)
+            self._clusters = read_cluster_rules(self._context, state, gone_since)
         except CinderbankError as error:
             self._report(error)
             return None
-        orphans = find_and_adopt_orphans(self._context, self._objects, state, self._run_rules, rules, volumes, selected)
+        orphans = find_and_adopt_orphans(
+            self._context, self._objects, state, self._run_rules, rules, volumes, selected, self._clusters
+        )
         self._outcome = replace(self._outcome, gone=gone_since, recalled=orphans)
         # Adopted backups stay while another cluster may use them, or while the inventory lacks those just adopted.
         prunes_adopted = spec.adopt == "Prune" and orphans.is_alone and not orphans.adopted
-        return replace(rules, expired=_expired_volumes(gone_since, expiry, state.now), prunes_adopted=prunes_adopted)
+        return replace(rules, expired=expired_volumes(gone_since, expiry, state.now), prunes_adopted=prunes_adopted)
 
     def _decide_from_inventory(self, rules: RetentionRules) -> tuple[RetentionRules, Sequence[RetentionVerdict]]:
         """Make the first decision, which the status shows. Also return the rules, with the backups of other owners."""
         # A volume that is no longer selected gets no new backups. It keeps all that it has, until it expires.
         in_scope = rules.expired.union(self._outcome.coverage.lines)
         children = [each for each in self._state.children if each.volume_id in in_scope]
-        needed = backups_in_kept_groups(rules, self._state.children, self._zone, self._lineages)
+        needed = self._needed(rules, self._state.children)
         deleted = self._outcome.memory.deleted_in_run
         verdicts = evaluate_retention(rules, children, self._zone, deleted, needed, self._lineages)
         self._guard.read_ahead(verdicts)
@@ -109,6 +119,11 @@ class PolicyRetention:
         not_owned = dict(self._guard.reasons)
         self._outcome = replace(self._outcome, verdicts=verdicts, lost=_lost_names(verdicts), not_owned=not_owned)
         return rules, verdicts
+
+    def _needed(self, rules: RetentionRules, children: Sequence[Child]) -> Mapping[str, RetentionReason]:
+        """Return the backups that stay for the sake of the cluster or of a group, by name."""
+        for_cluster = kept_by_clusters(self._clusters, children, self._lineages)
+        return for_cluster | backups_in_kept_groups(rules, children, self._zone, self._lineages)
 
     def _try_to_delete(self, rules: RetentionRules, verdicts: Sequence[RetentionVerdict]) -> None:
         """Delete what passes every check. An error in a check deletes nothing."""
@@ -165,9 +180,10 @@ class PolicyRetention:
         state = self._state
         volumes = lineages.union(each for each, lineage in self._lineages.items() if lineage in lineages)
         to_read = volumes | _sibling_volumes(state.children, volumes)
-        count_to_check = rules.min_good if checks_bank else 0
+        min_good = max([rules.min_good, *(each.rules.min_good for each in self._clusters)])
+        count_to_check = min_good if checks_bank else 0
         current = self._objects.verified_children(state.key, to_read, count_to_check, state.children, self._lineages)
-        needed = backups_in_kept_groups(rules, current, self._zone, self._lineages)
+        needed = self._needed(rules, current)
         children = [each for each in current if each.volume_id in volumes]
         deleted = self._outcome.memory.deleted_in_run + planned
         return evaluate_retention(rules, children, self._zone, deleted, needed, self._lineages)
@@ -220,14 +236,6 @@ class PolicyRetention:
 
     def _report(self, error: CinderbankError) -> None:
         self._outcome = replace(self._outcome, retention_error=error)
-
-
-def _expired_volumes(
-    gone_since: Mapping[VolumeId, datetime], expiry: timedelta | None, now: datetime
-) -> frozenset[VolumeId]:
-    if expiry is None:
-        return frozenset()
-    return frozenset(volume_id for volume_id, since in gone_since.items() if now - since >= expiry)
 
 
 def _lost_names(verdicts: Iterable[RetentionVerdict]) -> list[str]:

@@ -33,6 +33,7 @@ from cinderbank.kube.summaries import is_late
 from cinderbank.lineage import NOT_OWNER
 from cinderbank.model import find_condition, truncate_text
 from cinderbank.policy.adoption import OrphanedBackups
+from cinderbank.policy.clock_jumps import is_in_future
 from cinderbank.policy.coverage import Coverage
 from cinderbank.policy.floor import team_policies_condition
 from cinderbank.policy.health import backups_succeeded_condition, consistent_condition, coverage_problem
@@ -308,13 +309,14 @@ def build_status(
     checked = outcome.checks.checked if outcome.checks else None
     conditions += filter(None, (met, _evaluate_retention(tick, outcome), outcome.drilled, checked))
     ends = [before.last_success_time, *(child.ended_at for child in newest.values())]
+    last_success_at = max((each for each in ends if each and not is_in_future(each, tick.now)), default=None)
     status = before.model_copy(
         update={
             "observed_generation": tick.raw["metadata"].get("generation", 0),
             "conditions": status_conditions(tick.raw, conditions, tick.now),
             "next_run_time": outcome.next_at,
             "next_repeat_time": outcome.repeat_at,
-            "last_success_time": max((each for each in ends if each is not None), default=None),
+            "last_success_time": last_success_at,
             "volumes_selected": len(volumes),
             "volumes_covered": sum(volume.id in newest for volume in volumes),
             "volumes": _list_worst_first(volumes, newest),

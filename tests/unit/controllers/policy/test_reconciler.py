@@ -253,7 +253,7 @@ def test_what_a_child_is() -> None:
     child = house.children()[0]
     metadata = child["metadata"]
     assert not metadata.keys() & {"ownerReferences", "finalizers"}
-    of_run = {"cinderbank.io/run-number": "1", "cinderbank.io/run-size": "3"}
+    of_run = {"cinderbank.io/run-number": "1", "cinderbank.io/run-size": "3", "cinderbank.io/scheduled": "true"}
     assert metadata["annotations"] == {"cinderbank.io/volume-name": volume(1).name, **of_run}
     assert metadata["labels"].items() >= child_labels("nightly", volume_id(1), START).items()
     assert metadata["labels"]["team"] == "db"
