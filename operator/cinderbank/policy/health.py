@@ -73,15 +73,24 @@ def backups_succeeded_condition(
         return Condition("BackupsSucceeded", "False", "BackupsFailed", message), recurs
     if lost := [runs[-1] for runs in ended.values() if runs[-1].state is ChildState.LOST]:
         message = (
-            f"the last backup of {len(lost)} volumes is missing from the bank, damaged, or not readable with its keys:"
-            f" {_format_backups(lost)}; a new spec.trigger runs the policy now"
+            f"the last backup of {len(lost)} volumes is missing from the bank or damaged: {_format_backups(lost)}; a new"
+            " spec.trigger runs the policy now"
         )
         return Condition("BackupsSucceeded", "False", "BackupLost", message), False
+    if unreadable := [runs[-1] for runs in ended.values() if runs[-1].state is ChildState.UNREADABLE]:
+        return unreadable_condition("BackupsSucceeded", unreadable), False
     if canceled := [each for each in last_by_volume(backups).values() if each.is_canceled]:
         return Condition("BackupsSucceeded", "Unknown", "Canceled", f"canceled: {_format_backups(canceled)}"), False
     if not ended or len(ended) < len(selected):
         return Condition("BackupsSucceeded", "Unknown", "NoBackupYet", "not every volume has a backup yet"), False
     return Condition("BackupsSucceeded", "True", "Completed", "the last backup of every volume is good"), False
+
+
+def unreadable_condition(type_: str, backups: Collection[Child]) -> Condition:
+    """Return a False condition with the reason why these backups cannot be read."""
+    reason = min(each.reason for each in backups)
+    message = f"backups cannot be read now: {_format_backups(backups)}. They may be intact, so keep them"
+    return Condition(type_, "False", reason, message)
 
 
 def consistent_condition(children: Iterable[Child], selected: Collection[VolumeId]) -> Condition:

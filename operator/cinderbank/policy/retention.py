@@ -69,6 +69,7 @@ class RetentionReason(StrEnum):
     FAILED_LAST = "FailedLast"
     WORKING = "Working"
     LOST = "Lost"
+    UNREADABLE = "Unreadable"
     DELETES_LIMITED = "DeletesLimited"
     NO_RULE_KEEPS_IT = "NoRuleKeepsIt"
     OLD_FAILURE = "OldFailure"
@@ -84,7 +85,11 @@ PERIOD_FORMATS: Mapping[RetentionReason, str] = {
 }
 """Formats that give the period of a local time. The UTC offset distinguishes the two hours that a clock shows twice."""
 
-STATE_REASONS = {ChildState.WORKING: RetentionReason.WORKING, ChildState.LOST: RetentionReason.LOST}
+STATE_REASONS = {
+    ChildState.WORKING: RetentionReason.WORKING,
+    ChildState.LOST: RetentionReason.LOST,
+    ChildState.UNREADABLE: RetentionReason.UNREADABLE,
+}
 GROUP_REASONS = {
     GroupKind.SERVER: RetentionReason.WHOLE_SERVER,
     GroupKind.FROZEN: RetentionReason.CONSISTENT,
@@ -311,7 +316,7 @@ def _evaluate_volume(retention: RetentionRules, children: list[Child], zone: Zon
     newest_first = sorted(children, key=_age_order, reverse=True)
     good = [each for each in newest_first if each.state is ChildState.GOOD]
     failed = [each for each in newest_first if each.state is ChildState.FAILED]
-    bad = [each for each in newest_first if each.state in (ChildState.FAILED, ChildState.LOST)]
+    bad = [each for each in newest_first if each.state in (ChildState.FAILED, ChildState.LOST, ChildState.UNREADABLE)]
     is_newest_bad = bool(bad) and (not good or bad[0].point_at > good[0].point_at)
     reasons = _keep_reasons_in_any_history(retention, good, zone)
     for child in good:

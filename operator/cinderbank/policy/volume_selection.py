@@ -159,6 +159,9 @@ class ChildState(StrEnum):
     """A drill whose restored data differed from the backup. It is kept until a user deletes it."""
     LOST = "Lost"
     """Completed, but missing from the bank or damaged there. It does not count as a copy and is left alone."""
+    UNREADABLE = "Unreadable"
+    """Completed and not known to be damaged, but it cannot be read now: a key is missing, it is archived, or the bank
+    refuses its credentials. It does not count as a copy and is left alone."""
     LEAVING = "Leaving"
     """Being deleted; it is ignored."""
 
@@ -219,7 +222,8 @@ class Child:
     stored: tuple[str, BackupId] | None = None
     """Site and id of the backup in the bank; None until its status has them."""
     reason: str = ""
-    """The reason of its condition Ready, if it has failed or cannot continue, or is a drill that has ended."""
+    """The reason of its condition Ready, if it has failed or cannot continue, or is a drill that has ended. For the
+    state UNREADABLE, that of the error."""
     trigger: str = ""
     """Value of TRIGGER_LABEL; empty for a scheduled run."""
     no_status_since: datetime | None = None

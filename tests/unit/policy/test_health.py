@@ -104,8 +104,8 @@ def test_plain_backups_count_only_while_the_bank_reads_them():
         woken = house.inventory.see({"kind": "BackupBank", "metadata": metadata}).wakes
         assert "nightly" in [each.name for each in woken]
         house.tick()
-        told.append(house.condition("RPOMet")[0])
-    assert told == ["True", "False", "True"]
+        told.append(house.condition("RPOMet"))
+    assert [status for status, _ in told] == ["True", "False", "True"] and told[1][1] == "BankPlainBackup"
 
 
 def test_many_backups_are_confirmed_in_parts_and_once():

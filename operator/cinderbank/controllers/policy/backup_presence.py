@@ -5,23 +5,41 @@ from __future__ import annotations
 import threading
 from collections import OrderedDict
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.store.interface import DataWithheld
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import DataCorrupt, Forbidden, InvalidSpec, Unsupported
 from cinderbank.facts import NOT_ENCRYPTED, BackupId
-from cinderbank.policy.volume_selection import Child
+from cinderbank.policy.volume_selection import Child, ChildState
 
 MIN_TTL_SECONDS = 300.0
 TTL_SECONDS_PER_ENTRY = 2.0
 """With many volumes a result is cached for longer, so that an idle operator looks up one backup in this time."""
 EVICT_AFTER_SECONDS = 3600.0
+_KEY_REASONS = ("BankKey", "BankPlainBackup")
+
+
+@dataclass(frozen=True, slots=True)
+class Presence:
+    """What a bank has shown of a Completed backup."""
+
+    state: ChildState
+    reason: str = ""
+    """For the state UNREADABLE, the reason of the error."""
+
+    def applied_to(self, child: Child) -> Child:
+        return replace(child, state=self.state, reason=self.reason)
+
+
+PRESENT = Presence(ChildState.GOOD)
+LOST = Presence(ChildState.LOST)
 
 
 @dataclass(slots=True)
 class _PresenceEntry:
-    is_present: bool
+    presence: Presence
     version: str
     read_at: float
     used_at: float
@@ -37,34 +55,31 @@ class BackupPresence:
         """Least recently used first."""
         self._lock = threading.Lock()
 
-    def last(self, namespace: str, child: Child) -> tuple[bool | None, bool]:
-        """Return whether the bank had the backup at the last lookup (None without one), and whether that is recent."""
+    def last(self, namespace: str, child: Child) -> tuple[Presence | None, bool]:
+        """Return the result of the last lookup (None without one), and whether that is recent."""
         key, version = (namespace, child.bank, child.stored), self._bank_version(namespace, child)
         with self._lock:
             entry = self._entries.get(key)
             if entry is None and self._context.recent_commits.find(key) == version:
-                entry = self._store(key, version, is_present=True)  # the commit has verified all that a lookup does
+                entry = self._store(key, version, PRESENT)  # the commit has verified all that a lookup does
             if entry is None or entry.version != version:
                 return None, False
             entry.used_at = self._clock()
             self._entries.move_to_end(key)
             ttl_seconds = max(MIN_TTL_SECONDS, TTL_SECONDS_PER_ENTRY * len(self._entries))
-            return entry.is_present, entry.used_at - entry.read_at <= ttl_seconds
+            return entry.presence, entry.used_at - entry.read_at <= ttl_seconds
 
-    def ask(self, namespace: str, child: Child, bank: StoredBank) -> bool:
-        """Return and cache whether the bank has the backup. Raises CinderbankError if the store does not respond."""
+    def ask(self, namespace: str, child: Child, bank: StoredBank) -> Presence:
+        """Look the backup up, and cache the result. Raises CinderbankError if the whole bank cannot be read."""
         key, version = (namespace, child.bank, child.stored), self._bank_version(namespace, child)
-        try:
-            is_present = child.stored is not None and holds_backup(bank, *child.stored)
-        except (InvalidSpec, Unsupported, DataCorrupt):
-            is_present = False
+        presence = LOST if child.stored is None else _look_up(bank, *child.stored)
         with self._lock:
-            self._store(key, version, is_present=is_present)
-        return is_present
+            self._store(key, version, presence)
+        return presence
 
-    def _store(self, key: tuple[object, ...], version: str, *, is_present: bool) -> _PresenceEntry:
+    def _store(self, key: tuple[object, ...], version: str, presence: Presence) -> _PresenceEntry:
         now = self._clock()
-        self._entries[key] = _PresenceEntry(is_present, version, now, now)
+        self._entries[key] = _PresenceEntry(presence, version, now, now)
         self._entries.move_to_end(key)
         while next(iter(self._entries.values())).used_at < now - EVICT_AFTER_SECONDS:
             self._entries.popitem(last=False)
@@ -72,6 +87,20 @@ class BackupPresence:
 
     def _bank_version(self, namespace: str, child: Child) -> str:
         return self._context.inventory.bank_version(namespace, child.bank)
+
+
+def _look_up(bank: StoredBank, site: str, backup_id: BackupId) -> Presence:
+    try:
+        # `holds_backup` also denies a backup that is archived or under another key. `find` raises why.
+        return PRESENT if holds_backup(bank, site, backup_id) or bank.find(backup_id, site) else LOST
+    except (DataWithheld, Unsupported) as error:
+        return Presence(ChildState.UNREADABLE, error.reason)
+    except DataCorrupt:
+        return LOST
+    except InvalidSpec as error:
+        if not error.reason.startswith(_KEY_REASONS):
+            raise  # such as refused credentials, which say nothing about this backup
+        return Presence(ChildState.UNREADABLE, error.reason)
 
 
 def require_live(bank: StoredBank) -> StoredBank:

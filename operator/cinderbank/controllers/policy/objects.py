@@ -20,7 +20,7 @@ from cinderbank.cache import TtlCache
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.clouds import CloudClients
 from cinderbank.controllers.context.cluster_access import NamespaceCloud, unrestricted
-from cinderbank.controllers.policy.backup_presence import BackupPresence, require_live
+from cinderbank.controllers.policy.backup_presence import LOST, PRESENT, BackupPresence, Presence, require_live
 from cinderbank.errors import CinderbankError, Conflict, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, FreeQuota, ServerFacts, ServerList, VolumeFacts, VolumeId
 from cinderbank.kube.client import create_object, spec_patch
@@ -295,32 +295,38 @@ class PolicyObjects:
         return cache(lambda name: require_live(self._context.open_bank(namespace, name).bank))
 
     def standing(self, key: Key, children: Sequence[Child], lines: Lineages) -> VerifiedBackups:
-        """Look up the newest backups of the volumes in their banks. Mark one as LOST if it is missing or cannot be
-        opened now, and look up the one before it. In an outage the cached results apply. `lines` are the lineages."""
+        """Look up the newest backups of the volumes in their banks. Mark one that is LOST or UNREADABLE, and look up
+        the one before it. In an outage the cached results apply. `lines` are the lineages."""
         by_name, bank_of = {each.name: each for each in children}, self._bank_opener(key.namespace)
-        presence: dict[str, bool | None] = {}
+        presence: dict[str, Presence | None] = {}
         errors: dict[str, CinderbankError] = {}
         lookups_left = MAX_BANK_LOOKUPS
         while True:
             points = recovery_points(by_name.values(), lines)
             counted = {each.name: each for each in (*points.values(), *newest_good_backups(by_name.values()).values())}
             new = [c for c in counted.values() if c.name not in presence and lines.get(c.volume_id) == c.volume_id]
+            unusable: dict[str, Child] = {}
             for child in new:
-                holds, is_recent = self._presence.last(key.namespace, child)
+                found, is_recent = self._presence.last(key.namespace, child)
                 if (failure := self._bank_state(key.namespace, child.bank).error) is not None:
                     errors[child.bank] = failure
                 if lookups_left and not is_recent and child.bank not in errors:
                     lookups_left -= 1
                     try:
-                        holds = self._presence.ask(key.namespace, child, bank_of(child.bank))
+                        found = self._presence.ask(key.namespace, child, bank_of(child.bank))
                     except CinderbankError as error:
                         errors[child.bank] = error
-                presence[child.name] = False if isinstance(errors.get(child.bank), InvalidSpec) else holds
-            lost = [each for each in new if presence[each.name] is False]
-            if not lost:
-                is_proven = None not in presence.values()
-                return VerifiedBackups(tuple(by_name.values()), points, is_proven, next(iter(errors.values()), None))
-            by_name |= {each.name: replace(each, state=ChildState.LOST) for each in lost}
+                if isinstance(refusal := errors.get(child.bank), InvalidSpec):
+                    # Unlike an outage, this lasts until somebody acts. It says nothing about the backup itself.
+                    found = Presence(ChildState.UNREADABLE, refusal.reason)
+                presence[child.name] = found
+                if found is not None and found != PRESENT:
+                    unusable[child.name] = found.applied_to(child)
+            if not unusable:
+                break
+            by_name |= unusable
+        is_proven = None not in presence.values()
+        return VerifiedBackups(tuple(by_name.values()), points, is_proven, next(iter(errors.values()), None))
 
     def verified_children(
         self,
@@ -333,7 +339,7 @@ class PolicyObjects:
         """Return the backups of `volumes` as the API server has them now, and those of other volumes among `others`.
 
         Checks in the bank that the newest `min_good` good backups of each volume exist, and all members of its newest
-        groups; those that are missing, damaged or unreadable have the state LOST. With 0 the bank is not read.
+        groups; the others have the state LOST or UNREADABLE. With 0 the bank is not read.
         A backup that lacks one of its spec.copies is WORKING, with the reason COPIES_MISSING: the copies of an older
         backup are deleted with it, and may be the only ones.
         """
@@ -355,27 +361,34 @@ class PolicyObjects:
         bank_of = self._bank_opener(key.namespace)
         damaged_in = cache(lambda name: bank_of(name).damaged_backups())
 
-        def is_intact(child: Child) -> bool:
-            return child.stored is not None and child.stored not in damaged_in(child.bank)
+        def by_reports(child: Child) -> Presence:
+            return LOST if child.stored is None or child.stored in damaged_in(child.bank) else PRESENT
 
         @cache
-        def is_present(child: Child) -> bool:
+        def by_lookup(child: Child) -> Presence:
+            if by_reports(child) == LOST:
+                return LOST
             # Each batch of a large run relies on the whole run: for other volumes a recent result is enough.
-            is_known = child.volume_id not in volumes and all(self._presence.last(key.namespace, child))
-            return is_intact(child) and (is_known or self._presence.ask(key.namespace, child, bank_of(child.bank)))
+            if child.volume_id not in volumes and self._presence.last(key.namespace, child) == (PRESENT, True):
+                return PRESENT
+            return self._presence.ask(key.namespace, child, bank_of(child.bank))
 
         # Retention counts the scheduled backups among themselves, so the newest of them must exist too.
         verified_runs: dict[tuple[VolumeId, bool], set[datetime]] = defaultdict(set)
         good = (child for child in listed if child.state is ChildState.GOOD)
         for child in sorted(good, key=lambda child: (child.point_at, child.name), reverse=True):
             runs = verified_runs[child.volume_id, child.is_unscheduled]
-            if is_present(child) if len(runs) < min_good else is_intact(child):
+            presence = by_lookup(child) if len(runs) < min_good else by_reports(child)
+            if presence == PRESENT:
                 runs.add(child.first_run_at)
             else:
-                found[child.name] = replace(child, state=ChildState.LOST)
-        while lost := [it for it in newest_in_groups(found.values(), lines or {}, volumes) if not is_present(it)]:
-            found |= {it.name: replace(it, state=ChildState.LOST) for it in lost}
-        return tuple(found.values())
+                found[child.name] = presence.applied_to(child)
+        while True:
+            relied_on = newest_in_groups(found.values(), lines or {}, volumes)
+            unusable = {it.name: by_lookup(it).applied_to(it) for it in relied_on if by_lookup(it) != PRESENT}
+            if not unusable:
+                return tuple(found.values())
+            found |= unusable
 
     def is_unchanged(self, raw: Raw) -> bool:
         """Return True if the policy still exists, is not being deleted, and has the same spec as in `raw`."""

@@ -23,6 +23,7 @@ from cinderbank.errors import CinderbankError, Permanent, Unavailable
 from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.policy.cluster_rules import ClusterRules, kept_by_clusters
 from cinderbank.policy.deleted_volumes import expired_volumes
+from cinderbank.policy.health import unreadable_condition
 from cinderbank.policy.retention import (
     RetentionReason,
     RetentionRules,
@@ -48,6 +49,7 @@ class _Verified:
     to_delete: list[RetentionVerdict] = field(default_factory=list)
     lost: list[str] = field(default_factory=list)
     """The names of the backups that the bank does not have intact."""
+    unreadable: list[Child] = field(default_factory=list)
     uncopied: list[str] = field(default_factory=list)
     """The names of the backups that do not count yet, because they lack one of their spec.copies."""
 
@@ -159,6 +161,7 @@ class PolicyRetention:
                 verdicts = self._current_verdicts(rules, batch, planned, checks_bank=state is ChildState.GOOD)
                 verified.to_delete += [each for each in verdicts if not each.kept and each.child.state is state]
                 verified.lost += _lost_names(verdicts)
+                verified.unreadable += [each.child for each in verdicts if each.child.state is ChildState.UNREADABLE]
                 verified.uncopied += [each.child.name for each in verdicts if each.child.reason == COPIES_MISSING]
                 if len(verified.to_delete) >= DELETE_BATCH_SIZE:
                     break
@@ -191,6 +194,9 @@ class PolicyRetention:
     def _report_findings(self, verified: _Verified) -> None:
         lost = dict.fromkeys([*self._outcome.lost, *verified.lost])
         self._outcome = replace(self._outcome, lost=list(lost))
+        if verified.unreadable and not verified.to_delete:
+            condition = unreadable_condition("RetentionApplied", verified.unreadable)
+            self._report(Unavailable(condition.message, reason=condition.reason))
         if verified.uncopied and not verified.to_delete:
             message = f"older backups are kept until {min(verified.uncopied)} has the copies of its spec.copies"
             self._report(Unavailable(message, reason=COPIES_MISSING))

@@ -36,7 +36,12 @@ from cinderbank.policy.adoption import OrphanedBackups
 from cinderbank.policy.clock_jumps import is_in_future
 from cinderbank.policy.coverage import Coverage
 from cinderbank.policy.floor import team_policies_condition
-from cinderbank.policy.health import backups_succeeded_condition, consistent_condition, coverage_problem
+from cinderbank.policy.health import (
+    backups_succeeded_condition,
+    consistent_condition,
+    coverage_problem,
+    unreadable_condition,
+)
 from cinderbank.policy.retention import RetentionReason, RetentionVerdict
 from cinderbank.policy.rpo import RpoVerdict, evaluate_rpo, rpo_start_time
 from cinderbank.policy.schedule import RunMemory
@@ -186,7 +191,7 @@ def retention_condition(
 
 def lost_backups_condition(names: Sequence[str]) -> Condition:
     message = (
-        f"Completed, but missing from the bank, damaged, or not readable with its keys: {', '.join(names[:5])}."
+        f"Completed, but missing from the bank or damaged: {', '.join(names[:5])}."
         " `cinderbank bank check BACKUP_ID --level full` shows what is lost, and clears the damage report if the"
         " backup is intact; delete the VolumeBackups whose data is lost"
     )
@@ -423,10 +428,15 @@ def _evaluate_rpo(
     if verdict is None or not verdict.met:
         return rpo_condition(verdict), None if verdict is None else verdict.turns_at
     condition, no_backup = rpo_condition(verdict), {each.id for each in volumes} - verified.points.keys()
-    if lost := sorted(c.name for c in verified.children if c.state is ChildState.LOST and c.volume_id in no_backup):
+    unused = [each for each in verified.children if each.volume_id in no_backup]
+    lost = sorted(each.name for each in unused if each.state is ChildState.LOST)
+    unreadable = [each for each in unused if each.state is ChildState.UNREADABLE]
+    if (lost or unreadable) and verified.error is not None:
+        condition = Condition("RPOMet", "False", verified.error.reason, verified.error.message)
+    elif unreadable:
+        condition = unreadable_condition("RPOMet", unreadable)
+    elif lost:
         condition = Condition("RPOMet", "False", "BackupLost", lost_backups_condition(lost).message)
-        if verified.error is not None:  # the backups may be intact, so do not advise deleting them
-            condition = Condition("RPOMet", "False", verified.error.reason, verified.error.message)
     elif no_backup:
         message = (
             f"{len(no_backup)} of {len(volumes)} volumes wait for their first complete backup, such as {min(no_backup)}"
