@@ -17,6 +17,7 @@ from typing import Protocol
 
 from cinderbank.backup.sets import (
     REQUEUED,
+    WRITES_NOT_HELD,
     YIELDING,
     FreezeHook,
     HookContainer,
@@ -27,8 +28,8 @@ from cinderbank.backup.sets import (
     SetStage,
     SnapshotProblem,
 )
-from cinderbank.backup.steps import BackupMemory, BackupObserved
-from cinderbank.errors import CinderbankError, Permanent
+from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest
+from cinderbank.errors import CinderbankError, Permanent, format_names
 from cinderbank.ports.clock import Clock
 from cinderbank.runs import intents
 from cinderbank.runs.state import Memory, required
@@ -47,6 +48,7 @@ THAW_AT_FRACTION = 0.8
 HOOK_POLL_SECONDS = 0.25
 POD_POLL_SECONDS = 3.0
 MAX_FROZEN_BACKOFF_SECONDS = 1.0
+BACK_OFF_POLL_SECONDS = 5.0
 
 POD_BUSY = HookState(False, SnapshotProblem("HookTimeout", "the hooks of another backup are running in this Pod"))
 _COMMAND_TIMED_OUT = SnapshotProblem("HookTimeout", "its command did not finish; check the application now")
@@ -87,7 +89,7 @@ class FindPods(Effect):
     state: SetMemory
 
     def perform(self, o: BackupObserved, context: _HookContext, memory: BackupMemory) -> BackupMemory:
-        return replace(memory, set=_check_pods(o, context.hooks, _begin_check(o, self.state)))
+        return replace(memory, set=_check_pods(o, context.hooks, begin_check(o, self.state)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,9 +159,16 @@ def holds_freeze(memory: Memory) -> bool:
 
 
 def max_wait_seconds(memory: BackupMemory, now: datetime) -> float:
-    """Return the limit for the delay of the next reconciliation. A frozen application must not wait for a back-off."""
-    is_urgent = memory.failures and holds_freeze(memory) and now <= required(memory.set).deadline + RESPONSE_MARGIN
-    return MAX_FROZEN_BACKOFF_SECONDS if is_urgent else math.inf
+    """Return the limit for the delay of the next reconciliation. Neither a frozen application nor the other members of
+    the set must wait for the back-off of their leader."""
+    state = memory.set
+    if not memory.failures or state is None or state.leader != memory.backup_id:
+        return math.inf
+    if now > state.deadline + RESPONSE_MARGIN:
+        return math.inf
+    if state.targets:
+        return MAX_FROZEN_BACKOFF_SECONDS
+    return BACK_OFF_POLL_SECONDS if state.stage is SetStage.SNAPSHOTTING else math.inf
 
 
 def format_awaited_hook(state: SetMemory | None) -> str:
@@ -179,7 +188,7 @@ def begin_thaw(o: BackupObserved, state: SetMemory) -> SetMemory:
     return _with_stage(state, SetStage.THAWING, o.now + sum((4 * each.timeout for each in begun), RESPONSE_MARGIN))
 
 
-def _begin_check(o: BackupObserved, state: SetMemory) -> SetMemory:
+def begin_check(o: BackupObserved, state: SetMemory) -> SetMemory:
     """Return the state in which the Pods are checked. Its deadline leaves time for the freeze of another set."""
     limit = max([MISSING_POD_TIMEOUT, *(each.timeout + each.max_freeze for each in required(o.request.set).hooks)])
     return _with_stage(replace(state, targets=(), problem=None), SetStage.FREEZING, o.now + limit + RESPONSE_MARGIN)
@@ -217,6 +226,11 @@ def _check_pods(o: BackupObserved, pods: Hooks, state: SetMemory) -> SetMemory:
             replies += _zip_replies(hook, targets, pods.check(_freeze_token(o.memory, state), hook, targets))
         except CinderbankError as error:
             replies.append(_lookup_failure(hook, error))
+    unheld = None
+    try:
+        unheld = _find_unheld_writes(o, pods, state, replies)
+    except CinderbankError as error:
+        replies.append(_lookup_failure(required(o.request.set).hooks[0], error))
     state = _with_silence(
         state, any(each.is_silent and each.response != POD_BUSY for each in replies + starting), o.now
     )
@@ -228,7 +242,32 @@ def _check_pods(o: BackupObserved, pods: Hooks, state: SetMemory) -> SetMemory:
     if pending:
         return _with_pending(state, pending)
     ready_targets = tuple(required(each.target) for each in replies if each.response.problem is None)
-    return _advance_freeze(o, replace(decided, targets=ready_targets))
+    return _advance_freeze(o, replace(decided, targets=ready_targets, problem=decided.problem or unheld))
+
+
+def _find_unheld_writes(
+    o: BackupObserved, pods: Hooks, state: SetMemory, replies: Sequence[_PodReply]
+) -> SnapshotProblem | None:
+    """Return a problem if a Pod can write to several volumes of the set between their snapshots. It is never fatal,
+    because the backups are as good as those without hooks."""
+    in_set = {each.pvc for each in required(o.set).members if each.pvc and each.backup_id in state.members}
+    if len(in_set) < 2 or not required(o.request.set).hooks:
+        return None
+    mounts = pods.mounts()
+    # A hook may hold a file system from another Pod than the application's, so the volumes count, and not the Pods.
+    held: set[str] = set()
+    for each in replies:
+        if each.target is not None and each.hook.holds_writes:
+            held |= mounts.get(each.target.pod, frozenset())
+    for pod, pvcs in sorted(mounts.items()):
+        shared = pvcs & in_set
+        if len(shared) > 1 and not shared <= held:
+            message = (
+                f"Pod {pod} mounts the PVCs {format_names(sorted(shared), most=3)}, and no hook with `after` or"
+                " `readyLine` stops its writes between their snapshots. Add one, such as fsfreeze for each volume"
+            )
+            return SnapshotProblem(WRITES_NOT_HELD, message)
+    return None
 
 
 def _run_next_hook(o: BackupObserved, context: _HookContext, state: SetMemory, token: str) -> SetMemory:
@@ -239,7 +278,7 @@ def _run_next_hook(o: BackupObserved, context: _HookContext, state: SetMemory, t
     is_first_request = state.hooks_done == 0 and not state.waiting_for
     if is_first_request and {each.response for each in replies} == {POD_BUSY}:
         # Another set was faster. This one has frozen nothing, so it can afford the long wait of the check.
-        return _with_pending(_begin_check(o, state), replies)
+        return _with_pending(begin_check(o, state), replies)
     state = _with_silence(state, any(each.is_silent for each in replies), o.now)
     silence = _silence_duration(state, context.clock.now())  # a request that gets no response takes seconds
     pending = [each for each in _pending_replies(o, state, replies) if _may_keep_others_frozen(each, silence)]
@@ -278,8 +317,13 @@ def _advance_freeze(o: BackupObserved, state: SetMemory) -> SetMemory:
     if state.targets and state.hooks_done < len(hooks):
         hook = hooks[state.hooks_done]
         return _with_stage(state, SetStage.FREEZING, o.now + hook.timeout + BUSY_POD_TIMEOUT + RESPONSE_MARGIN)
-    limit = min([o.request.timeouts.snapshot, *(each.max_freeze * THAW_AT_FRACTION for each in hooks)])
-    return _with_stage(state, SetStage.SNAPSHOTTING, o.now + limit)
+    return _with_stage(state, SetStage.SNAPSHOTTING, o.now + snapshot_limit(o.request))
+
+
+def snapshot_limit(request: BackupRequest) -> timedelta:
+    """Return how long the leader waits for the snapshots."""
+    hooks = required(request.set).hooks
+    return min([request.timeouts.snapshot, *(each.max_freeze * THAW_AT_FRACTION for each in hooks)])
 
 
 def _with_stage(state: SetMemory, stage: SetStage, deadline: datetime) -> SetMemory:
@@ -329,7 +373,8 @@ def _with_problems(state: SetMemory, replies: Sequence[_PodReply]) -> SetMemory:
             continue
         problem = each.response.problem or _COMMAND_TIMED_OUT
         new = SnapshotProblem(problem.reason, f"{each.location}: {problem.message}", each.hook.on_error is OnError.FAIL)
-        if (old := state.problem) is not None:
+        old = state.problem
+        if old is not None and old.reason != WRITES_NOT_HELD:  # that one must not hide a failure
             message = old.message if new.message in old.message else f"{old.message}. Also {new.message}"
             new = SnapshotProblem(old.reason, message, old.fatal or new.fatal)
         state = replace(state, problem=new)

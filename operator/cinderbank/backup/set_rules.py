@@ -6,7 +6,7 @@ leader: its `status.set.stage` tells the others what to do.
 | stage of the leader | the leader | the others |
 |---|---|---|
 | none, WaitingForQuota | waits until all have found their volumes, and until quota is reserved for all (`runs/quota.py`) | wait |
-| Freezing | checks that all Pods can take part, then runs `before` of each hook (`freeze_hooks.py`) | record who leads them |
+| Freezing | waits for members in back-off (`set_back_off.py`), checks that all Pods can take part, then runs `before` of each hook (`freeze_hooks.py`) | record who leads them |
 | Snapshotting | takes its snapshot, waits for the others, and records whose snapshots are available (`taken`) | take theirs |
 | Thawing | runs `after` of each hook; each container reports whether it was still frozen | wait |
 | WaitingForRun | waits for the snapshots of the other sets of the policy's run | wait |
@@ -27,8 +27,24 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from cinderbank.backup.freeze_hooks import EndSnapshots, FindPods, Freeze, Thaw, begin_thaw, format_awaited_hook
+from cinderbank.backup.freeze_hooks import (
+    BACK_OFF_POLL_SECONDS,
+    EndSnapshots,
+    FindPods,
+    Freeze,
+    Thaw,
+    begin_thaw,
+    format_awaited_hook,
+    snapshot_limit,
+)
 from cinderbank.backup.quota import backup_quota_state, has_set_reservation
+from cinderbank.backup.set_back_off import (
+    AwaitMember,
+    TakeLead,
+    awaited_in_back_off,
+    format_back_off,
+    with_back_off_timer,
+)
 from cinderbank.backup.set_yield import (
     MAX_FREEZE_DELAY,
     MAX_THAW_DELAY,
@@ -39,6 +55,8 @@ from cinderbank.backup.set_yield import (
     with_wanted_since,
 )
 from cinderbank.backup.sets import (
+    MEMBER_TIMEOUT,
+    WRITES_NOT_HELD,
     YIELDING,
     Hooks,
     OnError,
@@ -60,8 +78,6 @@ from cinderbank.runs.rules import age_seconds, ensure_finalizer
 from cinderbank.runs.state import M, required
 from cinderbank.runs.steps import ReconcileContext, Step, Wait
 
-MEMBER_TIMEOUT = timedelta(minutes=2)
-"""How long a set waits for a member that does not exist, or that cannot begin."""
 LEADER_TIMEOUT = timedelta(minutes=10)
 """How long after the leader's deadline the other members stop waiting for it."""
 TOO_LATE = "SnapshotTooLate"
@@ -89,7 +105,7 @@ def observe_set(o: BackupObserved, context: ReconcileContext) -> BackupObserved:
     o = replace(o, set=facts)
     if state is not None and state.members:  # only the leader lists the members
         facts = replace(facts, is_quota_wanted=context.is_quota_wanted(state.members, o.now))
-        o = with_wanted_since(replace(o, set=facts))
+        o = with_back_off_timer(with_wanted_since(replace(o, set=facts)), state)
     if state is not None and state.stage is SetStage.WAITING_FOR_RUN:
         facts = replace(facts, run_is_snapshotting=context.sets.run_is_snapshotting())
     if (state is None or not state.leader) and not o.is_ending and _gather_members(o) is None:
@@ -126,12 +142,20 @@ def _reserve_set_quota(o: BackupObserved, context: ReconcileContext) -> BackupOb
 
 
 def is_snapshotting(o: BackupObserved) -> bool:
-    """Return True while this member's leader waits for snapshots. A stuck leader gets False, because another failed
-    attempt at its own snapshot would delay the thaw again."""
+    """Return True while this member's leader waits for its snapshot."""
     leader = _find_leader(o)
-    if o.request.root_disk_of or leader is None or (leader.is_stuck and leader.backup_id == o.memory.backup_id):
+    if o.request.root_disk_of or leader is None:
+        return False
+    if leader.is_stuck and leader.backup_id == o.memory.backup_id and not _may_leader_try_again(o):
         return False
     return leader.stage is SetStage.SNAPSHOTTING and o.now <= required(leader.set).deadline
+
+
+def _may_leader_try_again(o: BackupObserved) -> bool:
+    """Return True if a stuck leader may ask Cinder again. A failed attempt keeps it from leading: from the thaw, and
+    from timing the wait for itself."""
+    is_due = o.memory.next_try_at is None or o.memory.next_try_at <= o.now
+    return is_due and bool(awaited_in_back_off(o, required(o.memory.set)))
 
 
 def _find_leader(o: BackupObserved) -> SetMember | None:
@@ -161,9 +185,7 @@ def next_member_step(o: BackupObserved, snapshot_step: Callable[[BackupObserved]
         return _gather_members(o) or _begin_set(o)
     if state.stage is SetStage.DONE:
         problem = required(snapshot_problem(o.request, o.memory))
-        error = o.memory.last_error if problem.reason == TOO_LATE else None
-        cause = "" if error is None else f". The last error was {error.reason}: {error.message}"
-        raise ResourceFailed(problem.message + cause, reason=problem.reason)
+        raise ResourceFailed(problem.message, reason=problem.reason)
     return ensure_finalizer(o) or _follower_step(o, state, snapshot)
 
 
@@ -231,7 +253,7 @@ def _begin_set(o: BackupObserved) -> Step:
     members = [each for each in _leaderless_members(o) if each.backup_id]
     state = SetMemory(SetStage.FREEZING, o.now, required(o.memory.backup_id), tuple(each.backup_id for each in members))
     if shortage is None:
-        return FindPods(state)
+        return TakeLead(state) if awaited_in_back_off(o, state) else FindPods(state)
     is_strict = _needs_consistency(o.request)
     # Giving up cannot be undone, so read the quota at least twice.
     wait_seconds = (limit if is_strict else QUOTA_CACHE_TTL).total_seconds() - age_seconds(o, TOO_SMALL_SINCE)
@@ -286,17 +308,25 @@ def _freezing_step(o: BackupObserved, state: SetMemory) -> Step:
         return QueueAgain()  # the leader was blocked before it froze anything, and others may have taken the quota
     if has_delayed_others(o, MAX_FREEZE_DELAY):
         return Yield()
-    return Freeze.of(state)
+    if in_back_off := awaited_in_back_off(o, state):
+        return AwaitMember.of(in_back_off[0])
+    return Freeze.of(state) if required(o.request.set).hooks else FindPods(state)
 
 
 def _snapshotting_step(
     o: BackupObserved, state: SetMemory, members: Sequence[SetMember], snapshot: Callable[[], Step | None]
 ) -> Step:
     """Take the leader's snapshot, and wait for the others until the deadline. The application may be frozen."""
-    awaited = [each.name for each in members if each.is_active and not (each.has_snapshot or each.is_root_disk)]
-    if awaited and o.now <= state.deadline:
-        step = snapshot() or _set_wait(f"waiting for the snapshot of VolumeBackup {awaited[0]}")
+    awaited = [each.name for each in members if each.needs_snapshot and not each.is_stuck]
+    in_back_off = awaited_in_back_off(o, state)
+    if (awaited or in_back_off) and o.now <= state.deadline:
         seconds = (state.deadline - o.now).total_seconds()
+        if in_back_off:
+            message = format_back_off(in_back_off[0])
+            seconds = min(seconds, BACK_OFF_POLL_SECONDS)
+        else:
+            message = f"waiting for the snapshot of VolumeBackup {awaited[0]}"
+        step = snapshot() or _set_wait(message)
         return replace(step, seconds=min(step.seconds, seconds)) if isinstance(step, Wait) else step
     # Only the snapshots that are available before the thaw count. Root disks are copied later, and are not missed.
     taken = tuple(each.backup_id for each in members if each.has_snapshot)
@@ -320,9 +350,9 @@ def _follower_step(o: BackupObserved, state: SetMemory, snapshot: Callable[[], S
     shared = None if leader is None else leader.set
     if shared is not None and shared.stage is SetStage.DONE:
         taken = tuple(each for each in shared.taken if each == o.memory.backup_id)
-        return MoveOn(
-            replace(state, stage=SetStage.DONE, taken=taken, together=shared.together, problem=shared.problem)
-        )
+        is_leaders_own = shared.problem is not None and shared.problem.reason == TOO_LATE
+        problem = None if is_leaders_own else shared.problem
+        return MoveOn(replace(state, stage=SetStage.DONE, taken=taken, together=shared.together, problem=problem))
     if leader is None or shared is None or leader.is_finished or o.now > shared.deadline + LEADER_TIMEOUT:
         problem = SnapshotProblem(
             "SetInterrupted",
@@ -364,7 +394,13 @@ class MoveOn(Step):
 
     def perform(self, o: BackupObserved, context: SetContext, memory: BackupMemory) -> BackupMemory:
         memory = replace(memory, set=self.state)
+        if self.state.stage is SetStage.FOLLOWING:
+            # Its leader has just passed the checks of quota and bank at which this member may have failed.
+            memory = replace(memory, failures=0, next_try_at=None)
         if self.state.stage is SetStage.DONE and (problem := snapshot_problem(o.request, memory)):
+            if problem.reason == TOO_LATE and self.state.problem is None:
+                # Record the cause now, because the errors of later steps replace the last one.
+                memory = replace(memory, set=replace(self.state, problem=problem))
             context.records.event(problem.reason, problem.message, warning=True)
         return memory
 
@@ -388,7 +424,9 @@ def set_conditions(request: BackupRequest, memory: BackupMemory) -> tuple[Condit
         consistent = Condition("", "True", "HooksHeld", "the snapshot was taken between `before` and `after`")
         together = Condition("", "False", "SetIncomplete", "another member of the set was missing, failed or too late")
         if problem is not None:
-            together = consistent = Condition("", "False", problem.reason, problem.message)
+            consistent = Condition("", "False", problem.reason, problem.message)
+            if problem.reason != WRITES_NOT_HELD:
+                together = consistent
         if state.together:
             together = Condition(
                 "", "True", "TakenTogether", "all snapshots were taken before any data was transferred"
@@ -411,7 +449,22 @@ def snapshot_problem(request: BackupRequest, memory: BackupMemory) -> SnapshotPr
     if memory.backup_id in state.taken:
         return state.problem
     # This snapshot was not in time. A problem of the set explains that best, unless it would hide that this is fatal.
-    if state.problem is not None and (state.problem.fatal or not _needs_consistency(request)):
+    has_cause = state.problem is not None and state.problem.reason != WRITES_NOT_HELD
+    if has_cause and (required(state.problem).fatal or not _needs_consistency(request)):
         return state.problem
-    message = "the snapshot was not available within spec.timeouts.snapshot, or within 80 % of a hook's maxFreeze"
-    return SnapshotProblem(TOO_LATE, message, _needs_consistency(request))
+    return SnapshotProblem(TOO_LATE, _explain_late_snapshot(request, memory), _needs_consistency(request))
+
+
+def _explain_late_snapshot(request: BackupRequest, memory: BackupMemory) -> str:
+    error = memory.last_error
+    # A retry that is due no longer counts as a failure, and neither does one that has never reached Cinder.
+    snapshot = intents.find(memory, intents.SNAPSHOT)
+    was_accepted = snapshot is not None and bool(snapshot.resource_id)
+    if intents.find(memory, intents.BUSY):
+        return "the set went on without this snapshot, because Cinder takes none while the volume is busy"
+    if error is not None and (memory.failures or not was_accepted):
+        return f"the set went on while this backup waited to retry after the error {error.reason}: {error.message}"
+    limit = snapshot_limit(request)
+    setting = "spec.timeouts.snapshot" if limit == request.timeouts.snapshot else "80 % of a hook's maxFreeze"
+    last_error = "" if error is None else f". The last error was {error.reason}: {error.message}"
+    return f"the snapshot was not available within {setting} ({limit}){last_error}"

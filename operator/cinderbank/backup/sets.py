@@ -19,6 +19,8 @@ MAX_SET_MEMBERS = 64
 """Each member needs three requests or more to Cinder while the application is frozen."""
 MAX_HOOKS = 8
 MAX_PODS_PER_HOOK = 16
+MEMBER_TIMEOUT = timedelta(minutes=2)
+"""How long a set waits for a member that does not exist, that cannot begin, or that is in back-off."""
 
 SET_TAG = lineage.SET_TAG
 TOGETHER_TAG = lineage.TOGETHER_TAG
@@ -28,6 +30,8 @@ YIELDING = "quota-yield"
 """An intent of a leader that thaws in order to queue again; see set_yield.py."""
 REQUEUED = "quota-requeue"
 """An intent whose `tries` counts how often this member has stopped leading, in order to queue again."""
+WRITES_NOT_HELD = "WritesNotHeld"
+"""The reason of a set whose hooks succeed, but let a Pod write between the snapshots of its volumes."""
 
 
 class OnError(StrEnum):
@@ -47,6 +51,11 @@ class FreezeHook:
     timeout: timedelta
     max_freeze: timedelta
     on_error: OnError
+
+    @property
+    def holds_writes(self) -> bool:
+        """False for a hook that has ended before the snapshots, such as a checkpoint."""
+        return bool(self.after or self.ready_line)
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,6 +142,12 @@ class SetMember:
     needs_volume: bool = True
     """False if its transport reads the snapshot without a temporary volume."""
     is_root_disk: bool = field(default=False, kw_only=True)
+    pvc: str = field(default="", kw_only=True)
+    """The name of its PVC, if that is in the set's namespace."""
+
+    @property
+    def needs_snapshot(self) -> bool:
+        return not (self.has_snapshot or self.is_ending or self.is_root_disk)
 
     @property
     def is_active(self) -> bool:
@@ -203,6 +218,9 @@ class Hooks(Protocol):
 
     def pending_pod(self, hook: FreezeHook) -> str:
         """Return the name of a matching Pod in which nothing runs yet, or an empty string. Raise like `targets`."""
+
+    def mounts(self) -> Mapping[str, frozenset[str]]:
+        """Return the names of the PVCs of each Pod in the namespace that may write. Raise like `targets`."""
 
     def check(self, token: str, hook: FreezeHook, targets: Sequence[HookContainer]) -> Sequence[HookState]:
         """Check whether `freeze` could begin, but run no hook. A temporary obstacle leaves `is_over` false."""

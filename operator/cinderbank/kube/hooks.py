@@ -8,7 +8,7 @@ and stays in the container.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from functools import cache
@@ -21,6 +21,7 @@ from cinderbank.errors import CinderbankError, Forbidden, InvalidSpec, SourceGon
 from cinderbank.kube.client import KubeApi
 from cinderbank.kube.objects import Raw
 from cinderbank.kube.paths import namespace_path
+from cinderbank.kube.pvc.mounts import list_mounts
 
 ANNOTATION = "cinderbank.io/hook-containers"
 FOLDER = "/dev/shm"  # noqa: S108
@@ -75,6 +76,12 @@ class PodHooks:
         return [
             HookContainer(hook.name, pod["metadata"]["name"], _allowed_container(pod, hook.container)) for pod in pods
         ]
+
+    def mounts(self) -> Mapping[str, frozenset[str]]:
+        try:
+            return list_mounts(self.api, self.namespace)
+        except Forbidden as error:
+            raise Forbidden(NO_PERMISSION.format(self.namespace), reason="HookNotAllowed") from error
 
     def _list_pods(self, hook: FreezeHook) -> tuple[list[Raw], str]:
         """Return the hook's Pods that may be writing, and the name of one that has not started (or "")."""

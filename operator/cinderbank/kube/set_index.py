@@ -169,4 +169,5 @@ def _parse_member(raw: Raw) -> SetMember:
         volume_type=(status.get("source") or {}).get("volumeType", ""),
         needs_volume=not traits_of(status.get("transport")).opens_storage,
         is_root_disk="rootDiskOf" in (raw["spec"].get("source") or ()),
+        pvc=(status.get("persistentVolumeClaim") or {}).get("name", ""),
     )

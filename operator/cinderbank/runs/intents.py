@@ -63,7 +63,9 @@ DEVICE = "device"
 MOVE = "volume-transfer"
 WRITTEN = "written"
 """Not an effect: `resource_id` is the volume that a Job has written completely; `seen` once it is not attached."""
-_OUTSIDE_CLOUD = (BUSY, SESSION, DISCARD, PIN, UNPIN)
+MEMBER_BACK_OFF = "member-back-off"
+"""Not an effect: since when the leader of a set has seen a member in back-off."""
+_OUTSIDE_CLOUD = (BUSY, MEMBER_BACK_OFF, SESSION, DISCARD, PIN, UNPIN)
 
 
 def find(memory: Memory, step: str) -> StepIntent | None:
