@@ -1,15 +1,18 @@
-"""Restores and retention decide as version 0.5.0 did, on generated histories."""
+"""Restores and retention decide as version 0.5.0 did, on generated histories. Only the rules for keeping have grown."""
 
 import json
 import os
 import subprocess
 import sys
+from contextlib import contextmanager
 from itertools import chain
 
 import pytest
 
 from cinderbank.bank.catalog.membership import membership_of
-from tests.golden.make_run_decisions import at_last_site, decisions, prune, read_histories
+from cinderbank.policy import consistency_groups
+from cinderbank.policy.consistency_groups import GroupKind
+from tests.golden.make_run_decisions import at_last_site, decisions, policy_verdicts, prune, read_histories
 from tests.golden.run_histories import History
 from tests.stage.releases import ROOT, unpack
 from tests.sweeps import sample_and_all
@@ -21,12 +24,35 @@ def compare(lines):
     assert lines
     for seed, line in enumerate(lines):
         history = History(seed)
-        today = decisions(history)
-        released = json.loads(line)
-        released_reasons = released.pop("prune")
-        if today.pop("prune") != released_reasons:
-            assert_that_prune_only_keeps_more(history, released_reasons.split(), seed)
-        assert today == released, f"seed {seed}"
+        kept = kept_backups(history)
+        with without_the_rule_for_runs_taken_together():
+            assert kept >= kept_backups(history), f"seed {seed}"
+            compare_history(history, json.loads(line), seed)
+
+
+@contextmanager
+def without_the_rule_for_runs_taken_together():
+    """The release has recorded only hashes, which cannot show that this later rule merely adds to what is kept."""
+    applicable = consistency_groups._applicable_kinds
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(consistency_groups, "_applicable_kinds", lambda it: applicable(it) - {GroupKind.TOGETHER})
+        yield
+
+
+def kept_backups(history):
+    kept = {backup_id for backup_id, reason in prune(history).items() if reason != "NoRuleKeepsIt"}
+    for policy in ("nightly", "extra"):
+        children = [each.child for each in history.backups if each.policy == policy]
+        kept.update(each.child.name for each in policy_verdicts(history, children) if not each.is_due_for_deletion)
+    return kept
+
+
+def compare_history(history, released, seed):
+    today = decisions(history)
+    released_reasons = released.pop("prune")
+    if today.pop("prune") != released_reasons:
+        assert_that_prune_only_keeps_more(history, released_reasons.split(), seed)
+    assert today == released, f"seed {seed}"
 
 
 def assert_that_prune_only_keeps_more(history, released_reasons, seed):
