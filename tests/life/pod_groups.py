@@ -5,12 +5,13 @@ from cinderbank.errors import Forbidden
 from cinderbank.facts import JobFailed
 from cinderbank.kube.hooks import ANNOTATION
 from cinderbank.kube.paths import pvc_path
-from cinderbank.lineage import CONSISTENT_TAG, POD_GROUP_TAG
+from cinderbank.lineage import CONSISTENT_TAG, CSI_PVC_NAME, CSI_PVC_NAMESPACE, POD_GROUP_TAG
 from cinderbank.ports.jobs import BackupTransfer
 from tests.life.clock import HOUR, MINUTE
 from tests.life.control_plane import PODS
 from tests.life.forks import in_fork
-from tests.life.shared_cluster import SharedCluster
+from tests.life.isolation_cases import OWN_BANK, OWN_CLOUD
+from tests.life.shared_cluster import SECRETS, SharedCluster
 
 PARENT, POLICY, BACKUP = "ClusterBackupBank", "VolumeBackupPolicy", "VolumeBackup"
 PVCS = ("data", "wal", "files")
@@ -214,6 +215,21 @@ def without_permission_the_pvcs_are_backed_up_ungrouped(site):
     assert _grouped(site) == [] and _reasons(site, "Banked") == dict.fromkeys(PVCS, "Committed")
     events = site.operator._context.events._queue.queue  # no thread writes them in a simulation
     assert "PodsNotListed" in {each["reason"] for each in events}
+
+
+def a_policy_for_the_whole_project_finds_the_pods_of_other_namespaces(site):
+    for name in PVCS:  # as the driver does with --extra-create-metadata
+        site.volume("team", name).metadata |= {CSI_PVC_NAMESPACE: "team", CSI_PVC_NAME: name}
+    site.add_namespace("ops")
+    site.add_secret("ops", "own", dict.fromkeys((*SECRETS["bank"], "clouds.yaml"), b"of-the-project"))
+    site.create("BackupBank", "ops", "own", OWN_BANK | {"s3": OWN_BANK["s3"] | {"bucket": "own"}})
+    site.run(10)
+    spec = {"schedule": "@yearly", "selector": {"volumeNames": ["*"]}, "trigger": "1"}
+    site.create(POLICY, "ops", "all", spec | {"template": {"spec": OWN_CLOUD | {"bankRef": {"name": "own"}}}})
+    site.run(MINUTE)
+    backups = [each for each in site.all(BACKUP) if each["metadata"]["namespace"] == "ops"]
+    grouped = {each["spec"]["source"]["volumeID"] for each in backups if POD_GROUP_TAG in _annotations(each)}
+    assert len(backups) == 3 and grouped == {site.volume("team", each).id for each in ("data", "wal")}
 
 
 def the_default_policy_continues_the_group_of_a_late_team(site):

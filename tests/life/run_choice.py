@@ -11,6 +11,7 @@ from cinderbank.kube.paths import object_path, persistent_volume_path
 from cinderbank.ports.jobs import BackupTransfer
 from tests.life.claim_commands import Shop
 from tests.life.clock import MINUTE
+from tests.life.control_plane import PODS
 from tests.life.forks import in_fork
 from tests.life.messages import mentions
 from tests.life.other_site import OtherSite
@@ -132,6 +133,19 @@ def a_rollback_finds_a_run_behind_many_incomplete_ones(shop):
     shop.site.clock.advance(48 * 60 * MINUTE)
     _back_up(shop, "third", "wal", runs=5)
     assert _plan(shop, "-l app=db --replace")[0] == {"data-db-0": "second", "wal": "second"}
+
+
+def a_standby_advances_the_pvcs_of_a_pod_together(shop):
+    _configure(shop, "db", template={"spec": {"hooks": None}})
+    volumes = [{"persistentVolumeClaim": {"claimName": each.name}} for each in shop.disks]
+    shop.kube.create(PODS, {"metadata": {"name": "both"}, "spec": {"volumes": volumes}})
+    _back_up(shop, "third")
+    _back_up(shop, "fourth", "wal")
+    site = RecoverySite(shop.team, "Ceph")
+    _run(site, "standby --all-pvcs --wait")
+    site.lose_the_bank()
+    _run(site, f"{RUNBOOK} --standby=as-is")
+    assert site.start_application() == ["data-db-0 third", "wal third"]
 
 
 def a_manual_set_records_its_size(shop):

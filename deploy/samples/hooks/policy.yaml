@@ -14,7 +14,7 @@ spec:
       bankRef: {name: main}
       hooks:
       # PostgreSQL recovers from a snapshot of one volume, and a checkpoint shortens the recovery. It does not stop
-      # writes: if data and WAL are on several volumes, freeze all of them with the hook fsfreeze as well.
+      # writes: if data and WAL are on several volumes, they are Consistent only with the hook fsfreeze for each.
       - name: postgresql
         podSelector: {matchLabels: {database: postgresql}}
         before: psql -U "${POSTGRES_USER:-postgres}" -d postgres -c CHECKPOINT

@@ -155,8 +155,8 @@ def with_floor_groups(units: Sequence[Sequence[VolumeId]], floor: Floor) -> list
     selected = set[VolumeId]().union(*units)
     grouped = set[VolumeId]().union(*floor.groups.values())
     groups = [sorted(selected.intersection(members)) for members in floor.groups.values()]
-    others = [unit for unit in units if grouped.isdisjoint(unit)]
-    return [*others, *filter(None, groups)]
+    others = [[each for each in unit if each not in grouped] for unit in units]
+    return [each for each in (*others, *groups) if each]
 
 
 def stand_in_tags(floor: Floor, volume_id: VolumeId) -> dict[str, str]:

@@ -100,7 +100,7 @@ def consistent_condition(children: Iterable[Child], selected: Collection[VolumeI
     ended = newest_good_backups(each for each in backups if each.run_at not in running)
     newest = [each for each in ended.values() if each.has_hooks]
     if failed := [each for each in newest if not each.is_consistent]:
-        message = f"the hooks failed for {_format_backups(failed)}; their Consistent condition explains why"
+        message = f"the hooks did not hold for {_format_backups(failed)}; their Consistent condition explains why"
         return Condition("Consistent", "False", "HooksFailed", message)
     if len({(each.run_at, each.set_name) for each in newest}) > 1 or any(each.is_apart for each in newest):
         message = (

@@ -13,6 +13,7 @@ from cinderbank.facts import VolumeId
 from cinderbank.kube.inventory import ProjectKey
 from cinderbank.policy.floor import DefaultPolicy, TeamPolicy, decide_floor
 from cinderbank.policy.objective import ClusterCloud, Objective
+from cinderbank.policy.pod_groups import last_pod_groups
 from cinderbank.policy.volume_selection import Child, Floor, Selection
 
 
@@ -34,12 +35,15 @@ def read_floor(
     policies = []
     for policy, selection in working:
         volume_ids = [each.id for each in selection.volumes]
+        pod_groups = last_pod_groups(inventory.children(namespace, policy.key.name))
         policies.append(
             TeamPolicy(
                 name=policy.key.name,
                 created_at=AnyKind(policy.raw).metadata.creation_timestamp or default.now,
                 volumes=selection.volumes,
-                groups=group_dependent_volumes(volume_ids, selection.servers, has_hooks=policy.spec.is_one_unit),
+                groups=group_dependent_volumes(
+                    volume_ids, selection.servers, has_hooks=policy.spec.is_one_unit, pod_groups=pod_groups
+                ),
                 backups=[*filter(counts, inventory.children(namespace, policy.key.name))],
                 uses_cluster_cloud=_uses_cloud(context, policy.project, cloud),
                 is_one_group=policy.spec.is_one_unit,
