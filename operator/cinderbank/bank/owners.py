@@ -129,6 +129,7 @@ def _read_owner(bank: StoredBank, store: ObjectStore, key: CommitKey) -> BackupP
     # A backup records the labels of a PVC only if the PVC is in the backup's own namespace.
     if not name and any(each.startswith(lineage.PVC_METADATA_TAG) for each in tags):
         namespace = tags.get(lineage.PVC_NAMESPACE_TAG, "")
+    run_time = tags.get(lineage.RUN_TAG, "").partition("-")[0]
 
     def shorten(text: str) -> str:
         return sys.intern(text[:320])
@@ -145,6 +146,7 @@ def _read_owner(bank: StoredBank, store: ObjectStore, key: CommitKey) -> BackupP
         run=shorten(tags.get(lineage.RUN_TAG, "")),
         volume_name=shorten(description.volume_name),
         claim=shorten("/".join(lineage.source_pvc(tags, description.volume_metadata) or ())),
+        is_unscheduled=bool(run_time) and lineage.is_unscheduled_run(tags, run_time),
     )
 
 

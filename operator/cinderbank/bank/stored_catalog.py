@@ -12,7 +12,7 @@ from cinderbank.bank.catalog import listing, volume_listing
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.store.interface import ObjectStore
 from cinderbank.errors import CinderbankError
-from cinderbank.facts import BackupId, PointKey, VolumeId
+from cinderbank.facts import PointKey, VolumeId
 from cinderbank.ports.bank import CatalogFilter, NewestBackups, ReadableBackup, UnreadableBackup
 
 LIST_SECONDS = 30.0
@@ -20,7 +20,7 @@ LIST_SECONDS = 30.0
 MAX_TRIES_PER_VOLUME = 3
 """How far a catalog goes back in the backups of a volume to find one that can be read."""
 
-_RankedKey = tuple[bool, BackupId, PointKey]
+_RankedKey = tuple[bool, listing.StartRank, PointKey]
 """Greater is newer. It begins with False for an id in the future, so that a forged id displaces no other backup."""
 
 
@@ -43,14 +43,15 @@ class StoredCatalog:
         by_volume: dict[tuple[str, VolumeId], list[_RankedKey]] = {}
         count, future = 0, listing.first_id(now + listing.MAX_ID_CLOCK_SKEW)
         for site in sorted(choice.sites) or state.list_sites(self._timed_store):
-            for key in volume_listing.list_site_keys(self._timed_store, site, now, choice.since):
+            for key, committed_at in volume_listing.list_dated_site_keys(self._timed_store, site, now, choice.since):
                 if choice.volume_ids and key.volume_id not in choice.volume_ids:
                     continue
                 if key in passed:
                     skipped.add(key)
                     continue
                 count += 1
-                entry, volume = (key.backup_id < future, key.backup_id, key), (site, key.volume_id)
+                rank = listing.start_rank(key.backup_id, committed_at, now)
+                entry, volume = (key.backup_id < future, rank, key), (site, key.volume_id)
                 if volume in by_volume or len(by_volume) < volume_listing.MAX_SITE_VOLUMES:
                     by_volume[volume] = sorted([entry, *by_volume.get(volume, ())], reverse=True)[:MAX_TRIES_PER_VOLUME]
                 heapq.heappush(heap, entry)

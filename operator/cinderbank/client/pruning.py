@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 
 from cinderbank import lineage
 from cinderbank.backup.sets import CONSISTENT_TAG, TOGETHER_TAG
-from cinderbank.bank.catalog.listing import MAX_ID_CLOCK_SKEW, begun_at
+from cinderbank.bank.catalog.listing import MAX_ID_CLOCK_SKEW, MAX_LEAD_OVER_COMMIT, begun_at
 from cinderbank.bank.catalog.membership import Membership, RecordedServer, read_membership, run_id_of
 from cinderbank.bank.store.consistency import SETTLING_TIME
 from cinderbank.client.catalog.from_bank import BackupRow
@@ -160,7 +160,8 @@ def _other_disks_of_kept_backups(rules: RetentionRules, children: Sequence[Child
 def default_delete_limit(backups: Sequence[BackupRow], last_deleted_at: datetime | None) -> int:
     """Return how many backups one call may delete: enough to keep up with any schedule, but not a whole history after
     a typing error in the rules. Backups count as new since the site's last deletion, but for 1 to 8 days before the newest."""
-    times = [begun_at(each.point.key.backup_id) for each in backups]
+    # The snapshot's time is the earlier one only if the ID has a false date.
+    times = [min(begun_at(each.point.key.backup_id), each.point.at + MAX_LEAD_OVER_COMMIT) for each in backups]
     if not times:
         return MIN_DELETES_PER_RUN
     newest = max(times)

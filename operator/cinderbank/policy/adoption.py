@@ -85,9 +85,15 @@ def find_orphaned_backups(owner: PolicyIdentity, site: str, found: Iterable[Back
             unproven += not backup.is_tagged and backup.name in ("", owner.backup_name) and volume_id in owner.volumes
         elif backup.namespace or owner.has_volume_of(backup):
             fields = backup.name, backup.backup_id, volume_id, run_at, ChildState.GOOD, max(run_at, backup.snapshot_at)
-            ours.append(
-                Child(*fields, stored=(site, backup.backup_id), attempt=_parse_attempt(backup.run), is_adopted=True)
+            orphan = Child(
+                *fields,
+                stored=(site, backup.backup_id),
+                attempt=_parse_attempt(backup.run),
+                is_adopted=True,
+                is_unscheduled=backup.is_unscheduled,
+                snapshot_at=backup.snapshot_at,
             )
+            ours.append(orphan)
         else:
             is_theirs = volume_id in owner.contested or owner.is_next_door(backup)
             unproven += volume_id in owner.volumes or not is_theirs

@@ -96,6 +96,8 @@ class BackupProvenance:
     volume_name: str = ""
     claim: str = ""
     """NAMESPACE/NAME of the backed-up PVC."""
+    is_unscheduled: bool = False
+    """True if its tags show a policy's run outside the schedule."""
 
 
 class Bank(Protocol):

@@ -2,6 +2,7 @@
 
 A backup has a commit record and no tombstone. The store lists both by ID, which is the order of time, so joining the
 lists takes one page of each in memory. Only the newest N need memory for N entries: S3 lists from the oldest on.
+An ID that was drawn while a clock was ahead is out of that order; `start_rank` puts it back.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import heapq
 from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from itertools import groupby, islice
@@ -26,7 +27,10 @@ from cinderbank.facts import BackupCount, BackupId, VolumeId
 
 MAX_ID_CLOCK_SKEW = timedelta(days=1)
 """The time in an ID that is further in the future is not trusted: the clocks of sites differ by less."""
-_BY_START_TIME = attrgetter("backup_id")
+MAX_LEAD_OVER_COMMIT = timedelta(minutes=15)
+"""A backup begins before it is committed, and S3 refuses a client whose clock differs by more than this."""
+_BY_ID = attrgetter("backup_id")
+_TO_BASE_32 = str.maketrans(layout.CROCKFORD, "0123456789abcdefghijklmnopqrstuv")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _LAST_MILLISECOND = int((datetime.max.replace(tzinfo=UTC) - _EPOCH).total_seconds() * 1000) - 1
 
@@ -53,13 +57,13 @@ class CatalogEntry:
     stored_bytes: int | None = None
     problem: str | None = None
     locked_until: datetime | None = None
+    committed_at: datetime | None = field(default=None, kw_only=True, compare=False)
+    """When the store received the commit record. Only `list_newest_first` sets it."""
 
 
 def begun_at(backup_id: str) -> datetime:
     """Return the time when this id was created, in milliseconds: it is in the first ten characters of a ULID."""
-    milliseconds = 0
-    for digit in backup_id[:10]:
-        milliseconds = milliseconds * 32 + layout.CROCKFORD.index(digit)
+    milliseconds = int(backup_id[:10].translate(_TO_BASE_32) or "0", 32)
     # A ULID can encode times up to the year 10889, Python up to 9999.
     return _EPOCH + timedelta(milliseconds=min(milliseconds, _LAST_MILLISECOND))
 
@@ -69,12 +73,35 @@ def first_id(moment: datetime) -> str:
     return layout.ulid(max(0, int((moment - _EPOCH) / timedelta(milliseconds=1))) << 80)
 
 
+def corrected_start(backup_id: str, committed_at: datetime | None) -> datetime | None:
+    """Return the time that counts instead of `begun_at`, if the store's clock proves that the writer's was ahead.
+    `committed_at` is when the store received the commit record."""
+    if committed_at is not None and begun_at(backup_id) - committed_at > MAX_LEAD_OVER_COMMIT:
+        return committed_at
+    return None
+
+
+StartRank = tuple[bool, datetime, str]
+
+
+def start_rank(backup_id: str, committed_at: datetime | None, now: datetime | None) -> StartRank:
+    """Return the key that sorts backups by their start, the oldest first. A start that is in the future by the store's
+    clock too counts as the oldest, so that it displaces no other backup."""
+    # Without a tolerance, so that the order stays intact if it is the store's clock that is behind.
+    started_at = begun_at(backup_id) if committed_at is None else min(begun_at(backup_id), committed_at)
+    is_plausible = now is None or started_at - now < MAX_ID_CLOCK_SKEW
+    return is_plausible, started_at, backup_id
+
+
 def list_backup_keys(store: ObjectStore, wanted: BackupFilter = BackupFilter()) -> Iterator[CommitKey]:
     """Yield the keys of commit records without a tombstone, oldest first over all sites. Sends LISTs only. Void records
     are included, because only the body shows the state (`read_entry`)."""
-    sites = [wanted.site] if wanted.site is not None else list(state.list_sites(store))
-    streams = (map(itemgetter(0), list_dated_keys(store, site, wanted)) for site in sites)
-    return heapq.merge(*streams, key=_BY_START_TIME)
+    streams = (map(itemgetter(0), list_dated_keys(store, site, wanted)) for site in _sites(store, wanted))
+    return heapq.merge(*streams, key=_BY_ID)
+
+
+def _sites(store: ObjectStore, wanted: BackupFilter) -> list[str]:
+    return [wanted.site] if wanted.site is not None else list(state.list_sites(store))
 
 
 def list_dated_keys(store: ObjectStore, site: str, wanted: BackupFilter) -> Iterator[tuple[CommitKey, datetime | None]]:
@@ -145,13 +172,28 @@ def list_oldest_first(store: ObjectStore, wanted: BackupFilter = BackupFilter())
 
 
 def list_newest_first(
-    store: ObjectStore, limit: int, wanted: BackupFilter = BackupFilter()
+    store: ObjectStore, limit: int, wanted: BackupFilter = BackupFilter(), now: datetime | None = None
 ) -> tuple[list[CatalogEntry], bool]:
     """Return the newest `limit` backups, and whether there may be more. Lists all keys, but reads only `limit`."""
-    keys = list_backup_keys(store, wanted)
-    newest = heapq.nlargest(limit + 1, keys, key=_BY_START_TIME)
-    found = [each for key in newest[:limit] if (each := read_entry(store, key)) is not None]
+    dated = _list_by_corrected_start(store, wanted)
+    newest = heapq.nlargest(limit + 1, dated, key=lambda each: start_rank(each[0].backup_id, each[1], now))
+    found = []
+    for key, committed_at in newest[:limit]:
+        if (entry := read_entry(store, key)) is not None:
+            begun = corrected_start(key.backup_id, committed_at) or entry.begun
+            found.append(replace(entry, begun=begun, committed_at=committed_at))
     return found, len(newest) > limit
+
+
+def _list_by_corrected_start(store: ObjectStore, wanted: BackupFilter) -> Iterator[tuple[CommitKey, datetime | None]]:
+    """Like `list_dated_keys`, for all wanted sites. A false date puts no backup into the period, and takes none out."""
+    for site in _sites(store, wanted):
+        for key, committed_at in list_dated_keys(store, site, replace(wanted, until=None)):
+            corrected = corrected_start(key.backup_id, committed_at)
+            if corrected and wanted.since and corrected < wanted.since:
+                continue
+            if wanted.until is None or (corrected or begun_at(key.backup_id)) < wanted.until:
+                yield key, committed_at
 
 
 MAX_COUNTED_BACKUPS = 100_000
@@ -178,14 +220,19 @@ class BankCounts:
 
 
 def count_backups(
-    store: ObjectStore, site: str, sizes: BackupSizeCache, keys: Keyring | None = None, seals: ObjectStore | None = None
+    store: ObjectStore,
+    site: str,
+    sizes: BackupSizeCache,
+    keys: Keyring | None = None,
+    seals: ObjectStore | None = None,
+    now: datetime | None = None,
 ) -> BankCounts:
     """Count the backups of all sites and of our `site`. Raises what the store raises. Commit records never change, so
     `sizes` caches them between calls. They are read through the store `seals`, if given: a `TimedStore` limits the
     time, and the next call continues there."""
-    listed, is_complete = _list_keys_to_count(store)
+    listed, is_complete = _list_keys_to_count(store, now)
     sizes.known = {key: sizes.known[key] for key in listed if key in sizes.known}
-    unknown = sorted((key for key in listed if key not in sizes.known), key=_BY_START_TIME, reverse=True)
+    unknown = [key for key in listed if key not in sizes.known]
     batch = unknown[:MAX_READS_PER_COUNT]
     calls = (partial(read_entry, seals or store, key) for key in batch)
     with closing(run_parallel(calls, READERS)) as reading, suppress(OutOfTime):
@@ -194,7 +241,7 @@ def count_backups(
             sizes.known[key] = None if found is None else found.stored_bytes or 0
     backups = [key for key in listed if sizes.known.get(key, 0) is not None]
     ours = [key for key in backups if key.site == site]
-    newest = {max(each, key=_BY_START_TIME) for each in (backups, ours) if each and is_complete}
+    newest = {each[0] for each in (backups, ours) if each and is_complete}
     sizes.snapshots = {key: sizes.snapshots[key] for key in newest if key in sizes.snapshots}
     for key in newest - sizes.snapshots.keys():
         with suppress(Permanent):  # retried next time: a key or a permission may be added later
@@ -203,7 +250,8 @@ def count_backups(
 
 
 def _sum_backups(backups: list[CommitKey], sizes: BackupSizeCache, is_complete: bool) -> BackupCount:
-    newest = max(backups, key=_BY_START_TIME, default=None) if is_complete else None
+    """`backups` must be sorted newest first."""
+    newest = backups[0] if backups and is_complete else None
     all_known = is_complete and all(key in sizes.known for key in backups)
     return BackupCount(
         backups=len(backups),
@@ -213,19 +261,20 @@ def _sum_backups(backups: list[CommitKey], sizes: BackupSizeCache, is_complete: 
     )
 
 
-def _list_keys_to_count(store: ObjectStore) -> tuple[list[CommitKey], bool]:
-    """Return the keys of commit records without a tombstone, and False if `MAX_COUNTED_BACKUPS` cut the list short."""
-    listed: list[CommitKey] = []
+def _list_keys_to_count(store: ObjectStore, now: datetime | None) -> tuple[list[CommitKey], bool]:
+    """Return the keys of commit records without a tombstone, newest first, and False if `MAX_COUNTED_BACKUPS` cut the
+    list short."""
+    ranks: dict[CommitKey, StartRank] = {}
     scanned = 0
     for site in state.list_sites(store):
         tombstones = TombstoneCursor(store, site)
-        for key, _ in islice(list_commit_records(store, site), MAX_COUNTED_BACKUPS - scanned):
+        for key, committed_at in islice(list_commit_records(store, site), MAX_COUNTED_BACKUPS - scanned):
             scanned += 1
             if key is not None and not tombstones.has(key.backup_id):
-                listed.append(key)
+                ranks[key] = start_rank(key.backup_id, committed_at, now)
         if scanned >= MAX_COUNTED_BACKUPS:
             break
-    return listed, scanned < MAX_COUNTED_BACKUPS
+    return sorted(ranks, key=ranks.__getitem__, reverse=True), scanned < MAX_COUNTED_BACKUPS
 
 
 def _read_snapshot_time(store: ObjectStore, key: CommitKey, keys: Keyring | None) -> datetime | None:

@@ -213,16 +213,30 @@ class BackupSearch:
         for site, backup_id, damaged_id in damage_reports.damaged_keys(self.store, self.here):
             if site in self._sites and (site in self._kept or backup_id in self._sites[site].shelf(damaged_id).ids):
                 self._damaged.add((site, backup_id))
-        self._volumes = {key: own for key, own in listed.items() if own.ids[0] and own.ids[0] < self._end_id}
+        self._volumes = {key: own for key, own in listed.items() if own.ids[0] and self._has_any_in_time(own)}
+
+    def _has_any_in_time(self, stored: VolumeListing) -> bool:
+        return any(self._is_in_time(stored, each) for each in (stored.ids[0], *stored.misdated))
+
+    def _is_in_time(self, stored: VolumeListing, backup_id: BackupId) -> bool:
+        """Return True if a backup was begun early enough for asOf. An ID from the future cannot tell that."""
+        return (stored.order_id(backup_id) if backup_id >= self._future_id else backup_id) < self._end_id
 
     def _positions(self, stored: VolumeListing) -> Iterator[int]:
         """Return the positions of the backups up to asOf, the last begun first. IDs from the future come last."""
+        if stored.misdated:
+            order = [stored.order_id(each) for each in stored.ids]
+            places = [place for place, each in enumerate(stored.ids) if self._is_in_time(stored, each)]
+            return iter(sorted(places, key=lambda it: (order[it] < self._future_id, order[it]), reverse=True))
         end = stored.ids.before(self._end_id)
         present = end if stored.ids[end - 1] < self._future_id else stored.ids.before(self._future_id)
         return chain(reversed(range(present)), reversed(range(present, end)))
 
     def _read_oldest(self, volume: VolumeKey) -> Point | None:
         own = self._volumes[volume]
+        if own.misdated:
+            *_, oldest = self._positions(own)
+            return self._load_point(own.key(oldest))
         end = own.ids.before(self._end_id)
         return self._load_point(own.key(own.ids.before(self._future_id) if own.ids[end - 1] >= self._future_id else 0))
 
@@ -370,10 +384,12 @@ class BackupSearch:
     ) -> Iterator[CommitKey]:
         """Yield the unread backups that were begun after `chosen`, and with `by_commit` those committed after its
         snapshot: a snapshot precedes its commit record, however long the backup has waited."""
-        newer = 0 if chosen is None else stored.ids.before(chosen.key.backup_id + "~")
+        chosen_id = "" if chosen is None else self._volumes[chosen.volume].order_id(chosen.key.backup_id)
+        newer = stored.ids.before(chosen_id + "~") if chosen_id else 0
         for index in self._positions(stored):
             is_late = by_commit and chosen and (stored_at := stored.sealed_at(index)) and stored_at > chosen.at
-            if (index >= newer or is_late) and (key := stored.key(index)) not in self._read:
+            is_newer = stored.order_id(stored.ids[index]) > chosen_id if stored.misdated else index >= newer
+            if (is_newer or is_late) and (key := stored.key(index)) not in self._read:
                 yield key
 
     def _decide(self) -> SelectorDecision:
@@ -418,8 +434,13 @@ class BackupSearch:
     def _with_faults(self, point: Point) -> Point:
         site, backup_id, _ = point.key
         fault = selector.DAMAGED if (site, backup_id) in self._damaged else ""
-        is_future = backup_id >= self._future_id or point.at >= self.now + listing.MAX_ID_CLOCK_SKEW
-        return replace(point, fault=fault, is_future=is_future) if fault or is_future else point
+        stored = self._volumes[point.volume]
+        # A false date in the ID does no harm once the store's clock has corrected it: snapshots have the cloud's time.
+        is_future = stored.order_id(backup_id) >= self._future_id or point.at >= self.now + listing.MAX_ID_CLOCK_SKEW
+        if is_future:
+            committed_at = stored.sealed_at(stored.ids.before(backup_id))
+            return replace(point, fault=fault, is_future=True, committed_at=committed_at)
+        return replace(point, fault=fault) if fault else point
 
     def _was_deleted(self, key: CommitKey) -> bool:
         """Check for a tombstone if the site's listing is cached. A fresh listing has no deleted backups."""
@@ -433,7 +454,9 @@ class BackupSearch:
             return None
         if isinstance(error, InvalidSpec):
             self._key_problem = self._key_problem or error
-        return Point(key, listing.begun_at(key.backup_id), unreadable=UnreadableBackup(error.reason, error.message))
+        corrected = self._volumes[key.site, key.volume_id].misdated.get(key.backup_id)
+        unreadable = UnreadableBackup(error.reason, error.message)
+        return Point(key, corrected or listing.begun_at(key.backup_id), unreadable=unreadable, committed_at=corrected)
 
     def _confirm(self, point: Point) -> Point | None:
         """Compare a manifest with its commit record. Return the corrected backup, or None if it is void or deleted."""

@@ -62,6 +62,8 @@ class Point:
     """Why it must not be restored, although it can be read."""
     is_future: bool = False
     """True if its time is too far in the future to be trusted. It then counts as the oldest."""
+    committed_at: datetime | None = field(default=None, kw_only=True)
+    """When the store received its commit record. Only set if its ID or its snapshot has a false date."""
     fingerprint: str = ""
     """See `Manifest.fingerprint`. Empty if it is not known."""
     owner: str = field(default="", compare=False)
@@ -111,6 +113,8 @@ class Point:
         return self.fault or ("its time is in the future" if self.is_future else "")
 
     def is_newer_than(self, other: Point) -> bool:
+        if self.committed_at is not None:
+            return self.committed_at >= other.at  # whatever its date says, its snapshot came before its commit
         if self.unreadable or self.is_future:
             return self.at > other.at or self.key.backup_id > other.key.backup_id
         return self.rank > other.rank

@@ -7,7 +7,7 @@ import math
 from array import array
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -21,7 +21,7 @@ from cinderbank.bank.layout import CommitKey
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store.interface import ObjectStore, run_parallel
 from cinderbank.errors import InvalidSpec
-from cinderbank.facts import BackupId, VolumeId
+from cinderbank.facts import BackupId, PointKey, VolumeId
 
 MAX_SITE_BACKUPS = 1_000_000
 MAX_SITE_VOLUMES = 20_000
@@ -75,15 +75,36 @@ class VolumeListing:
     ids: PackedIds = field(default_factory=PackedIds)
     seconds: array[float] = field(default_factory=lambda: array("d"))
     """The Unix time at which the store received each commit record, or NaN if the store does not report it."""
+    misdated: dict[BackupId, datetime] = field(default_factory=dict)
+    """The `listing.corrected_start` of the backups that have one."""
 
     def key(self, place: int) -> CommitKey:
         return CommitKey(self.site, self.ids[place], self.volume_id)
 
     def newest_first(self, before: str = END_ID) -> Iterator[CommitKey]:
-        return map(self.key, reversed(range(self.ids.before(before))))
+        keys = map(self.key, reversed(range(self.ids.before(before))))
+        if not self.misdated:
+            return keys
+        return iter(sorted(keys, key=lambda key: self.order_id(key.backup_id), reverse=True))
+
+    def order_id(self, backup_id: BackupId) -> str:
+        """Return a text that sorts among IDs as this one would if the clock had been right."""
+        if not self.misdated:
+            return backup_id
+        _, started_at, _ = listing.start_rank(backup_id, self.sealed_at(self.ids.before(backup_id)), None)
+        return listing.first_id(started_at)[:10] + backup_id
+
+    def _note_start(self, backup_id: BackupId, sealed_at: datetime | None) -> None:
+        if started_at := listing.corrected_start(backup_id, sealed_at):
+            self.misdated[backup_id] = started_at
+
+    def append(self, backup_id: BackupId, seconds: float) -> None:
+        self.ids.append(backup_id)
+        self.seconds.append(seconds)
+        self._note_start(backup_id, _to_time(seconds))
 
     def sealed_at(self, place: int) -> datetime | None:
-        return None if math.isnan(seconds := self.seconds[place]) else datetime.fromtimestamp(seconds, UTC)
+        return _to_time(self.seconds[place])
 
     def with_backup(self, backup_id: BackupId, sealed_at: datetime | None) -> VolumeListing:
         """Return a copy with this backup, committed at `sealed_at`. Other threads may still read the original."""
@@ -92,7 +113,9 @@ class VolumeListing:
         index, packed, seconds = self.ids.before(backup_id), self.ids.packed[:], self.seconds[:]
         packed[index * ID_BYTES : index * ID_BYTES] = backup_id.encode()
         seconds.insert(index, _to_timestamp(sealed_at))
-        return VolumeListing(self.site, self.volume_id, PackedIds(packed), seconds)
+        copy = VolumeListing(self.site, self.volume_id, PackedIds(packed), seconds, dict(self.misdated))
+        copy._note_start(backup_id, sealed_at)
+        return copy
 
 
 @dataclass(slots=True)
@@ -105,6 +128,10 @@ class SiteListing:
     def shelf(self, volume_id: VolumeId) -> VolumeListing:
         """Return the listing of one volume, which is empty if it has no backups."""
         return self.volumes.get(volume_id) or VolumeListing(self.site, volume_id)
+
+    def newest_first(self, keys: Iterable[PointKey]) -> list[PointKey]:
+        """Sort listed backups of any volumes by their start."""
+        return sorted(keys, key=lambda key: self.volumes[key.volume_id].order_id(key.backup_id), reverse=True)
 
 
 @dataclass(slots=True)
@@ -135,10 +162,18 @@ class _Range:
 
 def list_site_keys(store: ObjectStore, site: str, now: datetime, since: datetime | None = None) -> Iterator[CommitKey]:
     """Yield the keys of the commit records without a tombstone, in no order, at constant memory."""
+    return (key for key, _ in list_dated_site_keys(store, site, now, since))
+
+
+def list_dated_site_keys(
+    store: ObjectStore, site: str, now: datetime, since: datetime | None = None
+) -> Iterator[tuple[CommitKey, datetime | None]]:
+    """Like `list_site_keys`, with the time when the store received each commit record."""
     # "/" sorts before every digit, so this text sorts just before the first id of that time.
     after = "" if since is None else listing.first_id(since)[:-1] + "/"
     for part in _list_ranges(store, site, now, None, after):
-        yield from (CommitKey(site, backup_id, volume_id) for backup_id, volume_id, _ in part.backups())
+        for backup_id, volume_id, seconds in part.backups():
+            yield CommitKey(site, backup_id, volume_id), _to_time(seconds)
 
 
 def list_site(store: ObjectStore, site: str, now: datetime, volume_id: VolumeId | None = None) -> SiteListing:
@@ -217,13 +252,16 @@ def _group_by_volume(site: str, parts: list[_Range]) -> SiteListing:
                 if len(found.volumes) >= MAX_SITE_VOLUMES:
                     raise SiteTooLargeError(f"site {site} has backups of more than {MAX_SITE_VOLUMES} volumes")
                 volume = found.volumes[volume_id] = VolumeListing(site, volume_id)
-            volume.ids.append(backup_id)
-            volume.seconds.append(seconds)
+            volume.append(backup_id, seconds)
     return found
 
 
 def _to_timestamp(moment: datetime | None) -> float:
     return math.nan if moment is None else moment.timestamp()
+
+
+def _to_time(seconds: float) -> datetime | None:
+    return None if math.isnan(seconds) else datetime.fromtimestamp(seconds, UTC)
 
 
 def running_sessions(store: ObjectStore, site: str) -> frozenset[BackupId]:

@@ -64,8 +64,10 @@ def ls(arguments: argparse.Namespace) -> int:
         if arguments.all:
             found, more = list_oldest_first(bank, filters), False
         else:
-            pages = [listing.list_newest_first(bank.store, arguments.limit, each) for each in filters]
-            newest = sorted((it for page, _ in pages for it in page), key=_BY_ID, reverse=True)
+            now = bank.now()
+            pages = [listing.list_newest_first(bank.store, arguments.limit, each, now) for each in filters]
+            newest = [entry for page, _ in pages for entry in page]
+            newest.sort(key=lambda each: listing.start_rank(each.backup_id, each.committed_at, now), reverse=True)
             found, more = newest[: arguments.limit], len(newest) > arguments.limit or any(it for _, it in pages)
         rows = _read_rows(bank, found, damage)
         if arguments.output == "json":

@@ -159,7 +159,7 @@ class BankClients:
         """Count the backups of a bank whose Secrets are in `namespace`. Lists the commit records, and reads only new
         ones. Raises what the store raises."""
         sizes = self._sizes.get((namespace, spec.s3.model_dump_json(), bank.open().bank_id), BackupSizeCache)
-        counts = count_backups(bank.store, spec.site, sizes, bank.keys, bank.within(COMMIT_READ_SECONDS))
+        counts = count_backups(bank.store, spec.site, sizes, bank.keys, bank.within(COMMIT_READ_SECONDS), bank.now())
         self._sizes.shrink(lambda each: len(each.known), MAX_CACHED_SIZES)
         return counts
 

@@ -81,7 +81,7 @@ class BankScanner:
                 selected[source] += keys if last else []
                 if isinstance(first := self._read[keys[0]], UnreadableBackup):
                     unreadable = replace(first, message=f"backup {keys[0].backup_id}: {first.message}")
-        sources = {it: sorted(keys, reverse=True) for it, keys in selected.items() if any(matching_keys(it, keys))}
+        sources = {it: site.newest_first(keys) for it, keys in selected.items() if any(matching_keys(it, keys))}
         check_volume_limit(len(sources))
         reader = HistoryReader(lambda _: site, undamaged_backups)
         histories = {source: reader.history(matching_keys(source, keys)) for source, keys in sources.items()}
