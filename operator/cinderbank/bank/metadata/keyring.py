@@ -11,7 +11,7 @@ from __future__ import annotations
 import os
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field, replace
 from datetime import UTC, datetime
@@ -419,13 +419,36 @@ def require_removable(store: ObjectStore, kek_id: str) -> None:
     require_current_listings(store, f"key {kek_id} was not removed: it may be the only key of an unlisted data key")
 
 
-def remove_kek(keys: Keyring, kek_id: str) -> int:
+def check_removal(keys: Keyring, kek_ids: Collection[str]) -> None:
+    """Raise InvalidSpec if the bank does not know one of these KEKs (BankKeyUnknown), or has a further KEK that `keys`
+    lacks (BankKeyInUse). A removal creates a new data key, which only the KEKs at hand can wrap: a recovery key in a
+    safe would open no later backup. See also `require_removable`. Reads only."""
+    require_removable(keys.store, " and ".join(kek_ids))
+    listing = list_keys(keys.store)
+    for kek_id in kek_ids:
+        _require_known_kek(keys.store, listing, kek_id)
+    if listing.kek_ids.isdisjoint(kek_ids):  # they were removed before, so no data key is created
+        return
+    absent = listing.kek_ids - listing.retired - {kek.id for kek in keys.keks} - set(kek_ids)
+    if absent:
+        raise InvalidSpec(
+            f"key(s) {format_kek_ids(kek_ids)} were not removed from the bank at {keys.store.where()}: its key(s)"
+            f" {format_kek_ids(absent)} are not configured, and would open no later backup. Add each to keyFiles or to"
+            " the bank's Secret while you run this command, or remove them too: `cinderbank bank key remove"
+            f" {' '.join([*kek_ids, *sorted(absent)])}`",
+            reason="BankKeyInUse",
+        )
+
+
+def remove_kek(keys: Keyring, kek_id: str, also_removed: Collection[str] = ()) -> int:
     """Remove a KEK, and return the number of wrapped keys deleted. New backups get a new data key. Idempotent. Raises
     InvalidSpec (BankKeyInUse), before any deletion, unless another KEK in `keys` unwraps each of its data keys. Raises
-    Conflict while another process still wraps by this KEK; call again. See also `require_removable`."""
-    require_removable(keys.store, kek_id)
-    others = keys.holding([kek for kek in keys.keks if kek.id != kek_id])
-    before = _require_known_kek(keys.store, kek_id)
+    Conflict while another process still wraps by this KEK; call again. Also raises as `check_removal`.
+    `also_removed` are the KEKs that the caller removes together with this one: they do not get the new data key."""
+    leaving = dict.fromkeys([kek_id, *also_removed])
+    check_removal(keys, leaving)
+    others = keys.holding([kek for kek in keys.keks if kek.id not in leaving])
+    before = list_keys(keys.store)
     was_removed = kek_id in before.retired
     data_key_ids = _data_keys_of_kek(before, kek_id, was_removed)
     for data_key_id in data_key_ids:
@@ -439,8 +462,8 @@ def remove_kek(keys: Keyring, kek_id: str) -> int:
     data_key_ids = _data_keys_of_kek(listing, kek_id, was_removed)
     for data_key_id in data_key_ids:
         mark_spent(keys.store, data_key_id)
-    if data_key_ids and others.current(list_keys(keys.store)) is None:
-        others.new_data_key(listing)
+    if data_key_ids:
+        _ensure_current_data_key(others)
     for data_key_id in data_key_ids:
         _require_other_kek(others, kek_id, data_key_id)
         # Both copies in one request: a copy that is left could be used to restore the other one.
@@ -451,18 +474,28 @@ def remove_kek(keys: Keyring, kek_id: str) -> int:
     return len(data_key_ids)
 
 
+def _ensure_current_data_key(keys: Keyring) -> None:
+    """Ensure that new backups have a data key, and that all KEKs of `keys` unwrap it."""
+    listing = list_keys(keys.store)
+    current = keys.current(listing)
+    if current is None:
+        keys.new_data_key(listing)
+    else:  # an operator that lacks the recovery key may have created it since the removal began
+        keys.wrap_to_read(current, listing)
+
+
 def replace_kek(keys: Keyring, old_id: str, new: KeyEncryptionKey) -> int:
     """Add a KEK, then remove another one, and return the number of data keys that the new one opens. Idempotent. Raises
-    as `add_kek` and `remove_kek`. Nothing is changed if the old KEK is unknown, or is the new one."""
-    require_removable(keys.store, old_id)
-    _require_known_kek(keys.store, old_id)
+    as `add_kek` and `remove_kek`. Nothing is changed if `check_removal` fails, or the old KEK is the new one."""
+    extended = keys.holding([*keys.keks, new])
+    check_removal(extended, [old_id])
     if new.id == old_id:
         raise InvalidSpec(
             f"key {old_id} cannot replace itself; create a new one with `cinderbank bank key generate FILE`",
             reason="BankKeyInUse",
         )
     count = add_kek(keys, new)
-    remove_kek(keys.holding([*keys.keks, new]), old_id)
+    remove_kek(extended, old_id)
     return count
 
 
@@ -492,14 +525,12 @@ def _require_other_kek(others: Keyring, kek_id: str, data_key_id: str) -> None:
     ) from damage
 
 
-def _require_known_kek(store: ObjectStore, kek_id: str) -> KeyListing:
-    listing = list_keys(store)
+def _require_known_kek(store: ObjectStore, listing: KeyListing, kek_id: str) -> None:
     if kek_id not in listing.kek_ids | listing.retired:
         raise InvalidSpec(
             f"no key {kek_id} is in the bank at {store.where()}; there are {format_kek_ids(listing.kek_ids)}",
             reason="BankKeyUnknown",
         )
-    return listing
 
 
 def generate_kek(path: Path) -> KeyEncryptionKey:

@@ -5,24 +5,27 @@ from __future__ import annotations
 import argparse
 
 from cinderbank.bank.format.crypto import list_keys
-from cinderbank.bank.metadata.keyring import remove_kek, require_removable
+from cinderbank.bank.metadata.keyring import Keyring, check_removal, remove_kek, require_removable
 from cinderbank.cli.bank.arguments import KEY_ID, LISTINGS_ARE_CURRENT, open_for_maintenance
 from cinderbank.cli.bank.keys import print_key_result, warn_of_outdated_keys
 from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import CinderbankError, InvalidSpec
 
 
 @options(
-    Option("id", metavar="ID", type=KEY_ID, help="ID of the key, as shown by `key list`"),
+    Option("ids", metavar="ID", nargs="+", type=KEY_ID, help="ID of a key, as shown by `key list`"),
     CONFIRMATION,
     LISTINGS_ARE_CURRENT,
     *BANK_AND_OUTPUT,
 )
 def key_remove(arguments: argparse.Namespace) -> int:
-    """Remove an encryption key from the bank.
+    """Remove encryption keys from the bank.
 
     The command fails unless your other configured keys can decrypt everything.
-    It does not ask for confirmation.
+    Each key that stays in the bank must be configured, also one that you keep
+    offline, because it would otherwise decrypt no later backup.
+
+    The command does not ask for confirmation.
 
     Examples:
       cinderbank bank key remove 3f9a1c5e7b2d4086 --bank bank.yaml --dry-run
@@ -34,16 +37,36 @@ def key_remove(arguments: argparse.Namespace) -> int:
                 " that they open the bank",
                 reason="BankKeyMissing",
             )
+        kek_ids = list(dict.fromkeys(arguments.ids))
         if arguments.dry_run:
-            require_removable(bank.store, arguments.id)
-            outcome = (
-                "would be removed, if the configured keys decrypt everything without it"
-                if arguments.id in list_keys(bank.store).kek_ids
-                else "is not a key of this bank"
-            )
-            return print_key_result(arguments, {"key": arguments.id}, "key {key} " + outcome)
-        count = remove_kek(bank.keys, arguments.id)
+            return _print_plan(bank.keys, kek_ids, arguments)
+        count = _remove_in_order(bank.keys, kek_ids)
         warn_of_outdated_keys(bank.keys)
-    fields = {"removed": arguments.id, "dataKeys": count}
+    fields = {"removed": " and ".join(kek_ids), "dataKeys": count}
     sentence = "key {removed} was removed; it decrypted {dataKeys} data keys"
+    if len(kek_ids) > 1:
+        sentence = "keys {removed} were removed"
     return print_key_result(arguments, fields, sentence)
+
+
+def _print_plan(keys: Keyring, kek_ids: list[str], arguments: argparse.Namespace) -> int:
+    names = " and ".join(kek_ids)
+    require_removable(keys.store, names)
+    if list_keys(keys.store).kek_ids.isdisjoint(kek_ids):
+        return print_key_result(arguments, {"key": names}, "key {key} is not a key of this bank")
+    check_removal(keys, kek_ids)
+    sentence = "key {key} would be removed, if the remaining configured keys decrypt everything"
+    return print_key_result(arguments, {"key": names}, sentence)
+
+
+def _remove_in_order(keys: Keyring, kek_ids: list[str]) -> int:
+    """Remove one key after another, so that a key which an attacker has planted cannot keep a stolen one in the bank."""
+    count = 0
+    for position, kek_id in enumerate(kek_ids):
+        try:
+            count += remove_kek(keys, kek_id, also_removed=kek_ids)
+        except CinderbankError as error:
+            if position:
+                error.message += f". Already removed: {', '.join(kek_ids[:position])}"
+            raise
+    return count

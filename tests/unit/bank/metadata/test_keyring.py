@@ -126,11 +126,23 @@ def test_a_key_is_not_removed_unless_another_one_in_hand_opens_all() -> None:
     for held in ([A], [C], [A, C]):
         with refusal("BankKeyInUse") as raised:
             remove_kek(ring(store, *held), A.id)
-        assert "would be lost" in str(raised.value)
+        assert B.id in str(raised.value)
         assert store.objects == before
+    with refusal("BankKeyInUse") as raised:
+        remove_kek(ring(store, A, B), A.id, also_removed=[B.id])
+    assert "would be lost" in str(raised.value)
     with refusal("BankKeyUnknown"):
         remove_kek(ring(store, A), C.id)
-    assert reads(store, A)
+    assert store.objects == before
+
+
+def test_a_recovery_key_opens_the_data_key_that_an_operator_created_during_a_removal() -> None:
+    store = MemoryStore()
+    back_up(store, CONTENT, keks=[A, B, C])
+    store.put(layout.retired_key(A.id), b"")  # the removal was killed after its first step
+    back_up(store, CONTENT, backup_id=OTHER_BACKUP, keks=[B])
+    remove_kek(ring(store, B, C), A.id)
+    assert reads(store, C, backup_id=OTHER_BACKUP)
 
 
 def test_a_damaged_copy_is_no_other_key() -> None:
