@@ -153,7 +153,11 @@ def a_new_s3_key_is_tested_and_stored(site):
         Path("new-secret").write_text("hush\n")
         doctor = shlex.split(Template(check).substitute(NAMESPACE="shop"))[1:]
         s3.secrets = ["hush"]
-        assert re.search(r"S3 keys +BankCredentialsRefused", site.command(*doctor).out)
+        for namespace in ("shop", "without-a-bank"):
+            checked = site.command("doctor", "-n", namespace)
+            assert checked.code == 1 and re.search(r"PROBLEM +S3 keys +BankCredentialsRefused", checked.out), (
+                checked.text
+            )
         _follow(site, replace)
         checked = site.command(*doctor).out
         assert "S3 keys" in checked and "BankCredentialsRefused" not in checked, checked

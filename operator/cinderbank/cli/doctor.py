@@ -5,10 +5,12 @@ from __future__ import annotations
 import argparse
 import os
 from collections.abc import Iterable, Iterator
-from dataclasses import asdict, replace
+from contextlib import contextmanager
+from dataclasses import asdict
 from itertools import chain
 
-from cinderbank.api.view import BackupBank
+from cinderbank.api.backup_bank import BackupBankSpec
+from cinderbank.api.view import BackupBank, ClusterBackupBank
 from cinderbank.cli.bank_config.file import open_store
 from cinderbank.cli.bank_config.location import CLUSTER_OPTIONS, ClusterBank, is_path_or_url
 from cinderbank.cli.ceph_options import CEPH, ceph_files, ceph_pools, first_ceph_option
@@ -22,8 +24,8 @@ from cinderbank.client.diagnostics import ceph, s3_permissions
 from cinderbank.client.diagnostics.doctor import examine
 from cinderbank.client.diagnostics.findings import Finding, run_check
 from cinderbank.config import SettingsError, env_variable_name, load_settings
-from cinderbank.errors import InvalidSpec
-from cinderbank.kube.objects import BACKUP_BANK
+from cinderbank.errors import CinderbankError, InvalidSpec, Unavailable
+from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK
 from cinderbank.stores.s3.store import S3Store
 
 _GLANCE_POOL = "images"
@@ -88,20 +90,44 @@ def _check_ceph(arguments: argparse.Namespace) -> Iterator[Finding]:
 
 
 def _check_banks(cluster: Cluster, arguments: argparse.Namespace) -> Iterator[Finding]:
-    """Check the S3 permissions of each ready BackupBank. `examine` already reports the banks that are not ready."""
-    for raw in filter(is_ready, cluster.all(BACKUP_BANK)):
-        if arguments.bank in (None, name := BackupBank(raw).metadata.name):
-            place = ClusterBank(name, cluster.namespace, *(vars(arguments).get(it) for it in ("context", "kubeconfig")))
-            # The operator can use the bank, so an error here stops no backup.
-            found = run_check(s3_permissions.TOPIC, _check_s3_permissions(place))
-            yield from (replace(each, level="warning") if each.level == "problem" else each for each in found)
+    """Test the stored S3 credentials of each ready bank: its status may be older than they are. `examine` already
+    reports the banks that are not ready."""
+    banks = {raw["metadata"]["name"]: raw for raw in cluster.all(BACKUP_BANK)}
+    parents = {raw["metadata"]["name"]: raw for raw in cluster.all_if_served(CLUSTER_BACKUP_BANK)}
+    for name, raw in (parents | banks).items():
+        if not is_ready(raw) or arguments.bank not in (None, name):
+            continue
+        place = ClusterBank(name, cluster.namespace, *(vars(arguments).get(it) for it in ("context", "kubeconfig")))
+        if name in banks:
+            yield from run_check(s3_permissions.TOPIC, _check_s3_permissions(place, BackupBank(raw).spec))
+        elif not banks:
+            yield from run_check(s3_permissions.TOPIC, _check_s3_login(place, ClusterBackupBank(raw).spec.bank))
 
 
-def _check_s3_permissions(place: ClusterBank) -> Iterator[Finding]:
-    with open_store(place) as (file, store):
+def _check_s3_permissions(place: ClusterBank, spec: BackupBankSpec) -> Iterator[Finding]:
+    with _excuse_own_credentials(spec), open_store(place) as (file, store):
         assert isinstance(store, S3Store)  # a BackupBank names no directory
         found = s3_permissions.probe_exposure(file.bank(store, writes=True), store)
     yield from s3_permissions.exposure_findings(found, str(place))
+
+
+def _check_s3_login(place: ClusterBank, spec: BackupBankSpec) -> Iterator[Finding]:
+    """Test the credentials of a ClusterBackupBank from a namespace in which it has no bank."""
+    with _excuse_own_credentials(spec), open_store(place) as (_, store):
+        next(store.list_keys("", "/"), None)
+    yield Finding("ok", s3_permissions.TOPIC, f"The object store accepts the S3 credentials of cbank/{place.name}.")
+
+
+@contextmanager
+def _excuse_own_credentials(spec: BackupBankSpec) -> Iterator[None]:
+    """A bank with a web identity is tested with the user's own credentials, which say nothing about the operator's. Turn
+    its errors into Unavailable, which `run_check` only notes."""
+    try:
+        yield
+    except CinderbankError as error:
+        if spec.s3.web_identity:
+            raise Unavailable(error.message) from error
+        raise
 
 
 def print_findings(findings: Iterable[Finding], output: str) -> int:
