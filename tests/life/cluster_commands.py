@@ -8,8 +8,11 @@ from urllib.parse import urlsplit
 import urllib3
 import yaml
 
+from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import GROUP_VERSION_PATH, kind_path, namespace_path, object_path, pvc_path, secret_path
+from tests.fakes.object_store import MemoryStore
 from tests.fakes.s3_server import serving
+from tests.life.clock import DAY
 from tests.life.shared_cluster import SPEC, SharedCluster
 
 PARENT, BANK, POLICY = "ClusterBackupBank", "BackupBank", "VolumeBackupPolicy"
@@ -243,6 +246,60 @@ def init_with_now_ends_with_backups(site):
         site.admin("init --cluster")
         site.run(180)
         assert len(site.all("VolumeBackup")) == 4
+
+
+def init_with_now_fails_if_it_skips_a_volume(site):
+    with _store(site):
+        site.add_pvc("team", "logs", "lines")
+        site.back_up_all()
+        assert "skipped" not in site.admin("init --cluster --now").text
+        site.run(1)
+        running = [each for each in site.all("VolumeBackup") if each.get("status", {}).get("phase") != "Completed"]
+        assert running
+        text = site.admin("init --cluster --now", 1).text
+        assert "has skipped these volumes" in text and "in namespace team" in text, text
+        site.run(180)
+        site.admin("init --cluster --now")
+
+
+def init_keeps_the_backups_of_an_earlier_cluster_bank(site):
+    def policy():
+        return site.get(PARENT, "")["spec"]["policy"]
+
+    def names():
+        return {each["metadata"]["name"] for each in site.all("VolumeBackup")}
+
+    with _store(site) as s3:
+        site.edit(PARENT, "", policy={"retention": {"keepLast": 50}})
+        site.back_up_all()
+        earlier = names()
+        _uninstall(site)
+        line = f"{_init(s3, 'production').replace('site-b', 'site-a')} --set encryption.keySecretRef.name=bank-key"
+        named = yaml.safe_load(site.admin(f"{line} --set policy.retention.keepDaily=30 --dry-run").out)
+        assert named["spec"]["policy"]["retention"] == {"keepDaily": 30, "keepWeekly": 4}
+        assert "until you name a retention" in site.admin(f"{line} --set policy.retention.adopt=Prune").text
+        for again in (line, "init --cluster"):
+            site.admin(again)
+            assert not any(field.startswith("keep") for field in policy()["retention"])
+        site.run(3 * DAY)
+        assert earlier < names()
+        site.admin("init --cluster --set policy.retention.keepLast=1")
+        site.run(600)
+        assert earlier.isdisjoint(names())
+
+
+def init_points_to_the_move_of_a_bucket_which_keeps_all_backups(site):
+    with _store(site):
+        assert "docs/copies.md#move-a-clusterbackupbank" in site.admin("init --cluster --bucket moved", 64).text
+    old, new = site.stores["bucket"], site.stores.setdefault("moved", MemoryStore())
+    for row in old.list_keys(""):
+        new.put(row.key, old.get(row.key, 1 << 30))
+    spec, earlier = site.get(PARENT, "")["spec"], site.all("VolumeBackup")
+    _uninstall(site)
+    site.create(PARENT, "", "cluster", deep_merge(spec, {"bank": {"s3": {"bucket": "moved"}}}))
+    site.run(600)
+    assert site.summary["pvcs"]["protected"] == 2 and len(site.all("VolumeBackup")) == len(earlier)
+    site.team("restore --pvc data --to-pvc copy --yes --wait")
 
 
 def init_does_not_warn_of_new_banks(site):

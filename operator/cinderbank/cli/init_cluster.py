@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import argparse
 import time
+from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 
 from cinderbank.api.backup_bank import BackupBankSpec
 from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL, ClusterBackupBankSpec
-from cinderbank.api.view import EPOCH, BackupBank, ClusterBackupBank
+from cinderbank.api.view import EPOCH, BackupBank, ClusterBackupBank, VolumeBackup
 from cinderbank.cli.cluster import cluster_of
 from cinderbank.cli.doctor import print_findings
 from cinderbank.cli.output.formats import say
 from cinderbank.client.advice import is_ready
-from cinderbank.client.cluster import Cluster, parse_credentials, title, value_at
+from cinderbank.client.cluster import DEFAULT_CLUSTER_BANK, Cluster, parse_credentials, title, value_at
 from cinderbank.client.cluster_banks import ENABLE_ADVICE, cluster_bank_problems, is_working
 from cinderbank.client.diagnostics.doctor import examine_cluster_banks
 from cinderbank.client.diagnostics.operator_status import find_operators, read_setting
@@ -22,7 +23,7 @@ from cinderbank.client.policy.specs import DAILY_SCHEDULE, next_runs
 from cinderbank.client.policy.updates import with_schedule
 from cinderbank.client.spec_overrides import deep_merge, with_fields
 from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
-from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, Raw
+from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP, Raw
 
 DEFAULT_BANK = {"validation": {"interval": "30m"}}
 """A validation takes 14 S3 requests in each namespace. The ClusterBackupBank itself tests the bucket every minute."""
@@ -75,7 +76,7 @@ def bank_field(path: str) -> str:
     return path if path.partition(".")[0] in {it.alias for it in BackupBankSpec.model_fields.values()} else ""
 
 
-def parent_spec(arguments: argparse.Namespace, name: str, bank: Raw, old: Raw | None) -> Raw:
+def parent_spec(cluster: Cluster, arguments: argparse.Namespace, name: str, bank: Raw, old: Raw | None) -> Raw:
     """Return the spec of the ClusterBackupBank, and print its policy. Raises InvalidSpec."""
     defaults = {
         "cloudCredentialsRef": parse_credentials("openstack"),
@@ -89,6 +90,10 @@ def parent_spec(arguments: argparse.Namespace, name: str, bank: Raw, old: Raw | 
         "namespaceSelector": labels and {"matchLabels": labels},
     }
     fields = [each for each in arguments.set if not bank_field(each[0])]
+    keeps_earlier = old is None and not _names_retention(fields) and _has_earlier_backups(cluster, name)
+    if keeps_earlier:
+        # The new policy takes these backups over, and the defaults could be shorter than the rules that have kept them.
+        before = deep_merge(before, {"policy": {"retention": None}})
     spec = with_fields(CLUSTER_BACKUP_BANK, before | {field: it for field, it in given.items() if it}, fields)
     if policy := ClusterBackupBankSpec.read(spec, "spec").policy_for(name):
         next_runs(policy.dump(), datetime.now(UTC))
@@ -100,11 +105,31 @@ def parent_spec(arguments: argparse.Namespace, name: str, bank: Raw, old: Raw | 
             f"The default policy runs {schedule_in_words(policy.schedule)} ({policy.time_zone}), with a jitter of"
             f" {policy.jitter or '0s'}. RPO: {spec['policy'].get('rpo', 'none')}. It keeps: {retention_in_words(policy.retention)}."
         )
+        if keeps_earlier:
+            option = "" if name == DEFAULT_CLUSTER_BANK else f" --bank {name}"
+            say(
+                "An earlier ClusterBackupBank has left VolumeBackups, so no backup is deleted until you name a"
+                f" retention, for example with `cinderbank init --cluster{option} --set policy.retention.keepDaily=30`."
+            )
         if policy.suspend:
             say("It is suspended, so its schedule starts no backups; --set policy.suspend=false resumes it.")
         if policy.volumes.exclude_ephemeral:
             say("It leaves out generic ephemeral volumes; --set policy.excludeEphemeral=false includes them.")
     return spec
+
+
+def _names_retention(fields: Sequence[tuple[str, str]]) -> bool:
+    """Return True if these fields of --set have a keep rule. Others, such as `adopt`, do not say what may be deleted."""
+    retention = value_at(with_fields(CLUSTER_BACKUP_BANK, {}, fields), "policy.retention")
+    return isinstance(retention, dict) and any(field.startswith("keep") for field in retention)
+
+
+def _has_earlier_backups(cluster: Cluster, name: str) -> bool:
+    """Return True if a VolumeBackup was made with a ClusterBackupBank of this name, or if that cannot be ruled out."""
+    try:
+        return any(VolumeBackup(raw).spec.bank_ref.name == name for raw in cluster.all(VOLUME_BACKUP, everywhere=True))
+    except Forbidden:
+        return True
 
 
 def await_parent(cluster: Cluster, written: Raw, seconds: float, output: str) -> Raw | None:

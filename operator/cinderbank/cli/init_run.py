@@ -2,19 +2,47 @@
 
 from __future__ import annotations
 
+import time
+from collections.abc import Sequence
 from datetime import UTC, datetime
+from enum import Enum, auto
 
 from cinderbank.api.backup_bank import is_read_only
 from cinderbank.api.cluster_backup_bank import CLUSTER_BANK_LABEL, ClusterBackupBankSpec
 from cinderbank.api.suspension import reports_suspension
-from cinderbank.api.view import ClusterBackupBank, VolumeBackupPolicy
+from cinderbank.api.view import ClusterBackupBank, VolumeBackup, VolumeBackupPolicy
 from cinderbank.cli.exit_codes import FAILED, OK
+from cinderbank.cli.init_failover import START_TIMEOUT_SECONDS
 from cinderbank.cli.output.formats import say
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.protection import pvc_verdicts
 from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.errors import InvalidSpec, format_names
-from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.kube.objects import BACKUP_BANK, VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.policy.volume_selection import TRIGGER_LABEL, VOLUME_LABEL, trigger_digest
+
+
+class _RunState(Enum):
+    """What has become of the trigger in one namespace."""
+
+    STARTED = auto()
+    NOTHING_TO_DO = auto()
+    WAITING = auto()
+    SUSPENDED = auto()
+    HELD_BACK = auto()
+
+
+_NOT_STARTED = {
+    _RunState.WAITING: "No run has started yet in these namespaces: {}. `cinderbank get -A --problems` shows why.",
+    _RunState.SUSPENDED: (
+        "No run has started in these suspended namespaces: {}. If their PVCs have the current data, run `cinderbank"
+        " resume -n NAMESPACE` (docs/suspend.md)."
+    ),
+    _RunState.HELD_BACK: (
+        "No run has started in these namespaces, because they have earlier backups and their PVCs may still be empty:"
+        " {}. Restore them if necessary (docs/disaster-recovery.md), then run `cinderbank init --cluster --now`."
+    ),
+}
 
 
 def with_new_trigger(cluster: Cluster, name: str, spec: Raw) -> Raw:
@@ -40,34 +68,80 @@ def _recreated_pvcs(cluster: Cluster, name: str) -> list[str]:
 
 
 def report_run(cluster: Cluster, raw: Raw) -> int:
-    """Say where the run of this ready ClusterBackupBank has started, and return the exit code."""
+    """Wait until the run of this ready ClusterBackupBank has created its backups. Say where it has started and what it
+    has left out, and return the exit code."""
     parent = ClusterBackupBank(raw)
-    trigger = parent.spec.policy.trigger if parent.spec.policy else None
-    listed = cluster.all(VOLUME_BACKUP_POLICY, f"{CLUSTER_BANK_LABEL}={parent.metadata.name}", everywhere=True)
-    policies = [each for each in map(VolumeBackupPolicy, listed) if each.metadata.name == parent.metadata.name]
-    suspended = [each.metadata.namespace for each in policies if reports_suspension(each)]
-    policies = [each for each in policies if not reports_suspension(each)]
-    started = [each.metadata.namespace for each in policies if each.spec.trigger == trigger]
-    # The operator passes no trigger to the new policy of a namespace that already has a bank, as at a recovery site.
-    held_back = [each.metadata.namespace for each in policies if each.spec.trigger != trigger]
-    if started:
+    trigger = (parent.spec.policy.trigger if parent.spec.policy else None) or ""
+    policies = _await_runs(cluster, parent.metadata.name, trigger)
+    namespaces: dict[_RunState, list[str]] = {state: [] for state in _RunState}
+    for each in policies:
+        namespaces[_run_state(each, trigger)].append(each.metadata.namespace)
+    # A namespace has no default policy if, for example, an object of the team has its name.
+    with_problem = {each.namespace for each in parent.status.problems or ()}
+    namespaces[_RunState.WAITING] += sorted(with_problem - {each.metadata.namespace for each in policies})
+    if started := namespaces[_RunState.STARTED]:
         say(
             f"A run has started in these namespaces: {format_names(started)}. `kubectl wait {title(raw)}"
             " --for=condition=Protected --timeout=6h` waits until all PVCs have a recent backup."
         )
-    if suspended:
-        say(
-            f"No run has started in these suspended namespaces: {format_names(suspended)}. If their PVCs have the"
-            " current data, run `cinderbank resume -n NAMESPACE` (docs/suspend.md)."
+    problems = [
+        text.format(format_names(namespaces[state])) for state, text in _NOT_STARTED.items() if namespaces[state]
+    ]
+    if skipped := _skipped_volumes(cluster, policies, trigger):
+        problems.append(
+            f"The run has skipped these volumes: {format_names(skipped)}. Usually an earlier backup is still running."
+            " `cinderbank get backups -A` shows it; when it has ended, run `cinderbank init --cluster --now` again."
         )
-    if held_back:
-        say(
-            "No run has started in these namespaces, because they have earlier backups and their PVCs may still be"
-            f" empty: {format_names(held_back)}. Restore them if necessary (docs/disaster-recovery.md), then run"
-            " `cinderbank init --cluster --now`."
-        )
-    if held_back or suspended:
+    for problem in problems:
+        say(problem)
+    if problems:
         return FAILED
     if not started:
-        say("No selected namespace has a PVC yet. The run starts in each namespace when it gets its first one.")
+        say("No selected namespace has a PVC for this policy yet. The run starts in each when it gets its first one.")
     return OK
+
+
+def _run_state(policy: VolumeBackupPolicy, trigger: str) -> _RunState:
+    if reports_suspension(policy):
+        return _RunState.SUSPENDED
+    if policy.spec.trigger != trigger:
+        # The operator passes no trigger to the new policy of a namespace that already has a bank, as at a recovery site.
+        return _RunState.HELD_BACK
+    if policy.status.last_trigger == trigger:
+        return _RunState.STARTED
+    is_current = policy.status.observed_generation == policy.metadata.generation
+    if is_current and policy.holds("Ready") and not policy.status.volumes_selected:
+        return _RunState.NOTHING_TO_DO
+    return _RunState.WAITING
+
+
+def _await_runs(cluster: Cluster, name: str, trigger: str) -> list[VolumeBackupPolicy]:
+    """Return the default policies once none waits for its run, or none has started one for some time. The operator
+    starts the runs of a large cluster one after another."""
+    fewest_waiting, deadline = None, 0.0
+    while True:
+        listed = cluster.all(VOLUME_BACKUP_POLICY, f"{CLUSTER_BANK_LABEL}={name}", everywhere=True)
+        policies = [each for each in map(VolumeBackupPolicy, listed) if each.metadata.name == name]
+        waiting = sum(_run_state(each, trigger) is _RunState.WAITING for each in policies)
+        if waiting and fewest_waiting is None:
+            say("Waiting for the operator to create the backups. It continues if you interrupt this command.")
+        if fewest_waiting is None or waiting < fewest_waiting:
+            fewest_waiting, deadline = waiting, time.monotonic() + START_TIMEOUT_SECONDS
+        if not waiting or time.monotonic() > deadline:
+            return policies
+        cluster.pause()
+
+
+def _skipped_volumes(cluster: Cluster, policies: Sequence[VolumeBackupPolicy], trigger: str) -> list[str]:
+    """Describe each selected volume for which a started run has created no VolumeBackup."""
+    backups = cluster.all(VOLUME_BACKUP, f"{TRIGGER_LABEL}={trigger_digest(trigger)}", everywhere=True)
+    included = {VolumeBackup(raw).metadata.labels.get(VOLUME_LABEL) for raw in backups}
+    skipped = []
+    for policy in policies:
+        if _run_state(policy, trigger) is not _RunState.STARTED:
+            continue
+        names = {each.volume_id: each.name for each in policy.status.volumes}
+        for volume_id in policy.status.selected_volume_ids or names:
+            if volume_id not in included:
+                skipped.append(f"{names.get(volume_id) or volume_id} in namespace {policy.metadata.namespace}")
+    return skipped

@@ -70,8 +70,8 @@ COMMAND_GROUPS = {
 
 _COMMON_GROUPS = {
     "Bank and cluster": "--bank --cluster-bank --namespace --context --kubeconfig",
-    "Cloud access": "--credentials --clouds-file --os-cloud --nodes-cloud --ceph --ceph-keyring --ceph-conf"
-    " --ceph-pool --glance-pool",
+    "Cloud access": "--credentials --clouds-file --os-cloud --nodes-cloud --store-password --ceph --ceph-keyring"
+    " --ceph-conf --ceph-pool --glance-pool",
 }
 
 

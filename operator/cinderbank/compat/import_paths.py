@@ -664,7 +664,6 @@ RENAMED: dict[str, dict[str, str]] = {
     "cli.files.get": {"MOST_TOLD": "MAX_REPORTED_SKIPS"},
     "cli.files.ls": {"FILES_AT_ONCE": "FILES_PER_BATCH"},
     "cli.help_cache": {"Words": "CommandHelp", "words_of": "cached_help"},
-    "cli.init": {"Secrets": "SecretData"},
     "cli.job": {"CHUNKS": "BUFFERED_CHUNKS", "ENDED": "TERMINATED", "LONGEST_OF_OTHERS_SECONDS": "DEFAULT_MAX_SECONDS",
         "LONGEST_SECONDS": "MAX_SECONDS_BY_KIND", "MOST_BYTES": "MAX_MEMORY_BYTES_BY_KIND",
         "MOST_OF_OTHERS_BYTES": "DEFAULT_MAX_MEMORY_BYTES", "do": "run_job"},

@@ -17,6 +17,7 @@ from typing import Any, Self
 from urllib.parse import parse_qsl, urlsplit
 
 from tests.fakes.http_server import LoopbackServer
+from tests.fakes.keystone import ApplicationCredentials
 
 PROJECT = "0123456789abcdef0123456789abcdef"
 PASSWORD = "pass-word-of-the-member"
@@ -65,6 +66,9 @@ class Cloud:
         self._scripts: dict[tuple[str, str], deque[Answer | Reset | Silence]] = defaultdict(deque)
         self.requests: list[Request] = []
         self.tokens = 0
+        self.user_id = "u"
+        """The user whom every password stands for."""
+        self.application_credentials = ApplicationCredentials()
         self.login: Answer | Reset | Silence | None = None
         self.outages: dict[str, deque[Answer | Reset]] = {}
         """The next answers of a service, by the first part of its path. They replace its version documents, too."""
@@ -134,8 +138,12 @@ class Cloud:
         if request.path == "/identity/v3/auth/tokens":
             if self.login is not None:
                 return self.login
-            self.tokens += 1
-            return Answer(201, self._token(), {"X-Subject-Token": f"gAAAAA{self.tokens:040}"})
+            return self._log_in(request.json["auth"]["identity"].get("application_credential", {}))
+        if request.path == f"/identity/v3/users/{self.user_id}/application_credentials":
+            if request.method == "GET":
+                return Answer(*self.application_credentials.list(self.user_id, request.query.get("name")))
+            given = request.json["application_credential"]
+            return Answer(*self.application_credentials.create(self.user_id, self.project, self.roles, given))
         root = request.path.rstrip("/")
         if root == "/identity/v3":
             return Answer(200, {"version": self._version("v3.14", "/identity/v3/")})
@@ -145,6 +153,16 @@ class Cloud:
         if root == "/image":
             return Answer(200, {"versions": [self._version("v2.17", "/image/v2/")]})
         return None
+
+    def _log_in(self, credential: dict[str, str]) -> Answer:
+        if refusal := self.application_credentials.refusal_of_login(credential):
+            return Answer(*refusal)
+        body = self._token()
+        if stored := self.application_credentials.stored.get(credential.get("id")):
+            body["token"]["user"]["id"] = stored["user_id"]
+            body["token"]["project"]["id"] = stored["project_id"]
+        self.tokens += 1
+        return Answer(201, body, {"X-Subject-Token": f"gAAAAA{self.tokens:040}"})
 
     def _version(self, name: str, path: str) -> dict[str, Any]:
         links = [{"rel": "self", "href": f"{self.url}{path}"}]
@@ -162,7 +180,7 @@ class Cloud:
             "methods": ["password"],
             "expires_at": "2999-01-01T00:00:00.000000Z",
             "issued_at": "2026-01-01T00:00:00.000000Z",
-            "user": {"id": "u", "name": "member", "domain": {"id": "default", "name": "Default"}},
+            "user": {"id": self.user_id, "name": "member", "domain": {"id": "default", "name": "Default"}},
             "catalog": [
                 {
                     "type": kind,

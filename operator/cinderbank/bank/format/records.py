@@ -311,10 +311,13 @@ class DeclaredLock:
     """When the last object was locked, by the clock of the writer."""
     shared: str = ""
     """A hash of the versions of bank.json and keys/ that were locked."""
+    days: int | None = None
+    """The days of the writer's setting, which a second site can take over. Version 0.6.0 does not record them."""
 
-    def to_fields(self) -> dict[str, str]:
+    def to_fields(self) -> dict[str, str | int]:
         until, since = (each.astimezone(UTC).isoformat() for each in (self.retention.until, self.since))
-        return {"mode": self.retention.mode.value, "until": until, "since": since, "shared": self.shared}
+        setting = {"days": self.days} if self.days else {}
+        return {"mode": self.retention.mode.value, "until": until, "since": since, "shared": self.shared, **setting}
 
     @classmethod
     def of(cls, document: Fields) -> DeclaredLock | None:
@@ -322,7 +325,7 @@ class DeclaredLock:
         with suppress(DataCorrupt, ValueError):
             lock = document.object("lock")
             retention = LockRetention(LockMode(lock.text("mode")), lock.moment("until"))
-            return cls(retention, lock.moment("since"), lock.text("shared", 64))
+            return cls(retention, lock.moment("since"), lock.text("shared", 64), lock.optional("days", lock.integer))
         return None
 
 

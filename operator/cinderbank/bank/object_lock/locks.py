@@ -463,7 +463,7 @@ class AttemptLocks:
         wanted = self._lock.of_shared(self._now())
         wanted = wanted if wanted.covers(self._retention) else self._retention
         digest = _lock_shared(self._store, self._required_keys, wanted, self._began, self._base_lock)
-        return DeclaredLock(self._retention, self._now(), digest)
+        return DeclaredLock(self._retention, self._now(), digest, self._lock.days)
 
 
 def require_enabled(store: ObjectStore) -> None:
