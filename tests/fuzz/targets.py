@@ -342,7 +342,7 @@ def read_nbd(body: bytes) -> None:
 def read_disk(body: bytes) -> None:
     """The checksum of the GPT header is corrected, so that its mutated fields are used."""
     disk = overwritten(body, 512, with_checksum(body[512:604]))
-    inspect_disk("disk", len(disk), lambda offset, length: disk[offset : offset + length], 512, is_format_stated=True)
+    inspect_disk("disk", len(disk), lambda offset, length: disk[offset : offset + length], 512, stated_format="raw")
 
 
 TARGETS = {

@@ -18,7 +18,7 @@ from cinderbank.cli.backup_lookup import OBJECT_PREFIXES, PVC_PREFIXES
 from cinderbank.cli.bank.import_owner import OWNER, OWNER_VARIABLE, default_owner
 from cinderbank.cli.bank_config.file import open_bank
 from cinderbank.cli.command import BANK_AND_OUTPUT, CONFIRMATION, Option, options, pair_option
-from cinderbank.cli.exit_codes import OK
+from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output import formats
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import TransferProgress
@@ -74,6 +74,9 @@ def _parse_size_bytes(given: str) -> int:
     Option("--name", type=_parse_name, required=True, help="the name of the volume, by which it is restored"),
     Option("--format", choices=FORMATS, help="format of FILE; required if it looks like anything but a raw disk"),
     Option("--size", type=_parse_size_bytes, help="the exact length of stdin or a pipe, in bytes or such as 20GiB"),
+    Option(
+        "--allow-incomplete", action="store_true", help="accept a disk that is shorter than its partition table says"
+    ),
     Option("--bootable", action="store_true", help="restore it as a bootable volume"),
     pair_option(
         "--image-property", "NAME=VALUE", "give the restored volume this property, such as hw_firmware_type=uefi"
@@ -102,6 +105,8 @@ def import_image(arguments: argparse.Namespace) -> int:
     sparse files are not read. The format is never guessed, and all formats except
     raw need qemu-img and qemu-nbd. See docs/import.md.
 
+    The exit code is 1 if the disk was stored, but a partition ends beyond it.
+
     Examples:
       cinderbank bank import disk.img --name web --bank ./backups
       cinderbank bank import web.vmdk --format vmdk --name web --bootable --image-property hw_firmware_type=uefi
@@ -110,7 +115,12 @@ def import_image(arguments: argparse.Namespace) -> int:
     spec = _build_spec(arguments)
     keep_freed_memory()
     # The disk is opened first, so that invalid input does not create a bank.
-    with _interrupt_on_sigterm(), open_disk(arguments.file, arguments.format, arguments.size) as disk:
+    with (
+        _interrupt_on_sigterm(),
+        open_disk(
+            arguments.file, arguments.format, arguments.size, allows_incomplete=arguments.allow_incomplete
+        ) as disk,
+    ):
         if disk.is_in_use:
             formats.say(
                 f"Warning: {arguments.file} is mounted or in use. If anything writes to it during the import, the backup"
@@ -125,7 +135,7 @@ def import_image(arguments: argparse.Namespace) -> int:
                 arguments.output, {"backups": [], "plan": [row]}, "name owner volumeID sizeBytes", [row]
             )
             formats.say("nothing was imported, and the bank was not opened, so the plan omits earlier boot settings")
-            return OK
+            return _exit_code(disk)
         stored = _import_disk(spec, disk, arguments)
     backup = stored.description
     row = {"backupID": backup.backup_id, "bankID": stored.bank_id, "site": backup.site, **row, "baseID": backup.base_id}
@@ -138,7 +148,17 @@ def import_image(arguments: argparse.Namespace) -> int:
             f"Warning: the stored bytes look like a {backup.content_format} image. A restored volume holds that file, not"
             " the disk in it, and Cinder accepts it only with some transports (docs/transport.md)."
         )
-    return OK
+    return _exit_code(disk)
+
+
+def _exit_code(disk: LocalDisk) -> int:
+    if not disk.is_incomplete:
+        return OK
+    formats.say(
+        "The disk is shorter than its partition table says, so its backup may lack data. If the table is outdated, or"
+        " you want only this part, add --allow-incomplete."
+    )
+    return FAILED
 
 
 def _build_spec(arguments: argparse.Namespace) -> ImportSpec:

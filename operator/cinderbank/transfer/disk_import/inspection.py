@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from cinderbank.errors import InvalidSpec
 from cinderbank.transfer.disk_import.descriptions import decode_if_text, description_kind
-from cinderbank.transfer.disk_import.image_formats import HEAD_BYTES, ReadAt
+from cinderbank.transfer.disk_import.image_formats import HEAD_BYTES, RAW, ReadAt
 from cinderbank.transfer.disk_import.partition_table import (
     DEFAULT_SECTOR_BYTES,
     PartitionTable,
@@ -25,13 +25,21 @@ _USE_WHOLE_DISK = (
 class DiskInspection(NamedTuple):
     warnings: tuple[str, ...]
     may_need_uefi: bool
+    is_incomplete: bool = False
+    """True if a partition may end beyond the input, and the user has not accepted that."""
 
 
 def inspect_disk(
-    name: str, size_bytes: int, read: ReadAt, sector_bytes: int, *, is_format_stated: bool
+    name: str,
+    size_bytes: int,
+    read: ReadAt,
+    sector_bytes: int,
+    *,
+    stated_format: str | None,
+    allows_incomplete: bool = False,
 ) -> DiskInspection:
     """Return warnings about a disk, and whether it may need UEFI. Raises InvalidSpec if it is empty or too large, or if
-    the user has stated no format and an intact GPT proves that the disk is incomplete (ImageIncomplete)."""
+    an intact GPT proves that the disk is incomplete, and no option lets it be stored (ImageIncomplete)."""
     if not size_bytes:
         raise InvalidSpec(f"{name} is empty; there is nothing to import")
     if size_bytes > MAX_DISK_BYTES:
@@ -40,6 +48,7 @@ def inspect_disk(
         )
     head, table = read(0, HEAD_BYTES), read_partition_table(read, sector_bytes)
     warnings = []
+    is_incomplete = False
     if table is None:
         if (disk_bytes := size_by_backup_gpt(read, size_bytes)) > size_bytes:
             warnings.append(
@@ -51,9 +60,13 @@ def inspect_disk(
             warnings.append(f"{name} looks like {kind or 'a text file'}, not like a disk. Check the file name")
     elif table.disk_bytes > size_bytes:
         problem = _too_short_message(name, size_bytes, table)
-        if table.kind == "GPT" and not table.is_damaged and not is_format_stated:
-            message = f"{problem}. With --format raw its bytes are imported as they are"
+        # An MBR has no checksum, and may be left over from an earlier use of the disk, so it never prevents a backup.
+        is_proven = table.kind == "GPT" and not table.is_damaged
+        is_accepted = allows_incomplete or (is_proven and stated_format == RAW)
+        if is_proven and stated_format is None and not is_accepted:
+            message = f"{problem}. With --allow-incomplete or --format raw its bytes are imported as they are"
             raise InvalidSpec(message, reason="ImageIncomplete")
+        is_incomplete = not is_accepted and not _has_all_partitions(table, size_bytes)
         warnings.append(problem)
     elif table.is_damaged:
         warnings.append(
@@ -72,7 +85,12 @@ def inspect_disk(
             " partition table"
         )
     is_hybrid_iso = head.startswith(b"CD001", _ISO_SIGNATURE_OFFSET)  # boots with either firmware
-    return DiskInspection(tuple(warnings), table is not None and table.has_efi_partition and not is_hybrid_iso)
+    may_need_uefi = table is not None and table.has_efi_partition and not is_hybrid_iso
+    return DiskInspection(tuple(warnings), may_need_uefi, is_incomplete)
+
+
+def _has_all_partitions(table: PartitionTable, size_bytes: int) -> bool:
+    return table.partitions_end is not None and table.partitions_end <= size_bytes
 
 
 def _is_text_document(head: bytes) -> bool:
@@ -82,7 +100,7 @@ def _is_text_document(head: bytes) -> bool:
 
 def _too_short_message(name: str, size_bytes: int, table: PartitionTable) -> str:
     sizes = f"{name} has {size_bytes} bytes, but its {table.kind} partition table needs {table.disk_bytes} bytes"
-    if table.partitions_end is not None and table.partitions_end <= size_bytes:
+    if _has_all_partitions(table, size_bytes):
         return (
             f"{sizes}. Its partitions are complete, but the backup GPT is cut off. Extend the disk to that size, and"
             " repair it with `sgdisk -e`"

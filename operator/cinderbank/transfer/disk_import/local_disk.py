@@ -47,10 +47,13 @@ class LocalDisk(NamedTuple):
     """Why this may not be a whole, current and usable disk."""
     may_need_uefi: bool = False
     is_partition: bool = False
+    is_incomplete: bool = False
 
 
 @contextmanager
-def open_disk(path: str, stated_format: str | None, stated_bytes: int | None) -> Iterator[LocalDisk]:
+def open_disk(
+    path: str, stated_format: str | None, stated_bytes: int | None, *, allows_incomplete: bool = False
+) -> Iterator[LocalDisk]:
     """Open the input, and check what can be checked before it is read. Raises InvalidSpec, DataCorrupt, OSError."""
     name = "standard input" if path == STDIN else path
     with ExitStack() as stack:
@@ -61,10 +64,10 @@ def open_disk(path: str, stated_format: str | None, stated_bytes: int | None) ->
             what = "a directory" if stat.S_ISDIR(file.mode) else "a terminal"
             raise InvalidSpec(f"{name} is {what}; give a disk image, a block device, or a pipe")
         if path == STDIN or not (stat.S_ISREG(file.mode) or stat.S_ISBLK(file.mode)):
-            yield _open_stream(file, stated_format, stated_bytes)
+            yield _open_stream(file, stated_format, stated_bytes, allows_incomplete=allows_incomplete)
             return
         is_in_use = stat.S_ISBLK(file.mode) and not _hold_exclusively(stack, path)
-        disk = _open_seekable(stack, file, stated_format)
+        disk = _open_seekable(stack, file, stated_format, allows_incomplete=allows_incomplete)
         if stated_bytes not in (None, disk.size_bytes):
             raise InvalidSpec(
                 f"--size is {stated_bytes} bytes, but {name} has {disk.size_bytes}; leave it out for a file"
@@ -158,7 +161,9 @@ class _InputFile:
             yield start, end
 
 
-def _open_seekable(stack: ExitStack, file: _InputFile, stated_format: str | None) -> LocalDisk:
+def _open_seekable(
+    stack: ExitStack, file: _InputFile, stated_format: str | None, *, allows_incomplete: bool
+) -> LocalDisk:
     version = file.size_and_mtime()
     file_bytes = version[0]
     peek = _with_bounds(file.read_at, file_bytes)
@@ -198,7 +203,9 @@ def _open_seekable(stack: ExitStack, file: _InputFile, stated_format: str | None
         disk = stack.enter_context(open_container(file.name, file.descriptor, stated_format, is_device=is_device))
         size_bytes, extents = disk.size_bytes, _read_extents(disk.data_ranges(), disk.read)
         content, sector_bytes, is_partition = _with_bounds(disk.read, size_bytes), DEFAULT_SECTOR_BYTES, False
-    found = inspect_disk(file.name, size_bytes, content, sector_bytes, is_format_stated=stated_format is not None)
+    found = inspect_disk(
+        file.name, size_bytes, content, sector_bytes, stated_format=stated_format, allows_incomplete=allows_incomplete
+    )
     if stated_format not in (None, RAW):
         deque(disk.data_ranges(), maxlen=0)  # finds a truncated image before a bank is created
     return LocalDisk(
@@ -207,6 +214,7 @@ def _open_seekable(stack: ExitStack, file: _InputFile, stated_format: str | None
         warnings=warnings + found.warnings,
         may_need_uefi=found.may_need_uefi,
         is_partition=is_partition,
+        is_incomplete=found.is_incomplete,
     )
 
 
@@ -228,7 +236,9 @@ def _read_extents(ranges: Iterable[tuple[int, int]], read: Callable[[int, int], 
             offset += length
 
 
-def _open_stream(file: _InputFile, stated_format: str | None, size_bytes: int | None) -> LocalDisk:
+def _open_stream(
+    file: _InputFile, stated_format: str | None, size_bytes: int | None, *, allows_incomplete: bool
+) -> LocalDisk:
     if stated_format not in (None, RAW):
         raise InvalidSpec(
             f"a {stated_format} image cannot be read from a stream ({file.name}); give the name of a file"
@@ -252,7 +262,9 @@ def _open_stream(file: _InputFile, stated_format: str | None, size_bytes: int | 
         raise early_end_error(len(head))
     # The stream must have exactly the stated size, so its partition table can be checked before the rest arrives.
     name = f"{file.name} (with --size {size_bytes})"
-    found = inspect_disk(name, size_bytes, peek, file.sector_bytes(), is_format_stated=stated_format is not None)
+    found = inspect_disk(
+        name, size_bytes, peek, file.sector_bytes(), stated_format=stated_format, allows_incomplete=allows_incomplete
+    )
 
     def extents(data: memoryview) -> Iterator[DataExtent]:
         offset, tail = 0, b""
@@ -272,6 +284,7 @@ def _open_stream(file: _InputFile, stated_format: str | None, size_bytes: int | 
         warnings=warnings + found.warnings,
         may_need_uefi=found.may_need_uefi,
         is_partition=file.is_partition(),
+        is_incomplete=found.is_incomplete,
     )
 
 

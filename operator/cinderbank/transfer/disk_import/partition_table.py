@@ -17,6 +17,8 @@ _SECTOR_SIZES = (DEFAULT_SECTOR_BYTES, 4096, 2048, 1024)
 _MBR_ENTRY = struct.Struct("<B3xB3xII")
 """Boot flag, type, first sector and number of sectors."""
 _MBR_PROTECTIVE, _MBR_EFI = 0xEE, 0xEF
+_ANY_SIZE_SECTORS = 0xFFFF_FFFF
+"""The size in a protective MBR of a disk that is too large for it. Windows writes it on every disk."""
 _FILE_SYSTEM = re.compile(rb"[\xeb\xe9](?:..(?:NTFS    |EXFAT   |-FVE-FS-)|.{53}FAT1[26]|.{81}FAT32)", re.DOTALL)
 """These boot sectors have the signature of an MBR, and code or text in place of its entries."""
 
@@ -72,7 +74,10 @@ def read_partition_table(read: ReadAt, sector_bytes: int = DEFAULT_SECTOR_BYTES)
             return _read_gpt(read, header, size)
     signed = [size for size, sector in sectors.items() if sector.startswith(_GPT_SIGNATURE)]
     if signed or partitions:
-        return PartitionTable("GPT", signed[0] if signed else sector_bytes, is_damaged=True)
+        # Without a valid GPT header, only the protective MBR says how large the disk is.
+        sector_bytes = signed[0] if signed else sector_bytes
+        sectors_needed = max((end for _, end in partitions if end < _ANY_SIZE_SECTORS), default=0)
+        return PartitionTable("GPT", sector_bytes, sectors_needed * sector_bytes, is_damaged=True)
     return None
 
 

@@ -31,6 +31,25 @@ def test_what_is_no_whole_disk_needs_format_raw(bank, data, said):
     assert said in bank.err and exported(bank) == data
 
 
+def test_a_disk_that_is_shorter_than_its_mbr_is_stored_but_fails_until_that_is_accepted(bank):
+    data = mbr_disk()[: DISK_BYTES // 2]
+    write(data)
+    bank("import disk --name web --dry-run", 1)
+    assert not Path("backups").exists()
+    piped(data)
+    for source in ("disk", "disk --format raw", f"pipe --size {len(data)}"):
+        bank(f"import {source} --name web", 1)
+        assert "--allow-incomplete" in bank.err and str(DISK_BYTES) in bank.err and exported(bank) == data
+    imported(bank, "--allow-incomplete")
+    assert str(DISK_BYTES) in bank.err and "--allow-incomplete" not in bank.err
+
+
+def test_allow_incomplete_also_accepts_a_disk_that_is_shorter_than_its_gpt(bank):
+    data = write(gpt_disk()[: DISK_BYTES // 2])
+    imported(bank, "--allow-incomplete")
+    assert exported(bank) == data
+
+
 def test_a_description_is_not_called_a_raw_disk(bank):
     write(gpt_disk())
     assert RAW_DISK_ADVICE in bank("import disk --name web --format vmdk", 64)

@@ -25,10 +25,12 @@ WHOLE = {
 }
 DOUBTFUL = {
     "short MBR": (mbr_disk()[:-1], str(DISK_BYTES)),
-    "damaged header": (overwritten(gpt_disk(), 570, b"x")[:HALF], "checksum"),
+    "damaged header": (overwritten(gpt_disk(), 570, b"x"), "checksum"),
+    "short with a damaged header": (overwritten(gpt_disk(), 570, b"x")[:HALF], "part of a disk"),
+    "damaged header, any size": (overwritten(overwritten(gpt_disk(), 570, b"x"), 458, b"\xff" * 4), "checksum"),
     "damaged entries": (overwritten(gpt_disk(), 1100, b"x"), "checksum"),
     "short with damaged entries": (overwritten(gpt_disk(), 1100, b"x")[:HALF], "part of a disk"),
-    "only a protective MBR": (gpt_disk()[:512], "missing"),
+    "only a protective MBR": (gpt_disk()[:512], "part of a disk"),
     "unfinished copy": (gpt_disk()[:HALF] + bytes(HALF), "backup GPT"),
     "second half": (gpt_disk()[HALF:], "last part"),
     "large sectors": (gpt_disk(sector_bytes=4096), "4096-byte"),
@@ -37,12 +39,12 @@ DOUBTFUL = {
 
 
 def inspect(data):
-    return inspect_disk("disk", len(data), lambda at, length: data[at : at + length], 512, is_format_stated=False)
+    return inspect_disk("disk", len(data), lambda at, length: data[at : at + length], 512, stated_format=None)
 
 
 @pytest.mark.parametrize("case", WHOLE)
 def test_a_whole_disk_causes_no_warning(case):
-    assert inspect(WHOLE[case]) == ((), False)
+    assert inspect(WHOLE[case]) == ((), False, False)
 
 
 @pytest.mark.parametrize("case", DOUBTFUL)
@@ -50,6 +52,7 @@ def test_a_doubt_is_a_warning(case):
     data, said = DOUBTFUL[case]
     [warning] = inspect(data).warnings
     assert said in warning
+    assert inspect(data).is_incomplete == (said in ("part of a disk", str(DISK_BYTES)))
 
 
 @pytest.mark.parametrize("sector_bytes", [512, 4096])
