@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: c0f46c6d673ad58a
+    cinderbank.io/schema-hash: 23504daa4c57e770
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -379,6 +379,16 @@ spec:
                       you enable them in an older bank, upgrade every site that uses it, because versions
                       before 0.3.0 cannot read such backups.
                     type: boolean
+                  readBackDays:
+                    description: Number of days in which the backups of a volume read back all the chunks
+                      that they reuse, and store damaged ones again. This downloads about one full backup
+                      of each volume in that time. The value 0 turns it off. Chunks in a storage class
+                      with retrieval fees are never read back.
+                    type: integer
+                    format: int64
+                    default: 30
+                    maximum: 365
+                    minimum: 0
                   limits:
                     description: Limits for the transfers of this bank. A change applies to new transfers.
                     type: object

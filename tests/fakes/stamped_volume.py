@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from cinderbank.bank.data.patching import geometry_for
 from cinderbank.bank.data.stamps import HOLE_STAMP, stamp_of
@@ -46,7 +46,8 @@ class StampedVolume(Volume):
         intent, keys = state.read_intent(self.store, SITE, backup_id), bank.writing_keys()
         geometry = Geometry(size, CHUNK, self.part_entries, self.block_bytes)
         geometry = geometry_for(geometry, has_patches=bank.has_patches)
-        about, snapshot = describe(self.content, 0, backup_id), (image or f"snapshot-{number}", None, None)
+        about = replace(describe(self.content, 0, backup_id), snapshot_at=self.snapshot_at)
+        snapshot = image or f"snapshot-{number}", None, None
         meter, limits = ProgressMeter(size, lambda _: None), TransferLimits(1, self.in_flight, self.journal_entries)
         running = BackupAttempt(bank, about, snapshot, attempt, intent, geometry, keys, meter, limits, None)
         self.reads = []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey
@@ -12,7 +13,7 @@ from cinderbank.facts import BackupId, ImageFacts, ImageId, TransferProgress
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.pipeline import TransferLimits
 from cinderbank.transfer.progress import ProgressMeter
-from tests.fakes.backups import CHUNK, SITE, VOLUME, backup_transfer, bank_on
+from tests.fakes.backups import CHUNK, NOW, SITE, VOLUME, backup_transfer, bank_on
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.object_store import MemoryStore
 
@@ -34,6 +35,8 @@ class Volume:
     options: dict = field(default_factory=dict)
     """For StoredBank."""
     in_flight: int = 1
+    snapshot_at: datetime = NOW
+    tags: dict[str, str] = field(default_factory=lambda: {"a": "b"})
 
     def bank(self):
         return bank_on(self.store, **self.options)
@@ -52,7 +55,11 @@ class Volume:
         if self.damaged_on_the_way:
             glance.images[image_id].data = b"?" + self.content[1:]
         asked = replace(
-            backup_transfer(self.content, attempt), backup_id=backup_id, image=ImageFacts(image_id, "image", "active")
+            backup_transfer(self.content, attempt),
+            backup_id=backup_id,
+            image=ImageFacts(image_id, "image", "active"),
+            snapshot_at=self.snapshot_at,
+            tags=self.tags,
         )
         meter = ProgressMeter(len(self.content), lambda progress: None)
         geometry = Geometry(len(self.content), CHUNK, self.part_entries, self.block_bytes)

@@ -11,6 +11,7 @@ from pydantic_core import PydanticCustomError
 
 from cinderbank.api.bank_check import SAMPLE_RULE, CheckLevel
 from cinderbank.api.bank_status import BackupBankStatus
+from cinderbank.bank.data.read_back_calendar import DEFAULT_READ_BACK_DAYS, MAX_READ_BACK_DAYS
 from cinderbank.bank.object_lock.locks import MAX_LOCK_DAYS
 from cinderbank.bank.store.consistency import ListingConsistency
 from cinderbank.bank.store.versions import LockMode
@@ -375,6 +376,10 @@ class BackupBankSpec(ApiModel):
     """If true, new backups store only the changed blocks of a chunk. If unset, patches are enabled if the bank was
     created with them, as all new banks are. Before you enable them in an older bank, upgrade every site that uses it,
     because versions before 0.3.0 cannot read such backups."""
+    read_back_days: Annotated[int, Field(ge=0, le=MAX_READ_BACK_DAYS)] = DEFAULT_READ_BACK_DAYS
+    """Number of days in which the backups of a volume read back all the chunks that they reuse, and store damaged ones
+    again. This downloads about one full backup of each volume in that time. The value 0 turns it off. Chunks in a
+    storage class with retrieval fees are never read back."""
     limits: BankLimits = BankLimits()
     """Limits for the transfers of this bank. A change applies to new transfers."""
     validation: Validation = Validation()

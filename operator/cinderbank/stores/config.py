@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Annotated
 
 from pydantic import Field
 
+from cinderbank.bank.data.read_back_calendar import DEFAULT_READ_BACK_DAYS
 from cinderbank.bank.format.chunk import DEFAULT_CHUNK_BYTES
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.object_lock.locks import LockSetting
+from cinderbank.bank.store.interface import RETRIEVAL_FEE_CLASSES
 from cinderbank.stores.s3.signed_http import S3Credentials, S3Location
 from cinderbank.stores.s3.web_identity import WebIdentity
 
@@ -51,6 +53,15 @@ class BankConfig:
     """The maximum number of requests that a job has in flight to the bank; None for as many as its memory allows."""
     lock: LockSetting | None = None
     at: datetime | None = None
+    read_back_days: Annotated[int, Field(ge=0)] = DEFAULT_READ_BACK_DAYS
+
+    @property
+    def read_back_period(self) -> timedelta | None:
+        """The time in which backups read back all chunks that they reuse; None if they read none."""
+        storage_class = self.location.writing.storage_class if isinstance(self.location, S3Location) else ""
+        if not self.read_back_days or storage_class.upper() in RETRIEVAL_FEE_CLASSES:
+            return None
+        return timedelta(days=self.read_back_days)
 
     @property
     def place(self) -> str:

@@ -6,9 +6,9 @@ import logging
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, replace
-from datetime import UTC
+from datetime import UTC, timedelta
 from functools import partial
 from itertools import islice
 from queue import SimpleQueue
@@ -18,6 +18,8 @@ from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.data.incremental import open_base
 from cinderbank.bank.data.pack_writer import PackWriter, PendingPatch
 from cinderbank.bank.data.patching import max_pack_bytes, patch_for
+from cinderbank.bank.data.read_back import ReadBack
+from cinderbank.bank.data.read_back_calendar import DEFAULT_READ_BACK_DAYS
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.data.stamps import StampWriter, stamped_entries
 from cinderbank.bank.data.writer import (
@@ -40,9 +42,10 @@ from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.object_lock.locks import AttemptLocks
 from cinderbank.bank.store import concurrency
 from cinderbank.bank.store.concurrency import IN_FLIGHT_BYTES
-from cinderbank.bank.store.interface import Body, Buffer
+from cinderbank.bank.store.interface import Body, Buffer, with_short_retries
 from cinderbank.bank.store.parallel import ChunkPool, RequestLimiter, limiters_of
 from cinderbank.bank.store.resources import compute_slots, max_chunks_in_memory, scale_to_budget
+from cinderbank.lineage import MOVED_TO_TAG
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.transfer.image_reader import Holes, PlainChunk
 from cinderbank.transfer.progress import ProgressMeter
@@ -54,7 +57,7 @@ log = logging.getLogger(__name__)
 #
 #     extents ─► cut into chunks (the caller's thread) ─► ChunkPool ─► a thread for each chunk:
 #                                                     compute slot: zero? BLAKE3, stored? patch? zstd, AES
-#                                                     request limiter: PUT
+#                                                     request limiter: GET of a reused chunk that is due, PUT
 #                                                     BackupWriter: index parts, in any order
 #
 # A hole costs only an index entry. A chunk is not copied: it is a view of the block that was read, and when it cannot
@@ -66,7 +69,7 @@ log = logging.getLogger(__name__)
 # stored (12), and fragmentation in malloc (8): 64 MiB. With an idle process of 86 MiB this is less than 160. Larger
 # chunks are fewer, but 16 MiB chunks take 100. Finding stored chunks adds its own memory; a VDI image takes a few times
 # 4 bytes for each MiB of the volume. More chunks are in flight if that is faster, up to
-# `resources.buffer_bytes` with their copies.
+# `resources.buffer_bytes` with their copies and what the read-back reserves.
 #
 # The number of chunks in flight is the only back-pressure: a slow bank stops the reader, and the reader stops Glance.
 
@@ -126,6 +129,7 @@ class Pipeline:
     _known: FindStoredChunks = lambda index: ()
     _source: BackupReader | None = None
     """The reader of the original backup, if this is a copy."""
+    _read_back: ReadBack | None = None
 
     def __post_init__(self) -> None:
         self._geometry = self._writer.geometry
@@ -159,6 +163,7 @@ class Pipeline:
         # Reserve a compressed and an encrypted copy for each compute slot, and the open packs of two groups.
         reserved_bytes = 2 * self._limits.computing * chunk_bytes
         reserved_bytes += 2 * max_pack_bytes(chunk_bytes) if self._geometry.block_bytes else 0
+        reserved_bytes += self._read_back.reserved_bytes if self._read_back else 0
         if source is None:
             sources = []
             most = max_chunks_in_memory(chunk_bytes, reserved_bytes)
@@ -201,12 +206,29 @@ class Pipeline:
     def _reuse_without_reading(
         self, piece: PlainChunk | UnreadChunk, stored: Sequence[StoredChunk], group: PackWriter | None
     ) -> bool:
-        """Add a stored chunk with the same hash and allocation bitmap to the index. Return False if none is usable."""
+        """Add a stored chunk with the same hash and allocation bitmap to the index. Return False if none is usable,
+        or if one must be read back first."""
         if isinstance(piece, PlainChunk) or piece.hash is None:
             return False
         wanted = piece.hash, piece.allocation
         same = [each for each in stored if (each.entry.hash, each.entry.allocation) == wanted]
+        if any(each.is_due for each in same):
+            return False
         return self._try_reuse(same, piece.allocation, piece.length, group, None)
+
+    def _without_failed(self, stored: Sequence[StoredChunk], digest: bytes) -> list[StoredChunk]:
+        """Read back the due chunk that has this hash, if any. Return `stored` without it if it fails."""
+        usable = []
+        for each in stored:
+            if each.entry.hash != digest or not each.is_due:
+                usable.append(each)
+            elif self._passes_read_back(each):
+                usable.append(replace(each, is_due=False))
+        return usable
+
+    def _passes_read_back(self, chunk: StoredChunk) -> bool:
+        """Sends requests if the chunk is due, so the caller must not hold a compute slot."""
+        return not chunk.is_due or self._read_back is None or self._read_back.passes(chunk)
 
     def _add_holes(self, holes: Holes) -> None:
         self._writer.put_holes(holes.first, holes.count)
@@ -220,10 +242,7 @@ class Pipeline:
         """Read, encode and store the one chunk in `holder`. Popping it frees its plain bytes before the upload."""
         try:
             if self._failure is None:
-                piece = holder.pop()
-                chunk = piece if isinstance(piece, PlainChunk) else self._read(piece)
-                store = self._prepare_upload(chunk, stored, group)
-                del piece, chunk
+                store = self._prepare_piece(holder.pop(), stored, group)
                 if store is not None:
                     store()
                     del store
@@ -232,6 +251,18 @@ class Pipeline:
         # Every error must reach the caller's thread.
         except BaseException as error:  # noqa: BLE001
             self._record_failure(error)
+
+    def _prepare_piece(
+        self, piece: PlainChunk | UnreadChunk, stored: Sequence[StoredChunk], group: PackWriter | None
+    ) -> Callable[[], None] | None:
+        """Return what `_prepare_upload` does. An unchanged chunk is read from the volume only if it cannot be reused."""
+        if isinstance(piece, PlainChunk):
+            return self._prepare_upload(piece, stored, group)
+        if piece.hash is not None:
+            stored = self._without_failed(stored, piece.hash)
+            if self._reuse_without_reading(piece, stored, group):
+                return None
+        return self._prepare_upload(self._read(piece), stored, group)
 
     def _read(self, chunk: UnreadChunk) -> PlainChunk:
         with self._disk_slots if self._source is None else nullcontext():
@@ -259,6 +290,8 @@ class Pipeline:
                 self._add_holes(Holes(chunk.index, 1))
                 return None
             digest = envelope.digest(chunk.plain)
+        stored = self._without_failed(stored, digest)
+        with self._compute_slot() as envelope:
             if self._try_reuse([it for it in stored if it.entry.hash == digest], allocation, length, group, padded):
                 return None
             base = next((it for it in stored if it.hashes), None)
@@ -269,6 +302,9 @@ class Pipeline:
         with self._compute_slot() as envelope:
             patch = old and patch_for(envelope, chunk.index, digest, padded, old, base.objects)
             if not patch or not self._writer.makes_room(base):
+                return self._encode_full(envelope, chunk, allocation, digest, group)
+        if not self._passes_read_back(base):  # a patch is worth nothing without the objects below it
+            with self._compute_slot() as envelope:
                 return self._encode_full(envelope, chunk, allocation, digest, group)
         journaled = [it for it in stored if it.session == self._writer.session and it.packs]
         return partial(self._add_patch, group, PendingPatch(*patch, base, allocation), journaled, length)
@@ -397,12 +433,28 @@ class BackupAttempt:
             locks.borrow_from(self.base.manifest)
         if bases and self.base is None:
             log.warning("no chunk of backup %s can be reused: everything is stored again", bases[0].backup_id)
-        self._base_chunks: Iterator[StoredChunk | None] = iter(()) if self.base is None else self.base.lent()
+        self._reporting = ExitStack()
+        """Writes the damage that the read-back has not reported yet, when it is closed."""
+        self._read_back = self._begin_read_back(bank) if original is None else None
+        self._base_chunks = iter(()) if self.base is None else self.base.lent(self._read_back)
         self._next_base_index = 0
         """The number of the next chunk that `_base_chunks` yields."""
-        self._pipeline = Pipeline(self._writer, meter.add, limits, uploads, self._find_stored_chunks, original)
+        self._pipeline = Pipeline(
+            self._writer, meter.add, limits, uploads, self._find_stored_chunks, original, self._read_back
+        )
         self._store, self.meter = store, meter
         self.stamps = StampWriter(store, CommitKey(*session, about.volume_id), number, geometry, keys)
+
+    def _begin_read_back(self, bank: StoredBank) -> ReadBack | None:
+        if self.base is None:
+            return None
+        base = BackupReader(with_short_retries(bank.store), self._description.site, self.base.manifest, bank.keys)
+        # The application is stopped until a move has ended, so its final backup leaves what is due to a later one.
+        is_postponed = MOVED_TO_TAG in self._description.tags
+        reader = self._reporting.enter_context(bank.reporting(base))
+        return ReadBack(
+            reader, timedelta(days=DEFAULT_READ_BACK_DAYS), self._description.snapshot_at, is_postponed=is_postponed
+        )
 
     def stamps_of_base(self) -> Iterator[tuple[bytes, Entry]]:
         return iter(()) if self.base is None else stamped_entries(self._store, self.base.reader)
@@ -415,7 +467,8 @@ class BackupAttempt:
         return stored if base_chunk is None else [*stored, base_chunk]
 
     def store(self, pieces: Iterable[PlainChunk | UnreadChunk | Holes]) -> None:
-        self._pipeline.run(pieces)
+        with self._reporting:
+            self._pipeline.run(pieces)
         if self._journal_reader.ignored:
             log.warning("%d journal objects could not be used", self._journal_reader.ignored)
         if self.base is not None and self.base.unreadable is not None:
@@ -442,6 +495,7 @@ class BackupAttempt:
             content_format=content_format,
         )
         intent_id = None if self._intent is None else self._intent.intent_id
+        unread_since = self._read_back.unread_since if self._read_back else None
         return self._writer.finish(
-            description, self._bank_id, self._pipeline.zero_bytes, source_hash, escrow, intent_id, stamps
+            description, self._bank_id, self._pipeline.zero_bytes, source_hash, escrow, intent_id, stamps, unread_since
         )

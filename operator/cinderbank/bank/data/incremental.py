@@ -2,19 +2,21 @@
 
 The existence of an object is no reason to reuse it: the manifest of a pinned backup must say which bytes it holds. A
 chunk that is known to be damaged, is missing, has another size than the index says, is in an archive or is under a data
-key that we lack is stored again (`bank.metadata.chunk_presence`).
+key that we lack is stored again (`bank.metadata.chunk_presence`). So is one that fails its read-back
+(`bank.data.read_back`).
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from itertools import groupby
+from itertools import groupby, takewhile
 
 from cinderbank.bank import layout
 from cinderbank.bank.data.patching import count_kept_patches, layers_to_merge
+from cinderbank.bank.data.read_back import ReadBack
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.data.writer import StoredChunk
 from cinderbank.bank.format.index import GROUP_CHUNKS, Entry, Geometry
@@ -41,11 +43,19 @@ UNREADABLE_ERRORS = redundancy.DAMAGE_ERRORS
 """Errors that make a base unusable, so that its chunks are stored again. Outages are not among them."""
 
 
-def choose_base(store: ObjectStore, site: str, volume_id: VolumeId) -> tuple[BaseRef, ...]:
+def choose_base(
+    store: ObjectStore, site: str, volume_id: VolumeId, new_id: BackupId | None = None
+) -> tuple[BaseRef, ...]:
     """Return a tuple with the newest committed backup of this volume at this site that is not deleted, if any. Sends
-    one LIST of the volume's backups, then three small reads for each candidate."""
-    prefix = layout.backups_prefix(site, volume_id)
-    for backup_id in sorted(state.sessions_below(store, prefix), reverse=True)[:MAX_BASE_CANDIDATES]:
+    one LIST of the volume's backups, then three small reads for each candidate.
+
+    Backups with a later ID than the new backup's come last. One that was made while the clock was ahead would otherwise
+    be the base of all backups until its date: they would store the same changes again, and read back the same chunks.
+    """
+    candidates = sorted(state.sessions_below(store, layout.backups_prefix(site, volume_id)), reverse=True)
+    if new_id is not None:
+        candidates.sort(key=lambda backup_id: backup_id > new_id)
+    for backup_id in candidates[:MAX_BASE_CANDIDATES]:
         key = CommitKey(site, backup_id, volume_id)
         with suppress(*UNREADABLE_ERRORS):
             if state.read_live_commit(store, *key) and state.has_manifest(store, key):
@@ -121,25 +131,29 @@ class BaseBackup:
     def reader(self) -> BackupReader:
         return self._reader
 
-    def lent(self) -> Iterator[StoredChunk | None]:
+    def lent(self, read_back: ReadBack | None = None) -> Iterator[StoredChunk | None]:
         """Yield, for chunk 0, 1, ..., the stored chunk that can be reused if its bytes are the same; None for holes,
         for lost chunks, and where the length of the chunk has changed."""
-        for _, group in groupby(self._reusable_by_index(), key=lambda it: it[0] // GROUP_CHUNKS):
-            chunks = [chunk for _, chunk in group]
-            merged = layers_to_merge(pack for it in chunks if it for pack in it.packs)
-            for it in chunks:
-                yield (
-                    replace(it, merges=len(it.packs) - count_kept_patches(it.packs, merged)) if it and merged else it
-                )
-
-    def _reusable_by_index(self) -> Iterator[tuple[int, StoredChunk | None]]:
         try:
-            for entry in self._reader.entries():
-                if entry.index >= self._geometry.chunk_count:
-                    return
-                yield entry.index, None if entry.is_hole else self._reusable_chunk(entry)
+            for _, group in groupby(self._entries(), key=lambda entry: entry.index // GROUP_CHUNKS):
+                yield from self._lend_group(list(group), read_back)
         except UNREADABLE_ERRORS as error:
             self.unreadable = error
+
+    def _entries(self) -> Iterator[Entry]:
+        """Yield the entries within the new size. A lost index part only ends them, so that a begun group is lent."""
+        try:
+            yield from takewhile(lambda entry: entry.index < self._geometry.chunk_count, self._reader.entries())
+        except UNREADABLE_ERRORS as error:
+            self.unreadable = error
+
+    def _lend_group(self, entries: Sequence[Entry], read_back: ReadBack | None) -> Iterator[StoredChunk | None]:
+        chunks = [None if entry.is_hole else self._reusable_chunk(entry) for entry in entries]
+        if read_back is not None:
+            chunks = read_back.screen(entries, chunks, self._listing)
+        merged = layers_to_merge(pack for it in chunks if it for pack in it.packs)
+        for it in chunks:
+            yield replace(it, merges=len(it.packs) - count_kept_patches(it.packs, merged)) if it and merged else it
 
     def _reusable_chunk(self, entry: Entry) -> StoredChunk | None:
         if self._geometry.chunk_length(entry.index) != self._reader.geometry.chunk_length(entry.index):

@@ -14,6 +14,7 @@ from array import array
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import KW_ONLY, asdict, dataclass, replace
+from datetime import datetime
 from functools import cached_property
 
 import numpy as np
@@ -86,6 +87,8 @@ class StoredChunk:
     hashes: StoredObject | None = None
     merges: int = 0
     """The number of its newest patches that the new backup must merge into its own patch instead of reusing."""
+    is_due: bool = False
+    """True if it must be read back before it is reused or patched (`bank.data.read_back`)."""
 
     @property
     def objects(self) -> tuple[StoredObject, ...]:
@@ -246,6 +249,7 @@ class BackupWriter:
         escrow: EscrowedKey | None = None,
         intent_id: str | None = None,
         stamps: StampsRef | None = None,
+        unread_since: datetime | None = None,
     ) -> Manifest:
         """Read the index back, check that every stored chunk exists, then write the manifest: `description` with the
         content hash and the amount of data that were computed. `intent_id` is that of the intent that pinned the bases.
@@ -271,6 +275,7 @@ class BackupWriter:
             escrow,
             intent_id if len(self._sessions) > 1 else None,
             stamps=stamps,
+            unread_since=unread_since,
         )
         if self.locks is not None:
             manifest = replace(manifest, lock=self.locks.claim(manifest))

@@ -10,7 +10,7 @@ import base64
 import hashlib
 import re
 from dataclasses import asdict, dataclass, field, replace
-from datetime import UTC
+from datetime import UTC, datetime
 from typing import Any
 
 from cinderbank.bank import layout
@@ -130,6 +130,8 @@ class Manifest:
     """The id of the intent that pinned the reused chunks; None if none were reused."""
     lock: DeclaredLock | None = None
     stamps: StampsRef | None = None
+    unread_since: datetime | None = None
+    """Set if this backup has left chunks that are due for read-back to the next: when the first of them became due."""
 
     @property
     def key(self) -> CommitKey:
@@ -192,6 +194,8 @@ def dump(manifest: Manifest) -> bytes:
         fields["lock"] = manifest.lock.to_fields()
     if manifest.stamps is not None:
         fields["stamps"] = asdict(manifest.stamps)
+    if manifest.unread_since is not None:
+        fields["unread_since"] = manifest.unread_since.astimezone(UTC).isoformat()
     required = []
     if manifest.geometry.block_bytes:
         content["block_bytes"] = manifest.geometry.block_bytes
@@ -260,6 +264,7 @@ def _parse_json(body: bytes, where: str) -> Manifest:
         intent_id=document.optional("intent_id", document.uuid),
         lock=DeclaredLock.of(document),
         stamps=_parse_stamps(document, geometry),
+        unread_since=_parse_unread_since(document),
     )
 
 
@@ -274,6 +279,14 @@ def _parse_stamps(document: Fields, geometry: Geometry) -> StampsRef | None:
         parts = tuple(map(_parse_part, fields.objects("parts", geometry.part_count)))
         earlier = tuple(BackupId(each) for each in fields.texts("earlier") if layout.is_backup_id(each))
         return StampsRef(parts, fields.integer("sequence"), earlier)
+    except DataCorrupt:
+        return None
+
+
+def _parse_unread_since(document: Fields) -> datetime | None:
+    """Return the field `unread_since`, or None if it is absent or invalid: it is a hint, too."""
+    try:
+        return document.moment("unread_since")
     except DataCorrupt:
         return None
 

@@ -21,7 +21,15 @@ from cinderbank.bank.format.index import GROUP_CHUNKS, Entry
 from cinderbank.bank.layout import AttemptRef, SessionRef
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store import redundancy
-from cinderbank.bank.store.interface import ListingRow, ObjectStore, PeekResult, map_parallel, peek, run_parallel
+from cinderbank.bank.store.interface import (
+    RETRIEVAL_FEE_CLASSES,
+    ListingRow,
+    ObjectStore,
+    PeekResult,
+    map_parallel,
+    peek,
+    run_parallel,
+)
 from cinderbank.errors import CinderbankError, DataCorrupt
 
 INSTANT_CLASSES = frozenset(
@@ -46,7 +54,7 @@ class ChunkAccess:
 
 
 class ChunkListing:
-    """Looks up stored chunks in cached listings. Not thread-safe. Holds a page per attempt, at 9 bytes a row. Query a
+    """Looks up stored chunks in cached listings. Not thread-safe. Holds a page per attempt, at 10 bytes a row. Query a
     volume's groups in ascending order: going back takes a new listing, unless the attempt fits into one page.
     With `reads_all_headers`, `access` trusts no listing, which may still show a chunk that has expired or is lost."""
 
@@ -72,6 +80,10 @@ class ChunkListing:
         """Return the size of the stored object in bytes; None when it does not exist."""
         page, at = self._find_row(ref, index)
         return None if at is None else page.sizes_bytes[at]
+
+    def has_retrieval_fee(self, ref: AttemptRef, number: int) -> bool:
+        page, at = self._find_row(ref, number)
+        return at is not None and bool(page.has_retrieval_fee[at])
 
     def access(self, ref: AttemptRef, index: int, keys: EnvelopeKeys | None) -> ChunkAccess:
         """Return whether the store serves this object and `keys` has its data key. Outages of the store propagate."""
@@ -153,7 +165,7 @@ def _first_pages(store: ObjectStore, session: SessionRef) -> dict[AttemptRef, _C
 class _ChunkPage:
     """Every object of one attempt whose number is at least `start` and below `end`."""
 
-    __slots__ = ("end", "is_instant", "numbers", "sizes_bytes", "start")
+    __slots__ = ("end", "has_retrieval_fee", "is_instant", "numbers", "sizes_bytes", "start")
 
     def __init__(self, start: int) -> None:
         self.start = start
@@ -162,6 +174,7 @@ class _ChunkPage:
         self.numbers = array("I")
         self.sizes_bytes = array("I")
         self.is_instant = bytearray()
+        self.has_retrieval_fee = bytearray()
 
     def has_group(self, start: int) -> bool:
         return self.start <= start and (self.end is None or start + GROUP_CHUNKS <= self.end)
@@ -173,6 +186,7 @@ class _ChunkPage:
             at, first = bisect_left(self.numbers, start), self.end
             page.numbers, page.sizes_bytes = self.numbers[at:], self.sizes_bytes[at:]
             page.is_instant = self.is_instant[at:]
+            page.has_retrieval_fee = self.has_retrieval_fee[at:]
         # Close the listing after one page: while it is open, it holds that page at about 300 bytes a row.
         rows = list(islice(state.listed_chunks(store, ref, first), PAGE_ROWS))
         page.extend(rows, first, has_more=len(rows) == PAGE_ROWS)
@@ -186,4 +200,5 @@ class _ChunkPage:
                 self.numbers.append(number)
                 self.sizes_bytes.append(min(max(row.size_bytes, 0), _MAX_SIZE_BYTES))
                 self.is_instant.append(row.storage_class in INSTANT_CLASSES)
+                self.has_retrieval_fee.append(row.storage_class in RETRIEVAL_FEE_CLASSES)
         self.end = first if has_more and first <= layout.MAX_CHUNK_INDEX else None

@@ -37,6 +37,13 @@ Body = Buffer | tuple[Buffer, ...]
 MAX_CONTROL_BYTES = 64 * 1024
 """The maximum size of a valid intent, commit record, tombstone or bank.json."""
 MAX_DELETE_KEYS = 1000
+RETRIEVAL_FEE_CLASSES = frozenset(
+    {
+        "STANDARD_IA", "ONEZONE_IA", "GLACIER_IR", "GLACIER", "DEEP_ARCHIVE",
+        "NEARLINE", "COLDLINE", "ARCHIVE", "IA", "COOL", "COLD", "ICE",
+    }
+)  # fmt: skip
+"""Storage classes in which providers charge for each byte that is read: those of AWS, then those of others."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,6 +151,12 @@ def read_server_time(store: ObjectStore) -> datetime | None:
     """Return the store's time without writing to it; None if it does not tell."""
     ask: Callable[[], datetime | None] | None = getattr(store, "read_server_time", None)
     return None if ask is None else ask()
+
+
+def with_short_retries(store: ObjectStore) -> ObjectStore:
+    """Return the same store for requests that may fail: it gives up sooner, if it retries at all."""
+    shorten: Callable[[], ObjectStore] | None = getattr(store, "with_short_retries", None)
+    return store if shorten is None else shorten()
 
 
 def is_empty(store: ObjectStore, *prefixes: str) -> bool:

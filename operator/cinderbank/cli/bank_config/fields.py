@@ -14,7 +14,8 @@ from cinderbank.stores.s3.user_credentials import aws_endpoint, find_store_setti
 from cinderbank.text_files import read_text
 
 MAX_FILE_BYTES = 64 * 1024
-_TYPED_FIELDS = ("readOnly", "insecureSkipVerify", "plainBackups", "patches", "concurrentRequests")
+_NUMBER_FIELDS = ("concurrentRequests", "readBackDays")
+_TYPED_FIELDS = ("readOnly", "insecureSkipVerify", "plainBackups", "patches", *_NUMBER_FIELDS)
 _LIST_FIELD = "keyFiles"
 _SECTIONS = ("lock", "serverSideEncryption", "webIdentity")
 """The fields that have nested fields. A URL writes these with a dot, as in lock.days."""
@@ -45,8 +46,9 @@ def read_file_fields(path: Path) -> Any:
         return None
     if isinstance(fields.get(_LIST_FIELD), str):
         fields[_LIST_FIELD] = [fields[_LIST_FIELD]]
-    if isinstance(count := fields.get("concurrentRequests"), str) and re.fullmatch("[0-9]{1,9}", count):
-        fields["concurrentRequests"] = int(count)  # templates quote every value
+    for name in _NUMBER_FIELDS:
+        if isinstance(number := fields.get(name), str) and re.fullmatch("[0-9]{1,9}", number):
+            fields[name] = int(number)  # templates quote every value
     return _without_unset(fields)
 
 

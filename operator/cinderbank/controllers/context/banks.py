@@ -302,4 +302,5 @@ def _bank_config(spec: BackupBankSpec, access: BankAccess, bank_id: str | None) 
         concurrent_requests=spec.limits.concurrent_requests,
         lock=LockSetting(spec.lock.mode, spec.lock.days) if spec.lock else None,
         at=spec.at,
+        read_back_days=spec.read_back_days,
     )

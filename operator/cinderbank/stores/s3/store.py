@@ -7,6 +7,7 @@ replaced: see `S3Store` and docs/stores.md. Failed requests are retried here and
 
 from __future__ import annotations
 
+import copy
 import math
 import random
 import re
@@ -85,6 +86,7 @@ class Retries:
         self.sleep(self.jitter(self.base_seconds, highest))
 
 
+SHORT_TRIES = 2
 MAX_PARALLEL_DELETES = 8
 SMALL_BATCH = 50
 """The number of objects in a bulk delete after one has timed out. Swift deletes two at a time, and responds at the end."""
@@ -149,6 +151,12 @@ class S3Store:
     def where(self) -> str:
         endpoint = self._location.endpoint_url.rstrip("/")
         return f"{endpoint}/{self._location.bucket}/{self._root}".rstrip("/")
+
+    def with_short_retries(self) -> S3Store:
+        """Return a view that repeats a request only once. It shares the connections and limits, so do not close it."""
+        view = copy.copy(self)
+        view._retries = replace(self._retries, tries=min(self._retries.tries, SHORT_TRIES))
+        return view
 
     def has_stale_listings(self) -> bool:
         """Return the location's setting, or else whether the store is Swift. Sends a LIST if none was sent yet."""
