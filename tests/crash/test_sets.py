@@ -196,7 +196,7 @@ def test_all_snapshots_come_between_the_hooks_and_before_any_data_moves() -> Non
     db, fs = shop.pods.freezes.values()
     assert db.since < fs.since < fs.until < db.until
     volumes = [each[:6] for each in shop.faults.effects if "_volume" in each]
-    assert volumes == ["create", "delete"] * 3, "the queue still limits the temporary volumes"
+    assert volumes == ["create", "extend", "delete"] * 3, "the queue still limits the temporary volumes"
 
 
 def test_hooks_need_no_set() -> None:

@@ -136,7 +136,7 @@ BACKUP_FALLBACKS: list[tuple[Callable[[BackupSimulation], None], str, str]] = [
     (refuses_vdi, "Raw", "ImageFormatRefused"),
     (converts_nothing, "Raw", "ConversionFailed"),
     (holds_an_image, "Raw", "ContentIsImage"),
-    (holds_an_image_and_glance_looks_into_none, "Raw", "ContentIsImage"),
+    (holds_an_image_and_glance_looks_into_none, "Raw", "ImageUnproven"),
     (holds_a_vhd, "Raw", "ConversionFailed"),
     (makes_a_strange_image, "Raw", "ConversionFailed"),
 ]

@@ -32,8 +32,8 @@ class Disk:
         disk._mibs.update((number, data.copy()) for number, data in self._mibs.items())
         return disk
 
-    def as_vdi(self) -> bytes:
-        return vdi_of(GIB, dict(sorted(self._mibs.items())))
+    def as_vdi(self, size_bytes: int) -> bytes:
+        return vdi_of(size_bytes, dict(sorted(self._mibs.items())))
 
     def sha256(self) -> str:
         digest = hashlib.sha256()
@@ -62,7 +62,8 @@ class SimulatedCloud(RestoringCloud):
     def answer_to(self, request: Request) -> Answer | Reset | Silence:
         *_, parent, last = request.path.split("/")
         if (request.method, last) == ("GET", "file") and parent in self.things["images"]:
-            return Answer(body=self.disks[parent].as_vdi(), headers={"Content-Type": "application/octet-stream"})
+            image = self.disks[parent].as_vdi(self.things["images"][parent]["virtual_size"])
+            return Answer(body=image, headers={"Content-Type": "application/octet-stream"})
         return super().answer_to(request)
 
     def _add(self, kind: str, body: Mapping[str, Any]) -> dict[str, Any]:
@@ -74,9 +75,8 @@ class SimulatedCloud(RestoringCloud):
                 disk.write(offset, data)
         return made
 
-    def _upload(self, request: Request) -> Answer:
-        answer = super()._upload(request)
-        [image_id] = (each["image_id"] for each in answer.body.values())
-        self.disks[image_id] = self.disks[request.path.split("/")[-2]]
-        self.things["images"][image_id]["size"] = len(self.disks[image_id].as_vdi())
-        return answer
+    def _upload(self, volume: Mapping[str, Any], asked: Mapping[str, Any]) -> dict[str, Any]:
+        image = super()._upload(volume, asked)
+        disk = self.disks[image["id"]] = self.disks[volume["id"]]
+        image["size"] = len(disk.as_vdi(image["virtual_size"]))
+        return image

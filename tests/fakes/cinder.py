@@ -23,7 +23,7 @@ from cinderbank.facts import (
 )
 from cinderbank.runs.intents import TAG_PREFIX
 from tests.fakes.cloud import FakeCloud, Image, Snapshot, Volume
-from tests.fakes.contents import restored
+from tests.fakes.contents import disk_image, restored
 from tests.fakes.quota import FakeQuota
 
 NOT_CONVERTED = ("VOLUME_VOLUME_005_029", "The image disk format must be the same as the volume's.")
@@ -312,6 +312,7 @@ class FakeCinder:
                 disk_format,
                 inspected=cloud.inspects,
             )
+            image.is_inner_disk = volume.is_inner_disk or content != volume.content
             if (key := cloud.copied_key(volume.encryption)) is not None:
                 image.encryption_key_id, image.owns_key = key.key_id, True
             cloud.images[image.id] = image
@@ -346,11 +347,20 @@ class FakeCinder:
             volume = self._volume(volume_id)
             if volume.status != "available" or size_gib <= volume.size_gib:
                 raise Conflict(f"volume {volume_id} is {volume.status} and has {volume.size_gib} GiB")
+            self.quota.require_extension(volume, size_gib)
             volume.status = "extending"
-            if any(each.volume_id == volume_id for each in self.cloud.snapshots.values()):
-                volume.next = [(self.cloud.after(1), "error_extending")]  # as with Storwize and several other drivers
-            else:
-                volume.size_gib, volume.next = size_gib, [(self.cloud.after(1), "available")]
+            # As with Storwize and several other drivers.
+            fails = any(each.volume_id == volume_id for each in self.cloud.snapshots.values())
+            # On NFS, a volume from a snapshot is the inner disk already. qemu-img resizes that, but does not shrink it.
+            inner = disk_image(volume.content) if self.cloud.backend == "nfs" and volume.snapshot_id else None
+            if inner is not None and inner.size_bytes > size_gib * GIB:
+                fails = True
+            becomes = "error_extending" if fails else self.cloud.becomes("extension", "available")
+            volume.next = [(self.cloud.after(1), becomes)]
+            if becomes == "available":
+                volume.size_gib = size_gib
+                if inner is not None:
+                    volume.content, volume.is_inner_disk = inner.inner, True
 
     def offer_volume(self, volume_id: VolumeId) -> VolumeOffer:
         with self._faults.effect("offer_volume"):

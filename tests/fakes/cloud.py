@@ -59,6 +59,8 @@ class Volume:
     second_save_at = source_volume_id = None
     copy_of = None
     """The volume whose data it began with, directly or through a snapshot."""
+    is_inner_disk = False
+    """True if Cinder has replaced the data with the disk of an image that it found there. No API shows that."""
 
     def __setattr__(self, name, value):
         """Counts the changes that Cinder's updated_at shows, and the attachments."""
@@ -130,6 +132,7 @@ class Image:
     handed_over_at = None
     """When Nova gives Glance the location of a direct RBD snapshot."""
     is_importing = False
+    is_inner_disk = False
 
     def facts(self) -> ImageFacts:
         size = self.full_size_bytes if self.disk_format == "raw" else self.length_bytes
@@ -236,7 +239,7 @@ class FakeCloud:
     _ids: int = 0
 
     def turn_out(self, kind: str, status: str, *, times: int = 1) -> None:
-        """What the next resources of a kind (snapshot, volume, image) become; "gone" for an image."""
+        """What the next resources of a kind (snapshot, volume, extension, image) become; "gone" for an image."""
         self._turn_out.setdefault(kind, []).extend([status] * times)
 
     def appear_late(self, kind: str, seconds: float) -> None:

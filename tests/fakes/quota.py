@@ -32,11 +32,19 @@ class FakeQuota:
 
     def require(self, kind: str, size_gib: int, volume_type: str) -> None:
         """Raises OverQuota unless one more of the `volumes` or `snapshots` fits."""
-        if not (limits := self._limits()):
-            return
-        used, cost = self.used(), self._cost(kind, size_gib, volume_type)
+        cost = self._cost(kind, size_gib, volume_type)
         if kind == "volumes":
             cost[PER_VOLUME] = size_gib
+        self._require(cost)
+
+    def require_extension(self, volume, size_gib):
+        extra = size_gib - volume.size_gib
+        self._require({"gigabytes": extra, f"gigabytes_{volume.volume_type}": extra, PER_VOLUME: size_gib})
+
+    def _require(self, cost):
+        if not (limits := self._limits()):
+            return
+        used = self.used()
         for name in cost:
             if name in limits and used[name] + cost[name] > limits[name]:
                 self._cloud.over_quota.append(name)

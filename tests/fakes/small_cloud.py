@@ -13,8 +13,9 @@ from cinderbank.facts import GIB
 from tests.fakes.disk_images import vdi_of
 from tests.unit.openstack.cloud import PROJECT, Answer, Cloud, Request, Reset, Silence
 
-IMAGE = vdi_of(GIB, {0: b"boot", 700: b"data"})
+MIBS = {0: b"boot", 700: b"data"}
 """What every volume holds."""
+IMAGE = vdi_of(GIB, MIBS)
 OWNERS = ("os-vol-tenant-attr:tenant_id", "os-extended-snapshot-attributes:project_id", "owner")
 
 
@@ -45,13 +46,14 @@ class SmallCloud(Cloud):
         if name not in things:
             return Answer(404, {"itemNotFound": {"code": 404, "message": f"no {kind} {name}"}})
         if request.method == "POST":
-            return self._upload(request)
+            return self._act(things[name], request)
         if request.method == "DELETE":
             del things[name]
             return Answer(204 if kind == "images" else 202)
         if action == "file":
             headers = {"Content-Type": "application/octet-stream"}
-            return Answer(body=IMAGE, headers=headers) if self.answers_with_data else Silence()
+            image = vdi_of(things[name]["virtual_size"], MIBS)
+            return Answer(body=image, headers=headers) if self.answers_with_data else Silence()
         return Answer(body=things[name] if kind == "images" else {kind[:-1]: things[name]})
 
     def _found(self, kind: str, query: Mapping[str, str]) -> list[dict[str, Any]]:
@@ -70,11 +72,17 @@ class SmallCloud(Cloud):
         self.things[kind][made["id"]] = made
         return made
 
-    def _upload(self, request: Request) -> Answer:
+    def _act(self, volume: dict[str, Any], request: Request) -> Answer:
         ((action, asked),) = request.json.items()
+        if action == "os-extend":
+            volume["size"] = asked["new_size"]
+            return Answer(202)
+        return Answer(202, {action: {"image_id": self._upload(volume, asked)["id"], "status": "uploading"}})
+
+    def _upload(self, volume: Mapping[str, Any], asked: Mapping[str, Any]) -> dict[str, Any]:
         image = {"name": asked["image_name"], "disk_format": asked["disk_format"], "status": "active"}
-        made = self._add("images", {**image, "size": len(IMAGE), "virtual_size": GIB})
-        return Answer(202, {action: {"image_id": made["id"], "status": "uploading"}})
+        disk_bytes = volume["size"] * GIB
+        return self._add("images", {**image, "size": len(vdi_of(disk_bytes, MIBS)), "virtual_size": disk_bytes})
 
 
 class RestoringCloud(SmallCloud):

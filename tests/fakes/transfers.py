@@ -19,7 +19,15 @@ from cinderbank.facts import (
 )
 from cinderbank.ports.ceph import CEPH_UNUSABLE, RbdVolume
 from cinderbank.ports.cloud import KeyManagerSecret
-from cinderbank.ports.jobs import BackupTransfer, CompareTransfer, Transfer, job_device, job_volume
+from cinderbank.ports.jobs import (
+    IMAGE_UNPROVEN,
+    BackupTransfer,
+    CompareTransfer,
+    ExtendedDisk,
+    Transfer,
+    job_device,
+    job_volume,
+)
 from cinderbank.runs.qcow2_layout import max_qcow2_length_bytes
 from tests.fakes.bank import FakeBank, sha512_of
 from tests.fakes.cloud import FakeCloud, Image, Volume
@@ -46,6 +54,9 @@ class FakeTransfers:
     _finds_nothing: bool = False
     """A restore looks for its backup once, when it begins; then its pin keeps what it reads."""
     _ended: TransferFacts = field(default_factory=JobAbsent)
+
+    is_volume_rewritten = False
+    """True if no chunk of a volume is as in its last backup."""
 
     def fail_next(self, reason: str, *, retryable: bool = True, times: int = 1) -> None:
         failure = JobFailed(reason, f"the transfer says {reason}", retryable)
@@ -193,8 +204,11 @@ class FakeTransfers:
             return JobFailed("ImageGone", "the image is gone", True)
         if self._unreadable is not None and self._unreadable[0](image):
             return self._unreadable[1]
-        if image.full_size_bytes != transfer.size_bytes:
+        disk = transfer.extended or ExtendedDisk(transfer.size_bytes)
+        if image.full_size_bytes != disk.size_bytes:
             return JobFailed("ImageSizeMismatch", "a disk of another size is inside", False)
+        if disk.needs_chunk_of_base and (image.is_inner_disk or self.is_volume_rewritten):
+            return JobFailed(IMAGE_UNPROVEN, "no chunk is as in the last backup", False)
         if transfer.source.encryption is not None:
             # As the transfer does it: with the key that the image names.
             found = self.cloud.secrets.get(image.encryption_key_id or "")

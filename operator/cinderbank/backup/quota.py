@@ -15,12 +15,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from functools import partial
 
 from cinderbank.backup.sets import REQUEUED, YIELDING, SetStage
+from cinderbank.backup.size import extension_gib
 from cinderbank.backup.steps import BackupMemory, BackupObserved, BackupRequest, CreateVolume
 from cinderbank.errors import OverQuota
 from cinderbank.runs import intents
-from cinderbank.runs.quota import Allocation, QuotaNeed, QuotaState
+from cinderbank.runs.quota import Allocation, QuotaNeed, QuotaRequest, QuotaState
 from cinderbank.runs.quota_steps import (
     QUOTA_TOO_SMALL,
     TOO_SMALL_SINCE,
@@ -30,6 +32,7 @@ from cinderbank.runs.quota_steps import (
     reserve_nodes_quota,
     reserve_quota,
     states_by_project,
+    try_read_quota,
     wait_for_quota,
 )
 from cinderbank.runs.reconcile import MAX_REFUSALS
@@ -53,7 +56,7 @@ def backup_quota_state(request: BackupRequest, memory: BackupMemory, now: dateti
     volume = allocation_of(
         memory, intents.VOLUME, Allocation.NONE if traits_of(memory.transport).opens_storage else Allocation.LATER
     )
-    need = QuotaNeed(source.size_gib, source.volume_type, snapshot, volume)
+    need = _with_extension(QuotaNeed(source.size_gib, source.volume_type, snapshot, volume), memory)
     if _is_releasing_snapshot(memory):
         need = replace(need, snapshot=Allocation.LEAVING, volume=Allocation.NONE)
     state = quota_state_of(need, memory, now)
@@ -64,6 +67,15 @@ def backup_quota_state(request: BackupRequest, memory: BackupMemory, now: dateti
         leads=required(memory.set).members if has_set_reservation(memory) else (),
         has_yielded=gave_up_reservation and not state.has_begun,
     )
+
+
+def _with_extension(need: QuotaNeed, memory: BackupMemory) -> QuotaNeed:
+    """Add the GiB by which the present temporary volume is extended, so that other runs count on their release."""
+    volume = intents.find(memory, intents.VOLUME)
+    is_extended = volume is not None and intents.is_for(memory, intents.EXTENSION, volume.resource_id)
+    if not is_extended or need.volume not in (Allocation.HELD, Allocation.LEAVING):
+        return need
+    return replace(need, extension=need.volume, extension_gib=extension_gib(memory))
 
 
 def has_set_reservation(memory: BackupMemory) -> bool:
@@ -107,6 +119,17 @@ def reserve_step_quota(step: Step, seen: BackupObserved, context: ReconcileConte
     snapshot = Allocation.HELD if _takes_snapshot(seen.request) else Allocation.NONE
     need = replace(state.need, size_gib=step.snapshot.size_gib, snapshot=snapshot, volume=Allocation.LATER)
     return reserve_quota(seen, context, replace(state, need=need))
+
+
+def reserve_extension_quota(o: BackupObserved, context: ReconcileContext) -> None:
+    """Reserve quota for the extension of the temporary volume (image_proof.py), or raise OverQuota."""
+    state = backup_quota_state(o.request, o.memory, o.now)
+    need = replace(state.need, extension=Allocation.WANTED, extension_gib=extension_gib(o.memory))
+    read = partial(try_read_quota, context.cinder)
+    if shortage := context.ask_quota(
+        QuotaRequest(context.project, replace(state, need=need), o.now, read, is_optional=True)
+    ):
+        raise OverQuota(f"quota {', '.join(sorted(shortage.quotas))} is too small or reserved for other runs")
 
 
 def quota_step(o: BackupObserved, delete_snapshots: Callable[[BackupObserved], Step | None]) -> Step | None:

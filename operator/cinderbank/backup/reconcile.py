@@ -9,6 +9,7 @@ from dataclasses import replace
 from cinderbank.backup.adoption import recorded_conditions, with_backup_to_adopt
 from cinderbank.backup.flattening import with_source_parent
 from cinderbank.backup.freeze_hooks import holds_freeze, max_wait_seconds
+from cinderbank.backup.image_proof import ExtendVolume
 from cinderbank.backup.quota import reserve_initial_quota, reserve_step_quota
 from cinderbank.backup.root_disk import RootImage, with_root_disk, with_root_images
 from cinderbank.backup.rules import next_step, with_updated_memory
@@ -157,7 +158,8 @@ def is_harmless(step: Step) -> bool:
     resource in vain. Subclasses do not count, because one of them also deletes."""
     if isinstance(step, Conclude):
         return step.outcome.phase is Phase.COMPLETED  # the commit record has just been read
-    return is_bookkeeping(step) or type(step) in (PinSource, MoveOn, CreateSnapshot, CreateVolume, UploadToImage)
+    harmless = (PinSource, MoveOn, CreateSnapshot, CreateVolume, ExtendVolume, UploadToImage)
+    return is_bookkeeping(step) or type(step) in harmless
 
 
 def _can_status_wait(step: Step, before: BackupMemory) -> bool:
@@ -384,6 +386,7 @@ BACKUP = RunKind(
         (intents.COMMIT, Phase.COMMITTING),
         (intents.TRANSFER, Phase.TRANSFERRING),
         (intents.IMAGE, Phase.IMAGING),
+        (intents.EXTENSION, Phase.IMAGING),
         (intents.VOLUME, Phase.CLONING),
         (intents.SESSION, Phase.SNAPSHOTTING),
         (intents.SNAPSHOT, Phase.SNAPSHOTTING),

@@ -25,7 +25,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | `commit_if_ready` | the manifest exists and no transfer runs | `Seal` (the commit), or Conclude(Failed) if the manifest is not ours or may be wrong; see flattening.py |
 | `leaving_glance` | version 0.3.0 chose Glance although a device was possible | see compat.py |
 | `monitor_transfer` | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, DistrustStamps, GiveUpCeph, GiveUpDevice, Conclude(Failed) |
-| `prepare_transfer` | otherwise | the steps of the chosen transport, up to StartTransfer; see transport/, snapshot.py and root_disk.py |
+| `prepare_transfer` | otherwise | the steps of the chosen transport, up to StartTransfer; see transport/, snapshot.py, root_disk.py and image_proof.py |
 
 Clean-up deletes the transfer, the device, and the images, volumes and snapshots with our tag. Then it waits until no unanswered request can
 take effect any more. If nothing was committed, it also deletes the session in the bank.
@@ -39,6 +39,7 @@ from cinderbank.backup.adoption import adopt_existing
 from cinderbank.backup.compat import leaving_glance
 from cinderbank.backup.encryption import check_encrypted_source, delete_key_first, own_image_ids
 from cinderbank.backup.flattening import require_same_parent
+from cinderbank.backup.image_proof import with_findings
 from cinderbank.backup.quota import quota_step
 from cinderbank.backup.root_disk import RootImage, delete_root_image
 from cinderbank.backup.root_volume import with_root_zone
@@ -125,7 +126,7 @@ def with_updated_memory(o: BackupObserved) -> BackupObserved:
         memory = replace(memory, content_format=o.bank.content_format)
     if isinstance(o.transfer, TransferSucceeded):
         memory = replace(memory, content_hash=o.transfer.content_hash)
-    memory = with_disk_size(o, _with_snapshot_facts(o, memory))
+    memory = with_findings(o, with_disk_size(o, _with_snapshot_facts(o, memory)))
     memory = with_root_zone(o, memory)
     is_not_ready = o.source is not None and o.source.status not in READY_VOLUME
     return replace(o, memory=intents.track_since(memory, intents.BUSY, o.now, holds=is_not_ready))

@@ -2,11 +2,12 @@
 
 The temporary volume shows the size if its back end rounds to whole GiB and reports that, as Dell PowerFlex does. A raw
 image shows a slightly larger disk or an encryption header. Only the job sees the size of a device, and records it in
-the manifest.
+the manifest. The extension of the temporary volume (image_proof.py) does not belong to the backup.
 """
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
@@ -14,7 +15,18 @@ from cinderbank.backup.steps import BackupMemory, BackupObserved
 from cinderbank.facts import CONVERTED_FORMATS, GIB, ImageFacts
 from cinderbank.runs import intents
 from cinderbank.runs.rules import UNUSABLE_VOLUME, first_usable
+from cinderbank.runs.state import Memory, required
 from cinderbank.runs.transport.disk_size import cinder_size_bytes, image_disk_bytes, is_plausible_size
+
+MAX_EXTENSION_GIB = 4
+"""Each GiB needs quota, and Cinder reads it."""
+
+
+def extension_gib(memory: Memory) -> int:
+    """Return by how much the temporary volume is extended. For the short proof, that varies with the backup's ID."""
+    if intents.find(memory, intents.SHORT_PROOF) is None:
+        return 1
+    return 1 + zlib.crc32(required(memory.backup_id).encode()) % MAX_EXTENSION_GIB
 
 
 def with_disk_size(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
@@ -22,7 +34,8 @@ def with_disk_size(o: BackupObserved, memory: BackupMemory) -> BackupMemory:
     if memory.size_bytes is None:
         return memory
     volume = first_usable(o.volumes, UNUSABLE_VOLUME)
-    if volume is not None and intents.find(memory, intents.TRANSFER) is None:
+    is_size_fixed = intents.find(memory, intents.TRANSFER) or intents.find(memory, intents.EXTENSION)
+    if volume is not None and not is_size_fixed:
         memory = replace(memory, size_bytes=max(memory.size_bytes, volume.size_gib * GIB))
     return _with_plausible_size(with_image_size(memory, o.images), [None if o.bank is None else o.bank.size_bytes])
 

@@ -28,7 +28,7 @@ from cinderbank.lineage import CREATOR_TAGS, RUN_TAG, SET_LEADER_TAG, SET_SIZE_T
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.cloud import Cinder
-from cinderbank.ports.jobs import BackupTransfer
+from cinderbank.ports.jobs import BackupTransfer, ExtendedDisk
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import should_give_up
 from cinderbank.runs.pvc.interface import PersistentVolumeFacts, PvcFacts, PvcVolume, pvc_to_tags
@@ -253,6 +253,7 @@ class StartTransfer(Effect):
     intent = intents.TRANSFER
     durable = True
     image: ImageFacts | Device | RbdVolume
+    extended: ExtendedDisk | None = field(default=None, kw_only=True)
 
     def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
         pvc_tags = {} if memory.claim is None else pvc_to_tags(memory.claim, o.identity.namespace)
@@ -280,6 +281,7 @@ class StartTransfer(Effect):
                 snapshot_at=required(memory.snapshot_taken_at),
                 tags={**user_tags, **(memory.source_tags or {}), **pvc_tags, **set_tags, **o.request.maker_tags},
                 server=o.request.server or memory.server_description,
+                extended=self.extended,
             )
         )
         return memory

@@ -24,6 +24,18 @@ from cinderbank.facts import (
 )
 from cinderbank.ports.ceph import RbdVolume
 
+IMAGE_UNPROVEN = "ImageUnproven"
+"""Reason: it is not certain that an image has the bytes of its volume (backup/image_proof.py)."""
+
+
+@dataclass(frozen=True, slots=True)
+class ExtendedDisk:
+    """The disk in the image of a temporary volume that was extended. The backup is only its beginning."""
+
+    size_bytes: int
+    needs_chunk_of_base: bool = False
+    """If True, the job fails with `IMAGE_UNPROVEN` unless some chunk with data is the same as in the base backup."""
+
 
 @dataclass(frozen=True, slots=True)
 class BackupTransfer:
@@ -35,7 +47,7 @@ class BackupTransfer:
     """1, 2, ... It is part of every chunk's key, so that no key is written twice."""
     image: ImageFacts | Device | RbdVolume
     size_bytes: int
-    """Size of the volume. An image must have exactly this size. A slightly larger device is stored in full."""
+    """Size of the volume. An image must have this size, or that of `extended`. A slightly larger device is stored in full."""
     source: VolumeFacts
     backup_name: str
     description: str
@@ -43,6 +55,7 @@ class BackupTransfer:
     tags: Mapping[str, str] = field(default_factory=dict)
     server: str | None = None
     kind: Literal["backup"] = "backup"
+    extended: ExtendedDisk | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

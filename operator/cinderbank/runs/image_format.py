@@ -19,6 +19,7 @@ from cinderbank.runs.state import M, Memory, Transport, TransportChoice
 IMAGE_FORMAT_REFUSED = "ImageFormatRefused"
 """Reason of the error if the cloud refuses to create or upload an image because of its disk_format."""
 
+CONTENT_IS_IMAGE = "ContentIsImage"
 GLANCE_IS_FASTER = "GlanceIsFaster"
 RAW_FALLBACK_SUFFIX = "; continuing with a raw image"
 
@@ -42,7 +43,7 @@ def choose_backup_format(asked: Transport, previous: BackupDescription | None) -
             f"in its last backup the volume's content looked like a {previous.content_format} image, which Cinder"
             " would unpack or refuse when it converts it"
         )
-        return TransportChoice(Transport.RAW, "ContentIsImage", message)
+        return TransportChoice(Transport.RAW, CONTENT_IS_IMAGE, message)
     used = previous.data_bytes / max(previous.size_bytes, 1)
     message = f"{used:.0%} of the volume was used in its last backup"
     if used >= MOSTLY_USED_FRACTION:
@@ -66,7 +67,7 @@ def choose_restore_format(
             "as Ceph) keeps the bytes; NFS changes them. On such a back end set spec.transport: Qcow2 in a new "
             f"VolumeRestore{'' if fits else f', and spec.target.sizeGiB: {needed_gib}'}. A restore as a device has no such "
             "limit (docs/transport.md)",
-            reason="ContentIsImage",
+            reason=CONTENT_IS_IMAGE,
         )
     if asked is Transport.RAW or (asked is Transport.QCOW2 and fits):
         return _requested_choice(asked)

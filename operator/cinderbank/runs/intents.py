@@ -65,7 +65,13 @@ WRITTEN = "written"
 """Not an effect: `resource_id` is the volume that a Job has written completely; `seen` once it is not attached."""
 MEMBER_BACK_OFF = "member-back-off"
 """Not an effect: since when the leader of a set has seen a member in back-off."""
-_OUTSIDE_CLOUD = (BUSY, MEMBER_BACK_OFF, SESSION, DISCARD, PIN, UNPIN)
+EXTENSION = "extension"
+"""The extension of a backup's temporary volume; `seen` once it is larger. See backup/image_proof.py."""
+SHORT_PROOF = "short-proof"
+"""Not an effect: the backup tries to prove its VDI image with a single upload."""
+MEASURED = "measured"
+"""Not an effect: a VDI image of the snapshot's data had exactly the size of the volume. `resource_id` is that image."""
+_OUTSIDE_CLOUD = (BUSY, MEMBER_BACK_OFF, SESSION, DISCARD, PIN, UNPIN, SHORT_PROOF)
 
 
 def find(memory: Memory, step: str) -> StepIntent | None:

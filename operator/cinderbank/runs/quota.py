@@ -9,7 +9,8 @@ Cinder counts what exists. What the runs that have begun will still create is *r
 | a backup from Ceph, also in a set | only its snapshot |
 | a restore or a drill | its volume, and the snapshot that a delta restore starts from |
 
-A run begins only if it fits on top of the reservations. So one run can always end and free quota for the next.
+A run begins only if it fits on top of the reservations. So one run can always end and free quota for the next. The
+extension of a backup's temporary volume is optional, and gets only what nobody has reserved.
 """
 
 from __future__ import annotations
@@ -57,6 +58,9 @@ class QuotaNeed:
     volume: Allocation = Allocation.WANTED
     stays: bool = False
     """True for the volume of a restore, which keeps using quota after the run. A snapshot never stays."""
+    extension_gib: int = 0
+    """By how much a backup extends its temporary volume."""
+    extension: Allocation = Allocation.NONE
 
     @property
     def temporary_part(self) -> QuotaNeed:
@@ -103,9 +107,13 @@ class QuotaRequest:
     """The needs of all members, if the run requests quota for the set that it leads."""
     may_try: bool = False
     was_too_small: bool = False
+    is_optional: bool = False
+    """True if the run asks only for what is `WANTED`, and does without it instead of waiting."""
 
     @property
     def asked(self) -> Sequence[QuotaNeed]:
+        if self.is_optional:
+            return [self.standing.need]
         return self.members or [self.standing.need.with_volume(Allocation.WANTED)]
 
 
@@ -154,7 +162,9 @@ def find_shortage(
     """
     if quota is None:
         return None
-    largest_gib = max((each.size_gib for each in asked if each.volume is not Allocation.NONE), default=0)
+    largest_gib = max(
+        (each.size_gib + each.extension_gib for each in asked if each.volume is not Allocation.NONE), default=0
+    )
     if quota.per_volume_gib is not None and largest_gib > quota.per_volume_gib:
         message = f"quota {PER_VOLUME} allows {quota.per_volume_gib} GiB, and a volume of {largest_gib} GiB is needed"
         return Shortage(frozenset({PER_VOLUME}), message, passes=False)
@@ -184,6 +194,8 @@ def _sum_amounts(needs: Iterable[QuotaNeed], quota: FreeQuota, *states: Allocati
     for need in needs:
         snapshots, volumes = int(need.snapshot in states), int(need.volume in states)
         gib = need.size_gib * (volumes if quota.snapshots_take_gib is False else volumes + snapshots)
+        if need.extension in states:
+            gib += need.extension_gib
         volume_type = quota.type_names.get(need.volume_type, need.volume_type)
         for name, amount in (("volumes", volumes), ("snapshots", snapshots), ("gigabytes", gib)):
             if amount:

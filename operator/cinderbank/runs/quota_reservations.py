@@ -185,6 +185,8 @@ class Reservations(Generic[K]):
 
     def ask(self, key: K, question: QuotaRequest) -> Shortage | None:
         """Reserve the requested quota for the run and return None, or return the shortage that prevents it."""
+        if question.is_optional:
+            return self._ask_optional(key, question)
         state, now, needs = question.standing, question.now, question.asked
         with self._lock:
             self._ages.setdefault(key, ("", next(self._arrivals)))
@@ -216,6 +218,17 @@ class Reservations(Generic[K]):
             if old is not None and old.lacks - (found.quotas if found is not None and found.passes else frozenset()):
                 self._wake_first(project)
             return found
+
+    def _ask_optional(self, key: K, question: QuotaRequest) -> Shortage | None:
+        """Grant what the other runs have not reserved, without a place in the queue."""
+        with self._lock:
+            self._ages.setdefault(key, ("", next(self._arrivals)))
+            others = self._store(key, _project_key(question.project), question.standing).active_needs(key)
+        # A volume that is not granted yet waits for the quota that this run gives back.
+        reserved = [
+            each.with_volume(Allocation.NONE) if each.volume is Allocation.LATER else each for each in others.values()
+        ]
+        return find_shortage(question.read(), question.asked, reserved)
 
     def _enqueue(
         self, project: _ProjectQuota[K], key: K, request: QuotaRequest, wants: frozenset[str]

@@ -141,14 +141,14 @@ def reserve_nodes_quota(seen: L, context: ReconcileContext, standing: QuotaState
         return seen
     at_nodes = replace(_nodes_project_state(standing), has_error=False, is_stuck=False)
     found = context.ask_quota(
-        QuotaRequest(devices.other_project or "", at_nodes, seen.now, partial(_try_read_quota, devices.cinder()))
+        QuotaRequest(devices.other_project or "", at_nodes, seen.now, partial(try_read_quota, devices.cinder()))
     )
     if found is None or not found.passes:
         return seen
     return replace(seen, shortage=replace(found, message=f"in the project of the nodes: {found.message}"))
 
 
-def _try_read_quota(cinder: Cinder) -> FreeQuota | None:
+def try_read_quota(cinder: Cinder) -> FreeQuota | None:
     try:
         return cinder.quota_left()
     except CinderbankError:

@@ -54,7 +54,7 @@ def run_backup(
         )
     keys, store = bank.writing_keys(), bank.store
     session, volume_id = SessionRef(transfer.site, transfer.backup_id), transfer.source.id
-    transport = open_transport(transfer.image, glance, key_manager)
+    transport = open_transport(transfer.image, glance, key_manager, extended=transfer.extended)
     manifest = existing_manifest(store, session, volume_id, keys)
     if manifest is not None:
         _accept_existing_manifest(transfer, transport, manifest, meter, keys)

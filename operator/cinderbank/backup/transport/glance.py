@@ -4,6 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from cinderbank.backup.image_proof import (
+    extension_step,
+    handle_failed_short_proof,
+    images_to_judge,
+    judge_image,
+    plan_proof,
+)
 from cinderbank.backup.root_disk import ReplaceRootImage
 from cinderbank.backup.snapshot import ensure_clone
 from cinderbank.backup.steps import BackupObserved, StartTransfer
@@ -27,11 +34,12 @@ NAME = Transport.GLANCE
 
 
 def observe(seen: BackupObserved, context: ReconcileContext) -> BackupObserved:
-    """Add the volume's last backup, if the image format depends on it."""
+    """Add the volume's last backup, if the image format and its proof depend on it."""
     source = required(seen.memory.source)
     if seen.can_attach or source.encrypted or not seen.request.transport.allows_any_format:
         return seen
-    return replace(seen, previous=context.bank.previous(required(seen.memory.site), source.id))
+    previous = context.bank.previous(required(seen.memory.site), source.id)
+    return replace(seen, previous=previous, memory=plan_proof(seen, previous))
 
 
 def choose(o: BackupObserved) -> TransportChoice:
@@ -46,7 +54,7 @@ def prepare(o: BackupObserved) -> Step:
     if o.memory.transport is Transport.QCOW2:  # chosen by an earlier release
         message = "transport Qcow2 is deprecated for backups; continuing with a raw image"
         return FallBack(TransportChoice(Transport.RAW, "Deprecated", message))
-    volume = read_image(o) or ensure_clone(o)
+    volume = extension_step(o) or read_image(o) or ensure_clone(o)
     if isinstance(volume, Step):
         return volume
     upload = ReplaceRootImage if o.request.root_disk_of and intents.find(o.memory, intents.IMAGE) else UploadToImage
@@ -54,7 +62,7 @@ def prepare(o: BackupObserved) -> Step:
 
 
 def check_job(o: BackupObserved) -> Step | None:
-    return handle_wrong_image(o, _upload_spec(o))
+    return handle_failed_short_proof(o) or handle_wrong_image(o, _upload_spec(o))
 
 
 def clean_up(o: BackupObserved) -> Step | None:
@@ -63,10 +71,15 @@ def clean_up(o: BackupObserved) -> Step | None:
 
 def read_image(o: BackupObserved) -> Step | None:
     """Return the next step towards a job that reads the image, or None if there is no image."""
-    image = await_image(o, _upload_spec(o), o.images)
+    image = await_image(o, _upload_spec(o), images_to_judge(o))
     if not isinstance(image, ImageFacts):
         return image
-    if step := retry_missing_manifest(o) or check_image_size(o, _upload_spec(o), image, required(o.memory.size_bytes)):
+    verdict = retry_missing_manifest(o) or judge_image(o, image)
+    if isinstance(verdict, Step):
+        return verdict
+    if verdict is not None:
+        return StartTransfer(image, extended=verdict)
+    if step := check_image_size(o, _upload_spec(o), image, required(o.memory.size_bytes)):
         return step
     if required(o.memory.source).encryption is not None and image.encryption_key_id is None:
         message = f"image {image.id} of the encrypted volume names no key, so the backup could not be decrypted"

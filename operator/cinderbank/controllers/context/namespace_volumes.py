@@ -192,7 +192,9 @@ class NamespaceVolumes:
 
     def extend_volume(self, volume_id: VolumeId, size_gib: int) -> None:
         with self.quota_lock:
-            self.require_quota(size_gib, self._require_own(volume_id).volume_type, instead_of=volume_id)
+            volume = self._require_own(volume_id)
+            if BACKUP_TAG not in volume.metadata:  # a full ResourceQuota must not hinder backups
+                self.require_quota(size_gib, volume.volume_type, instead_of=volume_id)
             self.cinder.extend_volume(volume_id, size_gib)
 
     def update_volume(self, volume_id: VolumeId, *, name: str, metadata: Mapping[str, str]) -> None:

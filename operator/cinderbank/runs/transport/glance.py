@@ -24,7 +24,7 @@ from cinderbank.errors import (
 )
 from cinderbank.facts import CONVERTED_FORMATS, ImageFacts, JobFailed, VolumeFacts
 from cinderbank.runs import intents
-from cinderbank.runs.image_format import IMAGE_FORMAT_REFUSED, raw_fallback, with_transport_advice
+from cinderbank.runs.image_format import CONTENT_IS_IMAGE, IMAGE_FORMAT_REFUSED, raw_fallback, with_transport_advice
 from cinderbank.runs.retry import UPLOAD_TO_IMAGE, cinder_failure, poll_seconds
 from cinderbank.runs.rules import (
     UNUSABLE_IMAGE,
@@ -143,13 +143,8 @@ def await_image(o: RunObserved, upload: ImageUpload, found: Iterable[ImageFacts]
 
 def upload_step(o: RunObserved, create: UploadToImage) -> Step:
     """Return `create` once the volume is `available` and a try is due, or else the step that must come first."""
-    volume, step, limit = create.volume, create.upload.step, o.request.timeouts.image
-    if volume.status != "available":
-        age = age_seconds(o, step if intents.find(o.memory, step) else intents.VOLUME)
-        if age > limit.total_seconds():
-            raise timeout_error("VolumeTimeout", f"volume {volume.id} is still {volume.status}", limit, volume)
-        return Wait(poll_seconds(age), "Imaging", f"volume {volume.id} is {volume.status}")
-    if wait := wait_for_create(o, step):
+    volume, step = create.volume, create.upload.step
+    if wait := wait_until_available(o, volume, step) or wait_for_create(o, step):
         return wait
     if intents.find(o.memory, step) and _has_properties_to_remove(o, volume):
         return RemoveImageProperties(volume)
@@ -157,6 +152,17 @@ def upload_step(o: RunObserved, create: UploadToImage) -> Step:
         return raw
     error = _upload_error(o, create.upload, f"Cinder deleted the image of volume {volume.id} again")
     return wait_before_retry(o, step, error) or create
+
+
+def wait_until_available(o: RunObserved, volume: VolumeFacts, step: str) -> Wait | None:
+    """Return a wait while `step` keeps the volume busy, or None. Raise after spec.timeouts.image."""
+    if volume.status == "available":
+        return None
+    age = age_seconds(o, step if intents.find(o.memory, step) else intents.VOLUME)
+    limit = o.request.timeouts.image
+    if age > limit.total_seconds():
+        raise timeout_error("VolumeTimeout", f"volume {volume.id} is still {volume.status}", limit, volume)
+    return Wait(poll_seconds(age), "Imaging", f"volume {volume.id} is {volume.status}")
 
 
 def delete_stale_image(o: RunObserved, images: Sequence[ImageFacts], step: str, reason: str) -> Step | None:
@@ -196,7 +202,7 @@ def handle_wrong_image(o: RunObserved, upload: ImageUpload) -> FallBack | None:
 def _reject_image(upload: ImageUpload, error: CinderbankError) -> FallBack:
     """Return a fallback to raw for a wrong or unreadable image. Raise `error` if no fallback is allowed."""
     reason, detail = (
-        "ContentIsImage",
+        CONTENT_IS_IMAGE,
         "Cinder unpacked a disk image that it found in the volume, or the back end rounds sizes up",
     )
     if error.reason == "ImageUnsupported":

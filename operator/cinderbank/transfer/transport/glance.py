@@ -5,13 +5,15 @@ from __future__ import annotations
 import hashlib
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
-from itertools import repeat
+from itertools import islice, repeat
 
 import numpy as np
 
+from cinderbank.bank.data.incremental import UNREADABLE_ERRORS, BaseBackup
 from cinderbank.bank.data.reader import BackupReader
-from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.format.index import Entry, Geometry
 from cinderbank.bank.format.manifest import EscrowedKey, Manifest
 from cinderbank.bank.metadata.keyring import BackupKeys
 from cinderbank.bank.store.interface import Buffer
@@ -19,9 +21,9 @@ from cinderbank.errors import BrokenInvariant, Conflict, DataCorrupt, InvalidSpe
 from cinderbank.facts import ImageFacts, ImageId, LostRanges, VolumeEncryption
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.cloud import ImageData, KeyManager
-from cinderbank.ports.jobs import CompareTransfer, RestoreTransfer
+from cinderbank.ports.jobs import IMAGE_UNPROVEN, CompareTransfer, ExtendedDisk, RestoreTransfer
 from cinderbank.transfer.content_format import capture_first_bytes, detect_format
-from cinderbank.transfer.image_reader import DataExtent, ImageSource, PlainChunk, split_into_chunks
+from cinderbank.transfer.image_reader import DataExtent, Holes, ImageSource, PlainChunk, split_into_chunks
 from cinderbank.transfer.image_writer import Qcow2Body, RangeCollector, RawBody
 from cinderbank.transfer.progress import ProgressMeter
 from cinderbank.transfer.transport.interface import BeginAttempt, JobTransport
@@ -38,6 +40,7 @@ class GlanceTransport(JobTransport):
     """May be None for a backup whose manifest exists already."""
     key_manager: KeyManager | None
     sleep: Callable[[float], None]
+    extended: ExtendedDisk | None = None
 
     @property
     def _glance(self) -> ImageData:
@@ -52,11 +55,15 @@ class GlanceTransport(JobTransport):
     ) -> Manifest:
         image = self._glance.show(self.image_id)
         escrow = read_key(backup.encryption, image, keys, self.key_manager)
-        source = ImageSource(self._glance, image, backup.size_bytes)
+        disk = self.extended or ExtendedDisk(backup.size_bytes)
+        source = ImageSource(self._glance, image, disk.size_bytes)
         attempt = begin(backup, (image.id, image.hash_algo, image.hash_value), geometry, None)
         first = bytearray()
         with source.extents(geometry.chunk_bytes) as extents:
-            attempt.store(split_into_chunks(capture_first_bytes(extents, first), geometry))
+            pieces = split_into_chunks(capture_first_bytes(_clip_extents(extents, backup.size_bytes), first), geometry)
+            if disk.needs_chunk_of_base:
+                pieces = _require_chunk_of(attempt.base, pieces)
+            attempt.store(pieces)
         source_hash = source.hash.compare()
         detected_format = detect_format(first)
         if escrow is not None:
@@ -217,6 +224,33 @@ def _clip_extents(extents: Iterable[DataExtent], size_bytes: int) -> Iterator[Da
             yield DataExtent(offset, data)
         elif offset < size_bytes:
             yield DataExtent(offset, memoryview(data)[: size_bytes - offset])
+
+
+def _require_chunk_of(base: BaseBackup | None, pieces: Iterator[PlainChunk | Holes]) -> Iterator[PlainChunk | Holes]:
+    """Yield the same pieces. Raise DataCorrupt at their end unless a chunk has the same data as in `base`.
+
+    The count of reused bytes cannot tell that, because it includes what an earlier attempt has read from this image.
+    """
+    unproven = DataCorrupt("the image has no chunk in common with the last backup", reason=IMAGE_UNPROVEN)
+    if base is None:
+        raise unproven
+    envelope, entries, next_index = base.reader.envelope(), _readable_entries(base), 0
+    for piece in pieces:
+        is_same = False
+        if isinstance(piece, PlainChunk):
+            entry = next(islice(entries, piece.index - next_index, None), None)
+            next_index = piece.index + 1
+            is_same = entry is not None and not entry.is_hole and envelope.digest(piece.plain) == entry.hash
+        yield piece
+        if is_same:
+            yield from pieces
+            return
+    raise unproven
+
+
+def _readable_entries(base: BaseBackup) -> Iterator[Entry]:
+    with suppress(*UNREADABLE_ERRORS):  # a damaged base does not fail a backup
+        yield from base.reader.entries()
 
 
 def _differing_ranges(reader: BackupReader, extents: Iterable[DataExtent], meter: ProgressMeter) -> LostRanges | None:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from cinderbank.facts import Device, ImageFacts, ImageId
 from cinderbank.ports.ceph import RbdVolume
 from cinderbank.ports.cloud import ImageData, KeyManager
+from cinderbank.ports.jobs import ExtendedDisk
 from cinderbank.transfer.transport.ceph import CephTransport
 from cinderbank.transfer.transport.device import DeviceTransport
 from cinderbank.transfer.transport.glance import GlanceTransport
@@ -19,10 +20,12 @@ def open_transport(
     glance: ImageData | None,
     key_manager: KeyManager | None = None,
     sleep: Callable[[float], None] = time.sleep,
+    *,
+    extended: ExtendedDisk | None = None,
 ) -> JobTransport:
     if isinstance(data, RbdVolume | Device):
         return open_direct_transport(data, sleep)
-    return GlanceTransport(data.id if isinstance(data, ImageFacts) else data, glance, key_manager, sleep)
+    return GlanceTransport(data.id if isinstance(data, ImageFacts) else data, glance, key_manager, sleep, extended)
 
 
 def open_direct_transport(

@@ -90,6 +90,18 @@ def test_the_deletion_of_an_old_volume_is_visible_after_its_persistent_volume_ha
     assert volumes.find_volume("v") is None and volumes.volume_status("v") == "deleting"
 
 
+def test_a_full_resource_quota_does_not_hinder_the_extension_of_a_temporary_volume():
+    volumes = project()
+    quota = {"metadata": {"name": "all"}, "spec": {"hard": {"requests.storage": "1Gi"}}}
+    volumes.api.put(f"{namespace_path('team')}/resourcequotas/all", quota | {"status": quota["spec"]})
+    with pytest.raises(ResourceFailed):
+        volumes.extend_volume("v", 2)
+    volumes.cinder.add_metadata("v", {BACKUP_TAG: "1"})
+    volumes.find_volume("v")
+    volumes.extend_volume("v", 2)
+    assert volumes.volume_status("v") == "extending"
+
+
 def test_a_backup_needs_a_bound_pvc():
     with pytest.raises(SourceGone):
         project("team").create_snapshot("v", metadata={BACKUP_TAG: "1"}, **NAMED)
