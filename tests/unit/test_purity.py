@@ -123,6 +123,7 @@ HANDED = [
     "restore/pvc/rollback_steps",
     "runs/quota_steps",
     "backup/quota",
+    "backup/image_proof",
     "restore/quota",
     "backup/source",
     "backup/root_disk",
