@@ -102,6 +102,7 @@ ALONE = {
     "cluster-bank": pytest(
         "-s",
         "tests/e2e/test_cluster_bank.py",
+        "tests/e2e/test_cluster_bank_defaults.py",
         "tests/e2e/test_cluster_bank_tasks.py",
         "tests/e2e/test_cluster_bank_stolen_keys.py",
     ),
