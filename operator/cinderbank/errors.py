@@ -127,6 +127,9 @@ def prefix_errors(where: str) -> Iterator[None]:
         raise
 
 
+BAD_DATA_REASONS = frozenset({"DataCorrupt", "BackupDamaged", "ContentHashMismatch"})
+"""Reasons of a run that failed because data was missing or corrupt."""
+
 MANUAL_ACTION_REASONS = frozenset(
     {"AuthenticationFailed", "BankCredentialsRefused", "BucketNotFound", "JobRefused", "QuotaTooSmall", "TLSNotTrusted"}
     | {"ClaimHasOtherVolume", "ClaimIncompatible", "ReplaceForbidden", "SwapBroken"}

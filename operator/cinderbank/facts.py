@@ -281,6 +281,8 @@ class ChunkPresence:
     problem: str = ""
     """Why the check stopped early: the index is damaged, or an object is in an archive or under a key that is lost."""
     problem_reason: str = field(default="BackupDamaged", compare=False)
+    cause: str = field(default="", compare=False)
+    """The error of the first missing chunk, which also says whether the damage was recorded in the bank."""
 
     @property
     def is_whole(self) -> bool:
@@ -295,7 +297,9 @@ class BackupLoss:
     message: str
 
     @classmethod
-    def from_damage(cls, backup_id: str, cause: str = "a check or a restore drill found it damaged") -> BackupLoss:
+    def from_damage(
+        cls, backup_id: str, cause: str = "a read, a check or a restore drill found it damaged"
+    ) -> BackupLoss:
         command = f"cinderbank bank check {backup_id} --level full"
         return cls("BackupDamaged", f"backup {backup_id}: {cause}. Make a new backup; `{command}` shows what is lost")
 

@@ -16,6 +16,7 @@ from cinderbank.ports.jobs import BackupTransfer, CheckRequest, CompareTransfer,
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
 from cinderbank.transfer.progress import ProgressMeter
+from cinderbank.transfer.restore import open_backup_reader
 from tests.fakes.disk_images import vdi_of
 from tests.fakes.glance_images import FakeGlance
 
@@ -24,7 +25,10 @@ JOB_SECONDS = 4
 
 def read(bank, site, backup_id):
     """Returns the text in a backup, and its content hash."""
-    reader = BackupReader.open(bank.store, site, backup_id, bank.keys)
+    return text_and_hash(BackupReader.open(bank.store, site, backup_id, bank.keys))
+
+
+def text_and_hash(reader):
     first = bytes(reader.read_chunk(next(reader.entries()))[:256])
     return first.rstrip(b"\0").decode(), reader.manifest.description.content_hash
 
@@ -94,7 +98,8 @@ class Jobs:
             self.site.on_backup(request, bool(bank.keks))
             return TransferSucceeded(meter.now(), content_hash)
         image = self._image(request.target)
-        content, content_hash = read(bank, request.site, request.backup_id)
+        with open_backup_reader(bank, request.site, request.backup_id) as reader:
+            content, content_hash = text_and_hash(reader)
         if isinstance(request, CompareTransfer):
             different = None if image.content == content else LostRanges(1, 256, ((0, 255),))
             return TransferSucceeded(meter.now(), content_hash, compared=True, different=different)

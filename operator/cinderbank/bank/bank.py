@@ -27,7 +27,7 @@ from cinderbank.bank.data.commit import HeartbeatWriter
 from cinderbank.bank.data.damage_scope import DamageWriter
 from cinderbank.bank.data.incremental import choose_base, previous_backup
 from cinderbank.bank.data.reader import BackupReader, find_chunks
-from cinderbank.bank.data.reporting_reader import DamageRecorder, ReportingReader
+from cinderbank.bank.data.reporting_reader import DamageRecorder, ReportingReader, read_metadata
 from cinderbank.bank.format import manifest as manifests
 from cinderbank.bank.format.chunk import is_envelope
 from cinderbank.bank.format.crypto import KeyEncryptionKey, WrappedKey, key_missing_error, list_keys
@@ -338,18 +338,33 @@ class StoredBank:
         with delete_on_exit(self.store, key):
             self.store.put(key, b"probe")
 
+    def open_backup(self, site: str, backup_id: BackupId, store: ObjectStore | None = None) -> BackupReader:
+        """Open a backup like `BackupReader.open`, and report it if its commit record or manifest is damaged. `store` is
+        the bank's store with a time limit."""
+        open_reader = partial(BackupReader.open, store or self.store, site, backup_id, self.keys)
+        return read_metadata(open_reader, partial(self._recorder_by_id, site, backup_id))
+
     @contextmanager
     def reporting(self, backup: BackupReader) -> Iterator[BackupReader]:
         """Yield a reader of the same backup that reports the damage that it meets, unless the bank is read-only."""
-        recorder = self._damage_recorder(backup.manifest.key)
+        recorder = DamageRecorder(self.store, self.damage_writer, backup.manifest.key)
         try:
             yield ReportingReader(backup.store, backup.manifest, self.keys, recorder)
         finally:
             recorder.flush()
 
-    def _damage_recorder(self, backup: layout.CommitKey) -> DamageRecorder:
-        writer = None if self.read_only else DamageWriter(self.store, self.site, self.keys, self.now)
-        return DamageRecorder(self.store, writer, backup)
+    @property
+    def damage_writer(self) -> DamageWriter | None:
+        """None if the bank is read-only."""
+        return None if self.read_only else DamageWriter(self.store, self.site, self.keys, self.now)
+
+    def _recorder_by_id(self, site: str, backup_id: BackupId) -> DamageRecorder | None:
+        backup = state.find_backup(self.store, site, backup_id)
+        return None if backup is None else DamageRecorder(self.store, self.damage_writer, backup)
+
+    def _find_chunks_in(self, store: ObjectStore, backup: layout.SessionRef) -> ChunkPresence:
+        with self.reporting(self.open_backup(*backup, store)) as reader:
+            return find_chunks(reader)
 
     # The methods of ports.Bank, in its order; their docstrings are there.
 
@@ -403,11 +418,14 @@ class StoredBank:
         return TimedStore(self.store, self.now, seconds)
 
     def _find_at_site(self, site: str, backup_id: BackupId) -> BackupDescription | None:
-        committed = state.read_live_commit(self.store, site, backup_id)
-        if committed is None:
-            return None
-        try:
+        def read() -> BackupDescription | None:
+            committed = state.read_live_commit(self.store, site, backup_id)
+            if committed is None:
+                return None
             return state.read_committed_manifest(self.store, committed, self.keys).description
+
+        try:
+            return read_metadata(read, partial(self._recorder_by_id, site, backup_id))
         except DataCorrupt:
             # The backup may have been deleted since it was found. A deletion writes the tombstone first.
             if state.has_tombstone(self.store, site, backup_id):
@@ -419,7 +437,7 @@ class StoredBank:
         store = self.within(MAX_SCAN_SECONDS)
 
         def check_chunks(key: layout.CommitKey) -> ChunkPresence:
-            return find_chunks(store, *key.session, self.keys)
+            return self._find_chunks_in(store, key.session)
 
         search = BackupSearch(store, self.site, selector, self.keys, check_chunks, self.now(), self._search_cache)
         found = search.select()
@@ -445,7 +463,7 @@ class StoredBank:
         return doubt
 
     def damaged_backups(self) -> frozenset[tuple[str, BackupId]]:
-        """Return site and id of the backups that a check or a drill found damaged, and no later check found intact.
+        """Return site and id of the backups that were reported as damaged, and no later check found intact.
         Raises the error of an unreadable report, because the result would be incomplete."""
         self.open()
         damaged: set[tuple[str, BackupId]] = set()
@@ -457,7 +475,7 @@ class StoredBank:
 
     def find_chunks(self, site: str, backup_id: BackupId) -> ChunkPresence:
         self.open()
-        return find_chunks(self.within(MAX_SCAN_SECONDS), site, backup_id, self.keys)
+        return self._find_chunks_in(self.within(MAX_SCAN_SECONDS), layout.SessionRef(site, backup_id))
 
     def report_difference(self, site: str, backup_id: BackupId, volume_id: VolumeId, drill: str) -> bool:
         self.open()

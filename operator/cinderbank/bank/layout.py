@@ -216,7 +216,7 @@ def scrubs_prefix(site: str) -> str:
 
 
 def scrub(site: str, run: str) -> str:
-    """Return the key of a damage report from a check or a drill at this site. `run` is the report's own ULID."""
+    """Return the key of a damage report of this site. `run` is the report's own ULID."""
     return scrubs_prefix(site) + _valid_id(run, is_backup_id, "run (a ULID)")
 
 

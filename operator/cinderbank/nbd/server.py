@@ -42,6 +42,7 @@ def serve_backup(bank: StoredBank, reader: BackupReader, path: Path, on_error: O
         pin = stack.enter_context(bank.pinned(partial(bank.pin, backup.site, backup.backup_id)))
         if pin:
             stack.enter_context(send_heartbeats(partial(bank.heartbeat, pin)))
+        reader = stack.enter_context(bank.reporting(reader))
         disk = stack.enter_context(closing(CachedDisk(reader)))
         stack.enter_context(serve_disk(disk, path, on_error))
         yield

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from itertools import islice
 
-from cinderbank.errors import format_names
+from cinderbank.errors import BAD_DATA_REASONS, format_names
 from cinderbank.facts import Condition, VolumeId
 from cinderbank.policy.schedule import CronSchedule
 from cinderbank.policy.volume_selection import Child, ChildState, last_by_volume, newest_good_backups
@@ -109,7 +109,10 @@ def drilled_condition(drills: Sequence[Child], selected: Collection[VolumeId], w
         return Condition("Drilled", "False", "DrillFoundDifference", message)
     failed = [each for each in last if each.state is ChildState.FAILED]
     if failed:
-        message = f"{_format_drills(failed)} could not run ({failed[0].reason}); later drills are still created"
+        # Damage matters more than the other failures, so it is not hidden among them.
+        damaged = [each for each in failed if each.reason in BAD_DATA_REASONS]
+        shown, result = (damaged, "found missing or corrupt data") if damaged else (failed, "could not run")
+        message = f"{_format_drills(shown)} {result} ({shown[0].reason}); later drills are still created"
         return Condition("Drilled", "False", "DrillFailed", message)
     stuck = [each for each in drills if each.state is ChildState.WORKING and each.reason]
     if stuck and waiting:

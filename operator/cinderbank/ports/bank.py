@@ -164,8 +164,8 @@ class Bank(Protocol):
         """Return the site and ID of each backup that is reported as damaged. Raise if a report cannot be read."""
 
     def find_chunks(self, site: str, backup_id: BackupId) -> ChunkPresence:
-        """Check whether the chunks of this backup exist, with one LIST request per thousand, up to a limit. Read-only.
-        Raise SourceGone (BackupNotFound) if the backup does not exist."""
+        """Check whether the chunks of this backup exist, with one LIST request per thousand, up to a limit. Report
+        the damage that this proves. Raise SourceGone (BackupNotFound) if the backup does not exist."""
 
     def report_difference(self, site: str, backup_id: BackupId, volume_id: VolumeId, drill: str) -> bool:
         """Report this backup as damaged because a drill read back other data. `drill` is the VolumeRestore's UID.

@@ -210,5 +210,5 @@ def damage_warnings(look: ChunkPresence, *, salvage: bool) -> list[RunWarning]:
     if look.missing:
         advice = "they would be replaced by zeros" if salvage else "set spec.salvage to restore the rest"
         message = f"{look.missing} of {look.looked} checked chunks are missing: {advice}"
-        warnings.append(RunWarning("BackupDamaged", message))
+        warnings.append(RunWarning("BackupDamaged", ". ".join(filter(None, (message, look.cause)))))
     return warnings

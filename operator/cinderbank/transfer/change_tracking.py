@@ -14,8 +14,9 @@ from cinderbank.bank.data.stamps import HOLE_STAMP
 from cinderbank.bank.format.chunk import Envelope, EnvelopeKeys
 from cinderbank.bank.format.index import Geometry
 from cinderbank.bank.format.manifest import StampsRef
+from cinderbank.bank.metadata.damage_reports import report_outdated
 from cinderbank.bank.store.interface import Buffer
-from cinderbank.errors import DataCorrupt
+from cinderbank.errors import CinderbankError, DataCorrupt
 from cinderbank.facts import BackupId
 from cinderbank.ports.ceph import CHANGE_MISSED
 from cinderbank.transfer.image_reader import Holes
@@ -45,9 +46,26 @@ class ChangeTracker:
             self._earlier = (*stamps.earlier, attempt.base.backup_id)[-VERIFIED_WITHIN_BACKUPS:]
 
     def store(self, stamps: Iterable[bytes]) -> StampsRef:
-        """Store all chunks and their stamps. Raises DataCorrupt (ChangeMissed) if a stamp proves to be wrong."""
-        self._attempt.store(self._plan_reads(stamps))
+        """Store all chunks and their stamps. If a stamp proves to be wrong, report the earlier backups that relied on
+        stamps, and raise DataCorrupt (ChangeMissed)."""
+        try:
+            self._attempt.store(self._plan_reads(stamps))
+        except DataCorrupt as error:
+            if error.reason != CHANGE_MISSED or not self._earlier:
+                raise
+            raise DataCorrupt(f"{error.message}; {self._report_earlier()}", reason=CHANGE_MISSED) from error
         return StampsRef(tuple(self._attempt.stamps.parts), self._sequence, self._earlier)
+
+    def _report_earlier(self) -> str:
+        """Report the backups that may lack the change, and return a message that names them."""
+        bank, base, earlier = self._attempt.bank, self._attempt.base, self._earlier
+        assert base is not None
+        suspects = f"the backups of this volume from {earlier[0]} to {earlier[-1]} may contain outdated data"
+        try:
+            report_outdated(bank.store, bank.site, base.manifest.key.volume_id, earlier, bank.now())
+        except CinderbankError as error:  # the backup must still be repeated, with a full read
+            return f"{suspects}, and could not be marked as damaged ({error.reason})"
+        return f"{suspects}, and are now marked as damaged"
 
     def _plan_reads(self, stamps: Iterable[bytes]) -> Iterator[UnreadChunk | Holes]:
         previous = self._attempt.stamps_of_base()
@@ -77,6 +95,4 @@ class ChangeTracker:
         if self._digest(plain) == expected if expected else not np.frombuffer(plain, np.uint8).max():
             return plain
         message = f"the data at byte {index * self._geometry.chunk_bytes} has changed although Ceph reports no change"
-        if earlier := self._earlier:
-            message += f"; the backups of this volume from {earlier[0]} to {earlier[-1]} may contain outdated data"
         raise DataCorrupt(message, reason=CHANGE_MISSED)

@@ -15,6 +15,7 @@ from functools import partial
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.data.commit import ReusesDamage
 from cinderbank.bank.data.heartbeats import send_heartbeats
 from cinderbank.bank.data.patching import geometry_for
 from cinderbank.bank.data.reader import BackupReader
@@ -55,8 +56,10 @@ def run_copy(
     or an existing copy is damaged, and what both banks raise.
     """
     require_copyable(transfer.site, source, target)
-    with source.pinned(partial(source.pin, transfer.site, transfer.backup_id)) as reader_uid:
-        reader = BackupReader.open(source.store, transfer.site, transfer.backup_id, source.keys)
+    with (
+        source.pinned(partial(source.pin, transfer.site, transfer.backup_id)) as reader_uid,
+        source.reporting(source.open_backup(transfer.site, transfer.backup_id)) as reader,
+    ):
         size = reader.geometry.size_bytes
         if size != transfer.size_bytes:
             raise DataCorrupt(f"backup {transfer.backup_id} has {size} bytes, {transfer.size_bytes} were requested")
@@ -140,7 +143,12 @@ class _CopyAttempt:
             self._accept_existing(copy)
         # Deleted only now: an attempt that finds the manifest needs no journal any more.
         delete_journal(self._target.store, self._session)
-        self._target.seal(site, copy_id, self._original.description.volume_id)
+        try:
+            self._target.seal(site, copy_id, self._original.description.volume_id)
+        except ReusesDamage:
+            # Every resumed attempt would find this manifest. After the tombstone, the operator takes the next id.
+            self._target.discard(site, copy_id)
+            raise
         return copy
 
     def _write_copy(self) -> Manifest:

@@ -442,7 +442,7 @@ class BackupAttempt:
         self._pipeline = Pipeline(
             self._writer, meter.add, limits, uploads, self._find_stored_chunks, original, self._read_back
         )
-        self._store, self.meter = store, meter
+        self._store, self.bank, self.meter = store, bank, meter
         self.stamps = StampWriter(store, CommitKey(*session, about.volume_id), number, geometry, keys)
 
     def _begin_read_back(self, bank: StoredBank) -> ReadBack | None:

@@ -57,10 +57,16 @@ def run_restore(
 
 @contextmanager
 def open_backup_reader(bank: StoredBank, site: str, backup_id: BackupId) -> Iterator[BackupReader]:
+    """Yield the reader of a job, which reports the damage that it meets."""
     with run_in_background(partial(state.read_live_commit, bank.store, site, backup_id)) as committed:
         bank.open()
     with detect_deletion(bank, site, backup_id):
-        yield BackupReader.of_seal(bank.store, site, backup_id, committed.result(), bank.keys)
+        try:
+            backup = BackupReader.of_seal(bank.store, site, backup_id, committed.result(), bank.keys)
+        except DataCorrupt:
+            backup = bank.open_backup(site, backup_id)  # this reads again, and reports what still fails
+        with bank.reporting(backup) as reader:
+            yield reader
 
 
 @contextmanager

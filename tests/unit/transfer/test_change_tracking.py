@@ -10,7 +10,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.data.stamps import stamp_of
 from cinderbank.bank.format.crypto import KeyEncryptionKey, list_keys
 from cinderbank.bank.verify.check import Checker, CheckPlan, Level
-from cinderbank.errors import DataCorrupt, Unavailable
+from cinderbank.errors import DataCorrupt, Forbidden, Unavailable
 from tests.fakes.backups import CHUNK, SITE, VOLUME, reseal, rotate_kek
 from tests.fakes.locked_site import KEK
 from tests.fakes.object_store import Crash
@@ -220,3 +220,38 @@ def test_an_attempt_after_a_crash_at_any_write_has_stamps_of_its_own(volume, has
         volume.content = changed
         assert volume.chunks_read_by(2) == ([2, 3, 4] if has_new_snapshot else [2])
     assert last > 10
+
+
+def test_the_backups_that_may_lack_a_change_stay_reported_until_they_are_deleted():
+    volume = stamped("xxx")
+    volume.back_up(0)
+    volume.write_unnoticed(2, b"new")
+    volume.back_up(1)
+    with pytest.raises(DataCorrupt, match="marked as damaged"):
+        volume.back_up(2)
+    volume.reads_everything = True
+    volume.back_up(2, attempt=2)
+    checker = Checker(volume.bank(), CheckPlan(Level.FULL), lambda verdict: None)
+    checker.run()
+    assert len(checker.problems) == 2 and "outdated" in checker.problems[0]
+    assert volume.bank().damaged_backups() == {(SITE, BACKUPS[0]), (SITE, BACKUPS[1])}
+    assert volume.bank().find_chunks(SITE, BACKUPS[1]).is_whole, "a restore by ID still works"
+    for number in 0, 1:
+        volume.bank().delete(SITE, BACKUPS[number])
+    Checker(volume.bank(), CheckPlan(Level.EXISTENCE), lambda verdict: None).run()
+    assert not volume.bank().damaged_backups()
+
+
+def test_a_missed_change_is_raised_even_if_its_report_is_refused():
+    volume = stamped("xx")
+    volume.back_up(0)
+    volume.write_unnoticed(1, b"new")
+
+    def refuse(count, verb, key):
+        if verb == "PUT" and key.startswith(layout.SCRUBS):
+            raise Forbidden("no")
+
+    volume.store.before_request = refuse
+    with pytest.raises(DataCorrupt, match="could not be marked") as raised:
+        volume.back_up(1)
+    assert raised.value.reason == "ChangeMissed"

@@ -39,7 +39,7 @@ NOT_ALL_SEARCHED = "NotAllSearched"
 
 KEY_REASONS = frozenset({"BankKeyMissing", "BankKeyWrong", "BankKeyRetired"})
 """The error reasons which mean that another encryption key would open the backup."""
-DAMAGED = "a check or a restore drill found it damaged"
+DAMAGED = "a read, a check or a restore drill found it damaged"
 MAX_WARNINGS = 8
 
 VolumeKey = tuple[str, str]

@@ -30,6 +30,10 @@ from cinderbank.errors import DataCorrupt, SourceGone, StoreFull
 from cinderbank.facts import BackupId, VolumeId
 
 
+class ReusesDamage(SourceGone):
+    """The session can never be committed, because it reuses a chunk that is reported as damaged."""
+
+
 def open_session(
     store: ObjectStore,
     site: str,
@@ -74,7 +78,8 @@ def commit_backup(
     if existing is None:
         _require_pins(store, key, manifest.intent_id)
         if lost := find_reported_object(store, manifest, keys):
-            raise _session_error(key.backup_id, f"it reuses {lost.key}, which was found damaged in the meantime")
+            cause = f"it reuses {lost.key}, which was found damaged in the meantime"
+            raise ReusesDamage(_session_error(key.backup_id, cause).message, reason="SessionBroken")
         declared = ensure_locked(store, manifest, keys, lock, now)
         body = _verify_manifest(key, name, digest, store.get(name, MAX_MANIFEST_BYTES))
         with_lock(store, declared, now()).put(layout.second_copy(name), body)

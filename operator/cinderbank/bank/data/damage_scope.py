@@ -7,7 +7,7 @@ least one of the two sees the other, and such a backup is either named or never 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -24,7 +24,7 @@ from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, DamageRep
 from cinderbank.bank.metadata.keyring import Keyring
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore, has_stale_listings, map_parallel
-from cinderbank.facts import BackupId
+from cinderbank.facts import BackupId, VolumeId
 
 PARALLEL_BACKUPS = 4
 """The backups that are searched at once. Each holds an index part of up to 4 MiB."""
@@ -39,17 +39,19 @@ class DamageWriter:
     keys: Keyring | None
     now: Callable[[], datetime]
 
-    def report(self, backup: CommitKey, lost: Damage) -> None:
-        """Report `backup`, its `lost` chunks, and every other backup that uses one of them. Earlier reports stay, and
-        what they say is not repeated. Raises what the store raises."""
+    def report(self, damage: Damage, checked: Iterable[CommitKey] = ()) -> None:
+        """Report damaged backups with their lost chunks, and every other backup that uses one of these, except those
+        that a check has `checked`. Earlier reports stay, and are not repeated. Raises what the store raises."""
         log = DamageLog.read(self.store)
-        log.found(Damage(lost.chunks, {backup.session: backup.volume_id}))
-        searched = {backup}
+        log.found(damage)
+        # Only the backups of one site and volume share chunks.
+        volumes = {(session.site, volume_id) for session, volume_id in damage.backups.items() if damage.chunks}
+        searched = {*checked, *(CommitKey(*session, volume_id) for session, volume_id in damage.backups.items())}
         # The second pass finds the manifests that were written while the first one was not in a report yet.
         for _ in range(2):
-            others = sorted(self._possible_users(backup) - searched) if lost.chunks else []
-            others = [key for key in others if key.session not in log.known.backups]
-            uses = map_parallel(partial(self._find_use, lost), others, PARALLEL_BACKUPS)
+            sessions = {key for volume in sorted(volumes) for key in self._sessions_of(*volume)}
+            others = [key for key in sorted(sessions - searched) if key.session not in log.known.backups]
+            uses = map_parallel(partial(self._find_use, damage), others, PARALLEL_BACKUPS)
             for key, is_user in zip(others, uses, strict=True):
                 if is_user is not None:
                     searched.add(key)
@@ -57,9 +59,8 @@ class DamageWriter:
                     log.found(Damage(backups={key.session: key.volume_id}))
             log.write(self._put_report)
 
-    def _possible_users(self, backup: CommitKey) -> set[CommitKey]:
-        """Return the sessions that may share chunks with a backup: those of the same site and volume."""
-        site, _, volume_id = backup
+    def _sessions_of(self, site: str, volume_id: VolumeId) -> set[CommitKey]:
+        """Return the keys at which this volume may have a manifest, committed or not."""
         sessions = state.sessions_of_volume(self.store, site, volume_id)
         if has_stale_listings(self.store):
             # The intent of a new session may be listed before its manifest. It stays until that is listed for sure.

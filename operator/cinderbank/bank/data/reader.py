@@ -40,21 +40,19 @@ from cinderbank.ports.cloud import KeyManagerSecret
 
 MAX_CHECKED_CHUNKS = 1_000_000
 """Includes holes. It covers 4 TiB in chunks of 4 MiB, with about 1000 LISTs for each session that the backup uses."""
+MAX_PROVEN_CHUNKS = 16
+"""Once this many chunks have failed to be read, other suspect ones count as missing without a read."""
 MAX_DECODING_BYTES = 16 << 20
 """The total size of the chunks that are decoded at once, with the default budget. Each needs two more buffers."""
 
 
-def find_chunks(
-    store: ObjectStore, site: str, backup_id: BackupId, keys: Keyring | None, *, reads_all_headers: bool = False
-) -> ChunkPresence:
-    """Check whether the chunks of a backup exist and can be read. A chunk that a check found damaged counts as missing.
-    Stops early at a chunk that is archived or lacks its key, at `MAX_CHECKED_CHUNKS`, or when a TimedStore runs out of
-    time. Raises what BackupReader.open and the store raise."""
-    reader = BackupReader.open(store, site, backup_id, keys)
-    total, checked, missing = reader.geometry.chunk_count, 0, 0
-    listing = ChunkListing(store, reads_all_headers=reads_all_headers)
+def find_chunks(reader: BackupReader, *, reads_all_headers: bool = False) -> ChunkPresence:
+    """Check whether the chunks of a backup exist and can be read. Stops early at a chunk that is archived or lacks its
+    key, at `MAX_CHECKED_CHUNKS`, or when a TimedStore runs out of time. Raises what the store raises."""
+    total, checked, missing, cause = reader.geometry.chunk_count, 0, 0, ""
+    listing = ChunkListing(reader.store, reads_all_headers=reads_all_headers)
     try:
-        damage = damage_reports.known_damage(store, reader.manifest.sessions, skips_unreadable=True)
+        damage = damage_reports.known_damage(reader.store, reader.manifest.sessions, skips_unreadable=True)
         listing.prefetch(reader.manifest.sessions)
         for entry in reader.entries():
             if checked == MAX_CHECKED_CHUNKS:
@@ -68,27 +66,26 @@ def find_chunks(
                 is_present = may_be_chunk(stored, reader.geometry.most_plain_bytes(entry.index, is_pack=at > 0))
                 refusal = listing.access(ref, number, reader.keys).refusal if is_present else None
                 if isinstance(refusal, DataWithheld | InvalidSpec):
+                    if refusal.reason != ARCHIVED_REASON:
+                        reader.read_chunk(entry)  # its error tells a missing key from a damaged header
                     raise refusal
                 is_suspect |= bool(refusal) or damage.has_chunk(ref, number) or not is_present
                 has_other_size |= stored != stated_bytes
-            checked += 1
-            if is_suspect:
-                # A listing or a report may be out of date, so neither alone may refuse a restore.
-                with suppress(Permanent):
-                    if not missing and reader.read_chunk(entry):
-                        continue
+            if is_suspect and missing >= MAX_PROVEN_CHUNKS:
                 missing += 1
-            elif has_other_size:  # no proof of damage, but a reason to read the chunk
+            elif is_suspect or has_other_size:
+                # A listing or a report may be out of date, so neither alone may refuse a restore.
                 try:
                     reader.read_chunk(entry)
-                except DataCorrupt:
-                    missing += 1
+                except redundancy.DAMAGE_ERRORS as error:
+                    missing, cause = missing + 1, cause or error.message
+            checked += 1
     except DataCorrupt as error:
         found = ChunkPresence(total, checked, missing, error.message)
         return replace(found, problem_reason=error.reason) if error.reason == ARCHIVED_REASON else found
     except OutOfTime:
         pass
-    return ChunkPresence(total, checked, missing)
+    return ChunkPresence(total, checked, missing, cause=cause)
 
 
 class BackupReader:

@@ -85,7 +85,7 @@ class DamageRecorder:
             return "The backup is no longer in the bank"
         if self._writer is None:
             return self._advice_to_check("is not recorded, because the bank is read-only here")
-        self._writer.report(self._backup, lost)
+        self._writer.report(lost)
         if not lost.chunks:
             return "The backup is now marked as damaged"
         return "Every backup that uses this chunk is now marked as damaged, and the next backup stores it again"

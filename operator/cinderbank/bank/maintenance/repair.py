@@ -22,6 +22,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.catalog.listing import list_both_copies
 from cinderbank.bank.compat import SingleCopies
 from cinderbank.bank.data.commit import commit_record_for, ensure_locked
+from cinderbank.bank.data.damage_scope import DamageWriter, find_reported_object
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.chunk import max_object_bytes, may_be_chunk
 from cinderbank.bank.format.index import ENTRY_BYTES, MAX_PART_ENTRIES, Entry
@@ -51,7 +52,7 @@ from cinderbank.bank.maintenance.references import (
 )
 from cinderbank.bank.metadata import inventory, state
 from cinderbank.bank.metadata.chunk_presence import INSTANT_CLASSES, ChunkListing
-from cinderbank.bank.metadata.damage_reports import MAX_REPORT_BYTES, DamageReport
+from cinderbank.bank.metadata.damage_reports import MAX_REPORT_BYTES, Damage, DamageReport
 from cinderbank.bank.metadata.inventory import BankInventory, Volume, make_deletion_record, write_deletion_record
 from cinderbank.bank.metadata.keyring import Keyring, keys_of_backup
 from cinderbank.bank.metadata.state import REPAIR, StoredCommit
@@ -620,6 +621,10 @@ class Repair:
         body = redundancy.read(self._store, name, MAX_MANIFEST_BYTES, parse)
         if body is None:
             return False
+        if find_reported_object(self._store, manifest, self._keys):
+            # Its data is worth keeping, but it must never count as good.
+            writer = DamageWriter(self._store, key.site, self._keys, lambda: self._now)
+            writer.report(Damage(backups={key.session: key.volume_id}))
         # The lock that the manifest declares may no longer hold.
         lock = ensure_locked(self._store, replace(manifest, lock=None), self._keys, self.lock, lambda: self._now)
         store = with_lock(self._store, lock, self._now)

@@ -100,6 +100,8 @@ DRILL = "drill"
 """The level in the report of a restore drill."""
 READ = "read"
 """The level in the report of a reader that has met damage, such as a restore. It counts like that of a check."""
+OUTDATED = "outdated"
+"""The level in the report of backups that may lack a change of their volume. No check can disprove it."""
 MAX_REPORT_BYTES = 1024 * 1024
 MAX_SESSIONS = 1000
 MAX_BACKUPS = 2000
@@ -250,6 +252,14 @@ def report_drill(store: ObjectStore, here: str, drill: str, backup: layout.Commi
     put_report(store, key, DamageReport(now, DRILL, damage))
 
 
+def report_outdated(
+    store: ObjectStore, here: str, volume_id: VolumeId, backup_ids: Iterable[BackupId], now: datetime
+) -> None:
+    """Report that these backups of the site `here` may lack a change of their volume."""
+    damage = Damage(backups={SessionRef(here, each): volume_id for each in backup_ids})
+    put_new_report(store, here, DamageReport(now, OUTDATED, damage))
+
+
 def put_new_report(store: ObjectStore, here: str, report: DamageReport) -> str:
     """Write a report under a new key of the site `here`, and return that key."""
     key = layout.scrub(here, layout.ulid(uuid4().int))
@@ -305,6 +315,8 @@ class DamageLog:
     """Keys of the reports in `unreadable` that are damaged, and not of a newer version."""
     drills: dict[str, Damage] = field(default_factory=dict)
     """The damage that restore drills reported, by key of the report. These reports are never merged."""
+    outdated: dict[str, Damage] = field(default_factory=dict)
+    """The same for reports of the level `OUTDATED`, which stay until their backups are deleted."""
     known: Damage = field(default_factory=Damage)
     """The union of all other readable reports."""
     fresh: Damage = field(default_factory=Damage)
@@ -329,6 +341,8 @@ class DamageLog:
                 result.unreadable[key] = report.message
             elif report.level == DRILL:
                 result.drills[key] = report.damage
+            elif report.level == OUTDATED:
+                result.outdated[key] = report.damage
             else:
                 result.keys.append(key)
                 result.known.add_all(report.damage)
@@ -357,10 +371,13 @@ class DamageLog:
             for damage in self.drills.values():
                 damage.backups.pop(session, None)
 
-    def is_doubted(self, key: CommitKey, here: str) -> bool:
-        """Return True when the report of a restore drill names this backup, and counts at the site `here`."""
+    def doubt_about(self, key: CommitKey, here: str) -> str:
+        """Return the level of a report without chunks that names this backup and counts at the site `here`, or ""."""
+        if any(key.session in each.backups for each in self.outdated.values()):
+            return OUTDATED
         counting = layout.scrubs_prefix(here), layout.scrubs_prefix(key.site)
-        return any(key.session in each.backups and name.startswith(counting) for name, each in self.drills.items())
+        drills = (each for name, each in self.drills.items() if name.startswith(counting))
+        return DRILL if any(key.session in each.backups for each in drills) else ""
 
     def write(self, put: Callable[[Damage], str]) -> None:
         """Write the new damage; `put` writes one report and returns its key."""
@@ -377,7 +394,7 @@ class DamageLog:
         `reads_all`: all their chunks were read, so the damage in an unreadable report is known again."""
         self.write(put)
         sees_all = covers_all and not self.is_blind
-        refused = redundancy.delete(store, self._obsolete_drill_reports(store, sees_all=sees_all))
+        refused = redundancy.delete(store, self._obsolete_unmerged_reports(store, sees_all=sees_all))
         if sees_all and reads_all:
             for key in set(self.damaged) - set(redundancy.delete(store, self.damaged)):
                 del self.unreadable[key]
@@ -393,13 +410,14 @@ class DamageLog:
             put(piece)
         return refused + redundancy.delete(store, self.keys)
 
-    def _obsolete_drill_reports(self, store: ObjectStore, *, sees_all: bool) -> list[str]:
-        """Return the reports of drills whose backups were all read and found intact, or are deleted."""
+    def _obsolete_unmerged_reports(self, store: ObjectStore, *, sees_all: bool) -> list[str]:
+        """Return the reports in `drills` and `outdated` whose backups are all cleared (`is_whole`) or deleted."""
+        reports = self.drills | self.outdated
         if sees_all:
-            for damage in self.drills.values():
+            for damage in reports.values():
                 for session in self._deleted_damage(store, Damage(backups=damage.backups)).backups:
                     del damage.backups[session]
-        return [key for key, damage in self.drills.items() if not damage.backups]
+        return [key for key, damage in reports.items() if not damage.backups]
 
     def _deleted_damage(self, store: ObjectStore, unseen: Damage) -> Damage:
         """Return the part of `unseen` (damage that no backup needs any more) whose objects have been deleted."""

@@ -62,6 +62,8 @@ class BackupSalvage:
         self.doubted: set[int] = set()
         """Chunks that were read but not verified: their hash is unknown, or differs in an index that may be damaged."""
         self._commit, self.manifest = self._read_commit_and_manifest()
+        self.reader = None if self.manifest is None else BackupReader(store, left.site, self.manifest, keys)
+        """Reads the chunks that the manifest names; None without one."""
         self._orphans = OrphanChunks(store, left.site, keys)
         root = self._commit if self.manifest is None else self.manifest.description
         self._base_id = None if root is None else root.base_id
@@ -123,13 +125,11 @@ class BackupSalvage:
 
     def envelope_of_hashes(self) -> Envelope | None:
         """Return an envelope that hashes chunks as the manifest's content hash requires; None without a manifest."""
-        if self.manifest is None:
-            return None
-        return BackupReader(self._store, self._session.site, self.manifest, self._keys).envelope()
+        return None if self.reader is None else self.reader.envelope()
 
     def pieces(self) -> Iterator[SalvagedChunk]:
         """Yield all chunks of the volume, in order."""
-        reader = self.manifest and BackupReader(self._store, self._session.site, self.manifest, self._keys)
+        reader = self.reader
         for index, entry in enumerate(reader.entries_left() if reader else self._index.entries(self.geometry)):
             if entry is None:
                 yield self._guess_chunk(index)

@@ -22,7 +22,6 @@ from functools import partial
 from hashlib import blake2b
 from itertools import groupby
 from math import ceil
-from uuid import uuid4
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank
@@ -35,7 +34,7 @@ from cinderbank.bank.layout import AttemptRef
 from cinderbank.bank.maintenance.repair import CopyComparer, Defect, DefectKind, Repair
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.bank.metadata.chunk_presence import ChunkListing
-from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, RangeSet, put_report
+from cinderbank.bank.metadata.damage_reports import Damage, DamageLog, RangeSet
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import (
     ARCHIVED_REASON,
@@ -141,6 +140,8 @@ DRILL_MISMATCH = (
     "a restore drill returned data that differs from this backup; only a check at level full shows whether the bank"
     " is at fault"
 )
+MISSED_CHANGE = "a later backup found a change that Ceph had not reported, so this one may contain outdated data"
+DOUBTS = {damage_reports.DRILL: DRILL_MISMATCH, damage_reports.OUTDATED: MISSED_CHANGE}
 MIN_CHUNKS_FOR_LOST_KEY = 2
 """When at least this many chunks name a missing data key, the key was lost. A single chunk may be damaged instead: one
 changed bit in its header names another key, which may never have existed."""
@@ -402,7 +403,9 @@ class Checker:
         self._store = self.bank.store
         self._reported_at = self.bank.now()
         self._backups_total = 0
-        self._drill_mismatches: list[BackupId] = []
+        self._doubts: list[str] = []
+        self._damaged_volumes: list[tuple[Damage, list[layout.CommitKey]]] = []
+        """For each volume with lost chunks: its damage, and its backups that were checked."""
         of_chunks = None if self.plan.level is Level.MANIFEST else self.plan.has_lock_checked
         self._locks = LockCheck(self._store, self.bank.now(), of_chunks)
         self.ledger = DamageLog()
@@ -414,8 +417,7 @@ class Checker:
     def problems(self) -> list[str]:
         """Messages about damage reports: those that cannot be read or deleted, and those that this level cannot judge."""
         kept = "reports damage that was repaired, but the store refused to delete it"
-        doubts = (f"backup {each}: {DRILL_MISMATCH}" for each in self._drill_mismatches)
-        return [*self.ledger.unreadable.values(), *doubts, *(f"{key} {kept}" for key in self.reports_kept)]
+        return [*self.ledger.unreadable.values(), *self._doubts, *(f"{key} {kept}" for key in self.reports_kept)]
 
     def run(self) -> CheckProgress:
         """Check what the plan selects, and write damage reports unless the bank is ReadOnly. Idempotent. Raises
@@ -432,12 +434,15 @@ class Checker:
         with closing(readers):
             for _, of_volume in groupby(keys, key=lambda key: key.volume_id):
                 self._check_volume(list(of_volume), readers, newest)
-        if not self.bank.read_only:
+        if (writer := self.bank.damage_writer) is not None:
             covers_all = self.plan.covers_all and self.plan.level is not Level.MANIFEST
             reads_all = self.plan.level is Level.FULL
             self.reports_kept = self.ledger.settle(
                 self._store, covers_all=covers_all, reads_all=reads_all, put=self._put_report
             )
+            # Backups that the plan leaves out, or that were begun since, may use the lost chunks too.
+            for damage, checked in self._damaged_volumes:
+                writer.report(damage, checked)
         self.tally.percent = 100.0
         self.on_progress(self.tally)
         return self.tally
@@ -491,7 +496,7 @@ class Checker:
         newest: Container[layout.CommitKey],
     ) -> None:
         shared = SharedChunks(ChunkListing(self._store, reads_all_headers=has_stale_listings(self._store)))
-        broken = Damage()
+        broken, checked = Damage(), []
         self._prefetch(shared, (key.session for key in keys))
         for key, reader in zip(keys, readers, strict=False):
             damage = Damage()
@@ -520,9 +525,12 @@ class Checker:
                 broken.add_all(damage)
             elif verdict.outcome is CheckOutcome.OK:
                 self.ledger.is_whole(key, was_read=self.plan.level is Level.FULL)
-                if self.ledger.is_doubted(key, self.bank.site):
-                    self._drill_mismatches.append(key.backup_id)
+                if level := self.ledger.doubt_about(key, self.bank.site):
+                    self._doubts.append(f"backup {key.backup_id}: {DOUBTS[level]}")
+            checked.append(key)
             self._report_verdict(verdict)
+        if broken.chunks:
+            self._damaged_volumes.append((broken, checked))
         self.ledger.found(broken)
         is_due = self.ledger.is_full or self.bank.now() - self._reported_at > REPORT_INTERVAL
         if is_due and not self.bank.read_only:
@@ -550,7 +558,5 @@ class Checker:
 
     def _put_report(self, damage: Damage) -> str:
         """Write one report and return its key; `damage` must fit into one."""
-        key = layout.scrub(self.bank.site, layout.ulid(uuid4().int))
         report = damage_reports.DamageReport(self.bank.now(), self.plan.level, damage)
-        put_report(self._store, key, report)
-        return key
+        return damage_reports.put_new_report(self._store, self.bank.site, report)

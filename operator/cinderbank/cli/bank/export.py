@@ -8,7 +8,7 @@ import re
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, ExitStack
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -112,9 +112,10 @@ def _export(bank: StoredBank, destination: Destination, arguments: argparse.Name
         bank.pinned(partial(bank.pin, description.site, description.backup_id)),
         ProgressBar() as bar,
         add_damage_advice(description.site, description.backup_id),
+        bank.reporting(backup) as reader,
     ):
         export = Export(
-            backup.geometry, iter_pieces(backup), sink, arguments.workers or backup.flight(DEFAULT_WORKERS + 2)
+            reader.geometry, iter_pieces(reader), sink, arguments.workers or reader.flight(DEFAULT_WORKERS + 2)
         )
         export.write_all(lambda done: bar.show_bytes(done, description.size_bytes))
         sink.keep()
@@ -130,7 +131,9 @@ def _salvage(bank: StoredBank, destination: Destination, arguments: argparse.Nam
     with bank.pinned(partial(bank.pin_remains, BaseRef(session.site, session.backup_id, session.volume_id))):
         remains = BackupSalvage(bank.store, session, bank.keys)
         size_bytes = remains.geometry.size_bytes
-        with destination.open(size_bytes) as sink, ProgressBar() as bar:
+        with destination.open(size_bytes) as sink, ProgressBar() as bar, ExitStack() as stack:
+            if remains.reader is not None:
+                remains.reader = stack.enter_context(bank.reporting(remains.reader))
             salvage = SalvageExport(remains, sink, arguments.workers or _salvage_pool(bank, remains))
             salvage.write_all(lambda done: bar.show_bytes(done, size_bytes))
             sink.keep()

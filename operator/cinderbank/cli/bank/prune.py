@@ -184,7 +184,8 @@ def _plan_retention(
 def _find_chunks(bank: StoredBank, backup_id: BackupId) -> ChunkPresence:
     if has_stale_listings(bank.store):
         # A lost chunk may still be listed. A request for each one does not fit into the time limit of a scan.
-        return find_chunks(bank.store, bank.site, backup_id, bank.keys, reads_all_headers=True)
+        with bank.reporting(bank.open_backup(bank.site, backup_id)) as reader:
+            return find_chunks(reader, reads_all_headers=True)
     return bank.find_chunks(bank.site, backup_id)
 
 

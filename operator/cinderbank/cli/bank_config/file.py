@@ -424,7 +424,7 @@ def open_backup(bank: StoredBank, backup_id: BackupId, site: str | None) -> Back
     several sites have it), DataCorrupt, InvalidSpec (BankKeyMissing, BankKeyWrong, ...)."""
     backup_site = site or _find_site(bank, backup_id)
     with add_damage_advice(backup_site, backup_id):
-        return BackupReader.open(bank.store, backup_site, backup_id, bank.keys)
+        return bank.open_backup(backup_site, backup_id)
 
 
 @contextmanager

@@ -19,6 +19,7 @@ from cinderbank.backup.steps import BackupMemory
 from cinderbank.bank import layout
 from cinderbank.bank.bank import MAX_SCAN_SECONDS, StoredBank
 from cinderbank.bank.catalog import listing
+from cinderbank.bank.data.reader import BackupReader, find_chunks
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.metadata import damage_reports, state
 from cinderbank.controllers.bank.recovery_points import (
@@ -192,7 +193,8 @@ def _detect_loss(bank: StoredBank, backup: _CommittedBackup, damaged: Set[Sessio
         return None
     # Lost objects are recovered in any order, so the commit record alone does not make the backup Ready again.
     try:
-        chunks = bank.find_chunks(site, backup_id)
+        # Not `bank.find_chunks`: its report would outlast a recovery that is still in progress.
+        chunks = find_chunks(BackupReader.open(bank.within(MAX_SCAN_SECONDS), site, backup_id, bank.keys))
     except DataCorrupt as error:
         return _damage_loss(backup, error.message)
     if chunks.problem or chunks.missing:

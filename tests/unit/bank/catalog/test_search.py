@@ -340,11 +340,12 @@ def test_verified_is_looked_at_before_it_is_chosen() -> None:
     del store.objects[lost]
     assert chosen(store, BY_ID).backup_id == newer
     assert chosen(store, VERIFIED).backup_id == older
+    assert chosen(store, BY_ID).backup_id == older, "the damage that the search has proven is reported"
     for key in [key for key in store.objects if f"chunks/{older}" in key]:
         del store.objects[key]
     said = none(store, VERIFIED).message
     assert f"the closest is backup {newer}" in said
-    assert "lost" in said
+    assert "damaged" in said
 
 
 def test_an_index_that_does_not_hold_is_not_verified() -> None:
