@@ -84,6 +84,9 @@ class FakeCinder:
         snapshot = self.cloud.snapshots.get(snapshot_id)
         return None if snapshot is None else snapshot.facts()
 
+    def find_parent_snapshot(self, volume):
+        return None if volume.snapshot_id is None else self.find_snapshot(volume.snapshot_id)
+
     def snapshots_tagged(self, key: str, value: str, *, volume_id: VolumeId | None = None) -> Sequence[SnapshotFacts]:
         self._faults.read("snapshots_tagged")
         self.cloud.settle()

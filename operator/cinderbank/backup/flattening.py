@@ -43,7 +43,7 @@ def with_source_parent(o: BackupObserved, context: ReconcileContext) -> BackupOb
 def _find_parent(source: VolumeFacts, cinder: Cinder) -> SourceParent | None:
     if source.snapshot_id is None:
         return None
-    if snapshot := cinder.find_snapshot(source.snapshot_id):
+    if snapshot := cinder.find_parent_snapshot(source):
         return SourceParent("snapshot", snapshot.id, snapshot.status, intents.is_delta_snapshot_name(snapshot.name))
     volume_id = source.metadata.get(intents.PARENT_TAG)
     if volume_id and (status := cinder.volume_status(VolumeId(volume_id))):

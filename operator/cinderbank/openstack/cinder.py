@@ -82,6 +82,9 @@ class OpenStackCinder:
     def find_snapshot(self, snapshot_id: SnapshotId) -> SnapshotFacts | None:
         return self._find("snapshot", snapshot_id, SNAPSHOT_OWNER_KEY, read_snapshot)
 
+    def find_parent_snapshot(self, volume: VolumeFacts) -> SnapshotFacts | None:
+        return None if volume.snapshot_id is None else self.find_snapshot(volume.snapshot_id)
+
     def volume_status(self, volume_id: VolumeId) -> str | None:
         volume = self.find_volume(volume_id)
         return None if volume is None else volume.status

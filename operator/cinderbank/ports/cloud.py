@@ -64,6 +64,10 @@ class Cinder(Protocol):
     def find_snapshot(self, snapshot_id: SnapshotId) -> SnapshotFacts | None:
         """Return the snapshot, or None if this project has no snapshot with that id (404)."""
 
+    def find_parent_snapshot(self, volume: VolumeFacts) -> SnapshotFacts | None:
+        """Return the snapshot from which the volume was created, or None. Unlike `find_snapshot`, it ignores who owns
+        that within the project, so nothing may be created from the result."""
+
     def snapshots_tagged(self, key: str, value: str, *, volume_id: VolumeId | None = None) -> Sequence[SnapshotFacts]:
         """Return all snapshots with metadata {key: value}, oldest first. With `volume_id`, only those of that volume."""
 

@@ -142,6 +142,10 @@ class NamespaceVolumes:
         own = self.cinder.snapshots_tagged(NAMESPACE_TAG, self._tag)
         return next((each for each in own if each.id == snapshot_id), None)
 
+    def find_parent_snapshot(self, volume: VolumeFacts) -> SnapshotFacts | None:
+        """Answer for any snapshot, such as a team's VolumeSnapshot: a backup must notice its deletion."""
+        return self.cinder.find_parent_snapshot(volume)
+
     def snapshots_tagged(self, key: str, value: str, *, volume_id: VolumeId | None = None) -> Sequence[SnapshotFacts]:
         found = self.cinder.snapshots_tagged(key, value, volume_id=volume_id)
         if key != STANDBY_TAG:  # the other tags are generated IDs, which a team cannot choose

@@ -2,10 +2,13 @@
 
 import threading
 from contextlib import suppress
+from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
 
+from cinderbank.backup.flattening import with_source_parent
+from cinderbank.backup.steps import BackupMemory
 from cinderbank.controllers.context.namespace_volumes import MAX_SNAPSHOTS_PER_VOLUME, NAMESPACE_TAG, NamespaceVolumes
 from cinderbank.errors import Conflict, ResourceFailed, SourceGone, Unavailable
 from cinderbank.kube.paths import namespace_path, persistent_volume_path, pvc_path
@@ -13,6 +16,8 @@ from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.kube.pvc.volume_owners import VolumeOwners
 from cinderbank.runs.intents import BACKUP_TAG, STANDBY_TAG
 from cinderbank.runs.pvc.interface import CSI_DRIVER
+from cinderbank.runs.state import Transport
+from tests.builders import backup_observed
 from tests.fakes.cinder import FakeCinder
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import FakeCloud
@@ -100,6 +105,17 @@ def test_a_full_resource_quota_does_not_hinder_the_extension_of_a_temporary_volu
     volumes.find_volume("v")
     volumes.extend_volume("v", 2)
     assert volumes.volume_status("v") == "extending"
+
+
+def test_a_backup_notices_the_deletion_of_the_teams_own_snapshot_from_which_its_volume_was_created():
+    volumes = project("team")
+    snapshot = volumes.cinder.create_snapshot("v", metadata={}, **NAMED)
+    volumes.cinder.cloud.clock.advance(60)
+    source = volumes.cinder.create_volume_from_snapshot(snapshot, metadata={}, **NAMED)
+    seen = backup_observed(memory=BackupMemory(source=source, transport=Transport.DEVICE))
+    volumes.cinder.delete_snapshot(snapshot.id)
+    parent = with_source_parent(seen, SimpleNamespace(cinder=volumes)).source_parent
+    assert (parent.id, parent.status) == (snapshot.id, "deleting")
 
 
 def test_a_backup_needs_a_bound_pvc():
