@@ -72,7 +72,9 @@ class Jobs:
     def _open(self, bank):
         store = self.site.store_at(bank.location)
         keys = {"keks": bank.keks, "accepts_plain": bank.accepts_plain, "newest_data_key": bank.newest_data_key}
-        return StoredBank(store, bank.site, bank.read_only, bank.bank_id, **keys)
+        return StoredBank(
+            store, bank.site, bank.read_only, bank.bank_id, read_back_period=bank.read_back_period, **keys
+        )
 
     def _image(self, image_id):
         if image_id not in self.site.cloud.images:

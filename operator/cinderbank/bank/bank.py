@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import KW_ONLY, dataclass, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from itertools import islice
 from uuid import uuid4
@@ -26,6 +26,7 @@ from cinderbank.bank.data import commit
 from cinderbank.bank.data.commit import HeartbeatWriter
 from cinderbank.bank.data.damage_scope import DamageWriter
 from cinderbank.bank.data.incremental import choose_base, previous_backup
+from cinderbank.bank.data.read_back_calendar import DEFAULT_READ_BACK_DAYS
 from cinderbank.bank.data.reader import BackupReader, find_chunks
 from cinderbank.bank.data.reporting_reader import DamageRecorder, ReportingReader, read_metadata
 from cinderbank.bank.format import manifest as manifests
@@ -227,6 +228,8 @@ class StoredBank:
     lock: LockSetting | None = None
     at: datetime | None = None
     """If set, `store` is replaced by a read-only view of the bank at this time."""
+    read_back_period: timedelta | None = timedelta(days=DEFAULT_READ_BACK_DAYS)
+    """The time in which new backups read back all chunks that they reuse. With None they read none."""
 
     def __post_init__(self) -> None:
         if self.at is not None:
@@ -388,7 +391,7 @@ class StoredBank:
         self._prepare_for_backups()
 
         def choose() -> tuple[BaseRef, ...]:
-            return choose_base(self.store, site, volume_id) if incremental else ()
+            return choose_base(self.store, site, volume_id, backup_id) if incremental else ()
 
         commit.open_session(self.store, site, backup_id, volume_id, choose)
 

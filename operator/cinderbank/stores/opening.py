@@ -44,4 +44,5 @@ def open_bank(config: BankConfig, store: ObjectStore) -> StoredBank:
         patches=config.patches,
         lock=config.lock,
         at=config.at,
+        read_back_period=config.read_back_period,
     )

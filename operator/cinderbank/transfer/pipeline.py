@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, replace
-from datetime import UTC, timedelta
+from datetime import UTC
 from functools import partial
 from itertools import islice
 from queue import SimpleQueue
@@ -19,7 +19,6 @@ from cinderbank.bank.data.incremental import open_base
 from cinderbank.bank.data.pack_writer import PackWriter, PendingPatch
 from cinderbank.bank.data.patching import max_pack_bytes, patch_for
 from cinderbank.bank.data.read_back import ReadBack
-from cinderbank.bank.data.read_back_calendar import DEFAULT_READ_BACK_DAYS
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.data.stamps import StampWriter, stamped_entries
 from cinderbank.bank.data.writer import (
@@ -446,15 +445,13 @@ class BackupAttempt:
         self.stamps = StampWriter(store, CommitKey(*session, about.volume_id), number, geometry, keys)
 
     def _begin_read_back(self, bank: StoredBank) -> ReadBack | None:
-        if self.base is None:
+        if self.base is None or bank.read_back_period is None:
             return None
         base = BackupReader(with_short_retries(bank.store), self._description.site, self.base.manifest, bank.keys)
         # The application is stopped until a move has ended, so its final backup leaves what is due to a later one.
         is_postponed = MOVED_TO_TAG in self._description.tags
         reader = self._reporting.enter_context(bank.reporting(base))
-        return ReadBack(
-            reader, timedelta(days=DEFAULT_READ_BACK_DAYS), self._description.snapshot_at, is_postponed=is_postponed
-        )
+        return ReadBack(reader, bank.read_back_period, self._description.snapshot_at, is_postponed=is_postponed)
 
     def stamps_of_base(self) -> Iterator[tuple[bytes, Entry]]:
         return iter(()) if self.base is None else stamped_entries(self._store, self.base.reader)

@@ -23,6 +23,7 @@ from pydantic import (
 
 from cinderbank.bank import layout
 from cinderbank.bank.bank import StoredBank, find_header, no_bank_error
+from cinderbank.bank.data.read_back_calendar import DEFAULT_READ_BACK_DAYS, MAX_READ_BACK_DAYS
 from cinderbank.bank.data.reader import BackupReader
 from cinderbank.bank.format.crypto import KeyEncryptionKey, parse_kek_file
 from cinderbank.bank.metadata import state
@@ -109,6 +110,7 @@ class BankFile(BaseModel):
     plain_backups: bool = False
     newest_data_key_id: str | None = None
     patches: bool | None = None
+    read_back_days: int = Field(default=DEFAULT_READ_BACK_DAYS, ge=0, le=MAX_READ_BACK_DAYS)
     concurrent_requests: int | None = Field(default=None, ge=1, le=1000)
     lock: _LockFields | None = None
     at: datetime | None = None
@@ -313,6 +315,7 @@ class BankFile(BaseModel):
             newest_data_key=self.newest_data_key_id,
             accepts_plain=self.plain_backups,
             patches=self.patches,
+            read_back_days=self.read_back_days,
             concurrent_requests=self.concurrent_requests,
             lock=LockSetting(self.lock.mode, self.lock.days) if self.lock else None,
             at=self.at,
