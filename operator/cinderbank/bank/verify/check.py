@@ -46,6 +46,7 @@ from cinderbank.bank.store.interface import (
 from cinderbank.bank.store.parallel import ChunkPool
 from cinderbank.bank.store.resources import max_pool_chunks, usable_cores
 from cinderbank.bank.verify.lock_check import LockCheck
+from cinderbank.bank.verify.vanished import find_unexplained_emptiness, find_vanished
 from cinderbank.errors import CinderbankError, DataCorrupt, InvalidSpec, SourceGone, Unsupported
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.ports.jobs import CheckProgress
@@ -87,6 +88,10 @@ class CheckPlan:
     seed: int = 0
     workers: int | None = 2
     """The number of chunks that are read at once. With None it adapts to the latency of the store."""
+    expected: frozenset[layout.SessionRef] = frozenset()
+    """Backups that are known from outside the bank. In a check of all backups, each must exist or have a tombstone."""
+    requires_backups: bool = False
+    """Whether a bank without a trace of any backup counts as not checked."""
 
     @property
     def covers_all(self) -> bool:
@@ -430,6 +435,7 @@ class Checker:
         keys.sort(key=lambda key: (key.volume_id, key.backup_id))
         newest = set({(key.site, key.volume_id): key for key in keys}.values())
         self._check_metadata(keys)
+        self._check_for_vanished(keys)
         readers = run_parallel((partial(self._open, key) for key in keys), READ_AHEAD_BACKUPS)
         with closing(readers):
             for _, of_volume in groupby(keys, key=lambda key: key.volume_id):
@@ -488,6 +494,15 @@ class Checker:
             self._report_defect(defect)
         if legacy:
             log.warning("%d objects of cinderbank 0.1.0 have no second copy yet; maintenance writes them", legacy)
+
+    def _check_for_vanished(self, keys: Sequence[layout.CommitKey]) -> None:
+        if self.plan.covers_all:
+            unlisted = self.plan.expected - {key.session for key in keys}
+            if defect := find_vanished(self._store, unlisted):
+                self._report_defect(defect)
+        would_pass_unseen = not keys and not self.tally.flaws and self.plan.requires_backups
+        if would_pass_unseen and (defect := find_unexplained_emptiness(self._store, self.plan.wanted)):
+            self._report_defect(defect)
 
     def _check_volume(
         self,

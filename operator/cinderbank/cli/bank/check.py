@@ -7,18 +7,20 @@ import secrets
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from itertools import islice
 from typing import Any
 
 from cinderbank.api.run_status import format_binary_size
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.maintenance.repair import Defect
 from cinderbank.bank.metadata.damage_reports import DamageLog
 from cinderbank.bank.store.versions import HISTORY_ADVICE
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
 from cinderbank.cli.bank.arguments import BACKUP_ID, FILTER, WORKERS, build_filter
 from cinderbank.cli.bank_config.file import find_commit_record, open_bank
+from cinderbank.cli.bank_config.location import BankPlace, ClusterBank
 from cinderbank.cli.command import BANK_AND_OUTPUT, Option, options
 from cinderbank.cli.exit_codes import DAMAGED, OK, UNCHECKED
 from cinderbank.cli.output import formats
@@ -96,7 +98,8 @@ def check(arguments: argparse.Namespace) -> int:
     again. A later check that finds no damage removes the record. If a drill
     reported the damage, that check must have level full.
 
-    The exit code is 1 if damage was found, and 2 if something could not be checked.
+    The exit code is 1 if damage was found, and 2 if something could not be checked,
+    or if there is no backup and no record that one was deleted.
 
     Examples:
       cinderbank bank check --bank bank.yaml
@@ -124,6 +127,7 @@ def check(arguments: argparse.Namespace) -> int:
 
     with formats.ProgressBar() as bar, open_bank(arguments.bank, writes=True, at=vars(arguments).get("at")) as bank:
         plan = CheckPlan(level, build_filter(arguments, bank), arguments.backup, percent, seed, arguments.workers)
+        plan = replace(plan, expected=_expected_backups(arguments.bank, bank), requires_backups=True)
         checker = Checker(bank, plan, on_verdict, on_defect, on_progress)
         with _count_cleared_differences(bank, arguments) as cleared:
             tally = checker.run()
@@ -139,6 +143,15 @@ def check(arguments: argparse.Namespace) -> int:
     if tally.damaged or tally.flaws:
         return DAMAGED
     return UNCHECKED if tally.unchecked or tally.flaws_unchecked or checker.ledger.unreadable else OK
+
+
+def _expected_backups(place: BankPlace, bank: StoredBank) -> frozenset[SessionRef]:
+    """Return the backups that the VolumeBackups of a BackupBank describe. An earlier state need not have them."""
+    if not isinstance(place, ClusterBank) or bank.at is not None:
+        return frozenset()
+    from cinderbank.cli.bank_config.from_cluster import committed_backups  # Kubernetes is slow to import
+
+    return committed_backups(place)
 
 
 @contextmanager

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Set
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -18,14 +18,15 @@ from cinderbank.api.backup_bank import (
 from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
 from cinderbank.api.view import AnyKind, BackupBank, RecoveryPoint, VolumeBackup
 from cinderbank.bank.format.crypto import parse_kek
-from cinderbank.bank.layout import is_site
+from cinderbank.bank.layout import SessionRef, is_site
 from cinderbank.cli import kube_context
 from cinderbank.cli.bank_config.location import FILE_VARIABLE, ClusterBank
 from cinderbank.client.cluster import Cluster, administrators_only, default_banks, split_kind_name, title
-from cinderbank.errors import InvalidSpec, SourceGone
+from cinderbank.errors import Forbidden, InvalidSpec, SourceGone
 from cinderbank.kube.client import namespace_may_exist
 from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, VOLUME_BACKUP, Raw
 from cinderbank.kube.paths import namespace_path
+from cinderbank.kube.summaries import summarize
 from cinderbank.process import secret_files
 from cinderbank.stores.s3.signed_http import S3Credentials
 from cinderbank.stores.s3.user_credentials import key_in_file
@@ -111,6 +112,7 @@ def load_bank_file(place: ClusterBank) -> Iterator[ClusterBankFile]:
             "plainBackups": bool(spec.encryption and spec.encryption.plain_backups is PlainBackups.READABLE),
             "newestDataKeyID": key_status.newest_data_key_id if key_status else None,
             "patches": spec.patches,
+            "readBackDays": spec.read_back_days,
             "lock": spec.lock and spec.lock.dump(),
             "at": spec.at,
             "serverSideEncryption": s3.server_side_encryption and s3.server_side_encryption.dump(),
@@ -149,6 +151,20 @@ def _read_secret(cluster: Cluster, name: str, *required: str, optional: str = ""
 def volume_backups_by_id(place: ClusterBank) -> Mapping[str, str]:
     found = ((VolumeBackup(raw).status.backup_id, title(raw)) for raw in _connect(place).all(VOLUME_BACKUP))
     return {backup_id: name for backup_id, name in found if backup_id}
+
+
+def committed_backups(place: ClusterBank) -> frozenset[SessionRef]:
+    """Return the backups that the Completed VolumeBackups of this BackupBank describe."""
+    cluster = _connect(place)
+    bank_name = find_bank(cluster, place.name)[0]["metadata"]["name"]
+    found = set()
+    with suppress(Forbidden):  # a Role for the bank commands needs only the BackupBank and its Secrets
+        for raw in cluster.all(VOLUME_BACKUP):
+            committed = summarize(raw).committed
+            if committed is not None and VolumeBackup(raw).spec.bank_ref.name == bank_name:
+                site, backup_id, _ = committed
+                found.add(SessionRef(site, backup_id))
+    return frozenset(found)
 
 
 def writer_and_namespaces(place: ClusterBank, namespaces: Set[str]) -> tuple[str, set[str]]:
