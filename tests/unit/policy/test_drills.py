@@ -139,6 +139,14 @@ def test_the_condition() -> None:
     assert told(good, stuck, waiting=1) == ("False", "DrillWaits")
 
 
+def test_the_condition_tells_damage_from_a_drill_that_could_not_run() -> None:
+    blocked = drill_of(child(2), ChildState.FAILED, "VolumeTimeout")
+    corrupt = drill_of(replace(child(3), volume_id=volume_id(2)), ChildState.FAILED, "DataCorrupt")
+    assert "could not run" in drilled_condition([blocked], ALL, 0).message
+    message = drilled_condition([blocked, corrupt], ALL, 0).message
+    assert f"{corrupt.name} found missing or corrupt data" in message and "could not run" not in message
+
+
 OUTCOMES = st.sampled_from([ChildState.GOOD, ChildState.GOOD, ChildState.FAILED])
 
 

@@ -206,7 +206,8 @@ def read_reports(store: ObjectStore, here: str | None = None) -> Iterator[tuple[
             report = redundancy.read(store, name, MAX_REPORT_BYTES, partial(DamageReport.parse, where=name))
             if report is None:
                 continue  # deleted since the LIST
-            if report.level == DRILL and here not in (None, parsed[0]):
+            # No check disproves that a backup is outdated, so a site may say that only of its own.
+            if report.level == OUTDATED or (report.level == DRILL and here not in (None, parsed[0])):
                 report = replace(report, damage=report.damage.of(lambda each: each.site == parsed[0]))
             yield name, report
         except DataCorrupt as error:

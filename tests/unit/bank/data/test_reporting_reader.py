@@ -11,7 +11,14 @@ from cinderbank.bank.data.damage_scope import DamageWriter
 from cinderbank.bank.data.reporting_reader import MAX_PROMPT_REPORTS
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.maintenance.repair import Repair
-from cinderbank.bank.metadata.damage_reports import Damage, known_damage, read_reports
+from cinderbank.bank.metadata.damage_reports import (
+    OUTDATED,
+    Damage,
+    DamageReport,
+    known_damage,
+    put_new_report,
+    read_reports,
+)
 from cinderbank.bank.verify.check import Checker, CheckPlan, Level
 from cinderbank.errors import AuthRefused, CinderbankError, DataCorrupt, Forbidden, SourceGone, StoreFull, Unavailable
 from cinderbank.facts import BackupSelector, Device
@@ -390,6 +397,13 @@ def test_the_check_of_one_backup_names_the_others_that_use_its_lost_chunk():
     volume.store.flip(key_of(volume), DATA_BIT)
     assert check(volume, Level.FULL, backup_id=BACKUPS[2]) == [2]
     assert damaged(volume) == [1, 2, 3]
+
+
+def test_a_site_cannot_call_the_backups_of_another_outdated():
+    volume = history()
+    report = DamageReport(NOW, OUTDATED, Damage(backups={layout.SessionRef(SITE, BACKUPS[1]): VOLUME}))
+    put_new_report(volume.store, "site-b", report)
+    assert damaged(volume) == []
 
 
 def test_a_backup_that_is_listed_only_by_its_intent_is_named():

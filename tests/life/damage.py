@@ -1,0 +1,50 @@
+"""Restores and drills of the real operator that meet a lost chunk."""
+
+from cinderbank.api.view import VolumeRestore
+from cinderbank.bank.metadata.damage_reports import known_damage
+from cinderbank.kube.paths import object_path
+from tests.life.clock import MINUTE
+from tests.life.mishaps import RESTORE, Shop
+
+
+def prepare(clock, folder):
+    """The volume `files` gets a second backup, which shares its only chunk with the first."""
+    shop = Shop(clock, folder)
+    shop.trigger("nightly")
+    shop.site.run(6 * MINUTE)
+    return shop
+
+
+def _backup_ids(shop):
+    volume_id = shop.team.disks["files"].volume.id
+    return sorted(each.status.backup_id for each in shop.backups() if each.spec.source.volume_id == volume_id)
+
+
+def _restore(shop, name, backup_id, **spec):
+    shop.create(RESTORE, name, source={"bank": {"bankRef": {"name": "main"}, "backupID": backup_id}}, **spec)
+    shop.site.run(6 * MINUTE)
+    return VolumeRestore(shop.kube.get(object_path(RESTORE, "team", name)))
+
+
+def _fails_and_heals(shop, harm, **spec):
+    store, both = shop.site.stores["cinderbank"], _backup_ids(shop)
+    [key] = [key for key in store.objects if f"/chunks/{both[0]}/" in key and key.endswith("/00000000")]
+    harm(store, key)
+    failed = _restore(shop, "first", both[1], **spec)
+    assert failed.status.phase == "Failed" and "marked as damaged" in failed.condition("Ready").message
+    assert sorted(each.backup_id for each in known_damage(store).backups) == both
+    shop.trigger("nightly")
+    shop.site.run(6 * MINUTE)
+    [newest] = set(_backup_ids(shop)) - set(both)
+    assert _restore(shop, "second", newest, **spec).status.phase == "Completed"
+    return failed
+
+
+def a_drill_reports_a_flipped_bit(shop):
+    drill = _fails_and_heals(shop, lambda store, key: store.flip(key, 8 * len(store.objects[key]) - 1), drill=True)
+    assert drill.condition("Ready").reason == "DataCorrupt"
+
+
+def a_restore_reports_a_missing_chunk_before_it_starts_a_job(shop):
+    restore = _fails_and_heals(shop, lambda store, key: store.objects.pop(key))
+    assert restore.condition("Ready").reason == "BackupDamaged"
