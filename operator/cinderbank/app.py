@@ -33,6 +33,7 @@ from cinderbank.controllers.context.orphans import OrphanCleaner
 from cinderbank.controllers.context.restore_index import RestoreIndex
 from cinderbank.controllers.error_status import ErrorReporter
 from cinderbank.controllers.policy.reconciler import PolicyReconciler
+from cinderbank.controllers.policy.rollbacks import RollbackIndex
 from cinderbank.controllers.pvc.populator import PVC_LIST, Populator
 from cinderbank.controllers.runs.backups import BackupReconciler
 from cinderbank.controllers.runs.devices import delete_device
@@ -191,10 +192,11 @@ class Operator:
         standby_restores = StandbyRestores(lambda key: self._queue.wake(key, SET_WAKE_SECONDS))
         standbys = StandbyReconciler(context, standby_restores)
         self._cluster_banks = cluster_banks = ClusterBankReconciler(context, self._queue.wake)
+        rollbacks = RollbackIndex(self._queue.wake)
         reconcilers: dict[str, Work] = {
             CLUSTER_BACKUP_BANK: cluster_banks.reconcile,
             VOLUME_STANDBY: partial(errors.run, standbys.reconcile),
-            VOLUME_BACKUP_POLICY: PolicyReconciler(context).reconcile,  # it reports its failures itself
+            VOLUME_BACKUP_POLICY: PolicyReconciler(context, rollbacks=rollbacks).reconcile,  # it reports its failures
             BACKUP_BANK: partial(errors.run, copies.reconcile),
             VOLUME_BACKUP: partial(errors.run, BackupCopies(context, backups.reconcile).reconcile),
             VOLUME_RESTORE: partial(errors.run, restores.reconcile),
@@ -217,6 +219,7 @@ class Operator:
             _Observer(cluster_banks.forget, cluster_banks.see),
             _Observer(self._bank_gauges.forget, self._bank_gauges.see),
             _Observer(context.claim_restores.forget, context.claim_restores.see),
+            _Observer(rollbacks.forget, rollbacks.see),
             _Observer(self._populator.forget, lambda _, raw: self._populator.see(raw)),
             _Observer(backups.forget, backups.see, lambda it, _: it.must_run and it.key.kind == VOLUME_BACKUP),
             _Observer(restores.forget, restores.see, lambda it, _: it.must_run and it.key.kind == VOLUME_RESTORE),

@@ -14,7 +14,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from cinderbank.client.pvc.rollbacks import ORDER_LABEL
+from cinderbank.restore.pvc_state import ORDER_LABEL
 from tests.e2e.test_cluster_bank import bucket, unique  # noqa: F401  a fixture
 from tests.e2e.test_failback import (
     LIST_RETAINED,

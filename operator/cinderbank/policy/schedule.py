@@ -408,6 +408,12 @@ def plan_run(
     return RunPlan(tuple(each for each in todo if each not in busy), tuple(each for each in todo if each in busy))
 
 
+def with_run_begun(decision: RunDecision, run_at: datetime) -> RunDecision:
+    """Return the decision with a new run that the policy starts by itself, outside its schedule."""
+    memory = replace(decision.memory, run=Run(run_at), last_run_at=run_at, deleted_in_run=0, last_repeat_at=None)
+    return replace(decision, memory=memory, began=True)
+
+
 def with_run_ended(memory: RunMemory) -> RunMemory:
     """Return the persisted state after the current run has created all its backups."""
     trigger = None if memory.run is None else memory.run.trigger

@@ -10,6 +10,11 @@ MAX_SET_MEMBERS = 256
 MAX_CAUSE_CHARACTERS = 1500
 ROLLBACK_BLOCKED = "SwapBlocked"
 
+ORDER_LABEL = "cinderbank.io/order"
+"""On the objects that a command creates: a digest of its request, by which the same command finds them again."""
+MOVE_ORDER_PREFIX = "move-"
+"""Begins the `ORDER_LABEL` of the restores of a move."""
+
 
 class PvcMode(StrEnum):
     """How the PVC gets the new volume."""

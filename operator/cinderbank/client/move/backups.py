@@ -12,10 +12,11 @@ from cinderbank.client.advice import has_failed
 from cinderbank.client.cluster import Cluster, new_object
 from cinderbank.client.creation import create_once
 from cinderbank.client.policy.specs import pattern_of
-from cinderbank.client.pvc.rollbacks import ORDER_LABEL, digest
+from cinderbank.client.pvc.rollbacks import digest
 from cinderbank.client.run_specs import UserBackupRequest, backup_spec
 from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
+from cinderbank.restore.pvc_state import ORDER_LABEL
 
 
 def build_run(

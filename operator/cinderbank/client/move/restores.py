@@ -9,16 +9,16 @@ from cinderbank.api.view import VolumeBackup
 from cinderbank.client.advice import is_reserved
 from cinderbank.client.pvc import operator_managed
 from cinderbank.client.pvc.disaster_recovery import build_reservation
-from cinderbank.client.pvc.rollbacks import ORDER_LABEL, PvcRestore, RestoreHistory, build_set_members, digest
+from cinderbank.client.pvc.rollbacks import PvcRestore, RestoreHistory, build_set_members, digest
 from cinderbank.client.restore.dry_run import PlannedRestore
 from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.objects import Raw
-from cinderbank.restore.pvc_state import PvcMode
+from cinderbank.restore.pvc_state import MOVE_ORDER_PREFIX, ORDER_LABEL, PvcMode
 
 
 def order_of(source_site: str) -> str:
     """Return the label value of all restores that move PVCs from this site."""
-    return f"move-{digest(source_site)}"
+    return MOVE_ORDER_PREFIX + digest(source_site)
 
 
 def restored_volume_id(restore: PvcRestore) -> str:

@@ -31,10 +31,9 @@ from cinderbank.client.spec_overrides import deep_merge, with_fields
 from cinderbank.errors import InvalidSpec
 from cinderbank.kube.objects import VOLUME_RESTORE, Raw
 from cinderbank.model import API_VERSION, GROUP
-from cinderbank.restore.pvc_state import PvcMode, RollbackDecision, RollbackStage
+from cinderbank.restore.pvc_state import ORDER_LABEL, PvcMode, RollbackDecision, RollbackStage
 from cinderbank.runs.state import TERMINAL_PHASES
 
-ORDER_LABEL = f"{GROUP}/order"
 REPORTED_ANNOTATION = f"{GROUP}/reported"
 """On one member of a set: a command has shown its result."""
 MAX_UNREPORTED_AGE = timedelta(hours=1)

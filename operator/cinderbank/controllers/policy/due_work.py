@@ -1,4 +1,4 @@
-"""Combines a policy's schedule, catch-up runs and repeats into the backups that are due. Pure functions."""
+"""Combines a policy's schedule, its other runs and its repeats into the backups that are due. Pure functions."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from cinderbank.facts import VolumeId
 from cinderbank.policy.floor import with_due_catch_up, with_floor_groups
 from cinderbank.policy.pod_groups import last_pod_groups
 from cinderbank.policy.retry import attempts_due_in, pending_retries, with_due_retry
+from cinderbank.policy.rollbacks import Rollbacks, with_run_after_rollback
 from cinderbank.policy.schedule import Run, RunDecision, RunMemory, RunRules, decide_run
 from cinderbank.policy.volume_selection import Child, RetryAttempt, Selection, limit_volumes
 
@@ -26,10 +27,13 @@ class DueWork:
     """The selected volumes within spec.maxVolumes."""
     repeat_at: datetime | None
     catch_up_at: datetime | None
+    after_rollback_at: datetime | None
 
 
-def decide_due_work(state: ValidPolicy, rules: RunRules, repeat_delay: timedelta, selection: Selection) -> DueWork:
-    """Decide which run begins or continues. A scheduled run comes before a catch-up, and that before a repeat."""
+def decide_due_work(
+    state: ValidPolicy, rules: RunRules, repeat_delay: timedelta, selection: Selection, rollbacks: Rollbacks
+) -> DueWork:
+    """Decide which run begins or continues. A scheduled run comes first, and a repeat last."""
     children = state.children
     covered = limit_volumes(selection.volumes, state.spec.max_volumes, {each.volume_id for each in children})
     can_run = bool(selection.volumes) and state.bank_refusal is None
@@ -40,6 +44,9 @@ def decide_due_work(state: ValidPolicy, rules: RunRules, repeat_delay: timedelta
     decision, catch_up_at = with_due_catch_up(
         decision, selection.floor, covered if can_run else (), children, state.since, state.now
     )
+    after_rollback_at = None
+    if can_run and not rules.suspend:
+        decision, after_rollback_at = with_run_after_rollback(decision, rollbacks, covered, children, state.now)
     repeat_limit = (state.spec.repeat or PolicyRepeat()).limit
     earlier = _backups_of_earlier_runs(state, decision.memory.run)
     units = group_dependent_volumes(
@@ -49,7 +56,7 @@ def decide_due_work(state: ValidPolicy, rules: RunRules, repeat_delay: timedelta
     decision, repeat_at = with_due_retry(decision, rules, repeats if can_run else (), children, state.now)
     run = decision.memory.run
     backups = attempts_due_in(run, repeats, rules) if run is not None and run.repeat else dict.fromkeys(covered)
-    return DueWork(decision, backups, frozenset(covered), repeat_at, catch_up_at)
+    return DueWork(decision, backups, frozenset(covered), repeat_at, catch_up_at, after_rollback_at)
 
 
 def _backups_of_earlier_runs(state: ValidPolicy, current: Run | None) -> list[Child]:

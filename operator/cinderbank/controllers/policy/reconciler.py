@@ -28,6 +28,7 @@ from cinderbank.controllers.policy.objective import objective_tags
 from cinderbank.controllers.policy.objects import PolicyObjects, VerifiedBackups
 from cinderbank.controllers.policy.pod_groups import PodGroupReader
 from cinderbank.controllers.policy.retention import PolicyRetention
+from cinderbank.controllers.policy.rollbacks import RollbackIndex
 from cinderbank.controllers.policy.selector import PolicySelector
 from cinderbank.controllers.policy.sets import build_set_specs, divide_into_sets, group_dependent_volumes
 from cinderbank.controllers.policy.status import (
@@ -59,6 +60,7 @@ from cinderbank.policy.deleted_volumes import has_observation_gap
 from cinderbank.policy.floor import stand_in_tags
 from cinderbank.policy.health import missed_servers_condition
 from cinderbank.policy.pod_groups import pod_group_tags
+from cinderbank.policy.rollbacks import Rollbacks
 from cinderbank.policy.schedule import (
     Concurrency,
     Run,
@@ -103,8 +105,11 @@ _MAX_BATCH_SIZE = 100
 
 
 class PolicyReconciler:
-    def __init__(self, context: Context, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(
+        self, context: Context, clock: Callable[[], float] = time.monotonic, rollbacks: RollbackIndex | None = None
+    ) -> None:
         self._context = context
+        self._rollbacks = rollbacks or RollbackIndex()
         self.objects = PolicyObjects(context, clock)
         self._selector = PolicySelector(context, self.objects)
         self._pod_groups = PodGroupReader(context, self.objects, clock)
@@ -168,17 +173,20 @@ class PolicyReconciler:
             state = replace(state, spec=with_members(self._context, key, spec))
             volumes, selection = self._select(state)
             coverage = check_coverage(self._context, self.objects, state, volumes, selection)
+            rollbacks = self._rollbacks.read(self.objects, state)
         except CinderbankError as error:
             return self._report_blocked(state, error, human=error.reason == NOT_ALLOWED)
         if state.suspended_site:
             return self._report_suspended(state, rules, volumes, selection, coverage)
-        return self._run_policy(state, rules, delay, volumes, selection, coverage)
+        return self._run_policy(state, rules, delay, volumes, selection, coverage, rollbacks)
 
     def _select(self, state: ValidPolicy) -> tuple[Sequence[VolumeFacts], Selection]:
-        """An empty selection rests on a fresh list of PVCs: no run would begin, so nothing else would refresh it."""
+        """An empty selection rests on a fresh list of PVCs: no run would begin, so nothing else would refresh it.
+        The same goes for the volume that a rollback has just given to a PVC."""
         was_empty = not self._context.inventory.selection_of(state.key)
-        volumes, selection = self._selector.select(state, is_fresh=was_empty)
-        if not (was_empty or selection.volumes) and self._selector.pvcs_changed(state, selection):
+        is_fresh = was_empty or self._rollbacks.stale_until(state) is not None
+        volumes, selection = self._selector.select(state, is_fresh=is_fresh)
+        if not (is_fresh or selection.volumes) and self._selector.pvcs_changed(state, selection):
             return self._selector.select(state)
         return volumes, selection
 
@@ -207,10 +215,11 @@ class PolicyReconciler:
         volumes: Sequence[VolumeFacts],
         selection: Selection,
         coverage: Coverage,
+        rollbacks: Rollbacks,
     ) -> float:
         """Continue the run or, without one, apply retention. Write the status, and return the next delay."""
         state = _restart_expiry_after_gap(state, rules)
-        work = decide_due_work(state, rules, repeat_delay, selection)
+        work = decide_due_work(state, rules, repeat_delay, selection, rollbacks)
         self._warn_of_root_disks(state, selection, work.decision)
         state, memory = self._begin_run(state, work.decision)
         is_starting = work.decision.began
@@ -247,7 +256,7 @@ class PolicyReconciler:
             return SCAN_SLICE_DELAY.total_seconds()
         must_poll = _waits_for_bank(state, outcome, verified) or _waits_for_volumes(state, selection, coverage)
         max_seconds = self._context.retry_seconds if must_poll else MAX_DELAY_SECONDS
-        due_times = rpo_at, *_scheduled_times(work, outcome, selection)
+        due_times = rpo_at, self._rollbacks.stale_until(state), *_scheduled_times(work, outcome, selection)
         return min(max_seconds, *(_seconds_until(at, state.now) for at in due_times))
 
     def _warn_of_root_disks(self, state: ValidPolicy, selection: Selection, decision: RunDecision) -> None:
@@ -458,7 +467,13 @@ def _waits_for_volumes(state: ValidPolicy, selection: Selection, coverage: Cover
 
 
 def _scheduled_times(work: DueWork, outcome: PolicyResult, selection: Selection) -> list[datetime | None]:
-    times = [work.decision.next_at, work.repeat_at, work.catch_up_at, selection.floor.next_lapse_at]
+    times = [
+        work.decision.next_at,
+        work.repeat_at,
+        work.catch_up_at,
+        work.after_rollback_at,
+        selection.floor.next_lapse_at,
+    ]
     if outcome.checks and outcome.checks.status:
         times.append(outcome.checks.status.next_run_time)
     return times
