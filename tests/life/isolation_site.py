@@ -114,7 +114,7 @@ class CheckedJobs(DirectJobs):
     def _back_up(self, request, access, content):
         glance, meter = FakeGlance(), ProgressMeter(request.size_bytes, lambda progress: None)
         image_id = self.site.cloud.new_id("image")
-        glance.add(image_id, vdi_of(request.size_bytes, {0: content.encode()}), None)
+        glance.add(image_id, vdi_of((request.extended or request).size_bytes, {0: content.encode()}), None)
         glance.images[image_id].disk_format = "vdi"
         request = replace(request, image=ImageFacts(image_id, "image", "active", "vdi"))
         geometry = Geometry(request.size_bytes, access.bank.chunk_bytes)

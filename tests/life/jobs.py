@@ -93,7 +93,7 @@ class Jobs:
             return TransferSucceeded(meter.now(), copy.description.content_hash)
         if isinstance(request, BackupTransfer):
             image, glance = self._image(request.image.id), FakeGlance()
-            glance.add(image.id, vdi_of(request.size_bytes, {0: image.content.encode()}), None)
+            glance.add(image.id, vdi_of((request.extended or request).size_bytes, {0: image.content.encode()}), None)
             glance.images[image.id].disk_format = "vdi"
             geometry = Geometry(request.size_bytes, access.bank.chunk_bytes)
             content_hash = run_backup(request, bank, glance.api(), meter, geometry)
