@@ -68,6 +68,7 @@ class Source:
             backup_name=f"nightly-{volume_id[:13]}-{run_at:%Y%m%d%H%M%S}",
             source=replace(model.source, id=volume_id, name=f"pvc-{volume_id}"),
             snapshot_at=clock.now(),
+            extended=None,
             tags=tags | {lineage.PVC_NAME_TAG: f"data-database-{number:03}"},
         )
         glance.add(model.image.id, vdi_of(model.size_bytes, {0: text.encode()}), None)

@@ -25,7 +25,7 @@ from cinderbank.backup.quota import reserve_extension_quota
 from cinderbank.backup.size import extension_gib
 from cinderbank.backup.steps import BackupMemory, BackupObserved, Incremental
 from cinderbank.errors import CinderbankError, Conflict, Forbidden, InvalidSpec, OverQuota, Unsupported
-from cinderbank.facts import GIB, ImageFacts, JobFailed, VolumeFacts
+from cinderbank.facts import GIB, MIB, ImageFacts, JobFailed, VolumeFacts
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.ports.jobs import IMAGE_UNPROVEN, ExtendedDisk
 from cinderbank.runs import intents
@@ -43,6 +43,9 @@ from cinderbank.runs.steps import DeleteVolume, Effect, FallBack, ReconcileConte
 from cinderbank.runs.transport.disk_size import image_disk_bytes
 from cinderbank.runs.transport.glance import wait_until_available
 
+LITTLE_DATA_BYTES = 4 * MIB
+"""With so little data, every chunk may have changed since the last backup, and a second upload costs almost nothing."""
+
 
 def needs_proof(o: BackupObserved) -> bool:
     """Return True if the operator has chosen VDI. `transport: Vdi` is an order that allows no fallback."""
@@ -59,8 +62,8 @@ def plan_proof(o: BackupObserved, previous: BackupDescription | None) -> BackupM
 
 
 def _suits_short_proof(previous: BackupDescription | None) -> bool:
-    if previous is None or not previous.data_bytes:
-        return False  # there is no chunk to find again
+    if previous is None or (previous.data_bytes or 0) <= LITTLE_DATA_BYTES:
+        return False
     if previous.size_bytes % GIB:
         return False  # the back end rounds sizes up, so the image would not have the expected size
     was_rewritten = previous.base_id is not None and previous.reused_bytes == 0
