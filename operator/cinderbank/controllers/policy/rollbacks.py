@@ -99,4 +99,4 @@ def _read_rollback(restore: VolumeRestore) -> _Rollback | None:
         return None  # a move makes the first backups itself, without the hooks, because no Pod runs yet
     if outcome is not None and outcome.phase != "Completed":
         return None
-    return _Rollback(f"{restore.metadata.namespace}/{target.name}", outcome and outcome.at)
+    return _Rollback(f"{restore.metadata.namespace}/{target.name}", None if outcome is None else outcome.at)
