@@ -67,7 +67,7 @@ def _last_by_pvc(backups: Iterable[Child], pvcs: Mapping[VolumeId, str]) -> dict
     """Return the last backup of each of `pvcs`, in any state, and also if it is of an earlier volume."""
     wanted = set(pvcs.values())
     last = {}
-    for backup in sorted(backups, key=lambda each: each.run_at):
+    for backup in sorted(backups, key=lambda each: each.run_order):
         pvc = pvcs.get(backup.volume_id) or (backup.identity.claim if backup.identity else "")
         if pvc in wanted:
             last[pvc] = backup
@@ -80,7 +80,7 @@ def _newer_in_groups(
     """Return what other policies have recorded since this one last backed up each PVC. So a policy that stands in or
     takes over continues a group whose Pod is absent."""
     last = _last_by_pvc((each for each in others if each.pod_group), pvcs)
-    return {pvc: each for pvc, each in last.items() if pvc not in own_last or each.run_at > own_last[pvc].run_at}
+    return {pvc: each for pvc, each in last.items() if pvc not in own_last or each.began_at > own_last[pvc].began_at}
 
 
 def _recorded_groups(last_backups: Mapping[str, Child]) -> list[dict[str, Child]]:

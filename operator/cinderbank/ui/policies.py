@@ -18,9 +18,11 @@ from cinderbank.client.policy.specs import next_runs
 from cinderbank.client.policy.updates import change_policy, change_warnings, require_lasting_change
 from cinderbank.errors import Conflict, InvalidSpec, SourceGone
 from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, Raw
-from cinderbank.kube.summaries import child_of
+from cinderbank.kube.summaries import child_of, is_default_policy
 from cinderbank.model import ObjectName
-from cinderbank.policy.retention import RetentionReason, backups_in_kept_groups, evaluate_retention
+from cinderbank.policy.clock_jumps import with_plausible_times
+from cinderbank.policy.cluster_rules import ClusterRules, kept_by_clusters
+from cinderbank.policy.retention import RetentionReason, backups_in_kept_groups, evaluate_retention, has_schedule
 from cinderbank.policy.volume_selection import POLICY_LABEL, ChildState
 from cinderbank.time_format import format_time
 from cinderbank.ui.lists import Lists
@@ -140,15 +142,32 @@ class Edit(_PolicyMutation):
         parsed = VolumeBackupPolicySpec.read(spec, "spec")
         if parsed.retention.dry_run:
             return
-        children = list(filter(None, map(child_of, cluster.all(VOLUME_BACKUP, f"{POLICY_LABEL}={self.name}"))))
-        rules = replace(parsed.retention.to_domain(), prunes_adopted=parsed.retention.adopt == "Prune")
-        zone, lineages = parsed.to_rules("").timetable.zone, {each.volume_id: each.volume_id for each in children}
-        verdicts = evaluate_retention(
-            rules, children, zone, needed=backups_in_kept_groups(rules, children, zone, lineages)
+        now = datetime.now(UTC)
+        objects = cluster.all(VOLUME_BACKUP, f"{POLICY_LABEL}={self.name}")
+        children = with_plausible_times(filter(None, map(child_of, objects)), now)
+        rules = replace(
+            parsed.retention.to_domain(),
+            now=now,
+            has_schedule=has_schedule(children, is_suspended=parsed.suspend),
+            prunes_adopted=parsed.retention.adopt == "Prune",
         )
+        zone, lineages = parsed.to_rules("").timetable.zone, {each.volume_id: each.volume_id for each in children}
+        needed = kept_by_clusters(_cluster_rules(cluster, parsed, now), children, lineages)
+        needed |= backups_in_kept_groups(rules, children, zone, lineages)
+        verdicts = evaluate_retention(rules, children, zone, needed=needed)
         good = [each for each in verdicts if each.child.state is ChildState.GOOD]
         if deleted := sum(not each.kept or RetentionReason.DELETES_LIMITED in each.why for each in good):
             yield f"About {deleted} of the {len(good)} backups of this policy will be deleted from the bank."
+
+
+def _cluster_rules(cluster: Cluster, spec: VolumeBackupPolicySpec, now: datetime) -> list[ClusterRules]:
+    """Return the rules of the policy's ClusterBackupBank from its default policy, which a team may read."""
+    name = spec.template.spec.cloud_credentials_ref.cluster_bank
+    raw = cluster.get(VOLUME_BACKUP_POLICY, name) if name else None
+    if name is None or raw is None or not is_default_policy(raw):
+        return []
+    default = VolumeBackupPolicySpec.read(raw["spec"], "spec")
+    return [ClusterRules(name, replace(default.retention.to_domain(), now=now), default.to_rules("").timetable.zone)]
 
 
 def _version(raw: Raw) -> str:

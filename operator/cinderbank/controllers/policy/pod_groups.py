@@ -14,6 +14,7 @@ from cinderbank.errors import Forbidden
 from cinderbank.facts import VolumeId
 from cinderbank.kube.pvc.mounts import list_mounts
 from cinderbank.lineage import source_pvc
+from cinderbank.policy.clock_jumps import with_plausible_times
 from cinderbank.policy.pod_groups import PodGroups, decide_pod_groups, last_pod_groups
 from cinderbank.policy.schedule import Run
 from cinderbank.policy.volume_selection import Child, Selection
@@ -45,7 +46,7 @@ class PodGroupReader:
         self, state: ValidPolicy, selection: Selection, candidates: Collection[VolumeId], earlier: Collection[Child]
     ) -> PodGroups:
         own_names = {each.name for each in state.children}
-        all_backups = self._context.inventory.policy_backups(state.key.namespace)
+        all_backups = with_plausible_times(self._context.inventory.policy_backups(state.key.namespace), state.now)
         others = [each for each in all_backups if each.name not in own_names]
         had_groups = any(each.pod_group for each in all_backups)
         pvcs: dict[VolumeId, str] = {}

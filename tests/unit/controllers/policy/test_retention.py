@@ -364,3 +364,50 @@ def test_what_the_bank_holds_never_falls_below_the_promise(
             assert len(set(good) & left - wanted) <= any({"F", "L"} & set(each) for each in volumes)
         gone += len(set(names) - left)
     assert most is None or gone <= most
+
+
+def trigger(house: House, text: str) -> None:
+    house.clock.advance(HOUR)
+    house.change(trigger=text)
+    house.settle()
+    house.end()
+    house.settle()
+
+
+def test_a_suspended_policy_keeps_its_scheduled_and_its_recent_backups() -> None:
+    house = House(retention={"keepLast": 1})
+    house.days(1)
+    house.change(suspend=True)
+    for text in "ab":
+        trigger(house, text)
+    assert remaining(house) == ["23"] * 3
+
+
+def test_a_policy_that_only_triggers_run_has_no_schedule() -> None:
+    house = House(retention={"keepLast": 1}, suspend=True)
+    for text in "abc":
+        trigger(house, text)
+    assert remaining(house) == ["22"]
+
+
+def test_the_retry_of_a_triggered_run_is_unscheduled_too() -> None:
+    house = House(retention={"keepLast": 1, "failedLast": 0})
+    house.days(1)
+    house.clock.advance(HOUR)
+    house.change(trigger="now")
+    house.settle()
+    house.end("Failed")
+    house.change(schedule="0 13 * * *")  # by this schedule, the trigger would have been on time
+    trigger(house, "now")
+    assert remaining(house) == ["23", "23"]
+
+
+def test_a_triggered_backup_does_not_vouch_for_a_lost_scheduled_one() -> None:
+    house = House(retention={"keepLast": 1, "dryRun": True})
+    house.clouds.found = [volume(1)]
+    house.days(2)
+    house.not_held.add(house.children()[-1]["status"]["backupID"])
+    trigger(house, "now")
+    house.change(retention={"dryRun": False})
+    house.settle()
+    assert remaining(house) == ["23", "24", "24"]
