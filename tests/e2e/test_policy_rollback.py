@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from cinderbank.lineage import POD_GROUP_TAG, PodGroup
 from tests.e2e.test_pvc_lifecycle import a, nodes  # noqa: F401  fixtures
 from tests.e2e.test_pvcs import STORAGE_CLASS, bound, claim, gone_from_cinder
 from tests.stage import image
@@ -76,6 +77,9 @@ def run_policy(home, trigger):
     done = [home.wait_phase("vbk", name, "Completed", seconds=LIMIT_SECONDS)["status"] for name in names()]
     assert {each["persistentVolumeClaim"]["name"] for each in done} == set(CLAIMS)
     assert all(each["source"]["serverIDs"] for each in done)
+    # Both PVCs are in one Pod, and stay the same group with each new pair of volumes.
+    groups = {home.get("vbk", name)["metadata"]["annotations"][POD_GROUP_TAG] for name in names()}
+    assert groups == {PodGroup.of([f"{home.name}/{each}" for each in CLAIMS]).to_tag()}
 
     def is_green(found):
         status = found["status"]

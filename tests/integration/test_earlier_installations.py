@@ -182,6 +182,7 @@ def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: Clus
         'for each in watch replace; do kubectl -n "$TEAM" apply -f deploy/overlays/namespaced/$each-claims.yaml; done'
     )
     for_claims = {("watch", "persistentvolumeclaims"), ("patch", "persistentvolumeclaims"), ("delete", "pods")}
+    for_claims.add(("list", "pods"))
     until(lambda: for_claims <= cluster.has(cluster.team.name), 240, "the rights for claims")
     assert not for_claims & cluster.has("default")
     assert cluster.lacks(SERVING, "default") == rights(TODAY[SERVING]["rules"])
