@@ -156,7 +156,7 @@ def rpo_condition(verdict: RpoVerdict | None) -> Condition:
         "RPOMet",
         "False",
         "TooOld",
-        f"{verdict.late} volumes have no recent enough good backup (of a server, or with hooks: in a complete run);"
+        f"{verdict.late} volumes have no recent enough good backup (in a consistency group: of a complete run);"
         f" the oldest recovery point belongs to {worst}: {point}. `kubectl get vbk -l cinderbank.io/policy=NAME` shows"
         " the backups and their errors",
     )
