@@ -157,7 +157,7 @@ plugins:
       security-teams.md#checks: reference/security.md#checks-for-teams
       security-teams.md#limits: reference/security.md#limits-for-teams
       security-teams.md#what-a-team-can-see-and-do: reference/security.md#what-a-team-can-see-and-do
-      security-teams.md#a-namespaces-name-is-its-identity: reference/security.md#a-namespaces-name-is-its-identity
+      security-teams.md#a-namespaces-name-is-its-identity: reference/security.md#a-namespace-that-is-created-again
       # A warning of `bank verify-store` sends users to this page.
       concurrency.md: how-it-works.md#known-cases-of-data-loss
       # Earlier releases had these pages in their site.

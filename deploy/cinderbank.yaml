@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 975fa2495af23aa8
+    cinderbank.io/schema-hash: 295637f4056612e6
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1180,6 +1180,59 @@ spec:
                     description: The metadata.resourceVersion of the namespace.
                     type: string
                     maxLength: 1024
+              visibility:
+                description: Set if a ClusterBackupBank provides this bank, and the name of the namespace
+                  has had another owner, whose backups are hidden until an administrator grants them.
+                  The counts and the catalog leave them out.
+                type: object
+                required:
+                - namespaceUid
+                - createdTime
+                properties:
+                  hidesBackups:
+                    description: True if the bank has backups that are hidden from this namespace.
+                    type: boolean
+                  needsGrant:
+                    description: True if this cluster had an earlier namespace of this name, so that this
+                      one sees only its own backups.
+                    type: boolean
+                  namespaceUid:
+                    description: UID of this Namespace.
+                    type: string
+                    maxLength: 1024
+                  createdTime:
+                    description: When this Namespace was created.
+                    type: string
+                    format: date-time
+                  successions:
+                    description: The last change of the owner at each site. The backups from before it
+                      are hidden.
+                    type: array
+                    items:
+                      description: A change of the owner of the namespace's name.
+                      type: object
+                      required:
+                      - site
+                      - namespaceUid
+                      - since
+                      properties:
+                        site:
+                          description: The site at which the namespace was created again.
+                          type: string
+                          maxLength: 1024
+                        namespaceUid:
+                          description: UID of the new Namespace.
+                          type: string
+                          maxLength: 1024
+                        since:
+                          description: When it was created.
+                          type: string
+                          format: date-time
+                        hasBackups:
+                          description: True if the site has made a backup since. Until then, only its
+                            own earlier backups are hidden at other sites.
+                          type: boolean
+                    maxItems: 4096
               writerID:
                 description: ID that identifies this cluster in the bank. It is the UID of the namespace
                   kube-system, or the UID of this BackupBank if the operator may not read that namespace.

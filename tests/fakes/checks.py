@@ -49,6 +49,7 @@ class FakeCheckContext(FakeContext):
     def open_bank(self, namespace: str, name: str) -> Any:
         if self.missing is not None:
             raise self.missing
+        return SimpleNamespace(bank=None)
 
     def write_if_worth_it(self, raw: Raw, status: dict[str, Any]) -> None:
         self.statuses.append(status)

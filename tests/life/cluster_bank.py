@@ -222,12 +222,15 @@ def outages_expire_no_backup(site):
     assert not any("goneVolumes" in it["status"] for it in site.all(POLICY))
 
 
-def a_recreated_namespace_finds_its_backups(site):
+def a_recreated_namespace_finds_its_backups_after_a_grant(site):
     for path in [it for it in site.kube.objects if "/namespaces/team" in it]:
         site.kube.drop(path)
     site.run(120)
     assert site.summary["unservedBanks"] == ["team"]
     site.add_pvc("team", "data", dataSourceRef={"apiGroup": "cinderbank.io", "kind": POLICY, "name": "cluster"})
+    site.run(300)
+    assert not site.plane.volume_of("data", "team")
+    assert site.command("grant", "-n", "team", "--yes").code == 0
     site.run(300)
     assert site.volume("team", "data").content == "orders"
     assert "trigger" not in site.get(POLICY, "team")["spec"]

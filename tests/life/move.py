@@ -556,3 +556,25 @@ def killed_at_every_request_with_writes_at_the_source(sites):
 
 def killed_at_every_request_with_writes_at_the_target(sites):
     _kill_everywhere(sites, 2 * MINUTE, sites.a)
+
+
+def a_move_grants_a_namespace_that_the_target_had_before(sites):
+    a = sites.a
+    a.delete_namespace("shop")
+    sites.runs(SHOP, "is granted")
+    a.add_pvc("shop", "files")
+    _has_moved(sites, "shop")
+    assert "visibility" not in a.get("BackupBank", "shop")["status"]
+
+
+def a_plan_does_not_grant_a_recreated_namespace(sites):
+    a = sites.a
+    a.delete_namespace("shop")
+    a.add_namespace("shop")
+    sites.run(6 * MINUTE)
+    sites.runs(f"{BACK} -n shop --dry-run", "the move grants it")
+    assert a.get("BackupBank", "shop")["status"]["visibility"]["needsGrant"]
+    sites.runs(SHOP, "is granted")
+    a.add_pvc("shop", "files")
+    _has_moved(sites, "shop")
+    assert "visibility" not in a.get("BackupBank", "shop")["status"]

@@ -8,6 +8,7 @@ from cinderbank.api.view import AnyKind
 from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import kind_path, namespace_path, object_path, pvc_path, secret_path
 from cinderbank.kube.pvc.driver_options import ZONE_LABEL
+from tests.life.clock import MINUTE
 from tests.life.control_plane import CLASSES, DRIVER, NODE
 from tests.life.site import Site
 
@@ -86,6 +87,16 @@ class SharedCluster(Site):
     def add_namespace(self, name, **labels):
         labels = {"kubernetes.io/metadata.name": name, **labels}
         self.kube.put(namespace_path(name), {"metadata": {"name": name, "labels": labels}})
+
+    def delete_namespace(self, name):
+        """As the namespace controller does it: all content is deleted, and the namespace goes when it is empty."""
+        self.kube.merge_patch(namespace_path(name), {"metadata": {"deletionTimestamp": f"{self.clock.now():%FT%TZ}"}})
+        while content := [path for path in self.kube.objects if f"/namespaces/{name}/" in path]:
+            for path in content:
+                self.kube.remove(path)
+            self.run(MINUTE)
+        if self.kube.get(namespace_path(name)):
+            self.kube.drop(namespace_path(name))
 
     def add_secret(self, namespace, name, data):
         encoded = {key: base64.b64encode(value).decode() for key, value in data.items()}

@@ -16,6 +16,7 @@ SLOW = [
     "*too_early*",
     "a_lost_reservation*",
     "unchecked*",
+    "a_plan_does_not_grant*",
 ]
 
 

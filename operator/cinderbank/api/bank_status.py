@@ -8,6 +8,7 @@ from pydantic import Field
 
 from cinderbank.api.protection_status import NamespaceProtection
 from cinderbank.api.selection_status import SelectionStatus
+from cinderbank.api.visibility_status import VisibilityStatus
 from cinderbank.errors import format_count
 from cinderbank.model import ApiModel, BackupULID, Conditions, Count, ObjectName, Time
 
@@ -212,6 +213,9 @@ class BackupBankStatus(ApiModel):
     selection: SelectionStatus | None = None
     """Set while a ClusterBackupBank provides this bank and selects the namespace. Without it, nothing is deleted from
     such a bank."""
+    visibility: VisibilityStatus | None = None
+    """Set if a ClusterBackupBank provides this bank, and the name of the namespace has had another owner, whose backups
+    are hidden until an administrator grants them. The counts and the catalog leave them out."""
     writer_id: Annotated[str, Field(max_length=64)] | None = None
     """ID that identifies this cluster in the bank. It is the UID of the namespace kube-system, or the UID of this
     BackupBank if the operator may not read that namespace."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Callable
+from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from cinderbank.errors import InvalidSpec
@@ -134,6 +135,16 @@ def name_marker(site: str, namespace_uid: str, name: str) -> str:
     """Return the key of the marker that a namespace has had a VolumeBackup of this name."""
     namespace = _valid_id(namespace_uid, is_uuid, "namespace's uid (a UUID)")
     return f"{folder(site, 'names')}{namespace}/{hashlib.sha256(f'{namespace}/{name}'.encode()).hexdigest()}"
+
+
+def successors_prefix(site: str) -> str:
+    return folder(site, "successors")
+
+
+def successor(site: str, namespace_uid: str, since: datetime) -> str:
+    """Return the key of the marker that this Namespace has got the name of the bank's namespace, but not its backups."""
+    namespace = _valid_id(namespace_uid, is_uuid, "namespace's uid (a UUID)")
+    return f"{successors_prefix(site)}{int(since.timestamp()):010d}.{namespace}"
 
 
 def probe(site: str, token: str) -> str:
@@ -274,6 +285,7 @@ def _value_parser(pattern: str) -> Callable[[str], Any]:
 
 _match_commit_record = _tuple_parser(rf"sites/({_SITE})/seals/({_ULID})\.({_UUID})")
 _match_deletion_record = _tuple_parser(rf"sites/({_SITE})/rolls/({_UUID})/({_ULID})")
+_match_successor = _tuple_parser(rf"sites/{_SITE}/successors/([0-9]{{10}})\.({_UUID})")
 _match_attempt_prefix = _value_parser(rf".*/({_ATTEMPT})/")
 _match_session_object = _tuple_parser(rf"({_ATTEMPT})/({_NUMBER})")
 _match_backup_object = _tuple_parser(
@@ -316,6 +328,12 @@ def parse_deletion_record(key: str) -> CommitKey | None:
     """Return the backup whose deletion wrote this deletion record."""
     found = _match_deletion_record(key)
     return CommitKey(found[0], found[2], found[1]) if found else None
+
+
+def parse_successor(key: str) -> tuple[str, datetime] | None:
+    """Return the UID of the Namespace, and when it was created."""
+    found = _match_successor(key)
+    return (found[1], datetime.fromtimestamp(int(found[0]), UTC)) if found else None
 
 
 def parse_stamps(key: str) -> CommitKey | None:

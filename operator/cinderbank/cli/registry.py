@@ -27,6 +27,7 @@ SECTIONS = {
         "schedule": CliCommand("schedule", "create or change a backup schedule and its retention"),
         "suspend": CliCommand("suspend", "suspend all scheduled backups of a namespace at this site"),
         "resume": CliCommand("resume", "resume the scheduled backups of a suspended namespace"),
+        "grant": CliCommand("grant", "grant a namespace the backups of earlier namespaces of its name"),
         "standby": CliCommand("standby", "keep volumes ready for a fast failover"),
         "move": CliCommand("move.command", "move the PVCs of namespaces to another site, as in a failback"),
         "get": CliCommand("get", "list volumes, backups, restores, policies and other objects"),

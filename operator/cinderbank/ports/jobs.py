@@ -23,6 +23,7 @@ from cinderbank.facts import (
     VolumeFacts,
 )
 from cinderbank.ports.ceph import RbdVolume
+from cinderbank.ports.visibility import Visibility
 
 IMAGE_UNPROVEN = "ImageUnproven"
 """Reason: it is not certain that an image has the bytes of its volume (backup/image_proof.py)."""
@@ -150,6 +151,8 @@ class CheckRequest:
     sample_percent: int = 100
     seed: int = 0
     kind: Literal["check"] = "check"
+    visibility: Visibility | None = None
+    """If set, only the backups that it shows are checked."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -192,16 +192,6 @@ class ThreeTeams(RecoveryCluster):
                 found[pvc["metadata"]["namespace"], pvc["metadata"]["name"]] = volume["spec"]["csi"]["volumeHandle"]
         return found
 
-    def delete_namespace(self, name):
-        """As the namespace controller does it: all content is deleted, and the namespace goes when it is empty."""
-        self.kube.merge_patch(namespace_path(name), {"metadata": {"deletionTimestamp": f"{self.clock.now():%FT%TZ}"}})
-        while content := [path for path in self.kube.objects if f"/namespaces/{name}/" in path]:
-            for path in content:
-                self.kube.remove(path)
-            self.run(MINUTE)
-        if self.kube.get(namespace_path(name)):
-            self.kube.drop(namespace_path(name))
-
     def is_excluded(self, namespace, pvc):
         labels = self.kube.get(pvc_path(namespace, pvc))["metadata"].get("labels", {})
         return EXCLUDED.items() <= labels.items()

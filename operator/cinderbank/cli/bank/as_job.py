@@ -6,14 +6,17 @@ import logging
 import time
 from collections.abc import Callable
 from dataclasses import replace
+from datetime import UTC, datetime
 from itertools import islice
 
 from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.catalog.listing import BackupFilter
 from cinderbank.bank.maintenance.gc import GcRules, SkippedVolume, collect
 from cinderbank.bank.maintenance.repair import Defect
 from cinderbank.bank.maintenance.size import measure_current_bytes
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, CheckVerdict, Level
 from cinderbank.bank.verify.store_check import require_consistent_store
+from cinderbank.bank.visible_bank import VisibleBank
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import JobFailed
 from cinderbank.jobs.job import MAX_MESSAGE_CHARACTERS
@@ -38,6 +41,10 @@ def run_check(request: CheckRequest, bank: StoredBank, tell: Callable[[CheckProg
         seed=request.seed,
         workers=None,
     )
+    if request.visibility is not None and (visible := VisibleBank(bank, request.visibility)).hides_any():
+        # A check of the whole bank would report the hidden backups as lost, and drop their damage reports.
+        bank = visible
+        plan = replace(plan, wanted=BackupFilter(since=datetime.fromtimestamp(0, UTC)))
     examples: list[DamagedBackup] = []
     defects: list[str] = []
     reported_at = -PROGRESS_SECONDS

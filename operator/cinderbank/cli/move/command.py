@@ -18,12 +18,13 @@ from cinderbank.cli.restore.confirm import confirm
 from cinderbank.cli.restore.pvc_options import MAPPING_OPTIONS
 from cinderbank.client.advice import explain_reason
 from cinderbank.client.cluster import Cluster
+from cinderbank.client.move.granting import grant_target
 from cinderbank.client.move.plan import MovePlan, plan_move
 from cinderbank.client.move.procedure import SOURCE_CHANGED, NamespaceMove, Steps, advance
 from cinderbank.client.move.projects import Projects
 from cinderbank.client.move.request import MoveRequest
-from cinderbank.client.pvc.all_namespaces import BANKS_TIMEOUT_SECONDS, prepare_namespaces
-from cinderbank.errors import InvalidSpec, format_count
+from cinderbank.client.pvc.all_namespaces import BANKS_TIMEOUT_SECONDS, prepare_namespaces, problem_of
+from cinderbank.errors import CinderbankError, InvalidSpec, format_count
 from cinderbank.kube.client import connect_as_user
 from cinderbank.kube.objects import Raw
 
@@ -88,6 +89,8 @@ def move(arguments: argparse.Namespace) -> int:
             say("Nothing was changed.")
             return FAILED
         _prepare_new_namespaces(plan, target)
+        if not plan.problems:
+            _grant_namespaces(plan)
         if plan.problems:
             report.print_problems(plan.problems)
             return _refuse(plan, arguments)
@@ -128,6 +131,15 @@ def _prepare_new_namespaces(plan: MovePlan, target: Cluster) -> None:
         say("Waiting for the BackupBanks of the new namespaces.")
         problems = prepare_namespaces(target, parent, namespaces, time.monotonic() + BANKS_TIMEOUT_SECONDS)
         plan.problems |= {f"namespace {name}": problem for name, problem in problems.items()}
+
+
+def _grant_namespaces(plan: MovePlan) -> None:
+    for each in plan.namespaces:
+        try:
+            if grant_target(each):
+                say(f"Namespace {each.namespace} at {each.target.site} is granted the backups that the source sees.")
+        except CinderbankError as error:
+            plan.problems[f"namespace {each.namespace}"] = problem_of(error)
 
 
 def _refuse(plan: MovePlan, arguments: argparse.Namespace) -> int:

@@ -22,6 +22,7 @@ from cinderbank.cli.command import CONFIRMATION, SITE_NAME, Option, int_arg, lis
 from cinderbank.cli.exit_codes import FAILED, OK
 from cinderbank.cli.output.formats import say
 from cinderbank.cli.restore.confirm import print_reminders, review_plan
+from cinderbank.cli.restore.granting import grant_before_planning
 from cinderbank.cli.restore.in_place import roll_back, undo_rollback
 from cinderbank.cli.restore.pvc_options import (
     NEED_CLUSTER,
@@ -148,6 +149,8 @@ def restore(arguments: argparse.Namespace) -> int:
         from cinderbank.cli.restore.all_namespaces import restore_cluster  # only this mode needs the S3 client
 
         return restore_cluster(cluster_of(arguments), name, arguments)
+    if _reads_bank_of_one_namespace(arguments) and (code := grant_before_planning(arguments)) is not None:
+        return code
     for option, handler in _MODE_HANDLERS.items():
         if used_flags(arguments, option):
             return handler(OperatorBackend(cluster_of(arguments), arguments), arguments)
@@ -168,6 +171,13 @@ def restore(arguments: argparse.Namespace) -> int:
         if isinstance(request, AllVolumesRequest):
             return _run_plan(backend, plan_all(backend, request, _warn), arguments)
         return _run_plan(backend, plan_named(backend, request), arguments)
+
+
+def _reads_bank_of_one_namespace(arguments: argparse.Namespace) -> bool:
+    if is_local(arguments) or arguments.all_namespaces or arguments.undo or arguments.standby == "as-is":
+        return False
+    selectors = ("--pvc", "--all-pvcs", "--all-volumes", "--server", "--replace")
+    return bool(arguments.volumes or used_flags(arguments, *selectors))  # a usage error grants nothing
 
 
 def _cluster_bank_of(arguments: argparse.Namespace) -> str | None:

@@ -9,6 +9,7 @@ from cinderbank.client.cluster import Cluster
 from cinderbank.client.move import backups, sides, workloads
 from cinderbank.client.move.direction import why_not_replaceable
 from cinderbank.client.move.earlier_moves import find_earlier_work, is_settled
+from cinderbank.client.move.granting import check_grant
 from cinderbank.client.move.model import NamespacePlan, PvcMove
 from cinderbank.client.move.preview import add_preview
 from cinderbank.client.move.projects import Projects
@@ -59,6 +60,7 @@ def _fill(plan: NamespacePlan) -> None:
     require_one_set([name for name, each in plan.pvcs.items() if each.old_volume])
     _check_workloads(plan)
     _check_permissions(plan)
+    check_grant(plan)
     _check_snapshot_quota(plan)
     add_preview(plan)
     _warn_about_the_rest(plan)

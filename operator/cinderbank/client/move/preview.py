@@ -56,14 +56,21 @@ def _try_restores(plan: NamespacePlan) -> dict[str, PlannedRestore]:
         if name in plan.underway or plan.state.unfinished(name):
             continue  # an earlier command has passed these checks
         backup = _stand_in(plan, name, newest)
-        if backup and plan.target.bank.exists:
+        cause = _why_target_reads_no_backup(plan)
+        if backup and not cause:
             specs[name] = plan.restore_spec(name, backup.key.site, backup.key.backup_id)
         else:
-            cause = "it has no backup yet" if plan.target.bank.exists else "its namespace is new to the target"
+            cause = cause or "it has no backup yet"
             plan.warn(
                 plan.label(name), f"the target's operator checks its restore only during the move, because {cause}"
             )
     return {each.label: each for each in plan_restores(plan.target.cluster, specs)} if specs else {}
+
+
+def _why_target_reads_no_backup(plan: NamespacePlan) -> str:
+    if not plan.target.bank.exists:
+        return "its namespace is new to the target"
+    return "its namespace needs a grant at the target" if plan.target.bank.needs_grant else ""
 
 
 def _stand_in(plan: NamespacePlan, name: str, newest: Mapping[str, Point]) -> Point | None:

@@ -12,6 +12,7 @@ from cinderbank.bank.catalog.selector import Point
 from cinderbank.client.catalog.from_cluster import catalog_warnings, list_in_cluster
 from cinderbank.client.catalog.sync import sync_and_wait
 from cinderbank.client.cluster import CLOUD_ANNOTATION, Cluster, value_at
+from cinderbank.client.grants import needs_grant
 from cinderbank.client.move.direction import Ancestry
 from cinderbank.client.move.projects import Project, Projects
 from cinderbank.client.move.record import MoveRecord, read_record
@@ -35,6 +36,8 @@ class BankChoice:
     credentials: Raw
     exists: bool = True
     """False if the ClusterBackupBank of that name has yet to create it, and perhaps the namespace is missing too."""
+    needs_grant: bool = False
+    """True if the namespace was created again, and does not see the backups of other sites yet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,7 +166,12 @@ def choose_target_bank(cluster: Cluster, source: BackupBank) -> BankChoice:
     _require_other_site(writer.spec.site, source)
     _require_ready(reader, "target")
     _require_ready(writer, "target")
-    return BankChoice(reader.metadata.name, _own_site(cluster, writer), _credentials(cluster, reader))
+    return BankChoice(
+        reader.metadata.name,
+        _own_site(cluster, writer),
+        _credentials(cluster, reader),
+        needs_grant=needs_grant(dict(reader.raw)),
+    )
 
 
 def _future_bank(cluster: Cluster, source: BackupBank) -> BankChoice:

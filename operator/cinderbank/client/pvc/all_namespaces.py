@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
@@ -15,7 +15,7 @@ from cinderbank.client.cluster import Cluster, default_banks
 from cinderbank.client.poll_timer import PollTimer
 from cinderbank.client.restore.plan import RestorePlan
 from cinderbank.errors import CinderbankError, Conflict, InvalidSpec, SourceGone, Unavailable, format_names
-from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK
+from cinderbank.kube.objects import BACKUP_BANK, CLUSTER_BACKUP_BANK, Raw
 from cinderbank.kube.paths import namespace_path
 
 ACCEPT_TIMEOUT_SECONDS = 120.0
@@ -96,8 +96,9 @@ def prepare_namespaces(
 class PendingBanks:
     """The steps of `prepare_namespaces`, for a caller that uses each namespace as soon as it is ready."""
 
-    def __init__(self, cluster: Cluster, name: str) -> None:
+    def __init__(self, cluster: Cluster, name: str, on_created: Callable[[Raw], None] = lambda namespace: None) -> None:
         self._spec, self._home = cluster.cluster_bank(name)
+        self._on_created = on_created
         self._name = name
         self._deadline = 0.0
         self._ends_at = 0.0
@@ -118,8 +119,9 @@ class PendingBanks:
         for namespace in namespaces:
             inside = Cluster(self._home.api, namespace)
             try:
-                if not check_namespace(inside, selector, self._home.namespace):
-                    create_namespace(inside, selector)
+                exists = check_namespace(inside, selector, self._home.namespace)
+                if not exists and (created := create_namespace(inside, selector)):
+                    self._on_created(created)
                 self._causes[namespace] = "the operator has not created it"
             except CinderbankError as error:
                 self._results[namespace] = problem_of(error)
@@ -176,11 +178,13 @@ def problem_of(error: CinderbankError) -> ObjectProblem:
     return replace(explain_reason(error.reason, error.message), passes=False)
 
 
-def create_namespace(cluster: Cluster, selector: NamespaceSelector, *, dry_run: bool = False) -> None:
+def create_namespace(cluster: Cluster, selector: NamespaceSelector, *, dry_run: bool = False) -> Raw | None:
+    """Return the new Namespace; None if somebody else has created it."""
     metadata = {"name": cluster.namespace, "labels": _new_labels(cluster.namespace, selector)}
     path = "/api/v1/namespaces?dryRun=All" if dry_run else "/api/v1/namespaces"
     with suppress(Conflict):
-        cluster.api.create(path, {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+        return cluster.api.create(path, {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+    return None
 
 
 def refused_plan(namespace: str, problem: ObjectProblem) -> RestorePlan:

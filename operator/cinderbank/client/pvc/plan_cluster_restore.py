@@ -21,6 +21,7 @@ from cinderbank.bank.bank import StoredBank, find_header
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.bank.metadata import state
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY, has_stale_listings, is_empty, map_parallel
+from cinderbank.bank.visible_bank import visibility_of
 from cinderbank.client.advice import ObjectProblem
 from cinderbank.client.catalog.cached_store import CachedStore
 from cinderbank.client.catalog.from_bank import history_in_bank
@@ -30,6 +31,7 @@ from cinderbank.client.pvc.namespace_backends import NamespaceBackend, PreviewBa
 from cinderbank.client.pvc.plan_reservations import COLUMNS, plan_reservations
 from cinderbank.client.pvc.preflight import Preflight
 from cinderbank.client.pvc.recovery_batches import NamespaceBatches
+from cinderbank.client.pvc.recovery_grants import RecoveryGrants
 from cinderbank.client.restore.backend import ClusterBackend
 from cinderbank.client.restore.dry_run import quota_warning
 from cinderbank.client.restore.plan import RestorePlan
@@ -75,6 +77,7 @@ class ClusterRestorePlanner:
         self._name = name
         self._request = replace(request, bank=name, all_namespaces=False)
         self._spec, self._home = backend.cluster.cluster_bank(name)
+        self._grants = RecoveryGrants(self._home)
         self._plans: dict[str, RestorePlan] = {}
         self._points: dict[str, list[Point]] = {}
         self._missing: set[str] = set()
@@ -126,7 +129,7 @@ class ClusterRestorePlanner:
         plans of the namespaces that have been checked since the last time; the caller pauses if there are none.
         `deadline` is the monotonic time until which namespaces are created and their BackupBanks may get ready; by
         default, each batch has its own."""
-        banks = all_namespaces.PendingBanks(self._home, self._name)
+        banks = all_namespaces.PendingBanks(self._home, self._name, self._grants.on_created)
         batches = NamespaceBatches(self._with_restores(), deadline)
         ready: deque[str] = deque()
         running: dict[str, Future[RestorePlan]] = {}
@@ -183,11 +186,14 @@ class ClusterRestorePlanner:
             if find_header(bank.store) is None:
                 return RestorePlan("", [], [f"folder {name} is skipped: it is not a bank"])
             bank.open()
+            bank = self._grants.visible_part(name, bank)
             found = {each.key: each for each in history_in_bank(bank, None)}
             if self._request.as_of:
                 found |= {each.key: each for each in history_in_bank(bank, self._request.as_of)}
             points = self._points[name] = [each for each in found.values() if is_of_namespace(each, name)]
             notes = []
+            if visibility_of(bank):
+                notes.append(f"namespace {name}: the backups of an earlier owner of this name are not restored")
             if len(points) < len(found):
                 notes.append(f"namespace {name}: backups that name another namespace are ignored")
             if has_stale_listings(store):
@@ -208,6 +214,7 @@ class ClusterRestorePlanner:
 
     def _check(self, operator: ClusterBackend) -> RestorePlan:
         name = operator.namespace
+        self._grants.require_granted(operator.cluster, self._name)
         plan = plan_reservations(NamespaceBackend(operator, self._name, self._points[name]), self._request)
         confirmed = {row["claim"]: row["backupID"] for row in self._plans[name].rows}
         if changed := [it["claim"] for it in plan.rows if confirmed.get(it["claim"]) not in (None, it["backupID"])]:

@@ -5,8 +5,10 @@ There is no finalizer: a deleted check leaves only its reports in the bank, whic
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 from hashlib import blake2b
 from typing import Any
 
@@ -19,6 +21,7 @@ from cinderbank.api.bank_check import (
     damaged_backup_statuses,
     last_error_from_job,
 )
+from cinderbank.bank.visible_bank import visibility_of
 from cinderbank.controllers.bank.reconciler import NOT_STARTED, POLL_SECONDS, format_start_obstacle
 from cinderbank.controllers.context.clients import Context, status_conditions
 from cinderbank.errors import CinderbankError, Retryable
@@ -26,6 +29,7 @@ from cinderbank.facts import JobAbsent, JobFailed, JobRunning
 from cinderbank.kube.objects import Key, Raw
 from cinderbank.model import seconds_until
 from cinderbank.ports.jobs import CheckEnded, CheckProgress, Checks
+from cinderbank.ports.visibility import Visibility
 from cinderbank.runs.conditions import error_conditions, reconciling_conditions, stalled_conditions
 
 CHECKING_CONDITIONS = reconciling_conditions("Checking", "The check is running")
@@ -49,9 +53,10 @@ class CheckReconciler:
             checks: Checks = self._context.checks.of(key, self._context.job_access(bank))
         except CinderbankError as error:
             return self._report_blocked(raw, before, error)
+        start = partial(self._start, raw, before, spec, checks, visibility_of(bank.bank))
         match checks.observe():
             case JobAbsent():
-                return self._start(raw, before, spec, checks)
+                return start()
             case JobRunning() as running:
                 self._write(
                     raw,
@@ -66,16 +71,18 @@ class CheckReconciler:
                 checks.forget()
                 return None
             case JobFailed() as failed:
-                return self._fail_or_retry(raw, before, spec, checks, failed)
+                return self._fail_or_retry(raw, before, checks, failed, start)
 
-    def _start(self, raw: Raw, before: BankCheckStatus, spec: BankCheckSpec, checks: Checks) -> float:
+    def _start(
+        self, raw: Raw, before: BankCheckStatus, spec: BankCheckSpec, checks: Checks, visibility: Visibility | None
+    ) -> float:
         now = self._now()
         if before.next_try_time and (seconds := seconds_until(before.next_try_time, now, MAX_RETRY_DELAY)):
             return seconds
         seeds = (before.seed, spec.seed, seed_from_uid(raw["metadata"]["uid"]))
         seed = next(each for each in seeds if each is not None)
         try:
-            checks.start(spec.to_request(seed))
+            checks.start(replace(spec.to_request(seed), visibility=visibility))
         except CinderbankError as error:
             self._write(raw, before, "Pending", error_conditions(error))
             return self._context.retry_seconds
@@ -92,7 +99,7 @@ class CheckReconciler:
         self._context.events.say(raw, intact.reason, intact.message, warning=intact.status != "True")
 
     def _fail_or_retry(
-        self, raw: Raw, before: BankCheckStatus, spec: BankCheckSpec, checks: Checks, job: JobFailed
+        self, raw: Raw, before: BankCheckStatus, checks: Checks, job: JobFailed, start: Callable[[], float]
     ) -> float | None:
         now = self._now()
         self._context.metrics.error(job.reason)
@@ -104,7 +111,7 @@ class CheckReconciler:
             return None
         due_at = before.next_try_time
         if due_at is not None and not seconds_until(due_at, now, MAX_RETRY_DELAY):
-            return self._start(raw, before, spec, checks)
+            return start()
         if due_at is None:
             pause = timedelta(seconds=FIRST_RETRY_SECONDS * 2 ** min(before.attempts or 1, 8))
             due_at = now + min(MAX_RETRY_DELAY, pause)

@@ -20,6 +20,7 @@ from cinderbank.controllers.bank.counts import BackupCounter, with_counts
 from cinderbank.controllers.bank.lost_backups import LossDetector
 from cinderbank.controllers.bank.recovery_points import CatalogSync, owner_reference
 from cinderbank.controllers.bank.size import with_measured_size
+from cinderbank.controllers.bank.visibility import VisibilityFinder
 from cinderbank.controllers.context.bandwidth import require_enough_bandwidth
 from cinderbank.controllers.context.clients import Context, read_cluster_uid, status_conditions
 from cinderbank.controllers.context.selection import follow_selection
@@ -57,6 +58,7 @@ class BankReconciler:
         self._counter = BackupCounter(context)
         self._catalog = CatalogSync(context, self._counter.recount)
         self._losses = LossDetector(context)
+        self._visibility = VisibilityFinder(context)
         self._synced: set[str] = set()
         """The uids of the banks for which `_maintain_or_sync` last chose the sync."""
 
@@ -66,6 +68,7 @@ class BankReconciler:
         self._catalog.forget(key)
         self._counter.forget(key)
         self._losses.forget(key)
+        self._visibility.forget(key)
 
     def _show_protection(self, key: Key, raw: Raw) -> Raw:
         """Write the latest report of the ClusterBackupBank into the status, and return the object."""
@@ -97,6 +100,9 @@ class BankReconciler:
             # Maintenance requires a recent successful validation, so that it never runs on the wrong bank.
             return min(due_seconds, self._keep_current(key, raw, spec, before), self._find_losses(key, raw, spec))
         found = self._validate(key, spec, before, _tested_capabilities(before) if is_settled else None)
+        if spec.cluster_bank and isinstance(found, BankValidation):
+            # No run opens the bank before the status has its ID, so the same write must say what is hidden.
+            found, before = self._visibility.apply_to(key, spec, before, found)
         verdict = evaluate_bank(found, before.bank_id, _is_true(before, SITE_SHARED))
         self._context.writer.write_if_worth_it(raw, self._build_status(key, raw, before, verdict))
         self._report_ready(raw, before, verdict)
@@ -129,6 +135,9 @@ class BankReconciler:
 
     def _keep_current(self, key: Key, raw: Raw, spec: BackupBankSpec, before: BackupBankStatus) -> float:
         """Count the backups if that is due, or else maintain or sync. Return the seconds until the next call."""
+        sync_due = self._catalog.due_seconds(spec, before, raw["metadata"].get("generation", 0), sync_request_of(raw))
+        if self._visibility.follow(key, raw, spec, before, is_sync_due=sync_due == 0.0):
+            return NEXT_STEP_SECONDS
         count_due = self._counter.due_seconds(key)
         if count_due > 0:
             return min(count_due, self._maintain_or_sync(key, raw, spec, before))
@@ -166,6 +175,8 @@ class BankReconciler:
             # of one cluster may share a name, as namespaces can share a cloud; two clusters may not.
             writer = self._cluster_uid() or key.uid
             namespace = self._context.secrets_namespace(key.namespace, key.name, spec, before.bank_id)
+            if spec.cluster_bank:
+                self._visibility.record_owner(key)
             return self._context.banks.validate(namespace, spec, before.bank_id, writer, before.encryption, tested)
         except CinderbankError as error:
             return error

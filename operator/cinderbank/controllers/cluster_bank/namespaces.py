@@ -34,6 +34,7 @@ class NamespaceState:
     banks: dict[str, Raw] = field(default_factory=dict)
     policies: dict[str, Raw] = field(default_factory=dict)
     is_suspended: bool = False
+    uid: str = ""
 
 
 def read_namespaces(context: Context, spec: ClusterBackupBankSpec) -> dict[str, NamespaceState]:
@@ -45,7 +46,7 @@ def read_namespaces(context: Context, spec: ClusterBackupBankSpec) -> dict[str, 
     for raw in api.list_all(NAMESPACES_PATH):
         name = raw["metadata"]["name"]
         if not AnyKind(raw).is_deleting and name != access.secrets_namespace:
-            found[name] = NamespaceState(name, access.selects(spec, raw))
+            found[name] = NamespaceState(name, access.selects(spec, raw), uid=raw["metadata"]["uid"])
             if annotated_site(raw):
                 annotated.append(raw)
     pvcs = [*api.list_all("/api/v1/persistentvolumeclaims")]

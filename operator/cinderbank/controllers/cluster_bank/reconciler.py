@@ -23,6 +23,7 @@ from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.bank.catalog.selector import DIVERGED
 from cinderbank.cache import TtlCache
 from cinderbank.controllers.cluster_bank.children import delete_child, ensure_child, ensure_policy, is_child
+from cinderbank.controllers.cluster_bank.first_owners import record_unserved_owners
 from cinderbank.controllers.cluster_bank.namespaces import NamespaceState, read_namespaces
 from cinderbank.controllers.cluster_bank.overview import (
     NamespaceVerdicts,
@@ -78,6 +79,8 @@ class ClusterBankReconciler:
         """The namespaces that each ClusterBackupBank selected at its last reconciliation."""
         self._absent: dict[Key, set[str]] = {}
         """The namespaces that had a bank in the bucket then, but did not exist."""
+        self._looked_at: dict[Key, set[str]] = {}
+        """The banks in the bucket for which `_record_owners` has nothing more to do."""
         self._versions: dict[Key, object] = {}
         """What matters of each BackupBank and policy. Most of their status changes trigger no reconciliation."""
         self._wake_seconds = WAKE_SECONDS
@@ -128,6 +131,7 @@ class ClusterBankReconciler:
         self._parents.pop(key, None)
         self._selected.pop(key, None)
         self._absent.pop(key, None)
+        self._looked_at.pop(key, None)
         self._failing.discard(key)
         if self._versions.pop(key, None):
             self.wake_all()
@@ -186,6 +190,7 @@ class ClusterBankReconciler:
         accepted = accepted_condition(raw, store_error)
         namespaces = self._read_namespaces(spec, stored)
         self._absent[key] = set(stored) - namespaces.keys()
+        self._record_owners(key, spec, stored, namespaces)
 
         # A new BackupBank is refused until the stored status has the condition Accepted. So the first reconciliation
         # only stores that condition, and the next one creates the children.
@@ -245,6 +250,22 @@ class ClusterBankReconciler:
         for name in namespaces.keys() & stored:
             namespaces[name].is_stored = True
         return namespaces
+
+    def _record_owners(
+        self, key: Key, spec: ClusterBackupBankSpec, stored: Collection[str], namespaces: Mapping[str, NamespaceState]
+    ) -> None:
+        """Look once at each bank whose namespace is not served. A failure is only logged, and tried again."""
+        looked_at = self._looked_at.setdefault(key, set())
+        served = {name for name, state in namespaces.items() if state.is_selected}
+        if not (new := set(stored) - served - looked_at):
+            return
+        try:
+            store = self._context.banks.open(self._secrets_namespace, spec.bank, None).store
+            record_unserved_owners(self._context.cluster_access.grants, store, spec.bank.site, new, namespaces)
+        except CinderbankError as error:
+            log.warning("the owners of the banks without a namespace were not recorded: %s", error.message)
+        else:
+            looked_at |= new
 
     def _update_namespaces(
         self,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -30,6 +30,7 @@ from cinderbank.bank.verify.store_check import (
     validate,
     validate_reads,
 )
+from cinderbank.bank.visible_bank import restrict, visibility_of
 from cinderbank.cache import Cache
 from cinderbank.controllers.context.bandwidth import bandwidth_share
 from cinderbank.controllers.context.iam_roles import AllowedRoles
@@ -37,6 +38,7 @@ from cinderbank.controllers.context.secrets import ensure_ca_file, require_secre
 from cinderbank.errors import InvalidSpec, StoreFull, prefix_errors
 from cinderbank.facts import StoreCapabilities
 from cinderbank.kube.client import KubeSecrets
+from cinderbank.ports.visibility import Visibility
 from cinderbank.stores.config import BankConfig
 from cinderbank.stores.opening import open_bank
 from cinderbank.stores.s3.put_headers import PutOptions
@@ -105,18 +107,23 @@ class BankClients:
         self._ca_directory = authorities
         # Sizes from the commit records that were read, so that a validation reads only new ones. BackupBanks with the
         # same cache key have the same bank; if they are validated at the same time, some records are read twice.
-        self._sizes: Cache[tuple[str, str, str], BackupSizeCache] = Cache(max(size, MAX_BANKS_WITH_SIZES))
-        self._cache: Cache[tuple[str, str, str, str | None], OpenBank] = Cache(size, lambda bank: bank.store.close())
+        self._sizes: Cache[Hashable, BackupSizeCache] = Cache(max(size, MAX_BANKS_WITH_SIZES))
+        self._cache: Cache[Hashable, OpenBank] = Cache(size, lambda bank: bank.store.close())
 
     def open(
-        self, namespace: str, spec: BackupBankSpec, bank_id: str | None, known: EncryptionStatus | None = None
+        self,
+        namespace: str,
+        spec: BackupBankSpec,
+        bank_id: str | None,
+        known: EncryptionStatus | None = None,
+        visibility: Visibility | None = None,
     ) -> OpenBank:
         """Return the cached client of a bank. `bank_id` and `known` come from the BackupBank's status: a bucket with
         another id is refused at first use, and `known` overrides what the bucket records about encryption keys. Raises
         InvalidSpec (SecretNotFound, SecretKeyMissing, BankKeyRetired, ...), Unavailable, Forbidden."""
         access = self._read_access(namespace, spec, known)
-        key = (namespace, spec.model_dump_json(), access.version, bank_id)
-        return self._cache.get(key, lambda: self._open(spec, access, bank_id))
+        key = (namespace, spec.model_dump_json(), access.version, bank_id, visibility)
+        return self._cache.get(key, lambda: self._open(spec, access, bank_id, visibility))
 
     def validate(
         self,
@@ -158,7 +165,8 @@ class BankClients:
     def count_backups(self, namespace: str, spec: BackupBankSpec, bank: StoredBank) -> BankCounts:
         """Count the backups of a bank whose Secrets are in `namespace`. Lists the commit records, and reads only new
         ones. Raises what the store raises."""
-        sizes = self._sizes.get((namespace, spec.s3.model_dump_json(), bank.open().bank_id), BackupSizeCache)
+        key = (namespace, spec.s3.model_dump_json(), bank.open().bank_id, visibility_of(bank))
+        sizes = self._sizes.get(key, BackupSizeCache)
         counts = count_backups(bank.store, spec.site, sizes, bank.keys, bank.within(COMMIT_READ_SECONDS), bank.now())
         self._sizes.shrink(lambda each: len(each.known), MAX_CACHED_SIZES)
         return counts
@@ -191,9 +199,12 @@ class BankClients:
     def close(self) -> None:
         self._cache.clear()
 
-    def _open(self, spec: BackupBankSpec, access: BankAccess, bank_id: str | None) -> OpenBank:
+    def _open(
+        self, spec: BackupBankSpec, access: BankAccess, bank_id: str | None, visibility: Visibility | None = None
+    ) -> OpenBank:
         store = self._open_store(access.location, access.credentials, listing_seconds=LISTING_SECONDS)
-        return OpenBank(open_bank(_bank_config(spec, access, bank_id), store), store, spec, access, bank_id)
+        bank = open_bank(_bank_config(spec, access, bank_id), store)
+        return OpenBank(restrict(bank, visibility), store, spec, access, bank_id)
 
     def _read_credentials(self, namespace: str, spec: BackupBankSpec) -> tuple[S3Credentials | WebIdentity, str]:
         if spec.s3.web_identity is not None:

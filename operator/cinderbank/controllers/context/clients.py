@@ -123,7 +123,8 @@ class Context:
         return self.cluster_access.secrets_namespace
 
     def open_bank(self, namespace: str, name: str) -> OpenBank:
-        """Open the bank of a BackupBank. Raises CinderbankError with a reason if it is missing or unusable."""
+        """Open the bank of a BackupBank, without the backups that are hidden from its namespace. Raises CinderbankError
+        with a reason if it is missing or unusable."""
         raw = self.api.get(object_path(BACKUP_BANK, namespace, name))
         if raw is None:
             raise InvalidSpec(
@@ -150,7 +151,8 @@ class Context:
                 )
             raise error
         secrets_namespace = self.secrets_namespace(namespace, name, spec, status.bank_id)
-        return self.banks.open(secrets_namespace, spec, status.bank_id, status.encryption)
+        visibility = status.visibility.to_domain(namespace) if status.visibility else None
+        return self.banks.open(secrets_namespace, spec, status.bank_id, status.encryption, visibility)
 
     def job_access(
         self, bank: OpenBank, cloud: CloudClients | None = None, *, target: OpenBank | None = None

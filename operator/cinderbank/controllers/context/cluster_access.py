@@ -21,6 +21,7 @@ from cinderbank.controllers.context.namespace_volumes import NamespaceVolumes
 from cinderbank.errors import CinderbankError, Forbidden, Unavailable, Unsupported, format_names
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.client import SHARED_READ_SECONDS, KubeApi
+from cinderbank.kube.namespace_grants import NamespaceGrants
 from cinderbank.kube.objects import CLUSTER_BACKUP_BANK, Raw
 from cinderbank.kube.paths import kind_path, namespace_path, object_path
 from cinderbank.kube.pvc.client import KubePvcs, VolumeHandles
@@ -115,6 +116,7 @@ class ClusterAccess:
 
     def __init__(self, api: KubeApi, clock: Clock, secrets_namespace: str) -> None:
         self.secrets_namespace = secrets_namespace
+        self.grants = NamespaceGrants(api, secrets_namespace)
         self.handles = VolumeHandles()
         self.owners = VolumeOwners(api, clock)
         self.home_banks: Cache[tuple[str, ...], str] = Cache(_MAX_CACHED_HOMES)

@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.owners import OwnerScan
+from cinderbank.bank.visible_bank import visibility_of
 from cinderbank.kube.inventory import ResourceInventory
 from cinderbank.policy.adoption import name_prefix_of
 
@@ -46,7 +47,8 @@ class OwnerCache:
         """Return the owner scan of a bank, after reading one slice if one is due. The scan is recent if it began at
         `since` or later. Raises what the store raises."""
         # BackupBanks share a scan only if they can read the same backups.
-        place = bank.store.where(), bank.open().bank_id, bank.site, bank.accepts_plain, *(each.id for each in bank.keks)
+        access = visibility_of(bank), bank.accepts_plain, *(each.id for each in bank.keks)
+        place = bank.store.where(), bank.open().bank_id, bank.site, access
         with self._lock:
             self._scans = {key: each for key, each in self._scans.items() if now - each.used_at < EVICT_AFTER}
             item = self._scans.setdefault(place, _SharedScan(now))

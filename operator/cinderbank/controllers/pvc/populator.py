@@ -9,20 +9,20 @@ from __future__ import annotations
 import json
 import logging
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import quote
 
-from cinderbank.api.view import VolumeBackupPolicy, VolumeRestore, or_empty, raw_json
+from cinderbank.api.view import BackupBank, VolumeBackupPolicy, VolumeRestore, or_empty, raw_json
 from cinderbank.api.volume_backup_policy import PolicyRestore
 from cinderbank.bank.catalog.run_choice import RUNS_DIFFER, choose_backups, describe_mixed_runs
 from cinderbank.controllers.context.clients import Context
 from cinderbank.errors import Conflict, Forbidden, InvalidSpec, SourceGone
 from cinderbank.facts import RunWarning
 from cinderbank.kube.client import create_object
-from cinderbank.kube.objects import PVC, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
+from cinderbank.kube.objects import BACKUP_BANK, PVC, VOLUME_BACKUP_POLICY, VOLUME_RESTORE, Key, Raw, key_of
 from cinderbank.kube.paths import kind_path, object_path, pvc_path
 from cinderbank.kube.pvc.client import pvc_facts
 from cinderbank.kube.pvc.driver_options import PROVISIONERS
@@ -50,6 +50,7 @@ PVC_LIST = f"{PVC}List"
 """The kind of the queue keys that `Populator.poll` handles."""
 POLL_SECONDS = 120.0
 CONFLICT_SECONDS = 1.0
+GRANT_POLL_SECONDS = 60.0
 DIGEST_ANNOTATION = f"{GROUP}/fill-digest"
 ATTEMPT_ANNOTATION = f"{GROUP}/fill-attempt"
 PROVISIONER_ANNOTATION = "volume.kubernetes.io/storage-provisioner"
@@ -157,9 +158,11 @@ class Populator:
         if facts and restore:
             facts = replace(facts, warnings=(*self._mixed_run_warnings(key, VolumeRestore(restore)), *facts.warnings))
         observed, spec = PopulatorObserved(self._context.clock.now(), pvc, facts, others=tuple(others)), None
+        hidden_by: list[str] = []
         if pvc.waits and (policy := api.get(object_path(VOLUME_BACKUP_POLICY, key.namespace, pvc.policy))):
             spec = restore_spec(key, VolumeBackupPolicy(policy))
-            observed = replace(observed, asked=_spec_digest(spec))
+            hidden_by = self._hiding_successors(key, spec)
+            observed = replace(observed, asked=_request_digest(spec, hidden_by))
         if pvc.waits and facts is None:
             observed = replace(observed, provisioning=self._read_provisioning(pvc, raw))
         decision = decide(observed)
@@ -167,7 +170,7 @@ class Populator:
             self._emit_event(key, note.reason, note.message, warning=note.is_warning)
         try:
             if decision.creates and spec is not None:
-                self._create_restore(key, pvc, spec, pending.attempt)
+                self._create_restore(key, pvc, spec, observed.asked or "", pending.attempt)
             elif decision.deletes and restore is not None:
                 # Delete only the version that was read: the restore may have begun to bind since.
                 uid, version = restore["metadata"]["uid"], restore["metadata"]["resourceVersion"]
@@ -181,7 +184,16 @@ class Populator:
             return WATCHED_SECONDS
         if decision.seconds is None:
             self.forget(key)
-        return decision.seconds
+            return None
+        return min(decision.seconds, GRANT_POLL_SECONDS) if hidden_by else decision.seconds
+
+    def _hiding_successors(self, key: Key, spec: Raw) -> list[str]:
+        """Return the new owners of the namespace's name, because of which backups are hidden until a grant."""
+        if "clusterBank" not in spec.get("cloudCredentialsRef", {}):
+            return []
+        path = object_path(BACKUP_BANK, key.namespace, spec["source"]["bank"]["bankRef"]["name"])
+        visibility = BackupBank(self._context.api.get(path)).status.visibility
+        return [each.namespace_uid for each in visibility.successions] if visibility else []
 
     def _mixed_run_warnings(self, key: Key, restore: VolumeRestore) -> Iterator[RunWarning]:
         """Yield warnings if a consistency group is restored from different runs, as each PVC gets its newest backup."""
@@ -214,9 +226,9 @@ class Populator:
             )
         return Provisioning(_driver_name(pvc_facts(raw).annotations.get(PROVISIONER_ANNOTATION, "")))
 
-    def _create_restore(self, key: Key, pvc: PopulatorPvc, spec: Raw, attempt: int) -> None:
+    def _create_restore(self, key: Key, pvc: PopulatorPvc, spec: Raw, digest: str, attempt: int) -> None:
         metadata = {
-            "annotations": {DIGEST_ANNOTATION: _spec_digest(spec), ATTEMPT_ANNOTATION: str(attempt)},
+            "annotations": {DIGEST_ANNOTATION: digest, ATTEMPT_ANNOTATION: str(attempt)},
             "ownerReferences": [{"apiVersion": "v1", "kind": PVC, "name": key.name, "uid": key.uid}],
         }
         create_object(self._context.api, VOLUME_RESTORE, key.namespace, key.uid, spec, **metadata)
@@ -272,8 +284,9 @@ def _omit_empty(**fields: object) -> Raw:
     return {name: value for name, value in fields.items() if value}
 
 
-def _spec_digest(spec: Raw) -> str:
-    return trigger_digest(json.dumps(spec, sort_keys=True))
+def _request_digest(spec: Raw, hidden_by: Sequence[str]) -> str:
+    """A grant changes the digest, so that a restore which has failed for lack of it is repeated without its back-off."""
+    return trigger_digest(json.dumps(spec, sort_keys=True) + "".join(hidden_by))
 
 
 def _owner_pvc(key: Key, restore: VolumeRestore) -> Key | None:

@@ -177,6 +177,7 @@ ROWS = {
     ),
     "suspend": Row(CLUSTER, "", lambda world: world.suspended_site() not in (None, "far"), World.add_namespace),
     "resume": Row(CLUSTER, "", lambda world: world.suspended_site() is None, World.add_namespace),
+    "grant": Row(CLUSTER, "", code=66),
     "doctor": Row(CLUSTER, "PROBLEM", code=1),
     "support-bundle": Row(f"bundle.tgz {CLUSTER}", "bundle.tgz", lambda world: tarfile.is_tarfile("bundle.tgz")),
     "ui": Row(f"--port 0 {CLUSTER}", "http://", serves=True),

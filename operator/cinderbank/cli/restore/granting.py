@@ -1,0 +1,73 @@
+"""The grant that an administrator's `restore` or `rollback` makes for a namespace that was created again."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+
+from cinderbank.api.view import BackupBank
+from cinderbank.cli.cluster import cluster_of, print_labeled, suggest
+from cinderbank.cli.exit_codes import FAILED
+from cinderbank.cli.output.formats import say
+from cinderbank.cli.restore.confirm import confirm, print_plan
+from cinderbank.client import grants
+from cinderbank.client.advice import explain_reason
+from cinderbank.client.cluster import Cluster, value_at
+from cinderbank.client.restore.plan import PlanTable
+from cinderbank.errors import Forbidden, InvalidSpec
+from cinderbank.kube.objects import Raw
+from cinderbank.ports.visibility import NOT_GRANTED
+
+
+def grant_before_planning(arguments: argparse.Namespace) -> int | None:
+    """Make the grant if it is missing, because the operator plans only with backups that the namespace sees. Return the
+    exit code if the command must not go on."""
+    cluster = cluster_of(arguments)
+    bank = _find_cluster_bank(cluster, arguments)
+    visibility = grants.read_visibility(bank)
+    if bank is None or visibility is None or not visibility.hides_backups:
+        return None
+    # Another site has given the name to a new owner, whose recovery this may be. Only `grant` overrides that.
+    kept = grants.successor_uids(bank) - _successors_at_own_site(bank)
+    if not (arguments.namespace and visibility.needs_grant and _may_grant(cluster, bank)):
+        print_labeled([("Warning:", visibility.to_domain(cluster.namespace).describe())], sys.stderr)
+        return None
+    situation = f"namespace {cluster.namespace} was created again, and does not see the backups of its predecessor"
+    if arguments.dry_run:
+        message = (
+            f"{situation}. Without --dry-run, this command grants them before it makes its plan. To see that plan"
+            f" first, run {suggest(arguments, 'grant')}"
+        )
+        problems = {f"namespace {cluster.namespace}": explain_reason(NOT_GRANTED, message)}
+        print_plan(PlanTable("", [], [], problems), arguments)
+        return FAILED
+    print_labeled([("Attention:", situation)], sys.stderr)
+    if confirm("Grant them, so that its team can see, restore and delete them?", arguments):
+        grants.grant(cluster, bank, kept)
+        say(f"Namespace {cluster.namespace} is granted the backups of its predecessor.")
+        return None
+    say("Nothing was granted.")
+    # At a terminal, the answer may mean that the namespace has a new team, which wants one of its own backups.
+    return None if sys.stdin.isatty() else FAILED
+
+
+def _find_cluster_bank(cluster: Cluster, arguments: argparse.Namespace) -> Raw | None:
+    try:
+        bank = cluster.bank(arguments.bank or value_at(vars(arguments), "credentials.clusterBank"))
+    except (InvalidSpec, Forbidden):
+        return None  # the command reports that if it needs the BackupBank
+    return grants.wait_until_validated(cluster, bank) if BackupBank(bank).spec.cluster_bank else None
+
+
+def _successors_at_own_site(bank: Raw) -> set[str]:
+    visibility = grants.read_visibility(bank)
+    successions = visibility.successions if visibility else ()
+    return {each.namespace_uid for each in successions if each.site == BackupBank(bank).spec.site}
+
+
+def _may_grant(cluster: Cluster, bank: Raw) -> bool:
+    try:
+        grants.grant(cluster, bank, kept=(), dry_run=True)
+    except Forbidden:
+        return False
+    return True

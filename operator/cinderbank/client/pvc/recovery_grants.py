@@ -1,0 +1,95 @@
+"""Decides which backups a restore of all namespaces uses if a name has had several owners, and makes its grants."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import UTC, datetime
+
+from cinderbank.api.view import EPOCH, AnyKind
+from cinderbank.bank.bank import StoredBank
+from cinderbank.bank.catalog.listing import list_backup_keys
+from cinderbank.bank.successions import find_visibility, list_successions
+from cinderbank.bank.visible_bank import VisibleBank
+from cinderbank.client import grants
+from cinderbank.client.cluster import Cluster
+from cinderbank.errors import Forbidden, InvalidSpec
+from cinderbank.kube.namespace_grants import NamespaceGrants
+from cinderbank.kube.objects import BACKUP_BANK, Raw
+from cinderbank.kube.paths import namespace_path
+from cinderbank.ports.visibility import NOT_GRANTED, Tenure
+
+
+class RecoveryGrants:
+    """A namespace that the command creates gets what the last owner of its name saw. One that exists gets no grant,
+    because it may belong to another team. `home` is the operator's namespace. Raises CinderbankError."""
+
+    def __init__(self, home: Cluster) -> None:
+        self._api = home.api
+        self._records = NamespaceGrants(home.api, home.namespace)
+        self._first_owners: dict[str, str] = {}
+        with suppress(Forbidden):  # `require_granted` then finds the successors, after the confirmation
+            self._first_owners = self._records.first_owners()
+        self._kept: dict[str, set[str]] = {}
+        """The `Grant.kept` of each namespace that has hidden backups."""
+        self._granted: set[str] = set()
+
+    def visible_part(self, name: str, bank: StoredBank) -> StoredBank:
+        """Return what the namespace will see of its bank. It is a `VisibleBank` only if a backup is hidden."""
+        stored = list_successions(bank)
+        if not stored and name not in self._first_owners:
+            return bank
+        namespace = self._api.get(namespace_path(name))
+        visibility = find_visibility(bank, self._tenure(name, namespace), stored)
+        if visibility is None or not (visible := VisibleBank(bank, visibility)).hides_any():
+            return bank
+        if visibility.needs_grant:
+            raise _not_granted_error(name)
+        if not any(list_backup_keys(visible.store)):
+            if namespace is None and name in self._first_owners:
+                return bank  # this cluster had that owner, which is gone too, and has left nothing
+            raise _only_hidden_error(name)
+        self._kept[name] = {each.namespace_uid for each in visibility.successions}
+        return visible
+
+    def _tenure(self, name: str, namespace: Raw | None) -> Tenure:
+        if namespace is None:
+            return Tenure(name, "not created yet", datetime.now(UTC))
+        if name in self._first_owners:
+            return self._records.read_tenure(namespace)
+        metadata = AnyKind(namespace).metadata
+        return Tenure(name, metadata.uid, metadata.creation_timestamp or EPOCH)
+
+    def on_created(self, namespace: Raw) -> None:
+        """Grant at once, because a repeated command could not tell this namespace from one of a new team."""
+        metadata = AnyKind(namespace).metadata
+        if metadata.name in self._first_owners:
+            self._records.grant(metadata.name, metadata.uid, self._kept.get(metadata.name, ()))
+            self._granted.add(metadata.name)
+
+    def require_granted(self, cluster: Cluster, bank_name: str) -> None:
+        """Call it when the BackupBank is ready. The operator may have opened that before the grant was stored."""
+        bank = cluster.get(BACKUP_BANK, bank_name)
+        visibility = grants.read_visibility(bank)
+        if bank is None or visibility is None or not visibility.needs_grant:
+            return
+        if cluster.namespace in self._granted:
+            grants.wait_until_granted(cluster, bank, self._kept.get(cluster.namespace, ()))
+        elif visibility.hides_backups:
+            raise _not_granted_error(cluster.namespace)
+
+
+def _not_granted_error(name: str) -> InvalidSpec:
+    return InvalidSpec(
+        f"it was created again, and may belong to another team than the earlier backups of its name. If it does not, run"
+        f" `cinderbank restore --all-pvcs -n {name}`, which grants them. Otherwise add --exclude-namespace {name}",
+        reason=NOT_GRANTED,
+    )
+
+
+def _only_hidden_error(name: str) -> InvalidSpec:
+    return InvalidSpec(
+        f"it was created again at its site, and all its backups are those of the earlier namespace. If both belong to"
+        f" the same team, create the namespace, run `cinderbank grant -n {name}`, and repeat this command. Otherwise add"
+        f" --exclude-namespace {name}",
+        reason=NOT_GRANTED,
+    )
