@@ -13,7 +13,8 @@ from cinderbank.facts import BackupId, ImageFacts, ImageId, TransferProgress
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.pipeline import TransferLimits
 from cinderbank.transfer.progress import ProgressMeter
-from tests.fakes.backups import CHUNK, NOW, SITE, VOLUME, backup_transfer, bank_on
+from tests.fakes import backups
+from tests.fakes.backups import CHUNK, SITE, VOLUME, backup_transfer, bank_on
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.object_store import MemoryStore
 
@@ -35,7 +36,7 @@ class Volume:
     options: dict = field(default_factory=dict)
     """For StoredBank."""
     in_flight: int = 1
-    snapshot_at: datetime = NOW
+    snapshot_at: datetime = field(default_factory=lambda: backups.NOW)
     tags: dict[str, str] = field(default_factory=lambda: {"a": "b"})
 
     def bank(self):
