@@ -162,12 +162,13 @@ def test_a_run_of_a_group_with_copies_is_taken_over(stage, gate, tmp_path, group
         found.home.wait("vbp", "nightly", lambda o: not o["metadata"].get("finalizers"), seconds=SECONDS)
         assert site.cloud.temporaries() == []
 
-        found.apply("policy", trigger="second", **spec)
+        found.holds("vbp", "nightly", "Checked")
+        # Without a schedule, the first run is not kept for 48 hours.
+        found.apply("policy", trigger="second", suspend=True, **spec)
         for name in first:
             found.home.wait_gone("vbk", name, seconds=SECONDS)
         second = [found.home.get("vbk", name) for name in found.backups_of("nightly")]
         assert [[condition(each, it)["status"] for it in ("Copied", "Together")] for each in second] == [
             ["True"] * 2
         ] * 2
-        found.holds("vbp", "nightly", "Checked")
         assert {each["reason"] for each in found.home.events("nightly")} >= {"Deprecated"}

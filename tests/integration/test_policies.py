@@ -122,6 +122,7 @@ class Operator:
 def test_from_a_policy_to_backups_to_retention(api: KubeApi, namespace: Namespace) -> None:
     namespace.apply(policy(retention={"keepLast": 1, "failedLast": 1}, rpo="26h", trigger="now"))
     operator = Operator(api, namespace)
+    operator.clock.advance(-4 * DAY_SECONDS)  # so that it never gets ahead of the API server's
     found = operator.settle()
     assert found["status"]["lastTrigger"] == "now"
     assert found["status"]["volumesSelected"] == 2
@@ -139,7 +140,12 @@ def test_from_a_policy_to_backups_to_retention(api: KubeApi, namespace: Namespac
     operator.end()
     found = operator.settle()
     assert condition(found, "RetentionApplied")["reason"] == "Applied"
-    old = {each["metadata"]["name"] for each in first}
+    assert not any("deletionTimestamp" in each["metadata"] for each in operator.children())
+    operator.clock.advance(DAY_SECONDS)  # the triggered run is now more than 48 hours old
+    old = {each["metadata"]["name"] for each in operator.children()}
+    operator.settle()
+    operator.end()
+    operator.settle()
     for raw in operator.children():
         # one that goes waits for the engine, which takes its data out of the bank first
         leaving = "deletionTimestamp" in raw["metadata"]
