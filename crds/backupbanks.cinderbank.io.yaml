@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 295637f4056612e6
+    cinderbank.io/schema-hash: 4becfb94ff4181ef
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1278,12 +1278,12 @@ spec:
                           type: string
                           maxLength: 1024
                         protectedUntil:
-                          description: When its newest backup becomes too old. Set only if it is protected.
+                          description: When the backup that a restore would choose becomes too old. Set
+                            only if it is protected.
                           type: string
                           format: date-time
                         ownBankOnly:
-                          description: True if it is protected only by backups in a bank of the team,
-                            which the cluster's lock and copies do not cover.
+                          description: No longer set.
                           type: boolean
                         hasEarlierBackups:
                           description: True if its volume has no backup and was not restored, but an earlier

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 23504daa4c57e770
+    cinderbank.io/schema-hash: 5a48849ff149a975
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -81,11 +81,6 @@ spec:
       type: integer
       description: PVCs without a volume
       jsonPath: .status.pvcs.unbound
-      priority: 1
-    - name: Own-Bank-Only
-      type: integer
-      description: PVCs only in a team's own bank
-      jsonPath: .status.pvcs.ownBankOnly
       priority: 1
     - name: Retained
       type: integer
@@ -1156,7 +1151,8 @@ spec:
                 type: object
                 properties:
                   protected:
-                    description: PVCs that an active policy selects, and that have a recent good backup.
+                    description: PVCs that an active policy selects, and that a restore from this bank
+                      gives recent data.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1172,8 +1168,8 @@ spec:
                     format: int64
                     minimum: 0
                   skipped:
-                    description: PVCs without backups that are excluded, are in a namespace that is not
-                      selected, or are not Cinder volumes. Suspended PVCs also count as skipped.
+                    description: PVCs that are excluded and have no backups here, are in a namespace that
+                      is not selected, or are not Cinder volumes. Suspended PVCs also count as skipped.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1196,8 +1192,7 @@ spec:
                     format: int64
                     minimum: 0
                   ownBankOnly:
-                    description: Protected PVCs whose recent backups are only in a team's own bank, which
-                      the cluster's lock and copies do not cover.
+                    description: 'Always 0: only backups in the cluster''s bank protect a PVC.'
                     type: integer
                     format: int64
                     minimum: 0
@@ -1224,7 +1219,7 @@ spec:
                     reason:
                       description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed, TooOld or SuspendedInUse.
                         Pending: NoBackupYet. Skipped: NamespaceSuspended, Excluded, NamespaceNotSelected
-                        or NotCinder. Not bound: PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
+                        or NotCinder. Not bound: PVCLost or Unbound.'
                       type: string
                       maxLength: 1024
                     hasEarlierBackups:
@@ -1233,8 +1228,7 @@ spec:
                       type: boolean
                 maxItems: 50
               ownBankOnly:
-                description: A partial list of the protected PVCs whose recent backups are only in a team's
-                  own bank.
+                description: No longer set.
                 type: array
                 items:
                   description: A PVC that is not protected.
@@ -1255,7 +1249,7 @@ spec:
                     reason:
                       description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed, TooOld or SuspendedInUse.
                         Pending: NoBackupYet. Skipped: NamespaceSuspended, Excluded, NamespaceNotSelected
-                        or NotCinder. Not bound: PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
+                        or NotCinder. Not bound: PVCLost or Unbound.'
                       type: string
                       maxLength: 1024
                     hasEarlierBackups:

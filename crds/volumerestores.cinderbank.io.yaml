@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 508c5c1332838316
+    cinderbank.io/schema-hash: 01bff3b06cc36260
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1637,9 +1637,9 @@ spec:
                         restored:
                           description: True if a restore created the backed-up volume.
                           type: boolean
-                        missesObjective:
-                          description: True if the backup was made in a ClusterBackupBank, and is not
-                            known to meet its objective now, or at asOf.
+                        meetsObjective:
+                          description: Whether the backup is known to meet the objective of its ClusterBackupBank
+                            now, or at asOf. Unset in other banks.
                           type: boolean
                     maxItems: 64
               placement:

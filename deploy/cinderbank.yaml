@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 295637f4056612e6
+    cinderbank.io/schema-hash: 4becfb94ff4181ef
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1665,12 +1665,12 @@ spec:
                           type: string
                           maxLength: 1024
                         protectedUntil:
-                          description: When its newest backup becomes too old. Set only if it is protected.
+                          description: When the backup that a restore would choose becomes too old. Set
+                            only if it is protected.
                           type: string
                           format: date-time
                         ownBankOnly:
-                          description: True if it is protected only by backups in a bank of the team,
-                            which the cluster's lock and copies do not cover.
+                          description: No longer set.
                           type: boolean
                         hasEarlierBackups:
                           description: True if its volume has no backup and was not restored, but an earlier
@@ -2152,7 +2152,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 23504daa4c57e770
+    cinderbank.io/schema-hash: 5a48849ff149a975
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2225,11 +2225,6 @@ spec:
       type: integer
       description: PVCs without a volume
       jsonPath: .status.pvcs.unbound
-      priority: 1
-    - name: Own-Bank-Only
-      type: integer
-      description: PVCs only in a team's own bank
-      jsonPath: .status.pvcs.ownBankOnly
       priority: 1
     - name: Retained
       type: integer
@@ -3300,7 +3295,8 @@ spec:
                 type: object
                 properties:
                   protected:
-                    description: PVCs that an active policy selects, and that have a recent good backup.
+                    description: PVCs that an active policy selects, and that a restore from this bank
+                      gives recent data.
                     type: integer
                     format: int64
                     minimum: 0
@@ -3316,8 +3312,8 @@ spec:
                     format: int64
                     minimum: 0
                   skipped:
-                    description: PVCs without backups that are excluded, are in a namespace that is not
-                      selected, or are not Cinder volumes. Suspended PVCs also count as skipped.
+                    description: PVCs that are excluded and have no backups here, are in a namespace that
+                      is not selected, or are not Cinder volumes. Suspended PVCs also count as skipped.
                     type: integer
                     format: int64
                     minimum: 0
@@ -3340,8 +3336,7 @@ spec:
                     format: int64
                     minimum: 0
                   ownBankOnly:
-                    description: Protected PVCs whose recent backups are only in a team's own bank, which
-                      the cluster's lock and copies do not cover.
+                    description: 'Always 0: only backups in the cluster''s bank protect a PVC.'
                     type: integer
                     format: int64
                     minimum: 0
@@ -3368,7 +3363,7 @@ spec:
                     reason:
                       description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed, TooOld or SuspendedInUse.
                         Pending: NoBackupYet. Skipped: NamespaceSuspended, Excluded, NamespaceNotSelected
-                        or NotCinder. Not bound: PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
+                        or NotCinder. Not bound: PVCLost or Unbound.'
                       type: string
                       maxLength: 1024
                     hasEarlierBackups:
@@ -3377,8 +3372,7 @@ spec:
                       type: boolean
                 maxItems: 50
               ownBankOnly:
-                description: A partial list of the protected PVCs whose recent backups are only in a team's
-                  own bank.
+                description: No longer set.
                 type: array
                 items:
                   description: A PVC that is not protected.
@@ -3399,7 +3393,7 @@ spec:
                     reason:
                       description: 'Unprotected: NoPolicy, BankNotReady, BackupsFailed, TooOld or SuspendedInUse.
                         Pending: NoBackupYet. Skipped: NamespaceSuspended, Excluded, NamespaceNotSelected
-                        or NotCinder. Not bound: PVCLost or Unbound. In status.ownBankOnly it is OwnBankOnly.'
+                        or NotCinder. Not bound: PVCLost or Unbound.'
                       type: string
                       maxLength: 1024
                     hasEarlierBackups:
@@ -7470,7 +7464,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 508c5c1332838316
+    cinderbank.io/schema-hash: 01bff3b06cc36260
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -9099,9 +9093,9 @@ spec:
                         restored:
                           description: True if a restore created the backed-up volume.
                           type: boolean
-                        missesObjective:
-                          description: True if the backup was made in a ClusterBackupBank, and is not
-                            known to meet its objective now, or at asOf.
+                        meetsObjective:
+                          description: Whether the backup is known to meet the objective of its ClusterBackupBank
+                            now, or at asOf. Unset in other banks.
                           type: boolean
                     maxItems: 64
               placement:

@@ -496,7 +496,7 @@ class RunBackup:
     members: tuple[str, ...] = ()
     missing: str = ""
     is_restored: bool = False
-    misses_objective: bool = False
+    meets_objective: bool | None = None
 
     @property
     def run_key(self) -> tuple[str, str, str]:

@@ -244,7 +244,7 @@ def test_a_team_sees_the_verdicts_of_the_operator(browser: Browser, cluster: Clu
     cluster.run_kubectl("create", "namespace", "team")
     kept = {"namespace": "team", "pvc": "orders", "volumeID": samples.volume_id("old"), "sizeBytes": 200 << 30}
     bank = samples.team_bank(
-        samples.verdict("orders", ownBankOnly=True),
+        samples.verdict("orders"),
         samples.verdict("uploads", "NoBackupYet", hasEarlierBackups=True),
         samples.verdict("cache", "Excluded"),
         {"name": "new", "reason": "Unbound"},
@@ -261,7 +261,7 @@ def test_a_team_sees_the_verdicts_of_the_operator(browser: Browser, cluster: Clu
         browser.driver.get(ui.link())
         browser.wait("1 Volume protected 1 At risk")
         assert re.search("team/uploads .* May be empty .* rollback -n team --pvc=uploads", browser.text("#volumes"))
-        assert re.search("team/orders .* team's own bank.* team/cache .* Skipped", browser.text("#volumes"))
+        assert re.search("team/orders .* team/cache .* Skipped", browser.text("#volumes"))
         assert re.search("team/orders 200 GiB .* kubectl patch pv pvc-1", browser.text("#retained"))
         assert re.search("team/main .* Bank size 66 MiB.* old versions are not counted", browser.text("#banks"))
         browser.picture("team")

@@ -22,14 +22,17 @@ IN_OWN_BANK = {"template": {"spec": OWN_CLOUD | {"bankRef": {"name": "own"}}}}
 
 
 def prepare(clock, folder):
+    return _populate(SharedCluster(clock, folder))
+
+
+def _populate(site):
     """At 14:05, the PVCs `data` and `log` have the backups of the default policy's run of 14:00."""
-    site = SharedCluster(clock, folder)
     site.add_pvc("team", "data", "orders", {"app": "db"})
     site.add_pvc("team", "log", "journal", {"app": "db"})
     policy = {"schedule": "0 */2 * * *", "rpo": "3h", "exclude": {"matchLabels": {"backup": "no"}}}
     slow = {"interval": "30m"}
     site.install(policy=policy, bank={"validation": slow, "catalog": slow, "maintenance": {"suspend": True}})
-    site.run((_next_run(site) - clock.now()).total_seconds(), may_doze=True)
+    site.run((_next_run(site) - site.clock.now()).total_seconds(), may_doze=True)
     site.run(5 * MINUTE)
     assert _counts(site) == {"protected": 2}, site.summary
     return site
@@ -80,20 +83,10 @@ def _imitate(site, spec, run_at, policy="cluster"):
     return name
 
 
-def _add_own_bank(site, **cloud_changes):
-    """The team's Secret opens the cluster's cloud, except for `cloud_changes`."""
+def _add_own_bank(site):
+    """The team's Secret opens the cluster's cloud."""
     site.add_secret("team", "own", dict.fromkeys((*SECRETS["bank"], "clouds.yaml"), b"of-the-team"))
     site.create(BANK, "team", "own", OWN_BANK | {"s3": OWN_BANK["s3"] | {"bucket": "own"}})
-    clouds = site.operator._context.clouds
-    open_cloud = clouds.open
-
-    def open_changed(namespace, *names):
-        cloud = open_cloud(namespace, *names)
-        if namespace == "team":
-            vars(cloud).update(cloud_changes)
-        return cloud
-
-    clouds.open = open_changed
     site.run(10)
 
 
@@ -162,34 +155,12 @@ def a_backup_in_the_teams_own_bank_does_not_count_for_the_default_policy(site):
     assert len(site.all(BACKUP)) == 3, "retention has kept the backup in the cluster's bank"
 
 
-def backups_from_a_cloud_of_the_team_protect_nothing(site):
-    _add_own_bank(site, project="project  https://keystone.team.invalid/v3")
-    site.create(POLICY, "team", "db", OF_THE_DATABASE | IN_OWN_BANK | {"schedule": "@hourly"})
-    _pass(site, 2)
-    assert _runs(site, "db") and len(_runs(site)) == 2 and _problems(site) == ["TeamPolicyLate"], site.summary
-    site.edit(PARENT, "", policy={"suspend": True})
-    _pass(site, 3.5)
-    assert _listed(site) == {"data": "TooOld", "log": "TooOld"}, site.summary
-
-
-def an_endpoint_override_does_not_take_pvcs_from_the_default_policy(site):
-    _add_own_bank(site, has_endpoint_overrides=True)
-    site.create(POLICY, "team", "db", YEARLY | IN_OWN_BANK)
-    site.run(MINUTE)
-    assert site.get(POLICY, "team")["status"]["volumesSelected"] == 2
-
-
-def an_own_bank_protects_and_is_counted_separately(site):
+def backups_in_a_bank_of_the_team_protect_nothing(site):
     _add_own_bank(site)
-    site.create(POLICY, "team", "db", OF_THE_DATABASE | IN_OWN_BANK | {"schedule": "30 */2 * * *"})
+    site.create(POLICY, "team", "db", OF_THE_DATABASE | IN_OWN_BANK | {"schedule": "@hourly"})
+    site.edit(PARENT, "", policy={"suspend": True})
     _pass(site, 1)
-    assert _counts(site) == {"protected": 2}, "the cluster's bank still has recent backups"
-    _pass(site, 2.5)
-    assert _counts(site) == {"protected": 2, "ownBankOnly": 2} and len(_runs(site)) == 1, site.summary
-    assert [each["name"] for each in site.summary["ownBankOnly"]] == ["data", "log"]
-    gauges = site.operator._collect_gauges()
-    assert gauges["cluster_bank_own_bank_only_pvcs"] == {"cluster": 2}
-    assert sum(gauges["cluster_bank_pvcs"].values()) == 2
+    assert _runs(site, "db") and _listed(site) == {"data": "NoPolicy", "log": "NoPolicy"}, site.summary
 
 
 def the_default_policy_stands_in_for_a_whole_group_until_the_teams_policy_recovers(site):

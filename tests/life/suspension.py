@@ -80,7 +80,7 @@ def no_policy_runs_until_the_namespace_is_resumed(site):
 
     site.admin("resume -A")
     assert any(name.startswith("own-") for name in _backups(site)), "the trigger has waited"
-    site.run(3 * MINUTE)
+    site.back_up_all()
     assert _counts(site)["protected"] == 2 and not _gauge(site, "missed_runs", "own")
 
 

@@ -4,15 +4,7 @@ import pytest
 
 from tests.life.discovery import scenes_of
 
-SLOW = [
-    "creating_*",
-    "a_suspended_*",
-    "a_teams_own_*",
-    "an_own_bank_*",
-    "a_later_run_*",
-    "a_failing_pvc_*",
-    "a_restore_can_*",
-]
+SLOW = ["creating_*", "a_suspended_*", "a_teams_own_*", "a_later_run_*", "a_failing_pvc_*", "a_restore_can_*"]
 
 
 @pytest.mark.parametrize("scene", scenes_of("protection", sweep=SLOW))

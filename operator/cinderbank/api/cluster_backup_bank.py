@@ -163,15 +163,15 @@ class PvcCounts(ApiModel):
     counts protected, pending, unprotected and skipped."""
 
     protected: Count = 0
-    """PVCs that an active policy selects, and that have a recent good backup."""
+    """PVCs that an active policy selects, and that a restore from this bank gives recent data."""
     pending: Count = 0
     """PVCs whose first backup is not overdue yet."""
     unprotected: Count = 0
     """PVCs of selected namespaces that lack a policy, a usable bank or a recent good backup, or that are in use while
     their namespace is suspended."""
     skipped: Count = 0
-    """PVCs without backups that are excluded, are in a namespace that is not selected, or are not Cinder volumes.
-    Suspended PVCs also count as skipped."""
+    """PVCs that are excluded and have no backups here, are in a namespace that is not selected, or are not Cinder
+    volumes. Suspended PVCs also count as skipped."""
     suspended: Count = 0
     """Skipped PVCs whose namespace is suspended at this site, and whose volume is not attached."""
     unbound: Count = 0
@@ -179,8 +179,7 @@ class PvcCounts(ApiModel):
     lost: Count = 0
     """PVCs of selected namespaces that have the phase Lost, and are not excluded. They make Protected False."""
     own_bank_only: Count = 0
-    """Protected PVCs whose recent backups are only in a team's own bank, which the cluster's lock and copies do not
-    cover."""
+    """Always 0: only backups in the cluster's bank protect a PVC."""
 
 
 class PvcEntry(ApiModel):
@@ -192,8 +191,7 @@ class PvcEntry(ApiModel):
     """Name of the PVC."""
     reason: ShortText
     """Unprotected: NoPolicy, BankNotReady, BackupsFailed, TooOld or SuspendedInUse. Pending: NoBackupYet. Skipped:
-    NamespaceSuspended, Excluded, NamespaceNotSelected or NotCinder. Not bound: PVCLost or Unbound. In
-    status.ownBankOnly it is OwnBankOnly."""
+    NamespaceSuspended, Excluded, NamespaceNotSelected or NotCinder. Not bound: PVCLost or Unbound."""
     has_earlier_backups: bool | None = None
     """True if its volume has no backup and was not restored, but an earlier PVC of this name has backups. It may have
     been recreated empty."""
@@ -232,7 +230,7 @@ class ClusterBackupBankStatus(ApiModel):
     not_protected: Annotated[tuple[PvcEntry, ...], Field(max_length=MAX_LISTED_ENTRIES)] | None = None
     """A partial list of the PVCs that are Lost, unprotected, pending, skipped or unbound, in this order."""
     own_bank_only: Annotated[tuple[PvcEntry, ...], Field(max_length=MAX_LISTED_ENTRIES)] | None = None
-    """A partial list of the protected PVCs whose recent backups are only in a team's own bank."""
+    """No longer set."""
     retained_volume_count: Count | None = None
     """Number of volumes that rollbacks have retained in all namespaces."""
     retained_volumes: Annotated[tuple[RetainedVolume, ...], Field(max_length=MAX_LISTED_ENTRIES)] | None = None
@@ -275,9 +273,6 @@ CLUSTER_BACKUP_BANK = Resource(
         Column("Checked", ".status.lastCheckTime", "Over 15 minutes means that no operator works", type="date"),
         AGE_COLUMN,
         Column("Unbound", ".status.pvcs.unbound", "PVCs without a volume", type="integer", wide=True),
-        Column(
-            "Own-Bank-Only", ".status.pvcs.ownBankOnly", "PVCs only in a team's own bank", type="integer", wide=True
-        ),
         Column("Retained", ".status.retainedVolumeCount", "Volumes that rollbacks retain", type="integer", wide=True),
         Column("Schedule", ".spec.policy.schedule", "Schedule of the default policy", wide=True),
         Column("Protection", condition_path("Protected", "message"), "Which PVCs are unprotected", wide=True),

@@ -25,9 +25,9 @@ class PvcProtection(ApiModel):
     reason: ShortText | None = None
     """Why it is not protected, as in status.notProtected of the ClusterBackupBank. Unset if it is protected."""
     protected_until: Time | None = None
-    """When its newest backup becomes too old. Set only if it is protected."""
+    """When the backup that a restore would choose becomes too old. Set only if it is protected."""
     own_bank_only: bool | None = None
-    """True if it is protected only by backups in a bank of the team, which the cluster's lock and copies do not cover."""
+    """No longer set."""
     has_earlier_backups: bool | None = None
     """True if its volume has no backup and was not restored, but an earlier PVC of this name has backups. It may have
     been recreated empty."""

@@ -43,6 +43,7 @@ from cinderbank.model import (
 from cinderbank.policy import retention as rules_of_retention
 from cinderbank.policy.age import AGE_ADVICE, AGE_PATTERN, parse_age
 from cinderbank.policy.drills import DrillHistory
+from cinderbank.policy.objective import Objective
 from cinderbank.policy.retention import RetentionReason
 from cinderbank.policy.schedule import Concurrency, RunMemory, RunRules, jitter_of, parse_schedule
 from cinderbank.policy.volume_selection import is_reserved_label, trigger_digest
@@ -598,6 +599,14 @@ class VolumeBackupPolicySpec(ApiModel):
     def is_one_unit(self) -> bool:
         """Whether all selected volumes must be backed up together, because of hooks or a Cinder group."""
         return bool(self.template.spec.hooks or self.group)
+
+    def writes_to_cluster_bank(self, name: str) -> bool:
+        template = self.template.spec
+        return template.bank_ref.name == name and bool(template.cloud_credentials_ref.cluster_bank)
+
+    def to_objective(self, uid: str) -> Objective:
+        """Raises InvalidSpec for an invalid schedule or duration."""
+        return Objective(None if self.rpo is None else parse_duration(self.rpo, "spec.rpo"), self.to_rules(uid))
 
     def to_rules(self, uid: str) -> RunRules:
         """Return the scheduling rules, with a jitter derived from the policy's `uid`. Raise InvalidSpec if invalid."""

@@ -202,8 +202,9 @@ class RunBackupStatus(ApiModel):
     """The volumes that the run lacks, if it was checked."""
     is_restored: bool = Field(alias="restored", default=False)
     """True if a restore created the backed-up volume."""
-    misses_objective: bool = False
-    """True if the backup was made in a ClusterBackupBank, and is not known to meet its objective now, or at asOf."""
+    meets_objective: bool | None = None
+    """Whether the backup is known to meet the objective of its ClusterBackupBank now, or at asOf. Unset in other
+    banks."""
 
 
 class ResolvedStatus(ApiModel):

@@ -14,14 +14,7 @@ from cinderbank.cli.cluster import cluster_of, print_labeled, problem_lines
 from cinderbank.cli.exit_codes import OK
 from cinderbank.cli.object_lookup import STALE_CELLS, cell_of
 from cinderbank.cli.output.formats import print_json, print_table, say
-from cinderbank.cli.protection_report import (
-    LABEL_WIDTH,
-    Line,
-    not_protected_lines,
-    own_bank_lines,
-    print_retained,
-    recreated_lines,
-)
+from cinderbank.cli.protection_report import LABEL_WIDTH, Line, not_protected_lines, print_retained, recreated_lines
 from cinderbank.client.cluster import Cluster, title
 from cinderbank.client.cluster_banks import cluster_bank_problems
 from cinderbank.client.diagnostics.operator_status import find_operators, why_not_running
@@ -89,10 +82,8 @@ def print_cluster_banks(parents: Sequence[Raw], *, describes: bool = False) -> N
 
 def _pvc_lines(parent: ClusterBackupBank) -> Iterator[Line]:
     pvcs = parent.status.not_protected or ()
-    in_own_banks = parent.status.own_bank_only or ()
     yield from not_protected_lines((f"{each.namespace}/{each.name}", each.reason) for each in pvcs)
-    yield from own_bank_lines([f"{each.namespace}/{each.name}" for each in in_own_banks])
-    if MAX_LISTED_ENTRIES in (len(pvcs), len(in_own_banks)):
+    if len(pvcs) == MAX_LISTED_ENTRIES:
         yield "Note:", f"At most {MAX_LISTED_ENTRIES} PVCs are listed; `cinderbank get -n NAMESPACE` has the others."
     recreated = [each for each in pvcs if each.has_earlier_backups]
     yield from recreated_lines((parent.metadata.name, each.namespace, each.name) for each in recreated)

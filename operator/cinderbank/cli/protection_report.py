@@ -28,12 +28,6 @@ def not_protected_lines(pvcs: Iterable[tuple[str, str]]) -> Iterator[Line]:
         yield "Not protected:", f"{reason}: {format_names(names, most=MAX_NAMES)}"
 
 
-def own_bank_lines(names: Sequence[str]) -> Iterator[Line]:
-    if names:
-        remark = "The cluster's Object Lock and copies do not cover a team's own bank."
-        yield "Own bank only:", f"{format_names(names, most=MAX_NAMES)}. {remark}"
-
-
 def recreated_lines(pvcs: Iterable[tuple[str, str, str]]) -> Iterator[Line]:
     """Yield the advice for PVCs that may have been recreated empty. `pvcs` has the bank, namespace and name of each."""
     by_bank: dict[tuple[str, str], list[str]] = defaultdict(list)
@@ -53,7 +47,6 @@ def verdict_lines(verdicts: Sequence[PvcVerdict]) -> list[Line]:
     recreated = [each for each in verdicts if each.pvc.has_earlier_backups]
     return [
         ("Protected:", format_names([each.label for each in protected])),
-        *own_bank_lines([each.label for each in protected if each.pvc.own_bank_only]),
         *not_protected_lines((each.label, each.state(now)) for each in others),
         *recreated_lines((each.bank.metadata.name, each.namespace, each.pvc.name) for each in recreated),
     ]

@@ -28,7 +28,9 @@ class AgeLimit:
         """Return what the disk lacks, or "" if it is new or has a recent good backup. `backups` are those with the
         disk's own ID: the backup from which it was restored has none of its changes."""
         good = self.newest_good(backups)
-        if self._is_recent(disk.created_at) or (good and self._is_recent(good.at)):
+        # A new disk may wait for its first backup, but not once that has turned out to be damaged or lost.
+        may_wait = self._is_recent(disk.created_at) and not any(each.fault for each in backups)
+        if may_wait or (good and self._is_recent(good.at)):
             return ""
         if not backups:
             return "has no backup"

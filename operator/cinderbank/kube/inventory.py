@@ -11,12 +11,13 @@ from __future__ import annotations
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Set
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
 from cinderbank.facts import BackupId, VolumeId
+from cinderbank.kube.banked_backups import BankedBackups
 from cinderbank.kube.objects import (
     BACKUP_BANK,
     BANK_CHECK,
@@ -32,6 +33,7 @@ from cinderbank.kube.objects import (
 from cinderbank.kube.summaries import ANY_NAME, ResourceSummary, exceeds_rpo, next_try_at, summarize
 from cinderbank.metrics import Gauges
 from cinderbank.model import CloudCredentialsRef
+from cinderbank.policy.restorable import RestorablePoints
 from cinderbank.policy.volume_selection import Child, ChildState
 from cinderbank.runs.state import Phase
 
@@ -87,6 +89,8 @@ class ResourceInventory:
         """The policies whose last reconciliation raised an error. Their status may not say so."""
         self._banks: dict[Name, Key] = {}
         self._unprotected: dict[ProjectKey, int] = {}
+        self._banked = BankedBackups()
+        self._damage_findings: Counter[Key] = Counter()
         self._lock = threading.RLock()
 
     def see(self, raw: Mapping[str, Any]) -> QueueUpdate:
@@ -113,12 +117,45 @@ class ResourceInventory:
             wakes = self.waiting_for(key) if changed else ()
             if after.committed and not (before and before.committed):
                 wakes += self._banks_of(key, after)  # so that it counts its backups
+            if key.kind == VOLUME_BACKUP:
+                self._index_banked(key, after)
+            if before is not None and after.damaged_bank != before.damaged_bank:
+                wakes += self._count_damage_finding(key.namespace, after.damaged_bank)
         secrets = () if after.finished else [name for kind, name in after.references if kind == SECRET]
         return QueueUpdate(
             key, must_run, wakes, policy,
             tuple(Key(SECRET, key.namespace, name, "") for name in secrets),
             next_try_at(raw) if before is None else None,
         )  # fmt: skip
+
+    def _index_banked(self, key: Key, summary: ResourceSummary) -> None:
+        if summary.banked is None:
+            self._banked.forget(key)
+        else:
+            self._banked.put(key, dict(summary.references).get(BACKUP_BANK, ""), summary.banked)
+
+    def _count_damage_finding(self, namespace: str, bank: str) -> tuple[Key, ...]:
+        """Return the BackupBank, which must now read the damage reports of its bank."""
+        key = self._banks.get((namespace, bank))
+        if key is None:
+            return ()
+        self._damage_findings[key] += 1
+        return (key,)
+
+    def damage_findings(self, bank: Key) -> int:
+        """Return how many restores, drills and checks have met damage in this bank since the operator started."""
+        with self._lock:
+            return self._damage_findings[bank]
+
+    def restorable(self, namespace: str, cluster_bank: str) -> RestorablePoints:
+        """Return what a restore from the bank of this ClusterBackupBank would give the namespace's volumes."""
+        with self._lock:
+            return self._banked.restorable(namespace, cluster_bank)
+
+    def set_unusable(self, policy: Key, backups: Set[tuple[str, BackupId]]) -> None:
+        """Record site and ID of the backups that a policy has found lost or unreadable in their bank."""
+        with self._lock:
+            self._banked.set_unusable(policy, backups)
 
     def add_created(self, raw: Mapping[str, Any]) -> None:
         """Count a new object among the children of its policy. The work that it causes is left to `see`."""
@@ -153,6 +190,8 @@ class ResourceInventory:
                     del by_name[key.namespace, key.name]
             self.deselect(key)
             self._failing.discard(key)
+            self._banked.forget(key)
+            self._damage_findings.pop(key, None)
             # A policy repeats a drill that was deleted, and must not count a backup that vanished without a finalizer.
             wakes = key.kind == VOLUME_RESTORE or (summary.made is not None and summary.made.state is ChildState.GOOD)
             policy = self._policies.get((key.namespace, summary.policy)) if wakes else None

@@ -37,6 +37,7 @@ from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.api.volume_restore import VolumeRestoreSpec
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, VolumeId
+from cinderbank.kube.banked_backups import read_banked_backup
 from cinderbank.kube.objects import (
     BACKUP_BANK,
     RECOVERY_POINT,
@@ -46,6 +47,7 @@ from cinderbank.kube.objects import (
     VOLUME_RESTORE,
 )
 from cinderbank.model import ApiCondition, kubernetes_time, parse_duration
+from cinderbank.policy.restorable import BankedBackup
 from cinderbank.policy.volume_selection import (
     NOTHING_REMAINS,
     POLICY_LABEL,
@@ -70,6 +72,8 @@ OLDEST_POINT_METRIC = "policy_oldest_recovery_point_timestamp_seconds"
 
 _parse_run_time = lru_cache(maxsize=256)(read_run_label)
 """Cached, because parsing is slow and all backups of a run have the same label."""
+
+DAMAGE_REASONS = ("DataCorrupt", "BackupDamaged")
 
 ANY_NAME = "*"
 """In a reference: all other objects of that kind in the namespace."""
@@ -102,6 +106,10 @@ class ResourceSummary:
     is_default_policy: bool = field(default=False, kw_only=True)
     committed: tuple[str, BackupId, str] | None = None
     """Only for a VolumeBackup that was committed and is not being deleted: site, id, and the reason of status.loss."""
+    banked: BankedBackup | None = field(default=None, kw_only=True)
+    """Only for an intact VolumeBackup in the bank of a ClusterBackupBank."""
+    damaged_bank: str = field(default="", kw_only=True)
+    """Only for a restore, a drill or a check that has met damage, and so has reported it: the name of its BackupBank."""
 
 
 def summarize(raw: Mapping[str, Any]) -> ResourceSummary:
@@ -126,7 +134,22 @@ def summarize(raw: Mapping[str, Any]) -> ResourceSummary:
         uncopied_since=_uncopied_since(resource) if isinstance(resource, BackupBank) else None,
         committed=_committed_backup(resource.status) if isinstance(resource, VolumeBackup) and not deleting else None,
         intact=_check_verdict(resource) if isinstance(resource, BankCheck) else None,
+        banked=read_banked_backup(resource, child) if isinstance(resource, VolumeBackup) else None,
+        damaged_bank=_damaged_bank(resource),
     )
+
+
+def _damaged_bank(resource: ResourceView) -> str:
+    if isinstance(resource, BankCheck):
+        return resource.spec.bank_ref.name if resource.holds("Intact") is False else ""
+    if not isinstance(resource, VolumeRestore) or resource.status.outcome is None:
+        return ""
+    has_failed_by_damage = resource.status.outcome.reason in DAMAGE_REASONS
+    if not (has_failed_by_damage or resource.spec.salvage or resource.holds("Verified") is False):
+        return ""
+    if resource.status.resolved:
+        return resource.status.resolved.bank_name
+    return resource.spec.source.bank.bank_ref.name if resource.spec.source.bank else ""
 
 
 def sync_request_of(bank: Mapping[str, Any]) -> str:

@@ -1,8 +1,8 @@
 """Makes the default policy of a ClusterBackupBank a floor under the policies of a team. Pure functions.
 
-The default policy leaves a PVC to a working policy of the team while that meets the cluster's objective. Otherwise it
-backs up the PVC and the rest of its consistency group. When a PVC that it has left to a team becomes overdue, it
-starts a run at once, because the next scheduled one may be a whole period away.
+The default policy leaves a PVC to a working policy of the team while that meets the cluster's objective in the
+cluster's bank. Otherwise it backs up the PVC and the rest of its consistency group. When a PVC that it has left to a
+team becomes overdue, it starts a run at once, because the next scheduled one may be a whole period away.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from cinderbank.facts import Condition, VolumeFacts, VolumeId
 from cinderbank.lineage import STAND_IN_TAG, StandIn
 from cinderbank.policy.consistency_groups import GroupKind, complete_groups, names_in_groups, recovery_points
 from cinderbank.policy.objective import Objective
+from cinderbank.policy.restorable import RestorablePoints
 from cinderbank.policy.schedule import Run, RunDecision
 from cinderbank.policy.volume_selection import Child, ChildState, Floor, newest_good_backups
 
@@ -34,8 +35,8 @@ class TeamPolicy:
     groups: Sequence[Sequence[VolumeId]]
     """The selected volumes, divided into those that need each other."""
     backups: Sequence[Child]
-    """Its backups from the cluster's cloud."""
-    uses_cluster_cloud: bool
+    """Its backups in the cluster's bank."""
+    uses_cluster_bank: bool
     is_one_group: bool
     """True if its volumes form a consistency group, as with hooks, even if it has only one."""
 
@@ -47,6 +48,8 @@ class DefaultPolicy:
     pvcs: Mapping[VolumeId, str]
     """The names of the namespace's PVCs that it does not exclude."""
     backups: Sequence[Child]
+    restorable: RestorablePoints
+    """What a restore from its bank gives the volumes, from the backups of all policies."""
 
 
 def decide_floor(
@@ -67,13 +70,15 @@ def decide_floor(
                 if policy.is_one_group:
                     grouped = set[VolumeId]().union(*groups.values())
                     groups[policy.name] = [each for each in members if each not in grouped]
-                late_policies.setdefault(policy.name, []).extend(default.pvcs[each] for each in late)
+                if policy.uses_cluster_bank:  # any other may work well, and only writes elsewhere
+                    late_policies.setdefault(policy.name, []).extend(default.pvcs[each] for each in late)
     own_names = {each.name for each in default.backups}
     overdue_at = dict(lapse_at)
     for volume_id, newest in newest_good_backups(backups).items():
         # The second case is a PVC whose policy was suspended or deleted since the default policy's last run.
-        if volume_id in lapse_at or newest.name not in own_names:
-            overdue_at[volume_id] = default.objective.deadline(newest.point_at)
+        was_left_to_team = volume_id in lapse_at or newest.name not in own_names
+        if was_left_to_team and volume_id in default.restorable:
+            overdue_at[volume_id] = default.restorable[volume_id].protects_until(default.objective)
     return Floor(
         volumes=frozenset(taken_over),
         groups=groups,
@@ -89,22 +94,25 @@ def _lapse_times(
     """Return for each volume when the last of its policies misses the objective."""
     lapse_at: dict[VolumeId, datetime] = {}
     for policy in policies:
-        if not policy.uses_cluster_cloud:
+        if not policy.uses_cluster_bank:
             continue  # none of its backups will count, so there is nothing to wait for
-        for volume_id, covered_at in _covered_times(policy, backups, default.created_at).items():
+        for volume_id, covered_at in _covered_times(policy, backups, default).items():
             if volume_id in default.pvcs:
                 deadline = default.objective.deadline(covered_at)
+                if point := default.restorable.get(volume_id):
+                    # The group of another policy, or a manual set, can hold the volume back in a restore.
+                    deadline = min(deadline, point.protects_until(default.objective))
                 lapse_at[volume_id] = max(deadline, lapse_at.get(volume_id, deadline))
     return lapse_at
 
 
-def _covered_times(policy: TeamPolicy, backups: Sequence[Child], since: datetime) -> dict[VolumeId, datetime]:
-    """Return for each volume of the policy the time from which the objective counts. `since` is when the default
-    policy was created."""
-    complete = _last_complete_runs(policy)
+def _covered_times(policy: TeamPolicy, backups: Sequence[Child], default: DefaultPolicy) -> dict[VolumeId, datetime]:
+    """Return for each volume of the policy the time from which the objective counts."""
+    # Groups that overlap may have no run in common, although each is complete.
+    complete = {each: backup for each, backup in _last_complete_runs(policy).items() if each in default.restorable}
     # A new policy has only the time that the PVC had left. So creating it again and again postpones no backup.
     inherited = newest_good_backups(each for each in backups if each.point_at <= policy.created_at)
-    first_chance_at = min(policy.created_at, since)
+    first_chance_at = min(policy.created_at, default.created_at)
     found: dict[VolumeId, datetime] = {}
     for volume in policy.volumes:
         times = [each[volume.id].point_at for each in (complete, inherited) if volume.id in each]
@@ -175,7 +183,7 @@ def team_policies_condition(floor: Floor) -> Condition | None:
     for name, pvcs in sorted(floor.late_policies.items()):
         late.append(f"{name} (for {format_names(sorted(pvcs), most=MAX_NAMES_SHOWN)})")
     message = (
-        "the default policy stands in, without hooks, for policies that have no complete run from the cluster's cloud"
-        f" within its objective: {format_names(late, most=MAX_NAMES_SHOWN)}. Correct their failures or their schedule"
+        "the default policy stands in, without hooks, for policies that have no complete run within its objective:"
+        f" {format_names(late, most=MAX_NAMES_SHOWN)}. Correct their failures or their schedule"
     )
     return Condition(TEAM_POLICIES_ON_TIME, "False", TEAM_POLICY_LATE, message)

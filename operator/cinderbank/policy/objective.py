@@ -48,3 +48,8 @@ class ClusterCloud:
 
     def is_source_of(self, backup: Child) -> bool:
         return bool(backup.cluster_bank) or self.is_project(backup.project)
+
+
+def is_in_cluster_bank(backup: Child, name: str) -> bool:
+    """A team can give its own BackupBank that name, but cannot use it with the cluster's cloud credentials."""
+    return backup.bank == name and bool(backup.cluster_bank)

@@ -25,7 +25,6 @@ def cluster_bank_row(item: CachedObject, now: datetime) -> Raw:
         "message": stale or bank.condition("Ready").message,
         "pvcs": raw_json(bank.status.pvcs) if bank.status.pvcs else {},
         "notProtected": [raw_json(each) for each in bank.status.not_protected or ()],
-        "ownBankOnly": [raw_json(each) for each in bank.status.own_bank_only or ()],
         "problems": [raw_json(each) for each in bank.status.problems or ()],
     }
 

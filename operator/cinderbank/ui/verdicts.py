@@ -74,9 +74,6 @@ class Verdicts:
 def verdict_fields(verdict: PvcVerdict | None) -> Raw:
     """Return the fields of a volume's row that only the operator knows."""
     if verdict is None:
-        return {"ownBankOnly": False, "recoveryCommand": ""}
+        return {"recoveryCommand": ""}
     command = recovery_command(verdict.bank.metadata.name, verdict.namespace, [verdict.pvc.name])
-    return {
-        "ownBankOnly": bool(verdict.pvc.own_bank_only),
-        "recoveryCommand": command if verdict.pvc.has_earlier_backups else "",
-    }
+    return {"recoveryCommand": command if verdict.pvc.has_earlier_backups else ""}

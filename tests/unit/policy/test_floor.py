@@ -14,10 +14,11 @@ from cinderbank.policy.floor import (
     with_due_catch_up,
     with_floor_groups,
 )
-from cinderbank.policy.objective import ClusterCloud, Objective
+from cinderbank.policy.objective import Objective
+from cinderbank.policy.restorable import RestorablePoint
 from cinderbank.policy.retention import RetentionReason, RetentionRules, backups_in_kept_groups
 from cinderbank.policy.schedule import Run, RunDecision, RunMemory, RunRules, parse_schedule
-from cinderbank.policy.volume_selection import ChildState, Floor
+from cinderbank.policy.volume_selection import ChildState, Floor, newest_good_backups
 from tests.fakes.clock import START
 from tests.unit.policy.children import DAY, child, volume, volume_id
 
@@ -41,12 +42,15 @@ def both(days, policy="db"):
     return [child(days, of=1, policy=policy), child(days, of=2, policy=policy)]
 
 
-def floor_of(*policies, own=(), others=(), pvcs=(1, 2), created=0):
-    """Decide on day 10."""
-    default = DefaultPolicy(OBJECTIVE, at(created), {volume_id(each): f"pvc-{each}" for each in pvcs}, own)
+def floor_of(*policies, own=(), others=(), pvcs=(1, 2), created=0, restorable=None):
+    """Decide on day 10. A restore gives each volume its newest backup, or else that of the day in `restorable`."""
     backups = [*own, *others]
     for policy in policies:
         backups += policy.backups
+    points = {each: RestorablePoint(newest.point_at) for each, newest in newest_good_backups(backups).items()}
+    if restorable is not None:
+        points = {volume_id(each): RestorablePoint(at(day)) for each, day in restorable.items()}
+    default = DefaultPolicy(OBJECTIVE, at(created), {volume_id(each): f"pvc-{each}" for each in pvcs}, own, points)
     return decide_floor(default, policies, backups, at(10))
 
 
@@ -79,7 +83,8 @@ CASES = {
     "new volumes": (floor_of(team(volumes_created=9)), []),
     "a new policy in a new cluster": (floor_of(team(created=9.5), created=9), []),
     "an old policy that never worked, in a new cluster": (floor_of(team(), created=9.9), [1, 2]),
-    "another cloud": (floor_of(team(volumes_created=9.9, is_ours=False)), [1, 2]),
+    "a restore goes further back": (floor_of(team(both(9)), restorable={1: 9, 2: 8}), [2]),
+    "a restore finds no common run": (floor_of(team(both(9)), restorable={}), [1, 2]),
 }
 
 
@@ -87,6 +92,11 @@ CASES = {
 def test_which_volumes_the_default_policy_takes_over(floor, expected):
     assert floor.volumes == {volume_id(each) for each in expected}
     assert bool(floor.late_policies) == bool(expected)
+
+
+def test_a_policy_that_writes_elsewhere_is_doubled_and_is_not_late():
+    floor = floor_of(team(volumes_created=9.9, is_ours=False))
+    assert floor.volumes == {volume_id(1), volume_id(2)} and not floor.late_policies
 
 
 def test_a_group_keeps_its_policy_and_is_retried_as_a_whole():
@@ -135,22 +145,3 @@ def test_when_a_run_starts_outside_the_schedule(overdue, memory, children, expec
         assert decision.began and decision.memory.run == Run(at(10)) and decision.memory.last_run_at == at(10)
     else:
         assert (decision, due_at) == (before, expected)
-
-
-@pytest.mark.parametrize(
-    ("project", "expected"),
-    [
-        ("p1 one https://keystone/v3", True),
-        ("p1  https://internal/v3/", True),
-        ("p2 one https://keystone/v3", False),
-        ("p1 one https://team/v3", False),
-        ("p1 one https://team/ https://keystone/v3", False),
-        ("", False),
-    ],
-)
-def test_which_backups_come_from_the_clusters_cloud(project, expected):
-    cloud = ClusterCloud("p1 one https://keystone/v3", ["https://keystone/v3/", "https://internal/v3"])
-    backup = replace(child(1), project=project)
-    assert cloud.is_source_of(backup) is expected
-    assert not replace(cloud, project="").is_source_of(backup)
-    assert cloud.is_source_of(replace(backup, cluster_bank="cluster"))

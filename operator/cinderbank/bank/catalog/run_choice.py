@@ -15,7 +15,7 @@ a backup. Whether a run is complete is an input, which `run_history` has read fr
 | `members` | the volume IDs of a complete group |
 | `missing` | what an incomplete run lacks. A run with neither this nor `is_complete` was not checked. |
 | `is_restored` | a restore has created the volume. Older backups in the history may then have another volume ID. |
-| `misses_objective` | it is too old to protect a PVC of its ClusterBackupBank |
+| `meets_objective` | it is recent enough to protect a PVC of its ClusterBackupBank; None in other banks |
 """
 
 from __future__ import annotations
@@ -125,6 +125,8 @@ def _needs_consent(decision: _Decision, mode: RunChoiceMode) -> bool:
         return True
     if mode is RunChoiceMode.ONE_RUN:
         return False  # a rollback is meant to go back in time
+    if all(each.meets_objective for each in decision.run.values()):
+        return False  # the group counts as protected by this run, so its administrator accepts that loss
     # One volume has been failing for a while. Going back would silently lose much data of the others.
     return _count_runs_back(decision.volumes, decision.run) > MAX_RUNS_BACK
 
@@ -244,7 +246,7 @@ def _choose_same_run(ungrouped: Histories) -> list[_Decision]:
         backup = next((each for each in history if each.is_complete), None)
         if backup is None:
             continue
-        if backup.misses_objective and backup != history[0]:
+        if backup.meets_objective is False and backup != history[0]:
             continue  # the PVC has counted as protected by its newer backup, whatever became of the others
         last = last_of_policy.get((backup.site, backup.policy))
         if last is not None and last.original_run != backup.original_run:

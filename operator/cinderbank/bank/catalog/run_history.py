@@ -3,7 +3,8 @@ run's members begin at about the same time, so they are searched among the backu
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from itertools import islice
@@ -11,7 +12,7 @@ from itertools import islice
 from cinderbank import lineage
 from cinderbank.bank.catalog.listing import begun_at, first_id
 from cinderbank.bank.catalog.membership import Membership, membership_of
-from cinderbank.bank.catalog.run_choice import GROUP_LIFETIME, MAX_RUNS_BACK
+from cinderbank.bank.catalog.run_choice import GROUP_LIFETIME, MAX_RUNS_BACK, Histories
 from cinderbank.bank.catalog.volume_listing import SiteListing
 from cinderbank.errors import format_names
 from cinderbank.facts import MAX_HISTORY, MAX_LISTED_MEMBERS, PointKey, RunBackup
@@ -45,7 +46,14 @@ class RunMember:
         name = "/".join(lineage.source_pvc(about.tags, about.volume_metadata) or [about.volume_name or about.volume_id])
         key = PointKey(about.site, about.backup_id, about.volume_id)
         is_restored = lineage.RESTORED_FROM in about.volume_metadata
-        return cls(key, about.snapshot_at, name[:100], membership_of(about), is_restored, _read_objective(about))
+        return cls(
+            key,
+            about.snapshot_at,
+            name[:100],
+            membership_of(about),
+            is_restored,
+            read_objective(about.tags, about.snapshot_at),
+        )
 
     def to_unchecked_backup(self) -> RunBackup:
         return RunBackup(
@@ -60,13 +68,21 @@ class RunMember:
         )
 
 
-def _read_objective(about: BackupDescription) -> timedelta | None:
-    if deadline := lineage.read_protects_until(about.tags):
-        return deadline - about.snapshot_at
-    if lineage.HOME_BANK_TAG in about.tags:
+def read_objective(tags: Mapping[str, str], snapshot_at: datetime) -> timedelta | None:
+    if deadline := lineage.read_protects_until(tags):
+        return deadline - snapshot_at
+    if lineage.HOME_BANK_TAG in tags:
         # A manual backup, or one of version 0.6.0 or earlier. The objective may have been of any length.
         return timedelta(0)
     return None
+
+
+def objective_ends_at(backup: RunMember, newest: RunMember) -> datetime | None:
+    """Return until when a backup is known to meet the objective, if its bank has one. What the volume's `newest` backup
+    records applies too, because an administrator may have shortened it."""
+    if backup.objective is None:
+        return None
+    return backup.snapshot_at + min(backup.objective, newest.objective or backup.objective)
 
 
 @dataclass(slots=True)
@@ -102,7 +118,7 @@ class HistoryReader:
         """Check the runs of one volume, newest first, until each of its groups has a complete one. The backups without
         a group count as one more group here."""
         history = [
-            replace(each.to_unchecked_backup(), misses_objective=self._misses_objective(each, newest=backups[0]))
+            replace(each.to_unchecked_backup(), meets_objective=self._meets_objective(each, newest=backups[0]))
             for each in backups
         ]
         runs_seen: set[str] = set()
@@ -127,12 +143,9 @@ class HistoryReader:
             history[position] = _as_incomplete(history[position], members, expected)
         return tuple(history)
 
-    def _misses_objective(self, backup: RunMember, newest: RunMember) -> bool:
-        """The objective of the newest backup applies too, because an administrator may have shortened it."""
-        objectives = [each.objective for each in (backup, newest) if each.objective is not None]
-        if self.wanted_at is None or not objectives:
-            return False
-        return self.wanted_at - backup.snapshot_at > min(objectives)
+    def _meets_objective(self, backup: RunMember, newest: RunMember) -> bool | None:
+        ends_at = objective_ends_at(backup, newest)
+        return None if self.wanted_at is None or ends_at is None else self.wanted_at <= ends_at
 
     def _is_within_reach(self, own: Membership, runs_back: int) -> bool:
         """Return True if this run is worth the reads. Only a consistency group ever goes further back."""
@@ -186,6 +199,29 @@ class HistoryReader:
                 keys += [PointKey(*volume.key(position)) for position in positions]
         keys.sort(key=lambda key: abs(begun_at(key.backup_id) - began))
         yield from keys[: _MAX_NEIGHBORS + own.size]
+
+
+class _KnownBackupsReader(HistoryReader):
+    """Has all backups in memory, so it needs no listing to find the members of a run."""
+
+    def __init__(self, backups: Sequence[RunMember]) -> None:
+        by_key = {each.key: each for each in backups}
+        super().__init__(SiteListing, lambda keys: [by_key[each] for each in keys])
+        self._by_run: dict[Hashable, list[PointKey]] = defaultdict(list)
+        for each in backups:
+            self._by_run[each.membership.original_run].append(each.key)
+            self._by_run[each.membership.unit].append(each.key)
+
+    def _nearest_keys(self, backup: RunMember) -> Iterator[PointKey]:
+        own = backup.membership
+        is_closed_group = own.group and not own.server_volumes
+        return (key for key in self._by_run[own.unit if is_closed_group else own.original_run] if key != backup.key)
+
+
+def histories_among(wanted: Mapping[str, Sequence[RunMember]], backups: Sequence[RunMember]) -> Histories:
+    """Return the histories that a bank with only these `backups` would give. Each of `wanted` is newest first."""
+    reader = _KnownBackupsReader(backups)
+    return {name: reader.history(each.key for each in own) for name, own in wanted.items()}
 
 
 def _take_recent(backups: Iterator[RunMember]) -> list[RunMember]:

@@ -201,7 +201,7 @@ def _has_missed_objective_since(data: ExistingData, history: Sequence[RunBackup]
     complete = next((each for each in history if each.is_complete), None)
     if chosen.group or complete is None or complete.backup_id != data.backup_id:
         return False
-    return complete.misses_objective and data.restored_at > chosen.snapshot_at
+    return complete.meets_objective is False and data.restored_at > chosen.snapshot_at
 
 
 def _leftover_reason(data: ExistingData, request: UserRestoreRequest) -> str:

@@ -22,6 +22,7 @@ from cinderbank.bank.catalog import listing
 from cinderbank.bank.data.reader import BackupReader, find_chunks
 from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.metadata import damage_reports, state
+from cinderbank.bank.store.interface import ARCHIVED_REASON, DataWithheld
 from cinderbank.controllers.bank.recovery_points import (
     MAX_SLICE_BACKUPS,
     MAX_SLICE_SECONDS,
@@ -54,8 +55,9 @@ class _CommittedBackup:
 class _Comparison:
     """One comparison of a bank with its VolumeBackups. It runs in time-limited slices, like the catalog sync."""
 
-    inputs: tuple[int, str, str]
-    """The BackupBank's generation, why its bank is gone, and the sync request. A change starts a new comparison."""
+    inputs: tuple[int, str, str, int]
+    """The BackupBank's generation, why its bank is gone, the sync request, and the number of runs that have met damage
+    in it. A change starts a new comparison."""
     next_at: datetime
     pending: deque[_CommittedBackup] = field(default_factory=deque)
     damaged: Set[SessionRef] = frozenset()
@@ -74,7 +76,8 @@ class LossDetector:
     def follow(self, key: Key, generation: int, interval: timedelta, why_gone: str = "", request: str = "") -> float:
         """Run a slice of the comparison if one is due, and return the seconds until the next. `why_gone` is the message
         of a validation that found no bank, or another one. A new sync `request` restarts. Raises no CinderbankError."""
-        now, inputs = self._context.clock.now(), (generation, why_gone, request)
+        now = self._context.clock.now()
+        inputs = generation, why_gone, request, self._context.inventory.damage_findings(key)
         comparison = self._comparisons.get(key.uid)
         if comparison is None or comparison.inputs != inputs:
             comparison = self._comparisons[key.uid] = _Comparison(inputs, now)
@@ -195,10 +198,14 @@ def _detect_loss(bank: StoredBank, backup: _CommittedBackup, damaged: Set[Sessio
     try:
         # Not `bank.find_chunks`: its report would outlast a recovery that is still in progress.
         chunks = find_chunks(BackupReader.open(bank.within(MAX_SCAN_SECONDS), site, backup_id, bank.keys))
+    except DataWithheld:
+        return None  # it is archived, or lacks its key, and a restore says so
     except DataCorrupt as error:
         return _damage_loss(backup, error.message)
-    if chunks.problem or chunks.missing:
-        return _damage_loss(backup, chunks.problem or f"{chunks.missing} of its chunks are missing")
+    if chunks.missing:
+        return _damage_loss(backup, f"{chunks.missing} of its chunks are missing")
+    if chunks.problem and chunks.problem_reason != ARCHIVED_REASON:
+        return _damage_loss(backup, chunks.problem)
     return None
 
 

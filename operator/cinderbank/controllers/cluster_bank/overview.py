@@ -23,6 +23,7 @@ from cinderbank.controllers.cluster_bank.namespaces import NamespaceState
 from cinderbank.controllers.cluster_bank.protection import (
     NOT_SELECTED,
     ActivePolicy,
+    BankContents,
     BoundPvc,
     judge_pvc,
     judge_suspended_pvc,
@@ -35,12 +36,9 @@ from cinderbank.facts import Condition, VolumeId
 from cinderbank.kube.objects import RECOVERY_POINT, key_of
 from cinderbank.kube.paths import kind_path
 from cinderbank.kube.summaries import is_default_policy
-from cinderbank.model import parse_duration
 from cinderbank.policy.clock_jumps import with_plausible_times
-from cinderbank.policy.objective import ClusterCloud, Objective
+from cinderbank.policy.objective import ClusterCloud, is_in_cluster_bank
 from cinderbank.policy.volume_selection import last_by_volume, newest_good_backups
-
-OWN_BANK_ONLY = "OwnBankOnly"
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,58 +67,59 @@ class NamespaceVerdicts:
         )
 
 
-def objective_of(spec: VolumeBackupPolicySpec, uid: str) -> Objective:
-    """Raises InvalidSpec for an invalid schedule or duration."""
-    return Objective(None if spec.rpo is None else parse_duration(spec.rpo, "spec.rpo"), spec.to_rules(uid))
+objective_of = VolumeBackupPolicySpec.to_objective
 
 
 def judge_namespace(
     context: Context, required: Requirements, state: NamespaceState, attached: Collection[VolumeId] = ()
 ) -> NamespaceVerdicts:
     """Judge the PVCs of a namespace. The `attached` volumes matter only if it is suspended."""
-    if state.is_suspended:
-        verdicts = {pvc: judge_suspended_pvc(pvc, attached) for pvc in state.pvcs}
+    if not state.is_selected:
+        # Whatever its own policies do, the cluster's bank gets no backups of this namespace.
+        found = [PvcProtection(name=it.name, volume_id=it.volume_id, reason=NOT_SELECTED) for it in state.pvcs]
+    elif state.is_suspended:
+        found = [*(judge_suspended_pvc(pvc, attached) for pvc in state.pvcs), *state.pvcs_without_volume]
     else:
         policies = [*_active_policies(context, required, state)]
+        bank = _read_bank(context, required.name, state.name)
         now = context.clock.now()
-        verdicts = {pvc: judge_pvc(pvc, policies, required.since, now) for pvc in state.pvcs}
-    if state.is_selected:
+        verdicts = {pvc: judge_pvc(pvc, policies, bank, required.since, now) for pvc in state.pvcs}
         found = [*_with_earlier_backups(context, required.name, state, verdicts), *state.pvcs_without_volume]
-    else:
-        # Only its own policies can protect this namespace, and their failures are no problem of the cluster.
-        found = [it.model_copy(update={"reason": NOT_SELECTED}) if it.reason else it for it in verdicts.values()]
     found.sort(key=lambda each: (rank_of(each.reason), each.name))
     retained = sorted(state.retained_volumes, key=lambda each: (each.pvc, each.persistent_volume))
     return NamespaceVerdicts(found, retained)
 
 
+def _read_bank(context: Context, bank: str, namespace: str) -> BankContents:
+    of_policies = with_plausible_times(context.inventory.policy_backups(namespace), context.clock.now())
+    backups = (each for each in of_policies if is_in_cluster_bank(each, bank))
+    return BankContents(newest_good_backups(backups), context.inventory.restorable(namespace, bank))
+
+
 def _active_policies(context: Context, required: Requirements, state: NamespaceState) -> Iterator[ActivePolicy]:
     inventory = context.inventory
     now = context.clock.now()
-    backups = [*filter(required.cloud.is_source_of, with_plausible_times(inventory.policy_backups(state.name), now))]
     for raw in state.policies.values():
         key = key_of(raw)
         try:
             spec = VolumeBackupPolicySpec.read(raw.get("spec"), "spec")
-            objective = objective_of(spec, key.uid)
+            objective = spec.to_objective(key.uid)
         except InvalidSpec:
             continue  # the policy reports that, and protects nothing
-        if spec.suspend or AnyKind(raw).is_deleting:
+        if spec.suspend or AnyKind(raw).is_deleting or not spec.writes_to_cluster_bank(required.name):
             continue
-        if required.default_policy is not None and state.is_selected:
+        if required.default_policy is not None:
             # The cluster's objective also applies to the team's policies, with the jitter of the default policy.
             default_uid = AnyKind(state.policies.get(required.name, raw)).metadata.uid
-            objective = objective_of(required.default_policy, default_uid)
-        bank_name = spec.template.spec.bank_ref.name
-        own_backups = with_plausible_times(inventory.children(state.name, key.name), now)
-        last = last_by_volume(filter(required.cloud.is_source_of, own_backups))
+            objective = required.default_policy.to_objective(default_uid)
+        children = with_plausible_times(inventory.children(state.name, key.name), now)
+        last = last_by_volume(each for each in children if is_in_cluster_bank(each, required.name))
         selected = inventory.selection_of(key)
         yield ActivePolicy(
             objective,
             is_default=is_default_policy(raw),
-            is_bank_ready=_accepts_backups(BackupBank(state.banks.get(bank_name))),
+            is_bank_ready=_accepts_backups(BackupBank(state.banks.get(required.name))),
             selected=last if selected is None else selected,
-            newest_good=newest_good_backups(each for each in backups if each.bank == bank_name),
             last=last,
         )
 
@@ -157,7 +156,6 @@ def with_overview(
 ) -> tuple[ClusterBackupBankStatus, Condition]:
     """Return the status with the counts and lists of all namespaces, and the condition Protected."""
     entries: list[PvcEntry] = []
-    own_bank_only: list[PvcEntry] = []
     retained: list[RetainedVolume] = []
     for name, verdicts in sorted(namespaces.items()):
         retained += verdicts.retained_volumes
@@ -166,13 +164,10 @@ def with_overview(
                 namespace=name, name=pvc.name, reason=pvc.reason or "", has_earlier_backups=pvc.has_earlier_backups
             )
             entries.append(entry)
-            if pvc.own_bank_only:
-                own_bank_only.append(entry.model_copy(update={"reason": OWN_BANK_ONLY}))
     counts, not_protected, protected = summarize_protection(entries)
     changes = {
-        "pvcs": counts.model_copy(update={"own_bank_only": len(own_bank_only)}),
+        "pvcs": counts,
         "not_protected": tuple(not_protected[:MAX_LISTED_ENTRIES]) or None,
-        "own_bank_only": tuple(own_bank_only[:MAX_LISTED_ENTRIES]) or None,
         "retained_volume_count": len(retained),
         "retained_volumes": tuple(retained[:MAX_LISTED_ENTRIES]) or None,
     }

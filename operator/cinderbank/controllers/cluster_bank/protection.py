@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from cinderbank.api.cluster_backup_bank import PvcCounts, PvcEntry
@@ -13,6 +13,7 @@ from cinderbank.api.suspension import NAMESPACE_SUSPENDED, SUSPENDED_IN_USE
 from cinderbank.errors import format_names
 from cinderbank.facts import Condition, VolumeId
 from cinderbank.policy.objective import Objective
+from cinderbank.policy.restorable import RestorablePoint, RestorablePoints
 from cinderbank.policy.volume_selection import Child, ChildState
 
 PVC_LOST = "PVCLost"
@@ -44,14 +45,12 @@ class BoundPvc:
 
 @dataclass(frozen=True, slots=True)
 class ActivePolicy:
-    """A valid policy that is not suspended. Backups from another cloud than the cluster's are left out."""
+    """A valid policy that is not suspended, and that writes to the cluster's bank."""
 
     objective: Objective
     is_default: bool
     is_bank_ready: bool
     selected: Collection[VolumeId]
-    newest_good: Mapping[VolumeId, Child]
-    """The newest good backup of each volume in the policy's bank, whichever policy has made it."""
     last: Mapping[VolumeId, Child]
 
     def selects(self, pvc: BoundPvc) -> bool:
@@ -62,8 +61,36 @@ class ActivePolicy:
         last = self.last.get(volume_id)
         return last is not None and last.state in (ChildState.FAILED, ChildState.LOST)
 
+    @property
+    def may_complete_run(self) -> bool:
+        """True while some backups of its last run are running, and none has failed."""
+        is_running = any(each.state is ChildState.WORKING for each in self.last.values())
+        return is_running and not any(self.has_failed(each) for each in self.selected)
 
-def judge_pvc(pvc: BoundPvc, policies: Sequence[ActivePolicy], since: datetime, now: datetime) -> PvcProtection:
+
+@dataclass(frozen=True, slots=True)
+class BankContents:
+    """The backups of a namespace in the cluster's bank."""
+
+    newest_good: Mapping[VolumeId, Child]
+    """Of whichever policy. A manual backup protects nothing, because none follows it."""
+    restorable: RestorablePoints
+
+    def protecting_point(self, volume_id: VolumeId) -> RestorablePoint | None:
+        newest, point = self.newest_good.get(volume_id), self.restorable.get(volume_id)
+        if newest is None or point is None:
+            return None
+        return replace(point, at=min(point.at, newest.point_at))
+
+    def is_held_back(self, volume_id: VolumeId) -> bool:
+        """Return True if a restore passes over the volume's newest backup: its group is incomplete, or it is unreadable."""
+        newest, point = self.newest_good.get(volume_id), self.restorable.get(volume_id)
+        return newest is not None and (point is None or point.at < newest.point_at)
+
+
+def judge_pvc(
+    pvc: BoundPvc, policies: Sequence[ActivePolicy], bank: BankContents, since: datetime, now: datetime
+) -> PvcProtection:
     """Return the verdict on a bound PVC. `since` is when the ClusterBackupBank was created."""
 
     def not_protected(reason: str) -> PvcProtection:
@@ -78,20 +105,17 @@ def judge_pvc(pvc: BoundPvc, policies: Sequence[ActivePolicy], since: datetime, 
     usable = [each for each in selecting if each.is_bank_ready]
     if not usable:
         return not_protected("BankNotReady")
-    backups = [(it.newest_good[volume_id], it.objective) for it in usable if volume_id in it.newest_good]
-    deadlines = [(backup, objective.deadline(backup.point_at)) for backup, objective in backups]
-    if recent := [(backup, deadline) for backup, deadline in deadlines if now <= deadline]:
-        is_in_cluster_bank = any(backup.cluster_bank for backup, _ in recent)
-        return PvcProtection(
-            name=pvc.name,
-            volume_id=volume_id,
-            protected_until=max(deadline for _, deadline in recent),
-            own_bank_only=None if is_in_cluster_bank else True,
-        )
+    point = bank.protecting_point(volume_id)
+    if point is not None:
+        protected_until = max(point.protects_until(each.objective) for each in usable)
+        if now <= protected_until:
+            return PvcProtection(name=pvc.name, volume_id=volume_id, protected_until=protected_until)
     if any(each.has_failed(volume_id) for each in usable):
         return not_protected("BackupsFailed")
+    if bank.is_held_back(volume_id) and not any(each.may_complete_run for each in usable):
+        return not_protected("BackupsFailed")
     waits_since = max(since, pvc.bound_at)
-    if not backups and any(now <= each.objective.deadline(waits_since) for each in usable):
+    if point is None and any(now <= each.objective.deadline(waits_since) for each in usable):
         return not_protected("NoBackupYet")
     return not_protected("TooOld")
 

@@ -8,11 +8,9 @@ from cinderbank.api.view import AnyKind
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.policy.sets import group_dependent_volumes
 from cinderbank.controllers.policy.status import ValidPolicy
-from cinderbank.errors import CinderbankError
 from cinderbank.facts import VolumeId
-from cinderbank.kube.inventory import ProjectKey
 from cinderbank.policy.floor import DefaultPolicy, TeamPolicy, decide_floor
-from cinderbank.policy.objective import ClusterCloud, Objective
+from cinderbank.policy.objective import is_in_cluster_bank
 from cinderbank.policy.pod_groups import last_pod_groups
 from cinderbank.policy.volume_selection import Child, Floor, Selection
 
@@ -23,42 +21,37 @@ def read_floor(
     working: Iterable[tuple[ValidPolicy, Selection]],
     pvcs: Mapping[VolumeId, str],
 ) -> Floor:
-    """Return the floor under the `working` policies. Raises CinderbankError if the cluster's cloud cannot be opened."""
+    """Return the floor under the `working` policies."""
     inventory = context.inventory
     namespace = default.key.namespace
-    # Only the project's ID is needed here. Listing the volumes checks that the namespace is selected.
-    cloud = ClusterCloud(context.open_cloud(default.project, has_begun=True).project, context.csi_auth_urls)
+    bank = default.key.name
 
     def counts(backup: Child) -> bool:
-        return cloud.is_source_of(backup) and inventory.accepts_backups(namespace, backup.bank)
+        return is_in_cluster_bank(backup, bank) and inventory.accepts_backups(namespace, bank)
 
     policies = []
     for policy, selection in working:
-        volume_ids = [each.id for each in selection.volumes]
-        pod_groups = last_pod_groups(inventory.children(namespace, policy.key.name))
+        own = [*filter(counts, inventory.children(namespace, policy.key.name))]
+        groups = group_dependent_volumes(
+            [each.id for each in selection.volumes],
+            selection.servers,
+            has_hooks=policy.spec.is_one_unit,
+            pod_groups=last_pod_groups(own),
+        )
         policies.append(
             TeamPolicy(
                 name=policy.key.name,
                 created_at=AnyKind(policy.raw).metadata.creation_timestamp or default.now,
                 volumes=selection.volumes,
-                groups=group_dependent_volumes(
-                    volume_ids, selection.servers, has_hooks=policy.spec.is_one_unit, pod_groups=pod_groups
-                ),
-                backups=[*filter(counts, inventory.children(namespace, policy.key.name))],
-                uses_cluster_cloud=_uses_cloud(context, policy.project, cloud),
+                groups=groups,
+                backups=own,
+                uses_cluster_bank=policy.spec.writes_to_cluster_bank(bank),
                 is_one_group=policy.spec.is_one_unit,
             )
         )
     backups = [*filter(counts, inventory.policy_backups(namespace))]
-    objective = Objective(default.rpo, default.spec.to_rules(default.key.uid))
-    return decide_floor(DefaultPolicy(objective, default.since, pvcs, default.children), policies, backups, default.now)
-
-
-def _uses_cloud(context: Context, project: ProjectKey, cloud: ClusterCloud) -> bool:
-    if project.cluster_bank:
-        return True
-    try:
-        own = context.open_cloud(project)
-    except CinderbankError:
-        return False
-    return cloud.is_project(own.project) and not own.has_endpoint_overrides
+    objective = default.spec.to_objective(default.key.uid)
+    restorable = inventory.restorable(namespace, bank)
+    return decide_floor(
+        DefaultPolicy(objective, default.since, pvcs, default.children, restorable), policies, backups, default.now
+    )

@@ -325,6 +325,10 @@ class PolicyObjects:
             if not unusable:
                 break
             by_name |= unusable
+        if not errors:
+            # So the ClusterBackupBank stops counting them too. It knows by itself of a bank that cannot be read.
+            bad = (each for each in by_name.values() if each.state in (ChildState.LOST, ChildState.UNREADABLE))
+            self._context.inventory.set_unusable(key, {each.stored for each in bad if each.stored})
         is_proven = None not in presence.values()
         return VerifiedBackups(tuple(by_name.values()), points, is_proven, next(iter(errors.values()), None))
 

@@ -105,12 +105,10 @@ function problem(group) {
     advice(group));
 }
 
-const OWN_BANK_ONLY = "only in a team's own bank, which the cluster's lock and copies do not cover";
-const ownBankNote = (row) => row.ownBankOnly && el("small", `Backed up ${OWN_BANK_ONLY}.`);
 const recreatedNote = (row) => row.recoveryCommand && el("small.newer", badge("warning", "May be empty"),
   " An earlier PVC of this name has backups. This brings them back: ", el("code", row.recoveryCommand));
 
-function clusterBank({ name, site, fault, message, pvcs, notProtected, ownBankOnly, problems }) {
+function clusterBank({ name, site, fault, message, pvcs, notProtected, problems }) {
   const { lost = 0, unbound = 0 } = pvcs;
   const counts = [
     ...["protected", "pending", "unprotected", "skipped"].map((state) => state in pvcs && `${number(pvcs[state])} ${state}`),
@@ -128,7 +126,6 @@ function clusterBank({ name, site, fault, message, pvcs, notProtected, ownBankOn
     el("ul",
       [...new Set(notProtected.map((it) => it.reason))].map((reason) => entry(`Not protected: ${reason}`, pvcsWith(reason))),
       unlisted > 0 && el("li", `and ${number(unlisted)} more`),
-      pvcs.ownBankOnly > 0 && entry(`${number(pvcs.ownBankOnly)} protected ${OWN_BANK_ONLY}`, names(ownBankOnly)),
       problems.map((it) => entry(`Problem in namespace ${it.namespace}: ${it.reason}`, it.message))));
 }
 
@@ -159,7 +156,7 @@ export function volumeHeader(row) {
     el("header",
       el("div", el("h2", subjectName(row), " ", badge(row.severity, row.state), " ", supersededBadge(row)),
         el("small", joinParts(row.claim && row.volume, `namespace ${row.namespace}`, row.volumeID, backupSummary(row))),
-        origin(row), newerWarning(row.warnings), ownBankNote(row), recreatedNote(row)),
+        origin(row), newerWarning(row.warnings), recreatedNote(row)),
       volumeButtons(row)),
     el("div.card", historyChart(row.nights)),
     legend("The bars show how much data each day's backups added to the bank."));
@@ -175,7 +172,7 @@ export const LISTS = {
     title: "Volumes",
     empty: "No volume is known yet. Choose Back up or Protect beside a bank in the overview.",
     show: table({
-      Volume: (row) => [lines(volumeLink(row), volumeLocation(row)), origin(row), newerWarning(row.warnings), ownBankNote(row), recreatedNote(row)],
+      Volume: (row) => [lines(volumeLink(row), volumeLocation(row)), origin(row), newerWarning(row.warnings), recreatedNote(row)],
       State: (row) => lines(badge(row.severity, row.state), backupSummary(row)),
       "Newest backup": (row) => row.newest && [ageAndDate(row.newest.time), row.warnings.length > 0 && badge("warning", "Not the newest")],
       History: (row) => historyStrip(row.nights),

@@ -10,8 +10,10 @@ from cinderbank import lineage
 from cinderbank.api.volume_standby import VolumeStandbySpec
 from cinderbank.bank import layout
 from cinderbank.bank.catalog.run_choice import RunChoiceMode, choose_backups
+from cinderbank.bank.catalog.run_history import RunMember
 from cinderbank.controllers.standby.bank_scan import BankScanner
 from cinderbank.facts import BackupSelector, SelectedBackup
+from cinderbank.policy.restorable import BankedBackup, restorable_points
 from tests.fakes.backups import NOW, bank_on
 from tests.fakes.object_store import MemoryStore
 from tests.unit.bank.catalog.test_search import add, backup_id, minute
@@ -173,8 +175,9 @@ def test_restores_and_standbys_choose_alike(case):
 IN_CLUSTER_BANK = lineage.home_bank_tags("cluster", "id")
 
 
-def cluster_run(day, volumes, objective_days):
-    return run(day, volumes, tags=IN_CLUSTER_BANK | lineage.protects_until_tags(NOW + timedelta(day + objective_days)))
+def cluster_run(day, volumes, objective_days, tags=()):
+    deadline = lineage.protects_until_tags(NOW + timedelta(day + objective_days))
+    return run(day, volumes, tags=IN_CLUSTER_BANK | deadline | dict(tags))
 
 
 # The bank, and what --same-run gives on day 100.
@@ -196,6 +199,27 @@ def test_same_run_does_not_go_back_beyond_the_objective(case):
     made, expected = OBJECTIVE_CASES[case]
     bank = Bank(made)
     assert bank.shown(bank.choose("ab", RunChoiceMode.SAME_RUN)) == expected
+
+
+@pytest.mark.parametrize(("objective_days", "expected"), [(5, "a96 b96"), (3.5, "a96? b96?")])
+def test_a_group_needs_no_consent_within_the_objective(objective_days, expected):
+    made = cluster_run(96, "ab", objective_days, HOOKS)
+    for day in (97, 98, 99):
+        made += cluster_run(day, "a", objective_days, HOOKS)
+    bank = Bank(made)
+    assert bank.shown(bank.choose("ab")) == expected
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_the_operator_predicts_the_choice_without_the_bank(case):
+    bank = Bank(CASES[case][0])
+    members = [RunMember.of(bank.bank.find(each, "site-a")) for each in bank.days]
+    points = restorable_points(BankedBackup(each, "", each.snapshot_at) for each in members)
+    choice = bank.choose({each.name for each in members})
+    asks = {name for each in choice.held_back if each.needs_consent for name in each.names}
+    assert {volume: (each.at, each.refused_after is not None) for volume, each in points.items()} == {
+        each.volume_id: (each.snapshot_at, name in asks) for name, each in choice.backups.items()
+    }
 
 
 def test_the_objective_counts_back_from_as_of():

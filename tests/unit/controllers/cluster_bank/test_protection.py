@@ -5,8 +5,15 @@ from dataclasses import replace
 import pytest
 
 from cinderbank.api.cluster_backup_bank import PvcEntry
-from cinderbank.controllers.cluster_bank.protection import ActivePolicy, BoundPvc, judge_pvc, summarize_protection
+from cinderbank.controllers.cluster_bank.protection import (
+    ActivePolicy,
+    BankContents,
+    BoundPvc,
+    judge_pvc,
+    summarize_protection,
+)
 from cinderbank.policy.objective import Objective
+from cinderbank.policy.restorable import RestorablePoint
 from cinderbank.policy.schedule import RunRules, parse_schedule
 from cinderbank.policy.volume_selection import ChildState, last_by_volume, newest_good_backups
 from tests.fakes.clock import START
@@ -16,16 +23,18 @@ PVC = BoundPvc("data", volume_id(1), START, is_excluded=False)
 DAILY = RunRules(parse_schedule("@daily", "Etc/UTC"))
 
 
-def policy(*backups, cluster_bank="cluster", **changes):
-    backups = [replace(each, cluster_bank=cluster_bank) for each in backups]
-    found = ActivePolicy(
-        Objective(1.5 * DAY, DAILY), False, True, {PVC.volume_id}, newest_good_backups(backups), last_by_volume(backups)
-    )
-    return replace(found, **changes)
+def policy(*backups, **changes):
+    found = ActivePolicy(Objective(1.5 * DAY, DAILY), False, True, {PVC.volume_id}, last_by_volume(backups))
+    return replace(found, **changes), backups
 
 
-def judge(pvc, policies):
-    return judge_pvc(pvc, policies, START, START + 10 * DAY)
+def judge(pvc, policies, restorable=None):
+    """Without `restorable`, a restore gives each volume its newest backup."""
+    [(active, backups)] = policies
+    newest = newest_good_backups(backups)
+    if restorable is None:
+        restorable = {volume: RestorablePoint(each.point_at) for volume, each in newest.items()}
+    return judge_pvc(pvc, [active], BankContents(newest, restorable), START, START + 10 * DAY)
 
 
 CASES = {
@@ -55,10 +64,19 @@ def test_the_reason_of_a_pvc(pvc, policies, reason):
     assert (verdict.protected_until is None) == (reason is not None)
 
 
-@pytest.mark.parametrize(("cluster_day", "expected"), [(9, None), (8, True)])
-def test_only_a_recent_backup_in_the_clusters_bank_ends_own_bank_only(cluster_day, expected):
-    verdict = judge(PVC, [policy(child(cluster_day)), policy(child(9.5), cluster_bank="")])
-    assert (verdict.own_bank_only, verdict.protected_until) == (expected, START + 11 * DAY)
+@pytest.mark.parametrize(
+    ("point", "until_day"),
+    [
+        (RestorablePoint(START + 9 * DAY), 10.5),
+        (RestorablePoint(START + 9.9 * DAY), 11),  # a manual backup
+        (RestorablePoint(START + 8 * DAY), None),
+        (RestorablePoint(START + 9 * DAY, refused_after=START + 10.25 * DAY), 10.25),
+        (RestorablePoint(START + 9 * DAY, refused_after=START + 9 * DAY), None),
+    ],
+)
+def test_the_backup_that_a_restore_would_choose_counts(point, until_day):
+    verdict = judge(PVC, [policy(child(9.5))], {PVC.volume_id: point})
+    assert verdict.protected_until == (until_day and START + until_day * DAY)
 
 
 @pytest.mark.parametrize(
