@@ -46,5 +46,5 @@ def a_drill_reports_a_flipped_bit(shop):
 
 
 def a_restore_reports_a_missing_chunk_before_it_starts_a_job(shop):
-    restore = _fails_and_heals(shop, lambda store, key: store.objects.pop(key))
+    restore = _fails_and_heals(shop, lambda store, key: store.delete_many([key]))
     assert restore.condition("Ready").reason == "BackupDamaged"

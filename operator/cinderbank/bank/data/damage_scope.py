@@ -86,10 +86,10 @@ class DamageWriter:
 
 def find_reported_object(store: ObjectStore, manifest: Manifest, keys: Keyring | None) -> StoredObject | None:
     """Return an object that this backup reuses and that a damage report names, if there is one."""
-    lenders = frozenset(manifest.sessions) - {manifest.key.session}
-    if not lenders:
+    reused = frozenset(manifest.sessions) - {manifest.key.session}
+    if not reused:
         return None
-    return _find_lost_object(store, manifest, keys, damage_reports.known_damage(store, lenders, skips_unreadable=True))
+    return _find_lost_object(store, manifest, keys, damage_reports.known_damage(store, reused, skips_unreadable=True))
 
 
 def _find_lost_object(
