@@ -144,6 +144,11 @@ class ClusterAccess:
             namespace_version=selected["metadata"]["resourceVersion"],
         )
 
+    def find_spec(self, name: str) -> ClusterBackupBankSpec | None:
+        """Return the spec of the ClusterBackupBank `name`, which may be a second old, or None if it does not exist."""
+        raw = self._parents.get(name, lambda _: self._api.get(object_path(CLUSTER_BACKUP_BANK, "", name)))
+        return None if raw is None else self._validated_spec(raw)
+
     def may_hold_copies(self, name: str) -> bool:
         """Return True if the ClusterBackupBank `name` receives copies, or may have: it makes no backups of its own."""
         for parent in map(ClusterBackupBank, self._api.list_all(kind_path(CLUSTER_BACKUP_BANK, None))):

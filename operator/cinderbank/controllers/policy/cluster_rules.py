@@ -6,14 +6,11 @@ from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
 
-from cinderbank.api.cluster_backup_bank import ClusterBackupBankSpec
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.policy.status import ValidPolicy
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import VolumeId
-from cinderbank.kube.objects import CLUSTER_BACKUP_BANK
-from cinderbank.kube.paths import object_path
 from cinderbank.policy.cluster_rules import ClusterRules
 from cinderbank.policy.deleted_volumes import expired_volumes
 
@@ -32,8 +29,7 @@ def read_cluster_rules(
     found = []
     for name in sorted(banks):
         try:
-            raw = context.api.get(object_path(CLUSTER_BACKUP_BANK, "", name))
-            parent = None if raw is None else ClusterBackupBankSpec.read(raw.get("spec"), "spec")
+            parent = context.cluster_access.find_spec(name)
             default = None if parent is None else parent.policy_for(name)
             if default is not None and not _is_unedited_default(state, name, default):
                 found.append(_to_rules(name, default, gone_since, state.now))
