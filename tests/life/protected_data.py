@@ -3,9 +3,11 @@
 The default policy runs every two hours, and its objective is three hours.
 """
 
+from cinderbank.api.view import AnyKind
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import JobFailed
+from cinderbank.kube.paths import pvc_path
 from cinderbank.ports.jobs import BackupTransfer
 from tests.life.clock import MINUTE
 from tests.life.cluster_restore import RecoveryCluster, _SerialExecutor
@@ -143,6 +145,7 @@ def a_chunk_that_a_drill_misses_ends_the_protection_until_the_next_backup(site):
     assert site.get(BANK, "team")["status"]["protection"]["pvcs"][0]["reason"] == "BackupsFailed"
     assert site.reason(POLICY, "team", condition="RPOMet") == "BackupLost"
     assert site.operator._collect_gauges()["cluster_bank_pvcs"]["cluster", "unprotected"] == 1
+    assert sum(AnyKind(each).holds("Ready") is False for each in site.all("RecoveryPoint")) == 2
     assert site.command("get", "volumes", "-n", "team", "--max-age", "3h").code == 1
     site.back_up_all()
     assert _counts(site) == {"protected": 2}, site.summary
@@ -183,3 +186,12 @@ def refused_credentials_lose_no_backup(site):
     store._do = working
     site.run(6 * MINUTE)
     assert _counts(site) == {"protected": 2} and len(_runs(site)) == 1, site.summary
+
+
+def a_recreated_pvc_comes_back_once_it_is_protected(site):
+    site.kube.remove(pvc_path("team", "data"))
+    site.run(20)
+    site.add_pvc("team", "data", "new orders")
+    _pass(site, 2)
+    assert _counts(site) == {"protected": 2}, site.summary
+    _runbook_returns(site, "new orders", "journal")

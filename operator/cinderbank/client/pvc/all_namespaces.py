@@ -214,7 +214,7 @@ def with_age_warnings(plans: Mapping[str, RestorePlan]) -> dict[str, RestorePlan
         if (lag := newest_at - at) > MAX_ORIGINAL_LAG:
             text = (
                 f"the last backup of namespace {name} is {lag.total_seconds() / 86400:.0f} days older than that of"
-                f" others. If it was deleted on purpose, or now has a bank of its own, add"
+                f" others. If it was deleted on purpose, or is no longer selected, add"
                 f" --exclude-namespace {name}"
             )
             found[name] = replace(plans[name], warnings=[*plans[name].warnings, text])

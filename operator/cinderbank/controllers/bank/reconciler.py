@@ -61,9 +61,12 @@ class BankReconciler:
         self._visibility = VisibilityFinder(context)
         self._synced: set[str] = set()
         """The uids of the banks for which `_maintain_or_sync` last chose the sync."""
+        self._findings_at_sync: dict[str, int] = {}
+        """`ResourceInventory.damage_findings` at the last sync of each bank, by uid."""
 
     def forget(self, key: Key) -> None:
         self._synced.discard(key.uid)
+        self._findings_at_sync.pop(key.uid, None)
         self._context.protection_reports.forget(key)
         self._catalog.forget(key)
         self._counter.forget(key)
@@ -114,10 +117,9 @@ class BankReconciler:
             # An invalid bank needs no early retry: a change of the Secrets in its namespace wakes it.
             is_woken = isinstance(found, InvalidSpec) and not spec.cluster_bank
             return seconds if is_woken else min(seconds, self._context.retry_seconds)
-        generation = raw["metadata"].get("generation", 0)
         delays = (
             maintenance_due_seconds(spec, before, self._context.clock.now()),
-            self._catalog.due_seconds(spec, before, generation, sync_request_of(raw)),
+            self._sync_due_seconds(key, raw, spec, before),
             self._counter.due_seconds(key),
         )
         return min([seconds, self._find_losses(key, raw, spec), *map(_requeue_delay, delays)])
@@ -144,13 +146,19 @@ class BankReconciler:
         self._counter.count(key, raw, spec, before)
         return NEXT_STEP_SECONDS  # the other steps must read the new status
 
+    def _sync_due_seconds(self, key: Key, raw: Raw, spec: BackupBankSpec, before: BackupBankStatus) -> float | None:
+        due = self._catalog.due_seconds(spec, before, raw["metadata"].get("generation", 0), sync_request_of(raw))
+        has_new_damage = self._context.inventory.damage_findings(key) > self._findings_at_sync.get(key.uid, 0)
+        return 0.0 if due is not None and has_new_damage else due
+
     def _maintain_or_sync(self, key: Key, raw: Raw, spec: BackupBankSpec, before: BackupBankStatus) -> float:
         """Run either maintenance or the catalog sync, as each writes the status that was read before. They alternate,
         because the sync may never run out of work. Return the seconds until the next call."""
-        due = self._catalog.due_seconds(spec, before, raw["metadata"].get("generation", 0), sync_request_of(raw))
+        due = self._sync_due_seconds(key, raw, spec, before)
         maintenance_due = maintenance_due_seconds(spec, before, self._context.clock.now())
         if due == 0.0 and not (maintenance_due == 0.0 and key.uid in self._synced):
             self._synced.add(key.uid)
+            self._findings_at_sync[key.uid] = self._context.inventory.damage_findings(key)
             seconds = self._catalog.sync(key, raw, spec, before)
             return min(float("inf") if seconds is None else seconds, _requeue_delay(maintenance_due))
         self._synced.discard(key.uid)

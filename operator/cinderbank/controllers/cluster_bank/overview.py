@@ -37,7 +37,7 @@ from cinderbank.kube.objects import RECOVERY_POINT, key_of
 from cinderbank.kube.paths import kind_path
 from cinderbank.kube.summaries import is_default_policy
 from cinderbank.policy.clock_jumps import with_plausible_times
-from cinderbank.policy.objective import ClusterCloud, is_in_cluster_bank
+from cinderbank.policy.objective import is_in_cluster_bank
 from cinderbank.policy.volume_selection import last_by_volume, newest_good_backups
 
 
@@ -47,7 +47,6 @@ class Requirements:
 
     name: str
     default_policy: VolumeBackupPolicySpec | None
-    cloud: ClusterCloud
     since: datetime
     """When the ClusterBackupBank was created."""
 
@@ -65,9 +64,6 @@ class NamespaceVerdicts:
             retained_volume_count=len(self.retained_volumes),
             retained_volumes=tuple(self.retained_volumes[:MAX_LISTED_RETAINED_VOLUMES]),
         )
-
-
-objective_of = VolumeBackupPolicySpec.to_objective
 
 
 def judge_namespace(

@@ -25,13 +25,7 @@ from cinderbank.cache import TtlCache
 from cinderbank.controllers.cluster_bank.children import delete_child, ensure_child, ensure_policy, is_child
 from cinderbank.controllers.cluster_bank.first_owners import record_unserved_owners
 from cinderbank.controllers.cluster_bank.namespaces import NamespaceState, read_namespaces
-from cinderbank.controllers.cluster_bank.overview import (
-    NamespaceVerdicts,
-    Requirements,
-    judge_namespace,
-    objective_of,
-    with_overview,
-)
+from cinderbank.controllers.cluster_bank.overview import NamespaceVerdicts, Requirements, judge_namespace, with_overview
 from cinderbank.controllers.cluster_bank.rules import (
     accepted_condition,
     banks_error,
@@ -50,7 +44,6 @@ from cinderbank.kube.status_writer import add_finalizer, remove_finalizer
 from cinderbank.metrics import Gauges
 from cinderbank.model import FINALIZER, truncate_text
 from cinderbank.policy.floor import TEAM_POLICIES_ON_TIME
-from cinderbank.policy.objective import ClusterCloud
 from cinderbank.runs.conditions import error_conditions, ready_conditions
 from cinderbank.runs.retry import as_cinderbank_error
 from cinderbank.stores.namespace_banks import list_namespace_banks
@@ -119,6 +112,8 @@ class ClusterBankReconciler:
             self._wake(key, WAKE_SECONDS if is_recovered else self._wake_seconds)
 
     def see(self, key: Key, raw: Raw) -> None:
+        if key.kind == VOLUME_BACKUP and "loss" in (raw.get("status") or {}):
+            self.wake_all()
         if self._parents and key.kind in (BACKUP_BANK, VOLUME_BACKUP_POLICY):
             found = AnyKind(raw)
             status = raw.get("status") or {}
@@ -152,7 +147,6 @@ class ClusterBankReconciler:
             "cluster_bank_lost_pvcs": {name: each.lost for name, each in counts.items()},
             "cluster_bank_suspended_pvcs": {name: each.suspended for name, each in counts.items()},
             "cluster_bank_unbound_pvcs": {name: each.unbound for name, each in counts.items()},
-            "cluster_bank_own_bank_only_pvcs": {name: each.own_bank_only for name, each in counts.items()},
         }
 
     def reconcile(self, key: Key, raw: Raw) -> float | None:
@@ -202,7 +196,7 @@ class ClusterBankReconciler:
         status = _status_of_banks(banks, problems, unserved=[name for name in stored if name not in selected])
 
         # Ready names the most basic failure. None of them stops the report on the PVCs, which matters most then.
-        cloud, cloud_error = self._check_cloud(spec)
+        cloud_error = self._check_cloud(spec)
         attached: Collection[VolumeId] = ()
         if any(each.is_suspended for each in namespaces.values()):
             attached, listing_error = self._find_attached(spec)
@@ -214,7 +208,7 @@ class ClusterBankReconciler:
 
         verdicts: dict[str, NamespaceVerdicts] = {}
         if self._makes_backups(key.name, spec):
-            verdicts = self._judge_namespaces(raw, policy, cloud, namespaces, attached)
+            verdicts = self._judge_namespaces(raw, policy, namespaces, attached)
             status, protected = with_overview(status, verdicts)
             conditions.append(with_selector_error(protected, invalid_selector))
         self._report_to_namespaces(key.name, namespaces, verdicts)
@@ -225,13 +219,12 @@ class ClusterBankReconciler:
         self,
         raw: Raw,
         policy: VolumeBackupPolicySpec | None,
-        cloud: ClusterCloud,
         namespaces: Mapping[str, NamespaceState],
         attached: Collection[VolumeId],
     ) -> dict[str, NamespaceVerdicts]:
         metadata = AnyKind(raw).metadata
         since = metadata.creation_timestamp or self._context.clock.now()
-        required = Requirements(metadata.name, policy, cloud, since)
+        required = Requirements(metadata.name, policy, since)
         return {name: judge_namespace(self._context, required, state, attached) for name, state in namespaces.items()}
 
     def _list_stored_banks(self, spec: ClusterBackupBankSpec) -> tuple[list[str], CinderbankError | None]:
@@ -380,20 +373,18 @@ class ClusterBankReconciler:
             raise Unavailable(format_names(waits, ". ", most=3), reason="CleaningUp")
         remove_finalizer(self._context.api, raw)
 
-    def _check_cloud(self, spec: ClusterBackupBankSpec) -> tuple[ClusterCloud, CinderbankError | None]:
-        """Return the cluster's cloud as far as it is known, and why it cannot be used."""
+    def _check_cloud(self, spec: ClusterBackupBankSpec) -> CinderbankError | None:
+        """Return why the cluster's cloud cannot be used."""
         context = self._context
         reference = spec.cloud_credentials_ref
-        found = ClusterCloud("", context.csi_auth_urls)
         try:
             cloud = context.clouds.open(self._secrets_namespace, reference.secret_name, reference.cloud_name)
-            found = ClusterCloud(cloud.project, context.csi_auth_urls)
             cloud.cinder.volume_types()  # a cached connection proves nothing
         except CinderbankError as error:
-            return found, error
+            return error
         if problem := csi_trust_problem(cloud, context.csi_auth_urls):
-            return found, InvalidSpec(f"no PVC can be restored: {problem}", reason="ClaimsNotAllowed")
-        return found, None
+            return InvalidSpec(f"no PVC can be restored: {problem}", reason="ClaimsNotAllowed")
+        return None
 
     def _find_attached(self, spec: ClusterBackupBankSpec) -> tuple[Collection[VolumeId], CinderbankError | None]:
         """Return the attached volumes of the cluster's project, or none and the error."""
@@ -432,7 +423,7 @@ def _valid_default_policy(key: Key, spec: ClusterBackupBankSpec) -> VolumeBackup
     policy = spec.policy_for(key.name)
     if policy is not None:
         with prefix_errors("spec.policy"):
-            objective_of(policy, key.uid)
+            policy.to_objective(key.uid)
             policy.retention.to_domain()
     return policy
 

@@ -5,7 +5,6 @@ from datetime import timedelta
 from cinderbank.controllers.cluster_bank.namespaces import NamespaceState
 from cinderbank.controllers.cluster_bank.overview import Requirements, judge_namespace
 from cinderbank.controllers.cluster_bank.protection import BoundPvc
-from cinderbank.policy.objective import ClusterCloud
 from tests.fakes.clock import START
 from tests.fakes.context import FakeContext
 from tests.tables import for_each_row
@@ -39,5 +38,5 @@ ROWS = {
 @for_each_row(ROWS)
 def test_the_verdict(state, cluster_rpo, reason):
     default = cluster_rpo and parent().policy_for(NAME).model_copy(update={"rpo": cluster_rpo})
-    verdicts = judge_namespace(FakeContext(), Requirements(NAME, default, ClusterCloud("", ()), SINCE), state)
+    verdicts = judge_namespace(FakeContext(), Requirements(NAME, default, SINCE), state)
     assert [each.reason for each in verdicts.pvcs] == [reason]
