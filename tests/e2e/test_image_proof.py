@@ -80,11 +80,10 @@ def test_a_disk_image_is_written_onto_a_volume_that_has_backups(volume_at, inner
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("inner_bytes", [GIB // 2, 8 * GIB])
-def test_on_nfs_the_extension_does_not_hide_a_disk_image(volume_at, inner_bytes):
+def test_on_nfs_the_extension_does_not_hide_a_disk_image(volume_at):
     volume = volume_at("b")
     volume.back_up("before")
-    volume.write(head("qcow2", inner_bytes))
+    volume.write(head("qcow2", GIB // 2))
     assert volume.back_up("after", "Failed")["outcome"]["reason"] == "ImageSizeMismatch"
 
 

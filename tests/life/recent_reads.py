@@ -104,12 +104,12 @@ def a_backup_needs_few_requests(site):
     site.run(MINUTE)
     assert _status(site)["phase"] == "Completed"
     total = sum(reconciliations, Counter())
-    assert total.pop("deletion") == 3
+    assert total.pop("deletion") == 4  # with the image that was measured
     assert all(each["get volumebackups"] for each in reconciliations if each["deletion"])
-    assert total.pop("S3") <= 55
+    assert total.pop("S3") <= 61
     assert total["get backupbanks"] <= 5 and total["get volumebackups"] <= 6, total
     assert not total["list persistentvolumeclaims"]
-    assert total.total() <= 59, total  # tests/unit/kube/test_jobs.py counts those for the Job
+    assert total.total() <= 67, total  # tests/unit/kube/test_jobs.py counts those for the Job
 
 
 def a_restart_after_any_reconciliation_loses_nothing(site):

@@ -127,7 +127,7 @@ def _extend(o: BackupObserved, volume: VolumeFacts) -> Step:
         return wait
     if intents.is_for(o.memory, intents.EXTENSION, volume.id):
         return _use_raw(f"Cinder accepted the extension of the temporary volume {volume.id}, but did not carry it out")
-    return ExtendVolume(volume, extension_gib(o.memory))
+    return ExtendVolume(volume, extension_gib(o.memory), tuple(existing_images(o.images)))
 
 
 def _replace_volume(o: BackupObserved, volume: VolumeFacts) -> Step:
@@ -181,13 +181,14 @@ class ExtendVolume(Effect):
     durable = True
     volume: VolumeFacts
     extra_gib: int
+    old_images: tuple[ImageFacts, ...]
 
     def begun(self, memory: M, now: datetime) -> M:
         # The next upload is not a retry of the one that was measured.
         return Effect.begun(self, intents.drop(memory, intents.IMAGE), now)
 
     def perform(self, o: BackupObserved, context: ReconcileContext, memory: BackupMemory) -> BackupMemory:
-        for image in existing_images(o.images):
+        for image in self.old_images:
             with suppress(CinderbankError):  # it only frees Glance's quota early; the clean-up tries again
                 context.glance.delete_image(image.id)
         try:

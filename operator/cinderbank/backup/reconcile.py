@@ -158,8 +158,9 @@ def is_harmless(step: Step) -> bool:
     resource in vain. Subclasses do not count, because one of them also deletes."""
     if isinstance(step, Conclude):
         return step.outcome.phase is Phase.COMPLETED  # the commit record has just been read
-    harmless = (PinSource, MoveOn, CreateSnapshot, CreateVolume, ExtendVolume, UploadToImage)
-    return is_bookkeeping(step) or type(step) in harmless
+    if isinstance(step, ExtendVolume):
+        return not step.old_images  # it deletes them
+    return is_bookkeeping(step) or type(step) in (PinSource, MoveOn, CreateSnapshot, CreateVolume, UploadToImage)
 
 
 def _can_status_wait(step: Step, before: BackupMemory) -> bool:

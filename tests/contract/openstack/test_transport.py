@@ -107,6 +107,27 @@ def test_the_disk_in_the_image_tells_whether_it_is_the_volume(
     site.glance.delete_image(image.id)
 
 
+@pytest.mark.parametrize(
+    ("backend", "content", "size_bytes"),
+    [("rbd", TEXT, 2 * GIB), ("rbd", QCOW2, HALF), ("nfs", TEXT, 2 * GIB), ("nfs", QCOW2, 2 * GIB)],
+)
+def test_an_inner_disk_follows_the_extension_of_a_clone_only_on_nfs(places, backend, content, size_bytes):
+    site, cinder = places.sites[backend], places.sites[backend].cinder
+    labels = {"name": f"{site.run}-{uuid4().hex[:8]}", "description": "", "metadata": {}}
+
+    def wait_for(find, resource):
+        return site.until(lambda: find(resource.id), lambda it: it is not None and it.status == "available")
+
+    snapshot = wait_for(cinder.find_snapshot, cinder.create_snapshot(places.volume_holding(backend, content), **labels))
+    clone = wait_for(cinder.find_volume, cinder.create_volume_from_snapshot(snapshot, **labels))
+    cinder.extend_volume(clone.id, 2)
+    assert wait_for(cinder.find_volume, clone).size_gib == 2
+    cinder.upload_to_image(clone.id, image_name=labels["name"], disk_format="vdi")
+    wait_for(cinder.find_volume, clone)
+    (image,) = site.glance.images_named(labels["name"])
+    assert image.virtual_size_bytes == size_bytes
+
+
 @pytest.mark.parametrize(("backend", "disk_format", "content", "exact"), VOLUMES)
 def test_what_becomes_of_a_volume_of_an_image(
     places: Places, backend: str, disk_format: str, content: str, exact: bool | None

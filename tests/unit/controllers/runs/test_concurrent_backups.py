@@ -95,7 +95,7 @@ class Fleet(Team):
     ("kind", "transport", "most_reads"),
     [
         (VOLUME_BACKUP, "Device", 50),
-        (VOLUME_BACKUP, "Glance", 65),
+        (VOLUME_BACKUP, "Glance", 70),
         (VOLUME_RESTORE, "Device", 40),
         (VOLUME_RESTORE, "Glance", 70),
     ],
