@@ -107,7 +107,7 @@ def ensure_locked(
     backup = manifest.description
     retention, reader = (lock.of_backup(backup.volume_id, now()), BackupReader(store, backup.site, manifest, keys))
     shared = lock_entire_backup(as_versioned(store), manifest, reader.entries(), retention, keys)
-    return DeclaredLock(retention, now(), shared)
+    return DeclaredLock(retention, now(), shared, lock.days)
 
 
 def commit_record_for(manifest: Manifest, digest: str, claim: DeclaredLock | None = None) -> CommitRecord:
