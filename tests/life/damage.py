@@ -4,7 +4,7 @@ from cinderbank.api.view import VolumeRestore
 from cinderbank.bank.metadata.damage_reports import known_damage
 from cinderbank.kube.paths import object_path
 from tests.life.clock import MINUTE
-from tests.life.mishaps import RESTORE, Shop
+from tests.life.mishaps import POLICY, RESTORE, Shop
 
 
 def prepare(clock, folder):
@@ -42,7 +42,16 @@ def _fails_and_heals(shop, harm, **spec):
 
 def a_drill_reports_a_flipped_bit(shop):
     drill = _fails_and_heals(shop, lambda store, key: store.flip(key, 8 * len(store.objects[key]) - 1), drill=True)
-    assert drill.condition("Ready").reason == "DataCorrupt"
+    assert (drill.holds("Verified"), drill.condition("Verified").reason) == (False, "DataCorrupt")
+
+
+def a_policy_says_that_its_drill_found_damage(shop):
+    store = shop.site.stores["cinderbank"]
+    store.delete_many([key for key in store.objects if f"/chunks/{_backup_ids(shop)[0]}/" in key])
+    shop.change(POLICY, "nightly", suspend=False, drill={"maxConcurrent": 2})
+    shop.site.run(6 * MINUTE)
+    drilled = shop.policy("nightly").condition("Drilled")
+    assert drilled.reason == "DrillFailed" and "missing or corrupt" in drilled.message, drilled
 
 
 def a_restore_reports_a_missing_chunk_before_it_starts_a_job(shop):

@@ -35,7 +35,7 @@ from cinderbank.api.view import (
 )
 from cinderbank.api.volume_backup import VolumeBackupSpec, VolumeBackupStatus
 from cinderbank.api.volume_restore import VolumeRestoreSpec
-from cinderbank.errors import InvalidSpec
+from cinderbank.errors import BAD_DATA_REASONS, InvalidSpec
 from cinderbank.facts import BackupId, VolumeId
 from cinderbank.kube.banked_backups import read_banked_backup
 from cinderbank.kube.objects import (
@@ -354,6 +354,8 @@ def _child_state(run: RunView, phase: str | None, *, has_ended: bool) -> ChildSt
     if not has_ended:
         return ChildState.WORKING
     if isinstance(run, VolumeRestore):
+        if run.condition("Verified").reason in BAD_DATA_REASONS:
+            return ChildState.FAILED  # a later drill replaces it, while one with a difference is kept
         return {True: ChildState.GOOD, False: ChildState.DIFFERENT, None: ChildState.FAILED}[run.holds("Verified")]
     if phase != "Completed":
         return ChildState.FAILED

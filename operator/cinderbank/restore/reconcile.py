@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 
-from cinderbank.errors import CinderbankError, Unavailable
+from cinderbank.errors import BAD_DATA_REASONS, CinderbankError, Unavailable
 from cinderbank.facts import (
     ChunkPresence,
     Condition,
@@ -352,6 +352,8 @@ def _verified_condition(memory: RestoreMemory) -> Condition:
         return Condition("Verified", "False", "DrillFoundDifference", outcome.message)
     if outcome is not None and outcome.reason == "Verified":
         return Condition("Verified", "True", "RestoreDrill", outcome.message)
+    if outcome is not None and outcome.reason in BAD_DATA_REASONS:
+        return Condition("Verified", "False", outcome.reason, outcome.message)
     reason = "NotCompared" if outcome is None else outcome.reason
     return Condition("Verified", "Unknown", reason, "this drill has not compared the backup")
 
