@@ -151,6 +151,10 @@ class CheckRequest:
     sample_percent: int = 100
     seed: int = 0
     kind: Literal["check"] = "check"
+    expected: tuple[tuple[str, BackupId], ...] = ()
+    """Site and ID of backups that have a VolumeBackup, and so must exist or have been deleted."""
+    requires_backups: bool = False
+    """Whether a bank without a trace of any backup counts as not checked."""
     visibility: Visibility | None = None
     """If set, only the backups that it shows are checked."""
 

@@ -11,6 +11,7 @@ from itertools import islice
 
 from cinderbank.bank.bank import StoredBank
 from cinderbank.bank.catalog.listing import BackupFilter
+from cinderbank.bank.layout import SessionRef
 from cinderbank.bank.maintenance.gc import GcRules, SkippedVolume, collect
 from cinderbank.bank.maintenance.repair import Defect
 from cinderbank.bank.maintenance.size import measure_current_bytes
@@ -40,11 +41,13 @@ def run_check(request: CheckRequest, bank: StoredBank, tell: Callable[[CheckProg
         sample_percent=request.sample_percent,
         seed=request.seed,
         workers=None,
+        expected=frozenset(SessionRef(*each) for each in request.expected),
+        requires_backups=request.requires_backups,
     )
     if request.visibility is not None and (visible := VisibleBank(bank, request.visibility)).hides_any():
         # A check of the whole bank would report the hidden backups as lost, and drop their damage reports.
         bank = visible
-        plan = replace(plan, wanted=BackupFilter(since=datetime.fromtimestamp(0, UTC)))
+        plan = replace(plan, wanted=BackupFilter(since=datetime.fromtimestamp(0, UTC)), requires_backups=False)
     examples: list[DamagedBackup] = []
     defects: list[str] = []
     reported_at = -PROGRESS_SECONDS

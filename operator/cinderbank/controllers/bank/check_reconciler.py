@@ -10,6 +10,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 from hashlib import blake2b
+from operator import itemgetter
 from typing import Any
 
 from cinderbank import facts
@@ -25,8 +26,8 @@ from cinderbank.bank.visible_bank import visibility_of
 from cinderbank.controllers.bank.reconciler import NOT_STARTED, POLL_SECONDS, format_start_obstacle
 from cinderbank.controllers.context.clients import Context, status_conditions
 from cinderbank.errors import CinderbankError, Retryable
-from cinderbank.facts import JobAbsent, JobFailed, JobRunning
-from cinderbank.kube.objects import Key, Raw
+from cinderbank.facts import BackupId, JobAbsent, JobFailed, JobRunning
+from cinderbank.kube.objects import BACKUP_BANK, Key, Raw
 from cinderbank.model import seconds_until
 from cinderbank.ports.jobs import CheckEnded, CheckProgress, Checks
 from cinderbank.ports.visibility import Visibility
@@ -35,6 +36,8 @@ from cinderbank.runs.conditions import error_conditions, reconciling_conditions,
 CHECKING_CONDITIONS = reconciling_conditions("Checking", "The check is running")
 FIRST_RETRY_SECONDS = 15.0
 MAX_RETRY_DELAY = timedelta(minutes=15)
+MAX_EXPECTED_BACKUPS = 5000
+"""The job file names them, and must fit into a Secret."""
 
 
 class CheckReconciler:
@@ -81,8 +84,16 @@ class CheckReconciler:
             return seconds
         seeds = (before.seed, spec.seed, seed_from_uid(raw["metadata"]["uid"]))
         seed = next(each for each in seeds if each is not None)
+        # The operator schedules checks also for banks that have no backup yet, and those must cause no alert.
+        is_scheduled = bool(raw["metadata"].get("ownerReferences"))
+        request = replace(
+            spec.to_request(seed),
+            visibility=visibility,
+            expected=self._expected_backups(raw["metadata"]["namespace"], spec.bank_ref.name),
+            requires_backups=not is_scheduled,
+        )
         try:
-            checks.start(replace(spec.to_request(seed), visibility=visibility))
+            checks.start(request)
         except CinderbankError as error:
             self._write(raw, before, "Pending", error_conditions(error))
             return self._context.retry_seconds
@@ -91,6 +102,12 @@ class CheckReconciler:
             seed=seed, attempts=(before.attempts or 0) + 1, started_time=before.started_time or now, next_try_time=None,
         )  # fmt: skip
         return POLL_SECONDS
+
+    def _expected_backups(self, namespace: str, bank_name: str) -> tuple[tuple[str, BackupId], ...]:
+        """Return site and ID of the newest backups that the VolumeBackups of this bank describe."""
+        committed = self._context.inventory.committed_to(Key(BACKUP_BANK, namespace, bank_name, uid=""))
+        backups = {(site, backup_id) for site, backup_id, _ in committed.values()}
+        return tuple(sorted(backups, key=itemgetter(1))[-MAX_EXPECTED_BACKUPS:])
 
     def _complete(self, raw: Raw, before: BankCheckStatus, ended: CheckEnded) -> None:
         conditions = completed_check_conditions(ended)

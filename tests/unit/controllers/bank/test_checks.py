@@ -49,7 +49,9 @@ class Stage:
 def test_a_check_from_its_beginning_to_its_good_end() -> None:
     stage = Stage(level="Sample", samplePercent=5, backupID=BACKUP)
     assert stage.run() is not None
-    assert stage.context.door.started == [CheckRequest("sample", BACKUP, 5, seed_from_uid("uid-1"))]
+    assert stage.context.door.started == [
+        CheckRequest("sample", BACKUP, 5, seed_from_uid("uid-1"), requires_backups=True)
+    ]
     assert (stage.status.phase, stage.status.attempts) == ("Running", 1)
     assert stage.conditions()["Reconciling"] == ("True", "Checking")
     stage.context.door.facts = JobRunning(HALF)
