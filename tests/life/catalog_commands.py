@@ -68,7 +68,7 @@ def retention_removes_recovery_points_without_a_sync(scene):
     scene.run_policy()
     scene.runs(PLAN_ALL)
     assert len(_points(scene)) == 4
-    scene.change("VolumeBackupPolicy", "db", retention={"keepLast": 1, "keepDaily": None})
+    scene.change("VolumeBackupPolicy", "db", suspend=True, retention={"keepLast": 1, "keepDaily": None})
     scene.site.run(MINUTE)
     assert _points(scene) == {each["status"]["backupID"] for each in scene.site.all("VolumeBackup")}
     assert len(_points(scene)) == 2

@@ -190,6 +190,8 @@ def an_administrator_finds_and_prunes_an_unserved_bank(site):
             out = site.admin(line).out
             assert "NoBackupYet: team/logs" in out and "bank list --bank cluster -n shop" in out, out
         assert site.admin("bank list --bank cluster -n shop").out.count("shop/data") == 2
+        assert "Unscheduled" in site.admin("bank prune -n shop --adopt --keep-last 1 --yes").out
+        site.clock.advance(2.1 * DAY)
         site.admin("bank prune -n shop --adopt --keep-last 1 --yes")
         assert site.admin("bank list -n shop").out.count("shop/data") == 1
     listed = json.loads(site.admin("get -A -o json").out)

@@ -168,6 +168,7 @@ def a_bank_that_becomes_read_only_at_some_steps_ends_its_backups(shop):
 def a_policy_on_a_read_only_bank_says_why_it_makes_and_deletes_nothing(shop):
     shop.trigger("nightly")
     shop.site.run(5 * MINUTE)
+    shop.site.clock.advance(49 * HOUR)  # until then, no triggered backup expires
     before, shop.cloud.snapshots_made = len(shop.backups()), 0
     shop.make_read_only()
     shop.change(

@@ -82,8 +82,7 @@ def describe_shows_the_backups_that_no_rule_covers(scene):
     assert "VolumesNotSelected" not in scene.runs("describe policy/db")
     for option in ("--replace", "--undo"):
         scene.runs(f"restore --statefulset db {option} --yes")
-        scene.site.run(MINUTE)
-        scene.run_policy()
+        scene.site.run(4 * MINUTE)  # the policy runs by itself
     assert mentions(scene.runs("describe policy/db"), "VolumesNotSelected", "1 VolumeBackups")
 
 

@@ -65,7 +65,10 @@ def root_disks_are_backed_up_drilled_pruned_and_restored(site):
     assert _reasons(second, "Together")["web-data"] == "TakenTogether"
     assert _reasons(second, "Together")["web-root"] == "RootDiskCopiedLater"
     assert second["web-root"].raw["status"]["baseBackupID"] == first["web-root"].raw["status"]["backupID"]
-    assert len(site.all("VolumeBackup")) == 3 and AnyKind(site.get(POLICY, "team", "all")).holds("Drilled")
+    assert AnyKind(site.get(POLICY, "team", "all")).holds("Drilled")
+    site.edit(POLICY, "team", "all", suspend=True)  # without a schedule, keepLast alone decides
+    site.run(60)
+    assert len(site.all("VolumeBackup")) == 3
     done = site.command("restore", "--server", "web", "--yes")
     assert done.code == 0, done.text
     root = next(each for each in site.cloud.volumes.values() if each.name == "web-root")
@@ -111,7 +114,7 @@ def only_nova_can_say_that_a_root_disk_is_gone(site):
         site.run(1.5 * HOUR)
         return any(it["spec"]["source"] == {"rootDiskOf": site.dns} for it in site.all("VolumeBackup"))
 
-    _run(site, retention={"expireGoneAfter": "1h", "keepLast": 1})
+    _run(site, suspend=True, retention={"expireGoneAfter": "1h", "keepLast": 1})
     server = site.cloud.servers.pop(site.dns)  # before microversion 2.69, the list omits a cell that is down
     site.run(70)
     _run(site)
@@ -139,7 +142,7 @@ def servers_of_a_cell_that_is_down_are_named_until_they_have_a_backup(site):
 
 
 def a_server_of_a_cell_that_is_down_keeps_its_backups_and_misses_the_rpo(site):
-    first = _run(site, rpo="1h", retention={"expireGoneAfter": "1h", "keepLast": 1})
+    first = _run(site, suspend=True, rpo="1h", retention={"expireGoneAfter": "1h", "keepLast": 1})
     site.cloud.unreachable_servers = (site.dns,)
     site.run(1.5 * HOUR)
     assert site.reason(POLICY, "team", "all") == "ServersUnreachable"

@@ -10,7 +10,7 @@ from cinderbank import lineage
 from cinderbank.kube.paths import object_path, persistent_volume_path
 from cinderbank.ports.jobs import BackupTransfer
 from tests.life.claim_commands import Shop
-from tests.life.clock import MINUTE
+from tests.life.clock import HOUR, MINUTE
 from tests.life.control_plane import PODS
 from tests.life.forks import in_fork
 from tests.life.messages import mentions
@@ -103,7 +103,10 @@ def an_automatic_set_goes_back_only_on_request_and_not_far(shop):
     assert data == {"files": "fourth", "mail": "third"} and re.search("different runs.*--same-run", warnings)
     assert _plan(shop, "files mail --same-run")[0] == {"files": "third", "mail": "third"}
     _back_up(shop, "fifth", "mail", policy="nightly")
-    assert len(shop.team.stored(shop.team.disks["files"])) == 2
+    _configure(shop, "nightly", suspend=True)
+    shop.site.clock.advance(49 * HOUR)  # until then, no triggered backup expires
+    shop.site.run(12 * MINUTE)
+    assert len(shop.team.stored(shop.team.disks["files"])) == 3  # with the last scheduled one
     data, warnings = _plan(shop, "files mail --same-run")
     assert data == {"files": "fifth", "mail": "third"} and "different runs" in warnings
 

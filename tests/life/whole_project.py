@@ -92,7 +92,7 @@ def a_policy_excludes_servers_and_volumes(site):
 
 
 def retention_keeps_whole_sets_and_single_volumes(site):
-    _run(site, f"{PROJECT} --cron @yearly --keep-last 1 --set repeat.limit=0")
+    _run(site, f"{PROJECT} --cron @yearly --keep-last 1 --set repeat.limit=0 --set suspend=true")
     whole = _run(site)
     assert _names(_completed(site)) == _names(whole) == ["dns-root", "scratch", "spare", "web-data", "web-root"]
     assert "incomplete" not in _cli(site, "restore --all-volumes --dry-run")
