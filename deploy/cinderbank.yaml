@@ -2152,7 +2152,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 5a48849ff149a975
+    cinderbank.io/schema-hash: dd1e4ce08773765b
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -2987,13 +2987,15 @@ spec:
                   trigger:
                     description: Change it to any new text to start a run now. Once the VolumeBackups
                       of that run are created, status.lastTrigger has the same text (condition BackupsMade
-                      reports any that were rejected). If no volume is selected, the trigger waits.
+                      reports any that were rejected). If no volume is selected, the trigger waits. The
+                      run displaces no scheduled backup, and is kept for at least 48 hours.
                     type: string
                     maxLength: 256
                   retention:
                     description: Retention rules, which apply to each volume separately. A good backup
                       is kept if any keep rule matches it, or if there are no keep rules. If unset, all
-                      good backups and the newest 3 failed backups of each volume are kept.
+                      good backups and the newest 3 failed backups of each volume are kept. In the bank
+                      of a ClusterBackupBank, the keep rules of its policy apply too.
                     type: object
                     default:
                       minGood: 1
@@ -4017,7 +4019,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 11936960a20ad0f8
+    cinderbank.io/schema-hash: 38c565956eb746c6
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4164,7 +4166,8 @@ spec:
               trigger:
                 description: Change it to any new text to start a run now. Once the VolumeBackups of that
                   run are created, status.lastTrigger has the same text (condition BackupsMade reports
-                  any that were rejected). If no volume is selected, the trigger waits.
+                  any that were rejected). If no volume is selected, the trigger waits. The run displaces
+                  no scheduled backup, and is kept for at least 48 hours.
                 type: string
                 maxLength: 256
               selector:
@@ -4768,7 +4771,8 @@ spec:
               retention:
                 description: Retention rules, which apply to each volume separately. A good backup is
                   kept if any keep rule matches it, or if there are no keep rules. If unset, all good
-                  backups and the newest 3 failed backups of each volume are kept.
+                  backups and the newest 3 failed backups of each volume are kept. In the bank of a ClusterBackupBank,
+                  the keep rules of its policy apply too.
                 type: object
                 default:
                   minGood: 1
@@ -5250,8 +5254,8 @@ spec:
                 - time
                 properties:
                   time:
-                    description: Scheduled time of the run, or the time at which the operator saw the
-                      trigger.
+                    description: Scheduled time of the run, or the time at which a run outside the schedule
+                      began.
                     type: string
                     format: date-time
                   trigger:

@@ -59,7 +59,7 @@ class ActiveRunStatus(ApiModel):
     """A run whose backups are still being created."""
 
     at: Time = Field(alias="time")
-    """Scheduled time of the run, or the time at which the operator saw the trigger."""
+    """Scheduled time of the run, or the time at which a run outside the schedule began."""
     trigger: Annotated[str, Field(max_length=256)] | None = None
     """The spec.trigger that started it; unset for a scheduled run."""
     repeat: bool | None = None
@@ -555,7 +555,7 @@ class VolumeBackupPolicySpec(ApiModel):
     trigger: Annotated[str, Field(max_length=256)] | None = None
     """Change it to any new text to start a run now. Once the VolumeBackups of that run are created, status.lastTrigger
     has the same text (condition BackupsMade reports any that were rejected). If no volume is selected, the trigger
-    waits."""
+    waits. The run displaces no scheduled backup, and is kept for at least 48 hours."""
     selector: VolumeSelector | None = None
     """Selects the volumes to back up. A volume is selected if it matches any of the fields and does not match exclude.
     A run takes the snapshots close together, before it transfers any data. This field is required, unless the
@@ -568,7 +568,8 @@ class VolumeBackupPolicySpec(ApiModel):
     """Template for the VolumeBackups of this policy."""
     retention: RetentionSpec = RetentionSpec()
     """Retention rules, which apply to each volume separately. A good backup is kept if any keep rule matches it, or if
-    there are no keep rules. If unset, all good backups and the newest 3 failed backups of each volume are kept."""
+    there are no keep rules. If unset, all good backups and the newest 3 failed backups of each volume are kept.
+    In the bank of a ClusterBackupBank, the keep rules of its policy apply too."""
     repeat: PolicyRepeat | None = None
     """How failed backups are retried before the next run. By default they are retried three times, after 10, 40 and 160
     minutes. The volumes of a server are retried together. If the policy has hooks, all volumes are."""

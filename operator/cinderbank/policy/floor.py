@@ -8,7 +8,7 @@ team becomes overdue, it starts a run at once, because the next scheduled one ma
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 
 from cinderbank.errors import format_names
@@ -17,7 +17,7 @@ from cinderbank.lineage import STAND_IN_TAG, StandIn
 from cinderbank.policy.consistency_groups import GroupKind, complete_groups, names_in_groups, recovery_points
 from cinderbank.policy.objective import Objective
 from cinderbank.policy.restorable import RestorablePoints
-from cinderbank.policy.schedule import Run, RunDecision
+from cinderbank.policy.schedule import RunDecision, with_run_begun
 from cinderbank.policy.volume_selection import Child, ChildState, Floor, newest_good_backups
 
 TEAM_POLICIES_ON_TIME = "TeamPoliciesOnTime"
@@ -154,8 +154,7 @@ def with_due_catch_up(
     run_at = now.replace(microsecond=0)
     if due_at is None or due_at > run_at:
         return decision, due_at
-    memory = replace(memory, run=Run(run_at), last_run_at=run_at, deleted_in_run=0, last_repeat_at=None)
-    return replace(decision, memory=memory, began=True), None
+    return with_run_begun(decision, run_at), None
 
 
 def with_floor_groups(units: Sequence[Sequence[VolumeId]], floor: Floor) -> list[Sequence[VolumeId]]:

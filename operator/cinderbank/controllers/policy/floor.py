@@ -9,6 +9,7 @@ from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.policy.sets import group_dependent_volumes
 from cinderbank.controllers.policy.status import ValidPolicy
 from cinderbank.facts import VolumeId
+from cinderbank.policy.clock_jumps import with_plausible_times
 from cinderbank.policy.floor import DefaultPolicy, TeamPolicy, decide_floor
 from cinderbank.policy.objective import is_in_cluster_bank
 from cinderbank.policy.pod_groups import last_pod_groups
@@ -31,7 +32,7 @@ def read_floor(
 
     policies = []
     for policy, selection in working:
-        own = [*filter(counts, inventory.children(namespace, policy.key.name))]
+        own = [*filter(counts, with_plausible_times(inventory.children(namespace, policy.key.name), default.now))]
         groups = group_dependent_volumes(
             [each.id for each in selection.volumes],
             selection.servers,
@@ -49,7 +50,7 @@ def read_floor(
                 is_one_group=policy.spec.is_one_unit,
             )
         )
-    backups = [*filter(counts, inventory.policy_backups(namespace))]
+    backups = [*filter(counts, with_plausible_times(inventory.policy_backups(namespace), default.now))]
     objective = default.spec.to_objective(default.key.uid)
     restorable = inventory.restorable(namespace, bank)
     return decide_floor(
