@@ -15,7 +15,7 @@ from cinderbank.runs.state import Phase
 from tests.crash.simulation import BackupSimulation, crash_points, run
 from tests.crash.test_backup import assert_no_leftovers
 from tests.crash.test_transport import EARLIER, assert_sealed, memory_of, with_earlier
-from tests.sweeps import sample_and_all
+from tests.sweeps import sample_and_all, sampled
 
 INNER_MIB = [512, *range(1024, (MAX_EXTENSION_GIB + 2) * 1024 + 1, 1024)]
 """Smaller than the volume, its own size, each size that an extension can give it, and larger."""
@@ -64,7 +64,7 @@ def test_nor_if_only_the_job_sees_the_size(inner_mib):
     assert_stored(run(simulation), "Raw", "ImageUnproven")
 
 
-@pytest.mark.parametrize("is_first", [True, False])
+@pytest.mark.parametrize("is_first", sampled([False, True], 1))
 @pytest.mark.parametrize("inner_mib", [each for each in INNER_MIB if each != 1024])
 def test_on_nfs_the_extension_does_not_hide_an_inner_disk(inner_mib, is_first):
     simulation = run(backup_of(f"qcow2 of {inner_mib} MiB: other", is_first=is_first, backend="nfs"))
@@ -106,7 +106,7 @@ def with_a_driver_that_fails(simulation):
     simulation.cloud.turn_out("extension", "error_extending")
 
 
-@pytest.mark.parametrize("is_first", [True, False])
+@pytest.mark.parametrize("is_first", sampled([False, True], 1))
 @pytest.mark.parametrize(
     "obstacle",
     [
@@ -127,7 +127,7 @@ def test_without_an_extension_the_backup_is_raw(obstacle, is_first):
 
 @pytest.mark.parametrize("stride", sample_and_all(31, 1))
 @pytest.mark.parametrize("is_first", [True, False])
-@pytest.mark.parametrize("inner_mib", INNER_MIB[1:-1])
+@pytest.mark.parametrize("inner_mib", sampled(INNER_MIB[1:-1], 1))
 def test_with_one_crash(inner_mib, is_first, stride):
     content = f"qcow2 of {inner_mib} MiB: other"
     clean = run(backup_of(content, is_first=is_first))

@@ -104,8 +104,10 @@ def a_backup_needs_few_requests(site):
     site.run(MINUTE)
     assert _status(site)["phase"] == "Completed"
     total = sum(reconciliations, Counter())
-    assert total.pop("deletion") == 4  # with the image that was measured
-    assert all(each["get volumebackups"] for each in reconciliations if each["deletion"])
+    assert total.pop("deletion") == 4
+    of_measured_image, *of_clean_up = (each for each in reconciliations if each["deletion"])
+    assert of_measured_image["write"]  # its intent, with the optimistic lock
+    assert all(each["get volumebackups"] for each in of_clean_up)
     assert total.pop("S3") <= 61
     assert total["get backupbanks"] <= 5 and total["get volumebackups"] <= 6, total
     assert not total["list persistentvolumeclaims"]
