@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 4becfb94ff4181ef
+    cinderbank.io/schema-hash: e1594844a097ed64
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1199,6 +1199,11 @@ spec:
                     format: date-time
                   lastSuccessTime:
                     description: When a copy was last completed.
+                    type: string
+                    format: date-time
+                  lastDeselectedTime:
+                    description: When a ClusterBackupBank was last seen not to select the namespace. No
+                      copy expires for 7 days after that.
                     type: string
                     format: date-time
                   reason:

@@ -311,6 +311,14 @@ def downtime_or_an_edit_drops_no_deletion_of_a_selected_namespace(site):
 
 def copies_expire_only_while_both_banks_select_the_namespace(site):
     _keep_banks_busy(site)
+    _check_that_only_selected_days_count(site)
+
+
+def copies_stay_for_a_week_after_the_namespace_has_returned(site):
+    _check_that_only_selected_days_count(site)
+
+
+def _check_that_only_selected_days_count(site):
     _delete(site)
     site.run(6.5 * DAY, may_doze=True)
 
@@ -320,6 +328,10 @@ def copies_expire_only_while_both_banks_select_the_namespace(site):
         site.run(10 * MINUTE)
         assert _stored(site, "offsite") == {site.first}
         _select_by_selector(site, True, name)
+        site.restart()
+        site.run(6.5 * DAY, may_doze=True)
+        assert _stored(site, "offsite") == {site.first}
+        site.run(DAY, may_doze=True)
         site.run(10 * MINUTE)
         assert not _stored(site, "offsite")
 

@@ -164,6 +164,8 @@ class CopiesStatus(ApiModel):
     """When that backup was started."""
     last_success_time: Time | None = None
     """When a copy was last completed."""
+    last_deselected_time: Time | None = None
+    """When a ClusterBackupBank was last seen not to select the namespace. No copy expires for 7 days after that."""
     reason: Annotated[str, Field(max_length=64)] | None = None
     """Why the last copy failed or why no copy can be made; unset after a success."""
     message: Annotated[str, Field(max_length=1024)] | None = None

@@ -11,6 +11,7 @@ from typing import Any
 
 from cinderbank.api.backup_bank import BackupBankSpec, CopyTo, PlainCopy
 from cinderbank.api.bank_status import COPIED, BackupBankStatus, CopiesStatus
+from cinderbank.api.view import AnyKind
 from cinderbank.bank import layout
 from cinderbank.bank.bank import MAX_SCAN_SECONDS, StoredBank
 from cinderbank.bank.catalog.listing import BackupFilter, begun_at, list_backup_keys
@@ -43,7 +44,8 @@ log = logging.getLogger(__name__)
 
 
 # A copy is deleted only if its backup has a tombstone older than KEPT_AFTER_DELETION and all backups of its volume have
-# a copy. The copy of a backup that is merely missing from the source bank stays.
+# a copy. The copy of a backup that is merely missing from the source bank stays. With a ClusterBackupBank, the namespace
+# must also have been selected for that long: deselecting it is the emergency stop, and its end must not delete anything.
 
 KEPT_AFTER_DELETION = timedelta(days=7)
 """Time to notice a mistake or an attack. Must be shorter than the lifetime of a tombstone (30 days)."""
@@ -192,7 +194,9 @@ class _BankPair:
     source: StoredBank
     target: StoredBank
     transfers: Transfers
-    may_delete: Callable[[], bool]
+    provided_times: Callable[[], Iterable[datetime | None]]
+    """Returns when ClusterBackupBanks created the BackupBanks, as they do when they select a namespace again."""
+    is_selected: Callable[[], bool]
     """Returns False if a ClusterBackupBank that provides one of the banks no longer selects the namespace."""
     expected: Callable[[], Iterable[BackupId]]
     """Returns the backups of the source that have a VolumeBackup."""
@@ -211,6 +215,8 @@ class _CopyFailure:
 @dataclass(slots=True)
 class _CopyProgress:
     copy_to: CopyTo
+    deselected_at: datetime | None = None
+    """When the namespace was last seen deselected. Its BackupBanks stay while a run needs them."""
     compared_at: datetime | None = None
     missing: list[CommitKey] = field(default_factory=list)
     expired: list[ExpiredCopy] = field(default_factory=list)
@@ -224,10 +230,20 @@ class _CopyProgress:
     def allow_plain(self) -> bool:
         return self.copy_to.plain_copy is PlainCopy.ALLOWED
 
+    def may_delete(self, pair: _BankPair, now: datetime) -> bool:
+        """Return True if the namespace is selected, and has been for `KEPT_AFTER_DELETION`. Record if it is not."""
+        if not pair.is_selected():
+            self.deselected_at = now.replace(microsecond=0)
+        interruptions = [each for each in (*pair.provided_times(), self.deselected_at) if each is not None]
+        return all(is_older(each, KEPT_AFTER_DELETION, now) for each in interruptions)
+
     def compare(self, pair: _BankPair, now: datetime) -> None:
+        may_delete = self.may_delete(pair, now)
         self.missing, self.expired = compare_banks(
             pair.source, pair.target, self.encrypted_ids, allow_plain=self.allow_plain, expected=pair.expected()
         )
+        if not may_delete:
+            self.expired = []
         self.compared_at = now
         still_open: set[str] = {key.backup_id for key in self.missing}
         still_open |= {copy.backup_id for copy in self.expired}
@@ -295,7 +311,8 @@ class CopyReconciler:
             return None
         if not is_served(status):
             return None  # the Ready condition of the bank reports why
-        progress = progress or self._progress.setdefault(key.uid, _CopyProgress(copy_to))
+        deselected_at = None if status.copies is None else status.copies.last_deselected_time
+        progress = progress or self._progress.setdefault(key.uid, _CopyProgress(copy_to, deselected_at))
         try:
             pair = self._open_banks(key, copy_to.name)
         except CinderbankError as error:
@@ -325,15 +342,25 @@ class CopyReconciler:
             # Only the spec that was opened is checked against its ClusterBackupBank. A team may have written the other.
             raise Conflict("spec.copyTo has changed")
         transfers = self._context.transfers.of(key, self._context.job_access(first, target=other))
-        may_delete = partial(self._is_selected, key.namespace, first, other)
         return _BankPair(
-            first.bank, other.bank, transfers, may_delete, partial(self._expected_backups, key, first.bank.site)
+            source=first.bank,
+            target=other.bank,
+            transfers=transfers,
+            provided_times=partial(self._provided_times, key.namespace, first, other),
+            is_selected=partial(self._is_selected, key.namespace, first, other),
+            expected=partial(self._expected_backups, key, first.bank.site),
         )
 
     def _expected_backups(self, bank: Key, own_site: str) -> Iterator[BackupId]:
         for site, backup_id, _ in self._context.inventory.committed_to(bank).values():
             if site == own_site and layout.is_backup_id(backup_id):
                 yield backup_id
+
+    def _provided_times(self, namespace: str, *banks: OpenBank) -> Iterator[datetime | None]:
+        for bank in banks:
+            if name := bank.spec.cluster_bank:  # its BackupBank has the same name
+                raw = self._context.api.get(object_path(BACKUP_BANK, namespace, name))
+                yield self._context.clock.now() if raw is None else AnyKind(raw).metadata.creation_timestamp
 
     def _is_selected(self, namespace: str, *banks: OpenBank) -> bool:
         parents = [each.spec.cluster_bank for each in banks if each.spec.cluster_bank]
@@ -401,7 +428,7 @@ class CopyReconciler:
                 return NEXT_STEP_SECONDS
             progress.current = key
             return POLL_SECONDS
-        if progress.expired and not pair.may_delete():
+        if progress.expired and not progress.may_delete(pair, now):
             progress.expired = []  # the emergency stop: these copies may be all that an attack has left
         for copy in progress.expired:
             if not progress.pause_seconds(copy.backup_id, now):
@@ -427,6 +454,7 @@ class CopyReconciler:
         failure = next(reversed(progress.failures.values()), None)
         changes: dict[str, Any] = {
             "last_success_time": progress.copied_at or before.last_success_time,
+            "last_deselected_time": progress.deselected_at,
             "reason": None if failure is None else truncate_text(failure.reason, 64),
             "message": None if failure is None else truncate_text(failure.message, 1024),
         }
