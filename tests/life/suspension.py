@@ -175,7 +175,7 @@ def retention_and_drills_rest(site):
     site.admin("suspend")
     before = _backups(site)
     site.edit(PARENT, "", policy={"retention": {"keepLast": 1}, "drill": {"interval": "1h"}})
-    _pass(site, 2 * DAY)
+    _pass(site, 2 * DAY + HOUR)  # triggered backups stay for 48 hours
     assert _backups(site) == before and len(_backups(site, "shop")) == 1
     assert {each["metadata"]["namespace"] for each in site.all("VolumeRestore")} == {"shop"}
 

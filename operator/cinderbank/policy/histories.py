@@ -6,7 +6,7 @@ The rules are applied to each history, and a backup stays if they keep it in any
 |---|---|
 | all backups, with the times that their objects record | a wrong guess about which clock was right could delete the newest backup |
 | all backups, with the times that `policy.clock_jumps` finds plausible | a backup with a false date would displace later ones |
-| of each of these, the scheduled backups alone | a triggered run would displace last night's backup |
+| of each of these, the scheduled backups alone | a triggered run would displace the scheduled backup of its day |
 """
 
 from __future__ import annotations

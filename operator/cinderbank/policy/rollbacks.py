@@ -50,7 +50,7 @@ def with_run_after_rollback(
     # Runs have whole seconds, and this one must count as later than the rollbacks.
     due_at = max(owed_since).replace(microsecond=0) + timedelta(seconds=1)
     if rollbacks.is_any_running or any(each.state is ChildState.WORKING for each in children):
-        # The run would miss the rest of a set, or skip a busy volume, and a restore passes over an incomplete run.
+        # The run would miss the rest of a set, or skip a busy volume, and a restore skips an incomplete run.
         due_at = max(due_at, min(owed_since) + MAX_WAIT)
     if due_at > run_at:
         return decision, due_at

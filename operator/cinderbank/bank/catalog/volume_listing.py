@@ -94,8 +94,8 @@ class VolumeListing:
         _, started_at, _ = listing.start_rank(backup_id, self.sealed_at(self.ids.before(backup_id)), None)
         return listing.first_id(started_at)[:10] + backup_id
 
-    def _note_start(self, backup_id: BackupId, sealed_at: datetime | None) -> None:
-        if started_at := listing.corrected_start(backup_id, sealed_at):
+    def _note_start(self, backup_id: BackupId, committed_at: datetime | None) -> None:
+        if started_at := listing.corrected_start(backup_id, committed_at):
             self.misdated[backup_id] = started_at
 
     def append(self, backup_id: BackupId, seconds: float) -> None:
