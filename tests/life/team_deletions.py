@@ -391,7 +391,8 @@ def retention_works_after_a_failover_and_a_failback(site):
         site.new_cluster()
         site.add_namespace("team")
         site.install("offsite", bank={"site": name, "s3": {"bucket": "offsite"}}, policy=None)
-        site.install(bank={"site": name, "copyTo": {"name": "offsite"}}, policy={"retention": {"keepLast": 1}})
+        only_triggered = {"suspend": True, "retention": {"keepLast": 1}}
+        site.install(bank={"site": name, "copyTo": {"name": "offsite"}}, policy=only_triggered)
         site.run(MINUTE)
         selector = {"site": from_site, "tags": {"cinderbank.io/pvc-name": "data"}}
         spec = {"source": {"bank": {"selector": selector}}, "target": {"persistentVolumeClaim": {"name": "data"}}}
