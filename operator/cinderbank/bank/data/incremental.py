@@ -136,18 +136,18 @@ class BaseBackup:
         for lost chunks, and where the length of the chunk has changed."""
         try:
             for _, group in groupby(self._entries(), key=lambda entry: entry.index // GROUP_CHUNKS):
-                yield from self._lend_group(list(group), read_back)
+                yield from self._reusable_in_group(list(group), read_back)
         except UNREADABLE_ERRORS as error:
             self.unreadable = error
 
     def _entries(self) -> Iterator[Entry]:
-        """Yield the entries within the new size. A lost index part only ends them, so that a begun group is lent."""
+        """Yield the entries within the new size. A lost index part only ends them, so that a begun group is used."""
         try:
             yield from takewhile(lambda entry: entry.index < self._geometry.chunk_count, self._reader.entries())
         except UNREADABLE_ERRORS as error:
             self.unreadable = error
 
-    def _lend_group(self, entries: Sequence[Entry], read_back: ReadBack | None) -> Iterator[StoredChunk | None]:
+    def _reusable_in_group(self, entries: Sequence[Entry], read_back: ReadBack | None) -> Iterator[StoredChunk | None]:
         chunks = [None if entry.is_hole else self._reusable_chunk(entry) for entry in entries]
         if read_back is not None:
             chunks = read_back.screen(entries, chunks, self._listing)

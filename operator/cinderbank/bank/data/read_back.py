@@ -58,7 +58,7 @@ def _data_chunks(base: BackupReader) -> Iterator[ChunkNumbers]:
 
 
 class ReadBack:
-    """The read-back of one attempt. `screen` is for the thread that lends the base's chunks, `passes` for any."""
+    """The read-back of one attempt. `screen` is for the thread that iterates over the base, `passes` for any."""
 
     def __init__(self, reader: BackupReader, period: timedelta, snapshot_at: datetime, *, is_postponed: bool) -> None:
         """`reader` reads the base. With `is_postponed` nothing is read, and all that is due stays due."""

@@ -103,6 +103,6 @@ def window_since_base(period: timedelta, base_at: datetime, unread_since: dateti
         # After a whole period every chunk is due, and reading it once is enough.
         backlog = min(backlog, period)
     elif backlog >= 2 * period:
-        # Backups are too rare to catch up. Only whole periods are dropped, so that the chunks keep their turns.
+        # Backups are too rare to catch up. Only whole periods are dropped, so that the chunks keep their order.
         backlog = period + backlog % period
     return DueWindow(period, now - backlog, now)
