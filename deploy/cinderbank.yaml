@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: e1594844a097ed64
+    cinderbank.io/schema-hash: 6018f301119196e3
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1183,7 +1183,7 @@ spec:
               visibility:
                 description: Set if a ClusterBackupBank provides this bank, and the name of the namespace
                   has had another owner, whose backups are hidden until an administrator grants them.
-                  The counts and the catalog leave them out.
+                  The counts and the catalog leave them out, and size is unset.
                 type: object
                 required:
                 - namespaceUid

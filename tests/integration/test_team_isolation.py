@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from cinderbank import cli
 from cinderbank.api.view import AnyKind
 from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import kind_path
@@ -131,6 +132,7 @@ def test_a_team_cannot_write_or_read_what_the_operator_trusts(shared):
         f"patch pv {shared.team.name} {patch}",
         f"label namespace {shared.team.name} a=b",
         "create quota more",
+        f"create configmap grant -n {OPERATOR_NAMESPACE}",
     ):
         with pytest.raises(Refused, match="is forbidden"):
             shared.team.run(*command.split())
@@ -239,3 +241,22 @@ def test_a_child_with_a_forged_prefix_is_replaced(shared):
     finally:
         shared.team.patch(BANK, "cluster", {"metadata": {"finalizers": None}})
     assert_repaired(shared)
+
+
+def test_a_namespace_that_is_created_again_needs_a_grant(shared, site):
+    name, admin = f"{shared.name}-reused", site.namespace(OPERATOR_NAMESPACE)
+
+    def create():
+        team = add_team(site, name, {"backup": shared.name})
+        team.apply(pvc("data", "none"))
+        return team, team.reaches(BANK, "cluster", "Validated")["status"]
+
+    with ExitStack() as cleanup:
+        cleanup.callback(admin.run, "delete", "configmaps", f"--selector=cinderbank.io/namespace={name}")
+        cleanup.callback(admin.run, "delete", "namespace", name, "--wait=false", "--ignore-not-found")
+        assert "visibility" not in create()[1]
+        admin.run("delete", "namespace", name, "--timeout=200s")
+        team, status = create()
+        assert status["visibility"]["needsGrant"]
+        assert cli.main(["grant", "-n", name, "--yes", f"--kubeconfig={site.cluster.kubeconfig}"]) == 0
+        assert "visibility" not in team.find(BANK)["status"]

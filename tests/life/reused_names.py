@@ -109,10 +109,27 @@ def the_next_owner_of_a_name_gets_no_data(site):
     check, bank = site.get("BankCheck", "team", "all")["status"], site.get(BANK, "team")["status"]
     assert check["progress"]["backups"] == bank["counts"]["backups"] == bank["catalog"]["backups"] == own > 0
     assert site.reason("BankCheck", "team", "all", "Intact") == "AllWhole", check
+    assert bank["maintenance"]["lastRunTime"] and "size" not in bank
     _shows_nothing_old(site)
     for number, backup_id in enumerate(sorted(site.old_ids)):
         assert backup_id in site.try_restore(f"by-id-{number}", backupID=backup_id, site="site-a")
     assert site.try_restore("own", selector=_by_name("site")) == NEW
+
+
+def no_moment_shows_the_earlier_backups(site):
+    site.delete_namespace("team")
+    site.add_namespace("team")
+    site.on_tick = lambda key: _shows_nothing_old(site)
+    assert "hidden" in site.try_restore("at-once", selector=_by_name("data"))
+
+
+def the_policy_adopts_the_earlier_backups_after_the_grant(site):
+    site.reuse()
+    site.edit(PARENT, "", policy={"retention": {"adopt": "Keep"}})
+    site.back_up_new_team()
+    site.admin("grant -n team --yes")
+    site.run(15 * MINUTE)
+    assert site.old_ids < {each["status"]["backupID"] for each in site.of_team("VolumeBackup")}
 
 
 def hidden_backups_are_not_adopted_or_deleted(site):

@@ -6,6 +6,11 @@ from tests.life.discovery import scenes_of
 
 SLOW = [
     "hidden*",
+    "the_policy*",
+    "lost*",
+    "a_pvc_waits*",
+    "*upgrade*",
+    "backups_go*",
     "the_command*",
     "a_r*",
     "later*",

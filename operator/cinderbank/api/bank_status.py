@@ -217,7 +217,7 @@ class BackupBankStatus(ApiModel):
     such a bank."""
     visibility: VisibilityStatus | None = None
     """Set if a ClusterBackupBank provides this bank, and the name of the namespace has had another owner, whose backups
-    are hidden until an administrator grants them. The counts and the catalog leave them out."""
+    are hidden until an administrator grants them. The counts and the catalog leave them out, and size is unset."""
     writer_id: Annotated[str, Field(max_length=64)] | None = None
     """ID that identifies this cluster in the bank. It is the UID of the namespace kube-system, or the UID of this
     BackupBank if the operator may not read that namespace."""

@@ -15,6 +15,8 @@ def with_measured_size(status: BackupBankStatus, job: GcEnded | JobFailed, now: 
     if isinstance(job, JobFailed) or job.current_bytes is None:
         # Nothing was measured, as by a Job of version 0.5.0. The last size stays, and its time shows how old it is.
         return status
+    if status.visibility is not None and status.visibility.hides_backups:
+        return status.model_copy(update={"size": None})  # the job has measured the hidden backups too
     size = SizeStatus(
         current_bytes=job.current_bytes,
         current=format_binary_size(job.current_bytes),
