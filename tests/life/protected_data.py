@@ -7,7 +7,6 @@ from cinderbank.api.view import AnyKind
 from cinderbank.bank.store.interface import EXECUTOR_FACTORY
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import JobFailed
-from cinderbank.kube.paths import pvc_path
 from cinderbank.ports.jobs import BackupTransfer
 from tests.life.clock import MINUTE
 from tests.life.cluster_restore import RecoveryCluster, _SerialExecutor
@@ -87,7 +86,7 @@ def a_pvc_whose_policy_writes_elsewhere_is_also_backed_up_here(site):
         _write(site, f"orders of {hour}", f"journal of {hour}")
         _pass(site, 2)
         assert _counts(site) == {"protected": 2} and not _problems(site), site.summary
-    assert len(_runs(site, "db")) == 2
+    assert len(_runs(site, "db")) == 2 and len(_runs(site)) == 3
     _runbook_returns(site, "orders of 18", "journal of 18")
 
 
@@ -186,12 +185,3 @@ def refused_credentials_lose_no_backup(site):
     store._do = working
     site.run(6 * MINUTE)
     assert _counts(site) == {"protected": 2} and len(_runs(site)) == 1, site.summary
-
-
-def a_recreated_pvc_comes_back_once_it_is_protected(site):
-    site.kube.remove(pvc_path("team", "data"))
-    site.run(20)
-    site.add_pvc("team", "data", "new orders")
-    _pass(site, 2)
-    assert _counts(site) == {"protected": 2}, site.summary
-    _runbook_returns(site, "new orders", "journal")

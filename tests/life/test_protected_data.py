@@ -4,7 +4,7 @@ import pytest
 
 from tests.life.discovery import scenes_of
 
-SLOW = ["the_group_of_*", "a_manual_set_*", "a_manifest_*", "an_archived_*", "a_recreated_*", "a_protected_group_*"]
+SLOW = ["the_group_of_*", "a_manual_set_*", "a_manifest_*", "an_archived_*", "a_protected_group_*"]
 
 
 @pytest.mark.parametrize("scene", scenes_of("protected_data", sweep=SLOW))

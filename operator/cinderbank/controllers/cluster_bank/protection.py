@@ -83,7 +83,7 @@ class BankContents:
         return replace(point, at=min(point.at, newest.point_at))
 
     def is_held_back(self, volume_id: VolumeId) -> bool:
-        """Return True if a restore passes over the volume's newest backup: its group is incomplete, or it is unreadable."""
+        """Return True if a restore skips the volume's newest backup: its group is incomplete, or it is unreadable."""
         newest, point = self.newest_good.get(volume_id), self.restorable.get(volume_id)
         return newest is not None and (point is None or point.at < newest.point_at)
 
