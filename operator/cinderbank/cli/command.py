@@ -193,9 +193,7 @@ def parse(command: str, function: CommandFunction, words: Sequence[str]) -> argp
     parser = build_parser(f"cinderbank {command}", getdoc(function), vars(function)["options"])
     words = expand_abbreviations(command, options_of(function), words)
     _refuse_unquoted_time(parser, options_of(function), words)
-    parsed, unparsed = parser.parse_known_args(words)
-    if unparsed:  # intermixed parsing accepts names between options, but can lose a `--` before a name with a dash
-        parsed = parser.parse_intermixed_args(words)
+    parsed = parser.parse_intermixed_args(words)
     for option in options_of(function):
         name, value = option.attribute, getattr(parsed, option.attribute)
         if option.variable and value is None:

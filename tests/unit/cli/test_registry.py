@@ -45,9 +45,9 @@ def test_version(words, capsys):
     assert capsys.readouterr().out.startswith("cinderbank ")
 
 
-def test_a_name_may_begin_with_a_dash_after_two_dashes(tmp_path, monkeypatch):
+def test_a_file_whose_name_begins_with_a_dash_is_given_with_its_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    assert ended("bank", "key", "generate", "--", "-key") == 0
+    assert ended("bank", "key", "generate", "./-key") == 0
     assert (tmp_path / "-key").exists()
 
 
