@@ -42,12 +42,6 @@ from cinderbank.restore.pvc_state import MAX_SET_MEMBERS
 COLUMNS = "claim oldVolume site snapshotAt backupID type zone sizeBytes transferBytes"
 _MAX_SEARCHES = 16
 _MAX_SNAPSHOT_SPREAD = timedelta(hours=1)
-_IDENTITY_FIELDS = (
-    *("undo", "volumes", "statefulset", "selector", "to_claim", "as_of_text", "site", "tag", "mixed_runs"),
-    *("bank", "credentials", "name", "type", "zone", "size_gib", "set"),
-    *("map_namespace", "map_class", "map_type", "map_zone"),
-)
-"""The fields that identify a request, besides --pvc. --as-of counts as typed, so "1 hour ago" stays the same."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,11 +103,40 @@ def plan_rollback_to_backup(
     return _plan_set(cluster, state.history, digest(sorted(specs), backup_id), proposal)
 
 
+def _identity_of(request: InPlaceRequest) -> str:
+    """Return the label by which a repeated command finds the rollback that it has begun. The label is stored, so the
+    keys here must never change. --as-of counts as typed, so "1 hour ago" stays the same."""
+    given: dict[str, object] = {
+        "undo": request.undo,
+        "volumes": request.volumes,
+        "statefulset": request.statefulset,
+        "selector": request.selector,
+        "tag": request.tag,
+        "bank": request.bank,
+        "credentials": request.credentials,
+        "set": request.set,
+    }
+    if isinstance(request, RollbackRequest):
+        given |= {
+            "to_claim": request.to_claim,
+            "as_of_text": request.as_of_text,
+            "site": request.site,
+            "mixed_runs": request.mixed_runs,
+            "name": request.name,
+            "type": request.type,
+            "zone": request.zone,
+            "size_gib": request.size_gib,
+            "map_namespace": request.map_namespace,
+            "map_class": request.map_class,
+            "map_type": request.map_type,
+            "map_zone": request.map_zone,
+        }
+    return digest(sorted(set(request.claim)), {key: value for key, value in given.items() if value})
+
+
 def plan_replacement(cluster: Cluster, request: InPlaceRequest, propose: Proposer) -> RestorePlan:
     """Find the rollback or undo that the same request has begun, or plan a new one with `propose`."""
-    request_id = digest(
-        sorted(set(request.claim)), {name: it for name in _IDENTITY_FIELDS if (it := vars(request).get(name))}
-    )
+    request_id = _identity_of(request)
     state = _read_state(cluster)
     begun = state.history.unfinished(request_id)
     if begun and begun.is_at_work:
