@@ -115,7 +115,7 @@ class Swaps(RestoreSimulation):
         return self.restores[name]
 
     def swap(self, order: str, *claims: str, undoes: str = "", size: int = 0) -> list[FakeObject]:
-        """One set, as `cinderbank restore --replace` or `--undo` orders it."""
+        """One set, as `cinderbank rollback` orders it."""
         return [
             self.add(
                 f"{order}-{claim}",

@@ -399,7 +399,7 @@ def test_the_cli_without_a_cluster(stage: Stage, gate: Gate, tmp_path: Path) -> 
     assert 0 < second["progress"]["bytesRead"] <= VERIFIED_BYTES + CHUNK_BYTES < first["progress"]["bytesRead"]
 
     restored = sh.status(
-        f"restore {sh.name} --name {sh.name}-back --bank bank.yaml --cloud a --yes {options} write.keyring"
+        f"restore {sh.name} --name {sh.name}-back --bank bank.yaml --os-cloud a --yes {options} write.keyring"
     )
     assert_restored(sh.a, restored, "Ceph", sh.a.volume_sha256(sh.volume_id))
     assert sh.left() == []

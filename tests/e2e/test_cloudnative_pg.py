@@ -77,7 +77,7 @@ def test_the_controller_adopts_the_restored_database(a: Running, b: Running, sce
             until(lambda it=volume_id: a.site.cloud.volume(it).status == "available", LIMIT_SECONDS, name)
             a.site.stage.rig.site("a").write_volume(volume_id, [(0, random.Random(name).randbytes(MIB))])
             contents[name] = a.site.volume_sha256(volume_id)
-        Person(a.site, lost, tmp_path / "at-a").runs("backup", *(f"--claim={name}" for name in contents), "--wait")
+        Person(a.site, lost, tmp_path / "at-a").runs("backup", *(f"--pvc={name}" for name in contents), "--wait")
 
         person = Person(b.site, home, tmp_path / "at-b")
         home.patch("bank", "main", {"spec": {"accessMode": "ReadOnly"}})

@@ -105,7 +105,9 @@ def test_from_init_to_a_plan(here: Person, volume_id: str) -> None:
 @pytest.mark.nightly
 def test_a_schedule_and_deletions(here: Person, volume_id: str) -> None:
     def in_bank() -> list[tuple[str, str]]:
-        return [(row["backupID"], row["name"]) for row in json.loads(here.runs("bank", "ls", "-o", "json"))["backups"]]
+        return [
+            (row["backupID"], row["name"]) for row in json.loads(here.runs("bank", "list", "-o", "json"))["backups"]
+        ]
 
     here.inits("--dry-run")
     assert here.namespace.get("secret", "main-s3") is None
@@ -117,8 +119,8 @@ def test_a_schedule_and_deletions(here: Person, volume_id: str) -> None:
     here.namespace.apply(printed)
     policy = f"policy/{printed['metadata']['name']}"
     at, cron = ("3pm", "0 15 * * *") if datetime.now(UTC).hour < 9 else ("3am", "0 3 * * *")  # not due in this test
-    here.runs("schedule", NAME, "--at", at, "--set", "drill=", code=1)
-    [changed] = here.items("schedule", NAME, "--at", at, "--set", "drill=", "--rpo", "2 days", "--now", "--yes")
+    here.runs("schedule", NAME, "--daily-at", at, "--set", "drill=", code=1)
+    [changed] = here.items("schedule", NAME, "--daily-at", at, "--set", "drill=", "--rpo", "2 days", "--now", "--yes")
     assert [changed["spec"][each] for each in ("schedule", "rpo")] == [cron, "2d"]
     assert changed["spec"]["retention"]["keepDaily"] == 7
 
@@ -139,7 +141,7 @@ def test_a_schedule_and_deletions(here: Person, volume_id: str) -> None:
     here.runs("delete", NAME, "--yes", code=64)
     here.runs("delete", first_id, code=1)
     here.namespace.run("patch", "vbk", name, "--type", "merge", "-p", '{"spec":{"hold":true}}')
-    here.runs("delete", NAME, "--all", "--yes", code=64)
+    here.runs("delete", NAME, "--all-backups", "--yes", code=64)
     here.namespace.run("patch", "vbk", name, "--type", "merge", "-p", '{"spec":{"hold":false}}')
     here.runs("delete", policy, f"backup/{name}", "--keep-data", "--yes")
     assert len(in_bank()) == 2
@@ -148,7 +150,7 @@ def test_a_schedule_and_deletions(here: Person, volume_id: str) -> None:
         return [each.get("status", {}).get("volumeName") for each in here.items("get", "points")]
 
     until(lambda: names_of_points() == [NAME, NAME], 120, "the catalogue")
-    assert here.runs("delete", NAME, "--all", "--yes").count(" deleted\n") == 2
+    assert here.runs("delete", NAME, "--all-backups", "--yes").count(" deleted\n") == 2
     assert in_bank() == here.items("get", "backups") == []
 
 
@@ -164,8 +166,8 @@ def test_a_used_bank_gets_a_key_that_the_bank_verbs_then_use(here: Person, volum
     here.runs("bank", "show", plain["status"]["backupID"], code=66)
     here.runs("init", "--set", "encryption.plainBackups=Readable")
     assert "2 ok" in here.runs("bank", "check", "--bank", "main", "--level", "full", "--volume", NAME)
-    here.runs("delete", NAME, "--all", "--yes")
-    assert json.loads(here.runs("bank", "ls", "-o", "json"))["backups"] == []
+    here.runs("delete", NAME, "--all-backups", "--yes")
+    assert json.loads(here.runs("bank", "list", "-o", "json"))["backups"] == []
 
 
 @pytest.mark.nightly
@@ -218,7 +220,7 @@ def test_a_claim_comes_back_after_a_canceled_backup_was_repeated(here: Person, t
         "claimRef": {"namespace": name, "name": "data"},
         "csi": {"driver": "cinder.csi.openstack.org", "volumeHandle": volume_id},
     }
-    here.runs("backup", "--claim", "data", code=1)
+    here.runs("backup", "--pvc", "data", code=1)
     waiting = here.runs("backup", "data", "--set", "source.persistentVolumeClaim.name=data").strip()
     here.runs("retry", waiting, code=64)
     here.runs("cancel", waiting)
@@ -227,8 +229,8 @@ def test_a_claim_comes_back_after_a_canceled_backup_was_repeated(here: Person, t
         {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": spec}, data
     )
     here.runs("retry", waiting, "--wait")
-    assert "ClaimBound" in here.runs("restore", "--claim", "data", "--dry-run", code=1)
-    there.runs("restore", "--claim", f"{name}/data", "--yes", "--wait")
+    assert "ClaimBound" in here.runs("restore", "--pvc", "data", "--dry-run", code=1)
+    there.runs("restore", "--pvc", f"{name}/data", "--yes", "--wait")
     for person in (here, there):
         person.namespace.delete("pv", bound(person.namespace, "data")["metadata"]["name"])
         person.namespace.delete("pvc", "data")
@@ -258,7 +260,7 @@ def test_the_tutorial_after_the_installation(here: Person, there: Person, volume
     assert (policy["spec"]["schedule"], policy["spec"]["retention"]["keepDaily"]) == ("0 2 * * *", 7)
     print(run(here, deletion))
     assert here.items("get", "backups") == here.items("get", "policies") == []
-    assert json.loads(here.runs("bank", "ls", "-o", "json"))["backups"] == []
+    assert json.loads(here.runs("bank", "list", "-o", "json"))["backups"] == []
     expected = here.site.volume_sha256(volume_id)
     assert (take_restored(here), take_restored(there)) == ({"restored": expected}, {NAME: expected})
     assert "bank/main" in run(here, "kubectl cinderbank get banks")

@@ -134,7 +134,7 @@ def local_commands(site, folder):
 
     def run(verb, *words):
         key = "read" if verb == "backup" else "write"
-        command = [sys.executable, "-m", "cinderbank", verb, *words, f"--bank={bank_file}", f"--cloud={site.letter}"]
+        command = [sys.executable, "-m", "cinderbank", verb, *words, f"--bank={bank_file}", f"--os-cloud={site.letter}"]
         command += [f"--ceph-conf={folder}/ceph.conf", f"--ceph-keyring={folder}/{key}.keyring"]
         command += [f"--ceph-pool={ceph.pool(site.letter)}", "-o", "json"]
         said = subprocess.check_output(command, env=os.environ | variables, timeout=LIMIT_SECONDS)

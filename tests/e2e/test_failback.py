@@ -83,7 +83,7 @@ def test_a_gets_the_last_rows_of_b_and_is_protected_again(stage: Stage, tmp_path
         running_a.operator.kill_and_wait_for_its_children()
 
         at_b.inits("--bank=lost", "--read-only", "--site=recovery")
-        at_b.runs("restore", "--all", "--claims", "--site=site-a", "--yes", "--wait")
+        at_b.runs("restore", "--all-pvcs", "--site=site-a", "--yes", "--wait")
         second.helm("install")
         second.wait_until_up()
         write(second, 3)
@@ -93,7 +93,7 @@ def test_a_gets_the_last_rows_of_b_and_is_protected_again(stage: Stage, tmp_path
         first.start_run("missed during the outage")
         running_a.operator.start()
         first.wait_until_protected()
-        rollback = ("restore", "-l", "app=shop", "--replace", "--dry-run")
+        rollback = ("rollback", "-l", "app=shop", "--dry-run")
         refusal = at_a.runs(*rollback, code=1)
         assert "at site-b has changed" in refusal and "--site site-a or --site site-b" in refusal
 

@@ -33,7 +33,7 @@ def test_an_import_that_is_no_whole_gib_becomes_a_bootable_volume_with_its_bytes
         disk.seek(size - 1000)
         disk.write(os.urandom(1000))
     run(f"bank import disk --name {name} --bootable --image-property hw_firmware_type=uefi")
-    run(f"restore {name} --cloud {letter} --yes")
+    run(f"restore {name} --os-cloud {letter} --yes")
     [volume] = site.cloud.connection.block_storage.volumes(name=name)
     try:
         assert (volume.size, volume.is_bootable) == (1, True)

@@ -55,8 +55,8 @@ def test_it_backs_up_and_restores(installed: Path, stage: Stage, tmp_path: Path)
     BankShell(tmp_path, stage.environment, name, "site-a")
     volume_id = a.make_volume(name, Content(size_gib=1, used_mib=12))
     try:
-        run(installed, f"cinderbank backup {name} --bank bank.yaml --cloud a", tmp_path)
-        run(installed, f"cinderbank restore {name} --bank bank.yaml --cloud b --yes", tmp_path)
+        run(installed, f"cinderbank backup {name} --bank bank.yaml --os-cloud a", tmp_path)
+        run(installed, f"cinderbank restore {name} --bank bank.yaml --os-cloud b --yes", tmp_path)
         [restored] = b.cloud.connection.block_storage.volumes(name=name)
         assert b.volume_sha256(restored.id) == a.volume_sha256(volume_id)
     finally:

@@ -32,5 +32,5 @@ def test_a_name_after_a_rollback(a, scene, tmp_path):
     here.wait("bank", "main", lambda it: it["status"].get("catalog", {}).get("recoveryPoints") == 2, seconds=300)
     here.run("delete", "vbk", "--all")  # the RecoveryPoints alone must tell
     assert f"volume {old} seems to have been replaced" in typed(
-        "cinderbank restore --all --dry-run -o json", tmp_path, here
+        "cinderbank restore --all-volumes --dry-run -o json", tmp_path, here
     )

@@ -58,7 +58,7 @@ class Trip:
 
     def run(self, verb: str, site: Site, *more: str) -> dict[str, dict[str, Any]]:
         """The status of each backup or restore, by the name of its volume."""
-        words = [verb, *self.ids, "--bank", str(self.bank_file), "--cloud", site.letter, "-o", "json", *more]
+        words = [verb, *self.ids, "--bank", str(self.bank_file), "--os-cloud", site.letter, "-o", "json", *more]
         variables = {"XDG_STATE_HOME": str(self.bank_file.parent), "PYTHONPATH": str(ROOT / "operator")}
         done = subprocess.run(
             [sys.executable, "-m", "cinderbank", *words],

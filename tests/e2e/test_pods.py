@@ -91,7 +91,7 @@ def test_a_claim_in_use_is_frozen_backed_up_and_restored_through_devices(stage, 
     assert (done["status"]["transport"], condition(done, "Consistent")["status"]) == ("Device", "True")
     assert in_pod(home, "data", "cat /data/state") == "thawed"
 
-    words = "--claim=data", "--to-claim=copy", "--set=target.persistentVolumeClaim.reclaimPolicy=Delete"
+    words = "--pvc=data", "--to-pvc=copy", "--set=target.persistentVolumeClaim.reclaimPolicy=Delete"
     [restored] = person.items("restore", *words, "--set=transport=Device", "--yes", "--wait")
     assert restored["status"]["transport"] == "Device"
     home.apply(pod(stage, "copy"))

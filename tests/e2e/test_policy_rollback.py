@@ -111,7 +111,7 @@ def test_a_restore_by_claim_gives_the_newest_bytes_twice_and_the_policy_keeps_bo
         lose_claims(a.site, home)
 
         person.runs(
-            "restore", *(f"--claim={name}" for name in CLAIMS), "--set=transport=Device", "--yes", "--wait",
+            "restore", *(f"--pvc={name}" for name in CLAIMS), "--set=transport=Device", "--yes", "--wait",
             "--set", "target.persistentVolumeClaim.reclaimPolicy=Delete",
         )  # fmt: skip
         assert "Warning" not in person.stderr

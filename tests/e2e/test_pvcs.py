@@ -204,7 +204,7 @@ def test_a_claim_is_replaced_reserved_and_filled_but_never_for_a_neighbour(
         here.apply(stateful_set())
         here.apply(pod(node, here.get("statefulset", "app")))
         here.wait("pod", "app", lambda found: found["status"]["phase"] == "Running", seconds=240)
-        [replaced] = person.items("restore", "--claim=data", "--replace", "--yes")
+        [replaced] = person.items("rollback", "--pvc=data", "--yes")
         assert here.get("pod", "app") is None
     assert condition(here.get("statefulset", "app"), "VolumeSwapped")["status"] == "True"
     new = bound(here, "data")
@@ -220,7 +220,7 @@ def test_a_claim_is_replaced_reserved_and_filled_but_never_for_a_neighbour(
     assert_that_a_neighbour_gets_nothing(other, replaced, old["metadata"]["name"], reserved)
 
     here.apply(claim("later", "cinder"))
-    person.runs("restore", "--claim=data", "--undo", "--yes")
+    person.runs("rollback", "--pvc=data", "--undo", "--yes")
     back = bound(here, "data")
     assert (volume_id_of(back), back["spec"]["persistentVolumeReclaimPolicy"]) == (volume_id_of(old), "Delete")
     assert bound(here, "later")["metadata"]["name"] == reserved

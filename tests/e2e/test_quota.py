@@ -40,7 +40,7 @@ def test_the_operator_completes_all(scene, a, volumes):
 
 def test_one_command_completes_all(stage, volumes, tmp_path):
     bank_file = BankShell(tmp_path, stage.environment, f"tight-{volumes[0]}", "site-a").file
-    words = ["backup", *volumes, "--bank", str(bank_file), "--cloud", "a", "-o", "json"]
+    words = ["backup", *volumes, "--bank", str(bank_file), "--os-cloud", "a", "-o", "json"]
     env = {
         **os.environ,
         "XDG_STATE_HOME": str(tmp_path),

@@ -100,7 +100,7 @@ def test_the_same_chart_at_b_finds_the_data_of_a(stage: Stage, tmp_path: Path) -
             rebuilt[filled].helm("install")
             home = rebuilt[reserved].home
             home.run("wait", "bank/main", "--for=jsonpath={.status.catalog.lastSyncTime}", "--timeout=200s")
-            Person(b, home, tmp_path / "b").runs("restore", "--all", "--claims", "--site=site-a", "--yes", "--wait")
+            Person(b, home, tmp_path / "b").runs("restore", "--all-pvcs", "--site=site-a", "--yes", "--wait")
             assert home.items("pvc") == []
             rebuilt[reserved].helm("install")
             for name, shop in rebuilt.items():
@@ -189,7 +189,7 @@ def test_three_replicas_go_back_and_forth(stage: Stage, tmp_path: Path) -> None:
             until(has_happened, LIMIT_SECONDS, what)
 
         # The last replica does not end until it is told to, so the swap cannot be over before the last kill.
-        rollback = ("restore", "--statefulset=db", "--replace", "--yes")
+        rollback = ("rollback", "--statefulset=db", "--yes")
         shop.databases[2].run("touch", "/tmp/linger")
         with one_restart(shop, "db"):
             for what, awaited in {
@@ -213,7 +213,7 @@ def test_three_replicas_go_back_and_forth(stage: Stage, tmp_path: Path) -> None:
         assert_data(shop, rows=[1], files=[1, 2])
 
         with one_restart(shop, "db"):
-            person.runs("restore", "--statefulset=db", "--undo", "--yes")
+            person.runs("rollback", "--statefulset=db", "--undo", "--yes")
         assert_data(shop, rows=[1, 2], files=[1, 2])
         assert shop.volumes() == first_volumes
 
@@ -222,7 +222,7 @@ def test_three_replicas_go_back_and_forth(stage: Stage, tmp_path: Path) -> None:
         shop.wait_until_protected()
         write(shop, 4)
         with one_restart(shop, "db", "web"):
-            person.runs("restore", "-l", "app=shop", "--replace", "--yes")
+            person.runs("rollback", "-l", "app=shop", "--yes")
         assert_data(shop, rows=[1, 2, 3], files=[1, 2, 3])
 
         volumes = shop.volumes()

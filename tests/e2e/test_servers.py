@@ -171,7 +171,7 @@ def test_a_server_from_an_image_comes_back_without_kubernetes(
     assert "not taken together" not in typed(f"cinderbank restore --server {NAME} --dry-run", tmp_path, here)
 
     BankShell(tmp_path, stage.environment, scene.prefix, "site-b")  # writes bank.yaml
-    restore = f"cinderbank restore --server {NAME} --bank bank.yaml --cloud b --yes"
+    restore = f"cinderbank restore --server {NAME} --bank bank.yaml --os-cloud b --yes"
     command = typed(restore, tmp_path).splitlines()[-1]
     shell(command, tmp_path, installation.program(stage.rig, "openstack"), OS_CLOUD="b")
     new.wait_active()

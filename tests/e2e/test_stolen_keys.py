@@ -50,7 +50,7 @@ def back_up_by_the_operator(here, bucket, keys, volume_id, more):
     here.namespace.patch("bank", "main", {"spec": {"copyTo": {"name": "copies"}}})
 
     def copied():
-        return json.loads(here.runs("bank", "ls", "--bank", "copies", "--volume", volume_id, "-o", "json"))["backups"]
+        return json.loads(here.runs("bank", "list", "--bank", "copies", "--volume", volume_id, "-o", "json"))["backups"]
 
     until(lambda: len(copied()) == 2, 900, "the copies")
     assert all(map(is_locked, copied()))

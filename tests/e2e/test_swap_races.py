@@ -72,7 +72,7 @@ class Application:
         until(lambda: node.running() == 3, SECONDS, "the Pods")
         team.run("label", "pvc", "--all", "backup=nightly")
         team.run("annotate", "pvc", "--all", "owner=shop")
-        person.runs("backup", *(f"--claim={name}" for name in CLAIMS), "--wait")
+        person.runs("backup", *(f"--pvc={name}" for name in CLAIMS), "--wait")
         self.known = self.volumes()
 
     def manifests(self):
@@ -130,7 +130,7 @@ class Application:
     def swap(self, *words, meanwhile=None, code=0):
         """`meanwhile` is called after the last check, while the Pods end. Returns the output of the command."""
         before, self.node.starts, self.node.answers = self.volumes(), [], meanwhile is None
-        with self.person.running("restore", *words, "--yes") as command:
+        with self.person.running("rollback", *words, "--yes") as command:
             if meanwhile:
                 until(
                     lambda: [it["status"]["swap"]["stage"] for it in self.at_work()] == ["Closed"] * 3,
@@ -157,7 +157,7 @@ class Application:
         return "--undo", f"restore/{max(done, key=lambda it: it['status']['swap']['time'])['metadata']['name']}"
 
 
-REPLACE = ("--selector=app=db", "--replace")
+REPLACE = ("--selector=app=db",)
 
 
 @pytest.fixture(scope="module")

@@ -41,8 +41,8 @@ class Shell:
         self.bank_file = BankShell(folder, stage.environment, self.name, "site-a", endpoint=gate.url).file
         self.volume_id = self.a.make_volume(self.name, Content(size_gib=1, used_mib=12))
         self.variables = {"XDG_STATE_HOME": str(folder), "TMPDIR": str(folder), "KUBECONFIG": os.devnull}
-        self.backup = f"backup {self.name} --bank bank.yaml --cloud a"
-        self.restore = f"restore {self.name} --bank bank.yaml --cloud b --yes"
+        self.backup = f"backup {self.name} --bank bank.yaml --os-cloud a"
+        self.restore = f"restore {self.name} --bank bank.yaml --os-cloud b --yes"
 
     @contextmanager
     def started(self, words: str) -> Iterator[subprocess.Popen[str]]:
@@ -167,7 +167,8 @@ def test_ctrl_c_cleans_up_and_other_ends_leave_that_to_a_later_command(sh: Shell
         ended(process, 130)
     assert sh.left() != []
     assert (
-        "VolumeNotFound" in sh.run("backup any --set source.volumeName=no-such-volume --bank bank.yaml --cloud a", 1)[1]
+        "VolumeNotFound"
+        in sh.run("backup any --set source.volumeName=no-such-volume --bank bank.yaml --os-cloud a", 1)[1]
     )
 
 
@@ -193,9 +194,9 @@ def test_a_missing_right_ends_the_command_and_keys_that_only_read_can_restore(sh
 def test_two_commands_at_once_begin_one_bank_and_one_has_more_volumes_than_slots(sh: Shell) -> None:
     others = [sh.a.cloud.make_blank_volume(f"{sh.name}-{number}", 1) for number in range(MAX_PARALLEL_RUNS + 1)]
     with sh.started(sh.backup) as process:
-        sh.run(f"backup {' '.join(others)} --bank bank.yaml --cloud a")
+        sh.run(f"backup {' '.join(others)} --bank bank.yaml --os-cloud a")
         ended(process, 0)
-    listed = json.loads(sh.run("bank ls --bank bank.yaml -o json")[0])["backups"]
+    listed = json.loads(sh.run("bank list --bank bank.yaml -o json")[0])["backups"]
     assert sorted(each["volumeID"] for each in listed) == sorted([sh.volume_id, *others])
     for each in others:
         sh.a.cloud.delete_volume(each)

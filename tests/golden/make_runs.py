@@ -35,7 +35,15 @@ def start(source, home, s3, cloud, words):
         "AWS_ACCESS_KEY_ID": CREDENTIALS.access_key,
         "AWS_SECRET_ACCESS_KEY": CREDENTIALS.secret_key,
     }
-    command = [sys.executable, "-m", "cinderbank", *words, "--bank=bank.yaml", "--clouds=clouds.yaml", "--cloud=here"]
+    command = [
+        sys.executable,
+        "-m",
+        "cinderbank",
+        *words,
+        "--bank=bank.yaml",
+        "--clouds-file=clouds.yaml",
+        "--os-cloud=here",
+    ]
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
     return subprocess.Popen(command, cwd=home, env=env, text=True, start_new_session=True, **pipes)
 

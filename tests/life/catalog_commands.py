@@ -8,7 +8,7 @@ from tests.life.clock import MINUTE
 from tests.life.messages import mentions
 from tests.life.policy_commands import Scene
 
-PLAN_ALL = "restore --all --site site-a --dry-run"
+PLAN_ALL = "restore --all-volumes --site site-a --dry-run"
 
 
 def _backup_without_object(scene):
@@ -31,13 +31,13 @@ def a_plan_has_what_the_bank_has_now(scene):
     assert backup_id in said and "may lack" not in said, said
     scene.team.bank().delete("site-a", backup_id)
     assert "files" not in scene.runs(PLAN_ALL)
-    said = scene.runs("restore --all --site site-b", 64)
+    said = scene.runs("restore --all-volumes --site site-b", 64)
     assert mentions(said, "no backups", "site-b") and "choose a site" not in said, said
 
 
 def a_deletion_finds_a_backup_that_is_not_listed_yet(scene):
     backup_id = _backup_without_object(scene)
-    assert backup_id in scene.runs("delete files --all --bank main --dry-run")
+    assert backup_id in scene.runs("delete files --all-backups --bank main --dry-run")
     scene.runs(f"delete {_backup_without_object(scene)} --bank main --dry-run")
 
 
@@ -61,7 +61,7 @@ def a_failed_sync_is_not_taken_for_a_complete_list(scene):
 
 def a_command_does_not_wait_for_ever_for_the_operator(scene):
     scene.site.clock.on_sleep = scene.site.clock.advance
-    assert mentions(scene.runs("delete wal --all --bank main --dry-run"), "operator", "60 seconds")
+    assert mentions(scene.runs("delete wal --all-backups --bank main --dry-run"), "operator", "60 seconds")
 
 
 def retention_removes_recovery_points_without_a_sync(scene):

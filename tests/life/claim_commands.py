@@ -23,9 +23,9 @@ from tests.life.messages import mentions
 from tests.life.site import Site
 from tests.life.team import Team
 
-REPLACE = "restore -l app=db --replace --yes"
-UNDO = "restore -l app=db --undo --yes"
-RESERVE = "restore --all --claims -A --yes --wait"
+REPLACE = "rollback -l app=db --yes"
+UNDO = "rollback -l app=db --undo --yes"
+RESERVE = "restore --all-pvcs -A --yes --wait"
 
 
 class Shop:
@@ -130,7 +130,7 @@ def a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
     shop.write("again")
     shop.runs(REPLACE)
     shop.has("second")
-    assert mentions(shop.runs("restore --statefulset db --undo --yes", 64), "leave out", "wal")
+    assert mentions(shop.runs("rollback --statefulset db --undo --yes", 64), "leave out", "wal")
     shop.runs(UNDO)
     said = shop.runs(UNDO)
     shop.has("again")
@@ -140,7 +140,7 @@ def a_second_rollback_is_deliberate_and_an_undo_never_toggles(shop):
     shop.has("second")
     shop.runs(UNDO)
     shop.has("again")
-    shop.runs(f"restore --undo {first} --yes")
+    shop.runs(f"rollback --undo {first} --yes")
     shop.has("live")
 
 
@@ -162,13 +162,13 @@ def a_run_that_lacks_a_claim_is_passed_over_also_without_objects(shop):
 
 
 def backups_of_one_command_are_one_run(shop):
-    shop.runs("backup --claim data-db-0 --tag why=alone --wait")
-    shop.runs("backup --claim wal --tag why=alone --wait")
+    shop.runs("backup --pvc data-db-0 --tag why=alone --wait")
+    shop.runs("backup --pvc wal --tag why=alone --wait")
     assert "NoCommonRun" in shop.runs(f"{REPLACE} --tag why=alone", 64)
     shop.write("by hand")
-    shop.runs("backup --claim data-db-0 --claim wal --wait")
+    shop.runs("backup --pvc data-db-0 --pvc wal --wait")
     shop.write("later")
-    shop.runs("restore --claim wal --claim data-db-0 --replace --yes")
+    shop.runs("rollback --pvc wal --pvc data-db-0 --yes")
     shop.has("by hand")
 
 
@@ -178,12 +178,12 @@ def a_stateful_set_needs_backups_of_its_replicas_but_not_of_idle_ones(shop):
         shop.kube.create(
             pvc_path("team"), {"metadata": {"name": name}, "spec": deep_merge(claim["spec"], {"volumeName": None})}
         )
-    said = shop.runs("restore --statefulset db --replace --yes")
+    said = shop.runs("rollback --statefulset db --yes")
     assert mentions(said, "scaled-down", "not changed", "data-db-1") and "extra" not in said
     shop.has("second", "live")
     shop.kube.merge_patch(f"{STATEFUL_SETS}/db", {"spec": {"replicas": 2}})
-    assert "Not possible: data-db-1" in shop.runs("restore --statefulset db --replace --yes", 1)
-    assert mentions(shop.runs("restore --statefulset bd --replace --yes", 65), "no StatefulSet", "bd")
+    assert "Not possible: data-db-1" in shop.runs("rollback --statefulset db --yes", 1)
+    assert mentions(shop.runs("rollback --statefulset bd --yes", 65), "no StatefulSet", "bd")
     assert len(shop.restores()) == 1
 
 
@@ -270,7 +270,7 @@ def a_lost_cluster_gets_the_last_volume_of_each_claim(shop):
     shop.write("third")
     shop.site.run(DAY, may_doze=True)
     shop.lose_the_cluster()
-    assert "Do not sync yet" in shop.runs("restore --all --claims --yes")
+    assert "Do not sync yet" in shop.runs("restore --all-pvcs --yes")
     said = shop.runs(RESERVE)
     assert "(web-root)" in said and "may begin" in said and not shop.kube.stored(pvc_path("team"))
     assert "Create the PVC wal" in shop.runs(f"wait {' '.join(shop.names())}")
@@ -285,7 +285,7 @@ def a_lost_cluster_gets_the_last_volume_of_each_claim(shop):
 
 def a_claim_that_came_too_early_is_told_the_way_out(shop):
     shop.lose_the_cluster()
-    shop.runs("restore --claim wal --reserve --yes --wait")
+    shop.runs("restore --pvc wal --reserve --yes --wait")
     shop.sync()
     said = shop.runs(RESERVE, 1)
     assert "may begin" not in said and len(shop.restores()) == 1
@@ -298,7 +298,7 @@ def an_empty_volume_does_not_count_as_restored(shop):
     shop.lose_the_cluster()
     claim = {"accessModes": ["ReadWriteOnce"], "volumeMode": "Filesystem", "storageClassName": "fast"}
     claim["resources"] = {"requests": {"storage": "1Gi"}}
-    shop.runs("restore --claim wal --reserve --yes --wait")
+    shop.runs("restore --pvc wal --reserve --yes --wait")
     shop.runs(f"cancel {shop.names()[0]}")
     spec = shop.restores()[0]["spec"]
     claim["dataSourceRef"] = {"apiGroup": "cinderbank.io", "kind": "VolumeBackupPolicy", "name": "none"}
@@ -322,12 +322,12 @@ def an_empty_volume_does_not_count_as_restored(shop):
         "get restores"
     )
     assert shop.shown() == (["new", "wal"], [], [])
-    assert "ClaimHasOtherVolume" in shop.runs("restore --claim wal --to-claim new --reserve --yes", 1)
+    assert "ClaimHasOtherVolume" in shop.runs("restore --pvc wal --to-pvc new --reserve --yes", 1)
 
 
 def each_namespace_restores_with_its_own_bank(shop):
     shop.lose_the_cluster()
-    assert mentions(shop.runs("restore --all --claims -n spare --yes", 64), "spare", "PVCs", "team")
+    assert mentions(shop.runs("restore --all-pvcs -n spare --yes", 64), "spare", "PVCs", "team")
     said = shop.runs(f"{RESERVE} --map-namespace team=nowhere", 1)
     assert "cinderbank init -n nowhere" in said and not shop.restores()
     shop.runs(f"{RESERVE} --map-namespace team=spare --map-class old=fast --map-zone a=nova --map-type b=ssd")

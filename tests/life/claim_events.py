@@ -14,13 +14,13 @@ from tests.life.jobs import JOB_SECONDS
 from tests.life.team import CLAIMS
 
 BY_LABEL = ("--selector", "app=db")
-BY_NAME = tuple(f"--claim={name}" for name in CLAIMS)
+BY_NAME = tuple(f"--pvc={name}" for name in CLAIMS)
 ONE_RESTART = ["stop", "stop", "start", "start"]
 
 
-def restore(life, *words):
+def run_despite_kills(life, *words):
     """Often the command is killed and given again, and the operator is killed at work."""
-    words = "restore", *words, "--yes", "--timeout", "3h", "-o", "json"
+    words = *words, "--yes", "--timeout", "3h", "-o", "json"
     life.site.kill_chance = life.rng.choice((0, 0.1, 0.3))
     done = life.site.command(*words, requests=life.rng.choice((life.rng.randrange(60), 1_000_000)))
     if done is None:
@@ -37,7 +37,7 @@ def _swap(life, wanted, *words):
     before = {disk: (disk.volume, team.reclaim_policy(disk)) for disk in team.of("db")}
     team.kept |= {disk.volume.id: disk.volume.content for disk in before}
     history.clear()
-    done = restore(life, *words)
+    done = run_despite_kills(life, "rollback", *words)
     assert done.code == 0, f"swap: {done.text}"
     life.promises.claims_have(wanted)
     assert history == ONE_RESTART, f"swap: {history}"
@@ -58,7 +58,7 @@ def roll_back(life):
     life.team.tidy_up()
     run = life.rng.choice(runs[:3])
     is_newest = run is runs[0] and not life.team.are_behind_empty_ones(run)
-    words = *life.rng.choice((BY_LABEL, BY_NAME)), "--replace", *([] if is_newest else [_just_after(run)])
+    words = *life.rng.choice((BY_LABEL, BY_NAME)), *([] if is_newest else [_just_after(run)])
     if life.rng.random() < 0.3:
         fail_to_roll_back(life, life.rng.choice(run), words)
     _swap(life, run, *words)
@@ -78,7 +78,7 @@ def fail_to_roll_back(life, backup, words):
     failure = JobFailed("DataCorrupt", "a chunk has another hash", retryable=False)
     jobs.failure_of = lambda job: isinstance(job, RestoreTransfer) and job.backup_id == backup.id and failure
     jobs.seconds_of = lambda job: 2 * MINUTE if jobs.failure_of(job) else JOB_SECONDS
-    done = restore(life, *words)
+    done = run_despite_kills(life, "rollback", *words)
     life.site.run(HOUR)
     jobs.failure_of = lambda job: None
     jobs.seconds_of = lambda job: JOB_SECONDS
@@ -134,9 +134,9 @@ def _come_back(life, wanted):
 def rebuild_with_reserved_volumes(life):
     if not (wanted := _lose_the_cluster(life, with_volumes=life.rng.random() < 0.5, by_command=True)):
         return False
-    done = restore(life, "--all", "--claims")
+    done = run_despite_kills(life, "restore", "--all-pvcs")
     if "Not possible: team/copy" in done.text and "ClaimInOtherBank" in done.text:  # it has only just expired
-        done = restore(life, "--all", "--claims", "--bank=main")
+        done = run_despite_kills(life, "restore", "--all-pvcs", "--bank=main")
     assert done.code == 0, f"rebuild: {done.text}"
     for name in (raw["metadata"]["name"] for raw in json.loads(done.out)["items"]):
         if name.startswith("copy-"):  # the bank has its backups, but Git has no such claim
@@ -184,7 +184,7 @@ def rebuild_with_empty_volumes(life):
     for _ in range(3):
         life.day(acts=0)
     life.promises.seen["empty"] += 1
-    _swap(life, runs[0], *BY_LABEL, "--replace", _just_after(runs[0]))
+    _swap(life, runs[0], *BY_LABEL, _just_after(runs[0]))
     team.way_back = None
     life.day(acts=0)
     return True

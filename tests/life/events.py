@@ -27,7 +27,7 @@ from tests.life.team import DISKS, PODS, SITE
 
 def back_up_by_command(life):
     disk = life.any_disk()
-    known_as = f"--claim={disk.name}" if disk.app == "db" else disk.name
+    known_as = f"--pvc={disk.name}" if disk.app == "db" else disk.name
     done = life.succeeds("backup", life.rng.choice((known_as, disk.volume.id)))
     if life.rng.random() < 0.2:
         life.site.run(life.rng.uniform(0, 6))
@@ -237,7 +237,7 @@ def a_copy_lives_beside_its_original(life):
         yield
         return
     life.team.reset_quota()
-    words = (f"--claim={disk.name}", "--to-claim=copy") if disk.app == "db" else (disk.name, "--name=copy")
+    words = (f"--pvc={disk.name}", "--to-pvc=copy") if disk.app == "db" else (disk.name, "--name=copy")
     [volume] = _restore(life, *words)
     life.team.owners[volume.id] = None
     yield

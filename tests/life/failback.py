@@ -39,11 +39,11 @@ def _diverge(shop, site="site-b"):
 def every_restore_by_name_refuses_until_the_failback(shop):
     other = _diverge(shop)
     old_name = shop.disks[0].volume.name
-    for words in (REPLACE, "restore --claim wal --to-claim copy --yes", f"restore {old_name} --yes"):
+    for words in (REPLACE, "restore --pvc wal --to-pvc copy --yes", f"restore {old_name} --yes"):
         said = shop.runs(words, 1)
         assert CHOICE in said and "at site-a is unchanged" in said and "at site-b has changed" in said, said
-    assert "at site-b has changed" in shop.runs("restore --all --yes", 64)
-    said = shop.runs("restore --all --site site-a --dry-run")
+    assert "at site-b has changed" in shop.runs("restore --all-volumes --yes", 64)
+    said = shop.runs("restore --all-volumes --site site-a --dry-run")
     assert "at site-b has changed" in said and "is a full backup" in said
     assert not shop.restores()
 
@@ -100,8 +100,8 @@ def the_final_backup_selects_pvcs_by_label(shop):
 def a_rebuilt_cluster_gets_no_volume_until_a_site_is_chosen(shop):
     _diverge(shop)
     shop.lose_the_cluster()
-    assert CHOICE in shop.runs("restore --all --claims --yes", 1)
-    assert "at site-b has changed" in shop.runs("restore --all --claims --site site-a --dry-run")
+    assert CHOICE in shop.runs("restore --all-pvcs --yes", 1)
+    assert "at site-b has changed" in shop.runs("restore --all-pvcs --site site-a --dry-run")
     bank_id = shop.kube.get(object_path("BackupBank", "team", "main"))["status"]["bankID"]
     shop.team.policies["db"]["spec"] |= {"restore": {"emptyIfNone": {"bankID": bank_id}}}
     shop.team.sync(fills=True)
@@ -143,7 +143,10 @@ def _protected(other, *words):
 
 def one_command_protects_b(shop):
     with _after_the_runbook(shop) as other:
-        assert "init --failover-from lost --site NAME --bank main`" in other.runs("schedule", "--all", code=66).text
+        assert (
+            "init --failover-from lost --site NAME --bank main`"
+            in other.runs("schedule", "--all-volumes", code=66).text
+        )
         assert mentions(other.runs(*PROTECT, "--site=site-a", code=64).text, "--site site-a", "new name")
         assert "needs --site" in other.runs(*PROTECT[:2], code=64).text
         assert "no namespace has" in other.runs(*PROTECT, "-A", "--failover-from=other", code=66).text
@@ -186,6 +189,6 @@ def an_exercise_with_an_encrypted_bank_ends_when_b_deletes_its_backups(shop):
         run_policy(shop.site)
         said = shop.runs(REPLACE, 1)
         assert "at site-a has changed" in said and "at site-b is unchanged" in said
-        other.runs("delete", "data-db-0", "wal", "--all", "--yes")
+        other.runs("delete", "data-db-0", "wal", "--all-backups", "--yes")
     shop.runs(REPLACE)
     shop.has("production goes on")

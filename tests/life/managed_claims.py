@@ -117,7 +117,7 @@ def only_the_pvcs_of_controllers_exist_before_the_sync(scene):
     created = {"pg-1": CNPG, "pg-x7kq": RANDOM_NAMES, "data-kafka-0": {"labels": {MANAGED_BY: "kafka-operator"}}}
     reserved = {"files": HELM, "pg-scratch": CNPG | _owned("v1", "Pod"), "data-pg-0": _owned("apps/v1", "StatefulSet")}
     scene.lose(created | reserved)
-    said = scene.runs("restore --all --claims --dry-run -o json")
+    said = scene.runs("restore --all-pvcs --dry-run -o json")
     plan = json.JSONDecoder().raw_decode(said[said.index("{") :])[0]["plan"]
     modes = dict.fromkeys(created, "Create") | dict.fromkeys(reserved, "Reserve")
     assert {each["claim"]: each["mode"] for each in plan} == modes
@@ -143,7 +143,7 @@ def an_older_backup_is_judged_by_its_labels_and_a_guess_is_named(scene):
 def a_backup_without_labels_is_reserved_but_does_not_allow_the_sync(scene):
     scene.store_tags(without=(*RECORD, PVC_METADATA_TAG))
     scene.lose({"pg-1": CNPG})
-    for words in ("restore --all --claims --dry-run", RUNBOOK, RUNBOOK):
+    for words in ("restore --all-pvcs --dry-run", RUNBOOK, RUNBOOK):
         said = scene.runs(words, 1)
         assert "ClaimCreatorUnknown" in said and "team/pg-1" in said and "may begin" not in said
     scene.create({"pg-1": {"labels": CNPG["labels"]}})
@@ -176,7 +176,7 @@ def a_former_primary_is_not_offered_to_the_controller(scene):
     for path in (f"{PODS}/pg-1", pvc_path("team", "pg-1")):
         scene.kube.delete(path, scene.kube.get(path)["metadata"]["uid"])
     scene.lose({"pg-2": CNPG})
-    assert "ClaimOutdated" not in scene.runs(f"restore --all --claims --dry-run --as-of {before:%FT%TZ}", 1)
+    assert "ClaimOutdated" not in scene.runs(f"restore --all-pvcs --dry-run --as-of {before:%FT%TZ}", 1)
     for said in (scene.runs(RUNBOOK, 1), scene.runs(RUNBOOK, 1)):
         assert "ClaimOutdated" in said and "may begin" not in said
     scene.offers({"pg-2": CNPG})
@@ -184,7 +184,7 @@ def a_former_primary_is_not_offered_to_the_controller(scene):
 
 def a_last_manual_backup_does_not_hide_that_a_pvc_is_gone(scene):
     scene.back_up({"pg-1": CNPG})
-    scene.runs("backup --claim pg-1 --wait")
+    scene.runs("backup --pvc pg-1 --wait")
     for path in (f"{PODS}/pg-1", pvc_path("team", "pg-1")):
         scene.kube.delete(path, scene.kube.get(path)["metadata"]["uid"])
     scene.lose({"pg-2": CNPG})

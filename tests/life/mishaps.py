@@ -209,12 +209,12 @@ def commands_refuse_a_read_only_bank(shop):
     for words in (
         "backup files",
         "backup files --dry-run",
-        "backup --claim wal --wait",
-        "backup --all",
+        "backup --pvc wal --wait",
+        "backup --all-volumes",
         "backup --server web",
         "backup files --bank offsite --set bankRef.name=main",
         "retry backup/canceled",
-        "schedule --claims app=db --name new --now",
+        "schedule --selector app=db --name new --now",
         "schedule files --dry-run",
         "schedule --name db --now",
     ):
@@ -223,7 +223,7 @@ def commands_refuse_a_read_only_bank(shop):
     assert [(each["metadata"]["name"], each["spec"]) for each in shop.site.all(BACKUP, POLICY)] == before
     shop.runs("schedule --name db --set suspend=false --dry-run")
     shop.runs("schedule --name db --bank offsite --now --dry-run")
-    shop.runs("backup --claim wal --bank offsite")
+    shop.runs("backup --pvc wal --bank offsite")
 
 
 def what_has_created_nothing_is_canceled_and_deleted_in_any_trouble(shop, stride=1):

@@ -89,8 +89,8 @@ def a_template_that_does_not_fit_is_refused_in_every_mode(shop):
     shop.kube.merge_patch(
         f"{STATEFUL_SETS}/db", {"spec": {"volumeClaimTemplates": [deep_merge(_template(shop), LARGER)]}}
     )
-    for how in ("--statefulset db", "--claim data-db-0", "-l app=db"):
-        _is_refused(shop, "--size-gib 5", words=f"restore {how} --replace --yes")
+    for how in ("--statefulset db", "--pvc data-db-0", "-l app=db"):
+        _is_refused(shop, "--size-gib 5", words=f"rollback {how} --yes")
     shop.runs(f"{REPLACE} --size-gib 5")
     _is_refused(shop, "--cascade=orphan", words=UNDO)
 

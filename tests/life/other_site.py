@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from cinderbank.bank.bank import StoredBank
 from cinderbank.client.spec_overrides import deep_merge
 from cinderbank.kube.paths import object_path
-from tests.life.claim_events import BY_LABEL, BY_NAME, restore
+from tests.life.claim_events import BY_LABEL, BY_NAME, run_despite_kills
 from tests.life.clock import HOUR, MINUTE
 from tests.life.cluster import copied, serve
 from tests.life.restore_invariants import SYNC_MAY_BEGIN, pvc_volumes
@@ -134,7 +134,7 @@ def fail_over_and_back(life):
     other.add_bank("main", site="site-b")
     other.write(f"at B after write {team.writes}")
     run_policy(other)
-    plan = "restore", *BY_LABEL, "--replace", "--dry-run", "-o", "json"
+    plan = "rollback", *BY_LABEL, "--dry-run", "-o", "json"
     for hours in (1, 13):  # within one site, a name stops meaning a copy whose backups ended 12 hours earlier
         site.clock.advance(hours * HOUR)
         life.promises.can_clean_since = site.clock.now()
@@ -151,7 +151,7 @@ def fail_over_and_back(life):
     other.write(f"last at B after write {team.writes}")
     wanted = other.hand_back()
     team.kept |= {disk.volume.id: disk.volume.content for disk in team.of("db")}
-    done = restore(life, *BY_LABEL, "--replace", "--delta", "--site=site-b")
+    done = run_despite_kills(life, "rollback", *BY_LABEL, "--delta", "--site=site-b")
     assert done.code == 0, f"failback: {done.text}"
     team.scale(1)
     life.promises.claims_have(wanted)

@@ -49,7 +49,9 @@ def a_stateful_set_is_scheduled_without_its_neighbor(scene):
     made = [it["status"] for it in scene.site.all("VolumeBackup") if it["metadata"]["name"].startswith("mine-")]
     volume = scene.team.disks["data-db-0"].volume
     assert [(it["phase"], it["source"]["volumeID"]) for it in made] == [("Completed", volume.id)] * 2
-    assert mentions(scene.runs("schedule --name mine --at 3:30 --keep-daily 7 --yes"), "backups", "rules", "deleted")
+    assert mentions(
+        scene.runs("schedule --name mine --daily-at 3:30 --keep-daily 7 --yes"), "backups", "rules", "deleted"
+    )
     said = scene.runs("describe policy/mine")
     assert "every day at 03:30" in said and "Keeps: 7 daily" in said, said
 
@@ -57,7 +59,7 @@ def a_stateful_set_is_scheduled_without_its_neighbor(scene):
 def a_read_only_bank_gets_no_policy_and_no_snapshot(scene):
     scene.change("BackupBank", "main", accessMode="ReadOnly", copyTo=None)
     scene.site.run(MINUTE)
-    assert "is read-only" in scene.runs("schedule --claims app=db --name new --now", 66)
+    assert "is read-only" in scene.runs("schedule --selector app=db --name new --now", 66)
     scene.run_policy()
     assert len(scene.site.all("VolumeBackup")) == 2 and not scene.site.cloud.snapshots
     assert "BankReadOnly" in scene.runs("describe policy/db")
@@ -80,8 +82,8 @@ def a_policy_names_the_chart_value_that_it_needs(scene):
 
 def describe_shows_the_backups_that_no_rule_covers(scene):
     assert "VolumesNotSelected" not in scene.runs("describe policy/db")
-    for option in ("--replace", "--undo"):
-        scene.runs(f"restore --statefulset db {option} --yes")
+    for option in ("", "--undo"):
+        scene.runs(f"rollback --statefulset db {option} --yes")
         scene.site.run(4 * MINUTE)  # the policy runs by itself
     assert mentions(scene.runs("describe policy/db"), "VolumesNotSelected", "1 VolumeBackups")
 

@@ -39,7 +39,7 @@ def asking_for(app):
     """The arguments of `cinderbank restore` by which the team knows an application's volumes."""
     if app == "web":
         return ["--server", "web"]
-    return [f"--claim=team/{name}" if app == "db" else name for name in DISKS[app]]
+    return [f"--pvc=team/{name}" if app == "db" else name for name in DISKS[app]]
 
 
 class Promises:

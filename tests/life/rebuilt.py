@@ -205,20 +205,20 @@ def commands_schedule_and_delete(scene):
     scene.run(15 * MINUTE)
     before, (newest, oldest) = scene.stored(), scene.team.stored(disk)
 
-    runs("-n spare delete data-db-0 --all --yes", 65)  # the same site, but not its claim
+    runs("-n spare delete data-db-0 --all-backups --yes", 65)  # the same site, but not its claim
     assert scene.backup("from-git").status.ignores_delete
     assert mentions(runs("delete backup/from-git --yes").text, "bank/offsite", "deleted", "7 days")
     assert scene.stored() == before - {oldest.id}
     points = json.loads(runs("get points -o json -l cinderbank.io/bank=main").out)["items"]
     assert {each["spec"]["backupID"] for each in points} == scene.stored()
-    runs("delete data-db-0 --all --bank main --yes")
+    runs("delete data-db-0 --all-backups --bank main --yes")
     assert scene.stored() == before - {oldest.id, newest.id} and not scene.site.all("VolumeBackup")
 
     gone = scene.team.stored(scene.team.disks["files"])[0]
     scene.team.bank().delete("site-a", gone.id)
     runs(f"delete {gone.id} --bank main --yes")  # the catalogue still has it
 
-    runs("schedule --claims app=db --name again --keep-last 1 --time-zone Etc/UTC")
+    runs("schedule --selector app=db --name again --keep-last 1 --time-zone Etc/UTC")
     for _ in range(2):
         scene.run(DAY)
         [made] = scene.team.stored(disk)

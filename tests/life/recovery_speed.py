@@ -420,7 +420,7 @@ def a_wrong_type_creates_no_namespace_even_with_yes(site):
     requests.adapters.HTTPAdapter.send = lambda adapter, request, **_: cinder.respond(adapter, request)
     clouds = {"clouds": {"openstack": cinder.clouds_yaml()["clouds"]["here"]}}
     site.add_secret(site.operator_namespace, "openstack", {"clouds.yaml": json.dumps(clouds).encode()})
-    site.restore("--yes", "--type=typo", code=1, says=["VolumeTypeNotFound"])
+    site.restore("--yes", "--volume-type=typo", code=1, says=["VolumeTypeNotFound"])
     assert not site.kube.get(namespace_path("team"))
     site.cloud.quotas[""] = {"volumes": 2, "snapshots": 100, "gigabytes": 1000}
     preview, _ = site.restore("--yes").text.split("Waiting for the BackupBanks")

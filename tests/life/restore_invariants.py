@@ -135,7 +135,7 @@ class RestoreCheck:
             if backup.id in planned and any(each.at > backup.at for each in self.available[backup.disk]):
                 self.seen["skip announced"] += 1
                 assert "Attention:" in self.text, f"as planned: {backup.id} is not the newest backup. {self.text}"
-        is_chosen = self._option("--as-of") or {"rollback", "--replace", "--mixed-runs"} & {*self.words}
+        is_chosen = self._option("--as-of") or {"rollback", "--mixed-runs"} & {*self.words}
         if len(self.complete_run) > 1 and restored.keys() >= {*self.complete_run} and not is_chosen:
             assert self.runs_back <= MAX_RUNS_BACK, f"as planned: db went {self.runs_back} runs back. {self.text}"
 

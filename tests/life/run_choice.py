@@ -56,9 +56,9 @@ def _data(site):
     return [site.team.volume_of(each).content.split()[1] for each in site.team.of("db")]
 
 
-def _plan(shop, words, code=0):
+def _plan(shop, words, code=0, command="restore"):
     """Returns the planned data of each volume, and the warnings."""
-    done = shop.site.command("restore", *words.split(), "--dry-run", "-o", "json")
+    done = shop.site.command(command, *words.split(), "--dry-run", "-o", "json")
     assert done.code == code, done.text
     plan, backups = json.loads(done.out), {it.id: it for each in shop.team.disks.values() for it in each.backups}
     return dict(backups[row["backupID"]].content.split()[:2] for row in plan["plan"]), " ".join(plan["warnings"])
@@ -135,7 +135,7 @@ def a_rollback_finds_a_run_behind_many_incomplete_ones(shop):
     _back_up(shop, "third", "wal", runs=2)
     shop.site.clock.advance(48 * 60 * MINUTE)
     _back_up(shop, "third", "wal", runs=5)
-    assert _plan(shop, "-l app=db --replace")[0] == {"data-db-0": "second", "wal": "second"}
+    assert _plan(shop, "-l app=db", command="rollback")[0] == {"data-db-0": "second", "wal": "second"}
 
 
 def a_standby_advances_the_pvcs_of_a_pod_together(shop):

@@ -43,14 +43,14 @@ def a_standby_follows_the_runs_and_the_runbook_takes_its_volumes(shop, site):
 
 def a_rollback_shows_its_plan_asks_and_restarts_once(shop):
     old = [shop.team.volume_of(each) for each in shop.disks]
-    plan = json.loads(shop.site.command(*"restore -l app=db --replace --dry-run -o json".split()).out)  # noqa: SIM905
+    plan = json.loads(shop.site.command(*"rollback -l app=db --dry-run -o json".split()).out)  # noqa: SIM905
     assert [(row["claim"], row["oldVolume"]) for row in plan["plan"]] == [
         ("data-db-0", old[0].name),
         ("wal", old[1].name),
     ]
     assert (plan["pods"], plan["warnings"]) == (["db-0", "wal-0"], []), plan["warnings"]
     with patch("sys.stdin", io.StringIO()):
-        assert "restart 2 Pods?" in shop.runs("restore -l app=db --replace", 1)
+        assert "restart 2 Pods?" in shop.runs("rollback -l app=db", 1)
     assert not shop.site.all("VolumeRestore")
     said = shop.runs(REPLACE)
     shop.has("second")

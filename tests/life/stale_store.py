@@ -134,7 +134,7 @@ def space_is_freed_after_eight_days(site):
 def a_team_cannot_confirm_the_listings(site):
     first_chunks = site.chunks()
     site.edit(BANK, "team", s3={"listingConsistency": "Strong"})
-    done = site.command("delete", "tables", "journal", "--all", "-n", "team", "--yes")
+    done = site.command("delete", "tables", "journal", "--all-backups", "-n", "team", "--yes")
     assert done.code == 0, done.text
     site.run(2 * MINUTE)
     assert len(site.all(BACKUP)) == 1

@@ -35,7 +35,7 @@ def damage_the_newest_backup(life):
 
 
 def fail_a_rollback(life):
-    claim_events.fail_to_roll_back(life, protect(life)[0], (*claim_events.BY_LABEL, "--replace"))
+    claim_events.fail_to_roll_back(life, protect(life)[0], claim_events.BY_LABEL)
 
 
 def a_quiet_night(life):

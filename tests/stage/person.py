@@ -65,7 +65,7 @@ class Person:
         """Run `init` for a new bank. `words` take precedence."""
         known = self.site.stage.environment
         return self.runs(
-            "init", "--site", f"site-{self.site.letter}", "--clouds", self.folder / "clouds.yaml",
+            "init", "--site", f"site-{self.site.letter}", "--clouds-file", self.folder / "clouds.yaml",
             "--endpoint", known["S3_ENDPOINT"], "--bucket", known["S3_BUCKET"], "--prefix", self.namespace.name,
             "--access-key-id-file", self.folder / "access-key-id",
             "--secret-access-key-file", self.folder / "secret-access-key",

@@ -157,7 +157,7 @@ def test_a_read_only_mount_can_be_read(mount, command, tmp_path):
     shell("mount", "-o", "remount,ro", disk)
     place = f"'file://{disk}?site={SITE}'"
     for verb in (
-        "ls",
+        "list",
         "stats",
         "gc",
         f"export {BACKUP} image",
@@ -174,7 +174,7 @@ def test_a_mount_point_is_not_an_empty_bank(mount, command):
     disk = mount("tmpfs")
     with opened(disk) as store:
         back_up(store, CONTENT)
-        command("bank ls --bank ./disk")
+        command("bank list --bank ./disk")
         shutil.copytree(disk, "source")
         shell("umount", "--lazy", disk)
         with pytest.raises(Unavailable, match="is gone"):

@@ -135,16 +135,18 @@ def test_no_keys_can_take_a_backup_away(name, is_encrypted, tmp_path, monkeypatc
     run(keys, "delete", next(iter(site.contents)), "--yes", **locks)
     run(keys, "gc", "--run", "--max-delete-percent", 100, **locks)
     run(keys, "check", "--level", "full", **locks)
-    assert "LOCKED" in run(keys, "ls")
+    assert "LOCKED" in run(keys, "list")
     reader = bucket.keys("--read-only")
     next_second()
     bucket.ravage()
 
-    assert "cinderbank bank history" in run(reader, "ls", code=66)
+    assert "cinderbank bank history" in run(reader, "list", code=66)
     at = run(reader, "history", "-o", "json", code=1)["at"]
-    assert sorted(each["backupID"] for each in run(reader, "ls", "--at", at, "-o", "json")["backups"]) == young
+    assert (
+        sorted(each["backupID"] for each in run(reader, "list", "--bucket-time", at, "-o", "json")["backups"]) == young
+    )
     for each in young:
-        run(reader, "export", each, tmp_path / each, "--at", at)
+        run(reader, "export", each, tmp_path / each, "--bucket-time", at)
         assert (tmp_path / each).read_bytes() == site.contents[each]
         run(reader, "check", each, "--level", "full", at=at)
 
@@ -255,15 +257,15 @@ def test_a_bucket_has_a_past_only_once_it_keeps_versions(server, monkeypatch, ca
         store.put(row.key, locked.store.get(row.key, row.size_bytes))
     run = commands_on(bucket, keys, monkeypatch, capsys)
     at = datetime.now(UTC).isoformat()
-    assert "BankHasNoVersions" in run(65, "history") and "BankHasNoVersions" in run(65, "ls", "--at", at)
+    assert "BankHasNoVersions" in run(65, "history") and "BankHasNoVersions" in run(65, "list", "--bucket-time", at)
     assert "S3 Object Lock is not enabled" in run(65, "lock", "--run")
     bucket.owner.set_bucket_versioning(bucket.name, VersioningConfig("Enabled"))
     for prefix in (layout.folder(SITE, "chunks"), ""):
         next_second()
         store.delete_many([row.key for row in store.list_keys(prefix)])
     at = json.loads(run(1, "history", "-o", "json"))["at"]
-    assert made in run(0, "ls", "--at", at)
-    assert "created after that time" in run(66, "ls", "--at", "2020-01-01")
+    assert made in run(0, "list", "--bucket-time", at)
+    assert "created after that time" in run(66, "list", "--bucket-time", "2020-01-01")
     assert f"give one of {SITE}" in run(64, "history", "--site", "typo")
 
 
@@ -290,7 +292,7 @@ def test_history_and_check_say_what_their_time_misses(server, monkeypatch, capsy
     assert "Unreadable" in summary.partition("NOT the 1 newer")[2]
     for each in redundancy.both_keys(layout.manifest(SITE, damaged, hit.volume_id)):
         store.put(each, b"?")
-    assert "do not repair anything" in run(1, "check", "--at", datetime.now(UTC).isoformat())
+    assert "do not repair anything" in run(1, "check", "--bucket-time", datetime.now(UTC).isoformat())
 
 
 @pytest.mark.nightly

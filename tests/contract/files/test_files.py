@@ -331,6 +331,6 @@ def test_the_commands_of_the_manual_without_root(user):
     assert "never overwritten" in run("cinderbank files get db /etc/hostname --to found 2>&1 || [ $? = 64 ]")
     assert "for its content, fetch /etc/hostname" in run("cinderbank files get db /name --to found 2>&1")
     assert os.readlink(home / "found/name") == "etc/hostname"
-    assert run("cinderbank files get --claim data /etc/hostname --to -") == "new"
-    listed = json.loads(run("cinderbank files ls claim/shop/data /etc -o json"))["files"]
+    assert run("cinderbank files get --pvc data /etc/hostname --to -") == "new"
+    listed = json.loads(run("cinderbank files list claim/shop/data /etc -o json"))["files"]
     assert [base64.b64decode(each["pathBase64"]) for each in listed] == [b"/etc/caf\xe9", b"/etc/hostname", b"/etc/ssh"]

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.nightly
 
 def test_an_incremental_backup_of_a_volume_is_restored(user, monkeypatch):
     def status(*words):
-        [item] = user.json(*words, "--cloud", "a")["items"]
+        [item] = user.json(*words, "--os-cloud", "a")["items"]
         return item["status"]
 
     monkeypatch.setenv("OS_CLIENT_CONFIG_FILE", "")  # Stage changes it

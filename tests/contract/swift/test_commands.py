@@ -75,7 +75,7 @@ def test_backup_restore_deletion_collection_and_check(cluster, user, store, kind
     [freed] = stored - chunks(store)
     assert store.head(freed) is None
 
-    assert [each["backupID"] for each in user.json("bank", "ls")["backups"]] == [second]
+    assert [each["backupID"] for each in user.json("bank", "list")["backups"]] == [second]
     assert user.restores(second, SECOND)
     user.run("bank", "check", "--level", "full")
     user.run("bank", "verify-store")
@@ -95,7 +95,7 @@ def test_a_deletion_with_a_stale_listing_keeps_the_backup_that_is_not_listed(clu
     first = user.back_up(FIRST)
     with cluster.without_first_disk():
         second = user.back_up(SECOND)
-    assert [each["backupID"] for each in user.json("bank", "ls")["backups"]] == [first]
+    assert [each["backupID"] for each in user.json("bank", "list")["backups"]] == [first]
     user.run(*GC)
 
     assert "8 days" in user.run("bank", "delete", first, "--yes").stderr

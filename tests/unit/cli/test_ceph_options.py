@@ -64,7 +64,7 @@ def test_wrong_options_reach_neither_cloud_nor_bank(run, cloud, s3, dead_ceph, w
     assert (cloud.requests, s3.requests) == ([], [])
 
 
-@pytest.mark.parametrize("words", ["backup db", "restore db", "restore --replace --pvc db", "restore --all-pvcs"])
+@pytest.mark.parametrize("words", ["backup db", "restore db", "restore --pvc db", "restore --all-pvcs"])
 def test_a_cluster_takes_no_key_from_the_command_line(shop, words):
     assert "--ceph-keyring applies only without Kubernetes" in shop.run(f"{words} {OPTIONS}", 64)
 

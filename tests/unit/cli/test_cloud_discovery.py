@@ -86,7 +86,7 @@ def test_an_openrc_goes_before_a_cloud_that_is_not_named(run, cloud, export):
         export(**other.clouds_yaml()["clouds"]["here"]["auth"] | {"password": "of the other"})
         assert other.url in run(PLAN, 1).out
         assert cloud.tokens == 0
-        said = run(f"{PLAN} --cloud here")
+        said = run(f"{PLAN} --os-cloud here")
         assert "OS_AUTH_URL" in said.err and cloud.url in said.out
         assert (other.tokens, password_of(cloud)) == (1, PASSWORD)
 
@@ -112,7 +112,7 @@ def test_variables_choose_region_and_project(run, cloud, auth, export):
     export(region_name="One", project_name="beta", project_domain_name="Default")
     run(PLAN)
     assert last_login(cloud)["scope"]["project"]["name"] == "beta"
-    run(f"{PLAN} --cloud here")
+    run(f"{PLAN} --os-cloud here")
     assert last_login(cloud)["scope"]["project"] == {"id": PROJECT}
 
 

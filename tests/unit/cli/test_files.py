@@ -56,18 +56,18 @@ def test_the_backup_is_chosen_as_for_a_restore(files, made):
         (["db", "--as-of", "2 hours ago"], old),
         ([old], old),
         ([str(uuid.uuid5(uuid.NAMESPACE_DNS, "db")).upper()], new),
-        (["--claim", "data", "/etc", "--as-of", "2h"], old),
+        (["--pvc", "data", "/etc", "--as-of", "2h"], old),
         (["claim/blog/uploads"], other),
         (["uploads"], other),
     ):
-        assert f"Backup {backup_id} of" in files("ls", *words)
-    assert re.search(r"BackupNotFound.* (claim|pvc)/none", files("ls", "--claim", "none"))
-    said = files("ls", "none", "--as-of", "1h")
+        assert f"Backup {backup_id} of" in files("list", *words)
+    assert re.search(r"BackupNotFound.* (claim|pvc)/none", files("list", "--pvc", "none"))
+    said = files("list", "none", "--as-of", "1h")
     assert "none: no backup matches" in said and not re.search("spec|VolumeRestore|asOf|selector", said)
     made("pvc-2", "blog/data")
-    assert "specify blog/data or shop/data" in files("ls", "--claim", "data", code=64)
-    assert "is a specific backup" in files("ls", old, "--as-of", "2h", code=64)
-    assert "needs a cluster" in files("ls", "backup/db", code=64)
+    assert "specify blog/data or shop/data" in files("list", "--pvc", "data", code=64)
+    assert "is a specific backup" in files("list", old, "--as-of", "2h", code=64)
+    assert "needs a cluster" in files("list", "backup/db", code=64)
 
 
 SLEEP = shutil.which("sleep")
@@ -104,7 +104,7 @@ def test_a_machine_that_does_not_start_is_tried_without_kvm(
     monkeypatch.setattr(filesystems, "KVM_START_SECONDS", 1)
     if without_kvm == HANGS:
         monkeypatch.setattr(filesystems, "EMULATED_START_SECONDS", 1)
-    assert said in files("ls", "db")
+    assert said in files("list", "db")
     for pid in (tmp_path / "pids").read_text().split():
         with suppress(psutil.NoSuchProcess):
             while psutil.Process(int(pid)).status() != psutil.STATUS_ZOMBIE:
@@ -120,7 +120,7 @@ def test_without_guestfish_it_says_what_to_install(files, made, tmp_path):
 
 def test_a_luks_container_is_refused_at_once(files, made):
     made("db", content_format="luks")
-    assert "FileSystemEncrypted" in files("ls", "db")
+    assert "FileSystemEncrypted" in files("list", "db")
 
 
 @pytest.mark.parametrize(

@@ -131,7 +131,7 @@ def test_nothing_is_deleted_through_a_bank_of_the_past(shop, kind):
         assert "stays in the bank" in shop.run(f"delete {ID} --keep-data --dry-run")
 
 
-@pytest.mark.parametrize("words", [ID, "db --all"])
+@pytest.mark.parametrize("words", [ID, "db --all-backups"])
 def test_a_bank_of_the_past_makes_no_deletion_ambiguous(shop, words):
     shop.bank("past", at=EARLIER)
     shop.point(bank="past")

@@ -115,9 +115,8 @@ def test_a_directory_bank_keeps_and_deletes_stamps(tmp_path, capsys):
         assert (sorted(volume.reads), findings(volume)) == ([0, 1], [])
         volume.bank().delete(SITE, BACKUPS[0])
     assert not (tmp_path / layout.backup_prefix(SITE, BACKUPS[0], VOLUME)).exists()
-    assert main(["bank", "stats", "--objects", "--bank", str(tmp_path), "-o", "json"]) == 0
-    printed = capsys.readouterr().out
-    assert json.loads(printed)["sites"][SITE]["backups"] == 1 and "foreign" not in printed
+    assert main(["bank", "stats", "--bank", str(tmp_path), "-o", "json"]) == 0
+    assert json.loads(capsys.readouterr().out)["sites"][SITE]["backups"] == 1
 
 
 @pytest.fixture

@@ -33,7 +33,7 @@ def test_two_backups_and_two_restores(run, cloud, s3, tmp_path):
     assert "add --yes" in run("restore v0", 1).err
     assert cloud.made_of == {}
     older = status(run(f"restore {first['backupID']} --name older --yes -o json"))
-    newest = status(run("restore --all --yes -o json"))
+    newest = status(run("restore --all-volumes --yes -o json"))
 
     assert [each["backupID"] for each in (older, newest)] == [first["backupID"], second["backupID"]]
     assert list(cloud.made_of) == [older["volumeID"], newest["volumeID"]]
@@ -66,11 +66,11 @@ def test_unfinished_work_is_continued_or_canceled_by_the_commands_that_it_names(
     [
         "backup",
         "backup v0 --root-disk",
-        "backup --claim data",
+        "backup --pvc data",
         "backup v0 -l app=db",
         "backup v0 -n shop",
         "restore",
-        "restore v0 --all",
+        "restore v0 --all-volumes",
     ],
 )
 def test_wrong_arguments_reach_neither_cloud_nor_bank(run, cloud, s3, words):
@@ -97,7 +97,7 @@ def snapshots_taken(cloud):
         ("backup create v0", 64, "did you mean `cinderbank backup`"),
         ("backup v0 v00", 1, "Did you mean 'v0'?"),
         ("backup v0 00000000-2222-4333-8444-555555555555", 1, "VolumeNotFound"),
-        ("backup v0 --all", 64, "not both"),
+        ("backup v0 --all-volumes", 64, "not both"),
     ],
 )
 def test_a_wrong_name_starts_nothing_and_creates_no_bank(run, cloud, s3, words, code, said):
@@ -117,28 +117,28 @@ def test_all_volumes_are_planned_backed_up_and_listed(run, cloud, s3):
     cloud._add("volumes", {"name": "half", "status": "creating"})
     assert all(each in run(f"backup {shlex.quote(hostile)}", 1).err for each in twins)
 
-    plan = json.loads(run("backup --all --exclude 'scratch-*' --dry-run -o json").out)
+    plan = json.loads(run("backup --all-volumes --exclude 'scratch-*' --dry-run -o json").out)
     assert {row["volumeID"] for row in plan["plan"]} == {VOLUME, *twins}
     assert plan["clouds"] == [f"{cloud.url}/identity/v3, project alpha ({PROJECT}), region One"]
     assert "holds no bank" in run("get volumes").err
     assert (snapshots_taken(cloud), s3.store.objects) == (0, {})
 
-    first, second = (run("backup --all --exclude 'scratch-*'") for _ in range(2))
+    first, second = (run("backup --all-volumes --exclude 'scratch-*'") for _ in range(2))
     assert "creates a new bank" in first.err and "not encrypted" in first.err and "new bank" not in second.err
     del cloud.things["volumes"][VOLUME]
     rows = {row["volumeID"]: row for row in json.loads(run("get volumes -o json").out)["volumes"]}
     assert {key for key, row in rows.items() if row["newestAt"]} == {VOLUME, *twins}
     assert (rows[VOLUME]["name"], rows[VOLUME]["status"]) == ("v0", "only in the bank")
     assert scratch in run("get volumes --problems").out and VOLUME not in run("get volumes --problems").out
-    for listing in (run("get volumes").out, run("bank ls").out):
+    for listing in (run("get volumes").out, run("bank list").out):
         assert "$(reboot) ?[2J" in listing and "\x1b" not in listing
 
     def listed(name):
-        return [row["volumeID"] for row in json.loads(run(f"bank ls --volume {name} -o json").out)["backups"]]
+        return [row["volumeID"] for row in json.loads(run(f"bank list --volume {name} -o json").out)["backups"]]
 
     assert listed("v0") == [VOLUME] * 2
     assert sorted(listed(shlex.quote(hostile))) == sorted(twins * 2)
-    assert "--bank=" not in run("bank ls --volume v9", 65).err  # the variable names the same file
+    assert "--bank=" not in run("bank list --volume v9", 65).err  # the variable names the same file
     assert "names 2 volumes" in run(f"bank check --volume {shlex.quote(hostile)}", 64).err
 
 
@@ -151,7 +151,7 @@ def test_a_plan_names_its_cloud_its_moment_and_a_volume_that_has_the_name(run, c
     assert f"volume {VOLUME} already has the name 'v0'" in plan
     assert "already" not in run("restore v0 --dry-run --name other").out
     assert "2025-03-10 18:00:00Z" in run("restore v0 --dry-run --as-of 2025-03-10-18:00Z", 1).out
-    assert "Only backups started since" in run("bank ls --since '3 hours ago'").err
+    assert "Only backups started since" in run("bank list --since '3 hours ago'").err
 
 
 def test_advice_needs_no_cluster(run, cloud, tmp_path):

@@ -23,7 +23,7 @@ from tests.unit.cli.forked import ended, hurry, started
 from tests.unit.openstack.cloud import Answer
 
 PAGE = (Path(__file__).parents[4] / "docs/bank-cli.md").read_text()
-ALL = "backup --all --bank bank.yaml -o json"
+ALL = "backup --all-volumes --bank bank.yaml -o json"
 
 
 def backed_up(s3):

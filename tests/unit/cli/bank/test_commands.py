@@ -51,9 +51,9 @@ def bank_command(*arguments: str) -> int:
     [
         (),
         ("lst",),
-        ("ls", "--limit", "0"),
-        ("ls", "--since", "01/02/2026"),
-        ("ls", "-o", "yaml"),
+        ("list", "--limit", "0"),
+        ("list", "--since", "01/02/2026"),
+        ("list", "-o", "yaml"),
         ("show",),
         ("show", "../../etc/passwd"),
         ("check", "--level", "sample=0%"),
@@ -92,7 +92,7 @@ def test_a_wrong_bank_file_is_64_and_says_which_field(
     bank: S3Server, tmp_path: Path, capsys: pytest.CaptureFixture[str], text: str, told: str
 ) -> None:
     (tmp_path / "bank.yaml").write_text(text)
-    assert bank_command("ls") == 64
+    assert bank_command("list") == 64
     assert told in capsys.readouterr().err
 
 
@@ -100,9 +100,9 @@ def test_without_a_bank_file_it_says_how(
     bank: S3Server, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.delenv("CINDERBANK_BANK_FILE")
-    assert bank_command("ls") == 64
+    assert bank_command("list") == 64
     assert "--bank FILE" in capsys.readouterr().err
-    assert bank_command("ls", "--bank", "bank.yaml") == 0
+    assert bank_command("list", "--bank", "bank.yaml") == 0
 
 
 def test_credentials_come_from_files_or_the_environment_and_are_never_told(
@@ -112,13 +112,13 @@ def test_credentials_come_from_files_or_the_environment_and_are_never_told(
     (tmp_path / "secret").write_text("file-secret\n")
     named = f"{bank.bank_file}accessKeyIDFile: id\nsecretAccessKeyFile: secret\n"
     (tmp_path / "bank.yaml").write_text(named)
-    assert bank_command("ls") == 0
+    assert bank_command("list") == 0
     assert "Credential=file-id/" in bank.requests[0].headers["Authorization"]
     with open_bank(tmp_path / "bank.yaml") as opened:
         assert BankFile.read(tmp_path / "bank.yaml").for_job(opened).credentials.secret_key == "file-secret"
     monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
     (tmp_path / "bank.yaml").write_text(bank.bank_file)
-    assert bank_command("ls") == 64
+    assert bank_command("list") == 64
     said = "".join(capsys.readouterr())
     assert "AWS_SECRET_ACCESS_KEY" in said
     assert "file-secret" not in said
@@ -158,12 +158,12 @@ def test_a_refusal_of_the_store_is_told_with_its_exit_status(
     bank: S3Server, capsys: pytest.CaptureFixture[str], answer: s3_server.Answer, reason: str, code: int
 ) -> None:
     bank.rules.append(s3_server.on(answer))
-    assert bank_command("ls") == code
+    assert bank_command("list") == code
     assert reason in capsys.readouterr().err
 
 
 def test_no_bank_is_ever_made(s3: S3Server) -> None:
-    for verb in ("ls", "stats", "check", "verify-store", "gc"):
+    for verb in ("list", "stats", "check", "verify-store", "gc"):
         assert bank_command(verb) == 66
     assert s3.store.objects == {}
 
@@ -288,7 +288,7 @@ def test_an_encrypted_bank_needs_the_files_of_its_keys(
 ) -> None:
     kek = KeyEncryptionKey(bytes(range(32)))
     back_up(s3.store, CONTENT, keks=[kek])
-    assert bank_command("ls") == 0, "what there is can be listed without a key"
+    assert bank_command("list") == 0, "what there is can be listed without a key"
     assert bank_command("export", BACKUP, "out.raw") == 66
     assert "BankKeyMissing" in capsys.readouterr().err
     (tmp_path / "kek").write_bytes(encode_kek(kek))

@@ -89,7 +89,7 @@ def stdin(descriptor):
 def test_the_export_by_name_equals_the_file(bank, size):
     data = write(noise(size))
     made = imported(bank)
-    assert [(it["backupID"], it["name"], it["sizeBytes"]) for it in bank("ls")["backups"]] == [
+    assert [(it["backupID"], it["name"], it["sizeBytes"]) for it in bank("list")["backups"]] == [
         (made["backupID"], "web", size)
     ]
     bank("check --level full")
@@ -311,7 +311,7 @@ def test_a_killed_import_loses_no_backup(bank):
     assert exported(bank) == data
     imported(bank)
     bank("check --level full")
-    assert len(bank("ls")["backups"]) == 2
+    assert len(bank("list")["backups"]) == 2
 
 
 def test_two_imports_of_one_name_at_once_both_succeed(bank):
@@ -360,7 +360,7 @@ def test_prune_deletes_only_the_imports_of_its_owner(bank):
     def left_by(words):
         bank(f"prune --keep-last 1 --yes {words}")
         said = bank.err
-        return {each["backupID"] for each in bank("ls")["backups"]}, said
+        return {each["backupID"] for each in bank("list")["backups"]}, said
 
     left, said = left_by("--adopt")
     assert left == {ours[1], *theirs} and "--imported-by other" in said

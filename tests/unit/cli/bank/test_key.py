@@ -57,13 +57,13 @@ def test_generate_needs_no_bank_and_never_overwrites(
 def test_a_rotation_from_the_first_command_to_the_last(encrypted: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
     a, b = key_id("a.key"), key_id("b.key")
     assert key_command("add", "b.key") == 0
-    assert key_command("ls", "-o", "json") == 0
+    assert key_command("list", "-o", "json") == 0
     told = json.loads(capsys.readouterr().out.partition("\n")[2])
     assert [row["keys"] for row in told["dataKeys"]] == [sorted((a, b))]
     assert told["ours"] == [a]
     use("b.key")
     assert key_command("remove", a) == 0
-    assert key_command("ls", "-o", "json") == 0
+    assert key_command("list", "-o", "json") == 0
     told = json.loads(capsys.readouterr().out.partition("\n")[2])
     assert [row["keys"] for row in told["dataKeys"]] == [[b], [b]]
     assert [row["current"] for row in told["dataKeys"]] == [False, True]
@@ -102,7 +102,7 @@ def test_remove_is_refused_when_it_would_lose_backups(encrypted: S3Server, capsy
 def test_ls_needs_no_key_and_writes_nothing(encrypted: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
     Path("bank.yaml").write_text(encrypted.bank_file)
     before = dict(encrypted.store.objects)
-    assert key_command("ls") == 0
+    assert key_command("list") == 0
     out = capsys.readouterr().out
     assert key_id("a.key") in out
     assert encrypted.store.objects == before
@@ -128,7 +128,7 @@ def test_a_wrong_command_line_is_64(encrypted: S3Server, arguments: tuple[str, .
 
 def test_no_key_is_ever_shown(encrypted: S3Server, capsys: pytest.CaptureFixture[str]) -> None:
     a = key_id("a.key")
-    for arguments in (("ls",), ("add", "b.key"), ("remove", a), ("ls",)):
+    for arguments in (("list",), ("add", "b.key"), ("remove", a), ("list",)):
         key_command(*arguments)
     shown = "".join(capsys.readouterr())
     for name in ("a.key", "b.key"):

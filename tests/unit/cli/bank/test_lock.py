@@ -63,13 +63,13 @@ def test_no_bank_is_created_in_a_store_that_cannot_lock(s3, run, bank_file):
 def test_a_bank_that_is_gone_points_to_its_past(s3, run):
     run("backup v0")
     s3.store.objects |= dict.fromkeys(s3.store.objects, b"?")
-    assert "`cinderbank bank history" in run("bank ls", code=66).err
+    assert "`cinderbank bank history" in run("bank list", code=66).err
     s3.store.objects.clear()
-    assert "`cinderbank bank history" in run("bank ls", code=66).err
+    assert "`cinderbank bank history" in run("bank list", code=66).err
 
 
-@pytest.mark.parametrize("words", [["db"], ["--all", "--claims"]])
+@pytest.mark.parametrize("words", [["db"], ["--all-pvcs"]])
 def test_at_is_refused_where_it_has_no_effect(words, bank_file, monkeypatch, capsys):
     monkeypatch.delenv("CINDERBANK_BANK_FILE")
-    assert cli.main(["restore", *words, "--at", "2026-03-01"]) == 64
+    assert cli.main(["restore", *words, "--bucket-time", "2026-03-01"]) == 64
     assert "init --bank before --bucket-time 2026-03-01T00:00:00Z" in capsys.readouterr().err

@@ -54,7 +54,7 @@ def test_backups_are_listed_without_a_key(
     keks: dict[str, KeyEncryptionKey], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for at_hand in ((), ("wrong",), ("old",)):
-        assert run(tmp_path, at_hand, "ls") == 0
+        assert run(tmp_path, at_hand, "list") == 0
         assert BACKUP in capsys.readouterr().out
 
 

@@ -73,7 +73,7 @@ def test_without_credentials_only_a_site_of_one_project_is_pruned(made, run, s3,
     assert left(s3) == {ours[1]}
     ours, theirs = made([2], tags=OURS), made([3, 2], THEIRS, OTHER)
     assert "several projects" in run(PRUNE, 64).err and len(left(s3)) == 4
-    run(f"{PRUNE} --clouds mine.yaml")
+    run(f"{PRUNE} --clouds-file mine.yaml")
     assert left(s3) == {*ours, *theirs}
 
 

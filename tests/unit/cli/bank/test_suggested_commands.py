@@ -195,7 +195,7 @@ def lose_all_but_chunks(bank: S3Server) -> None:
 
 
 REFUSED: dict[str, tuple[Harm, tuple[str, ...]]] = {
-    "BankHeaderLost": (lose(layout.BANK), ("ls",)),
+    "BankHeaderLost": (lose(layout.BANK), ("list",)),
     "both copies of its bank.json are damaged": (spoil(layout.BANK), ("gc", "--run")),
     "DeleteShareExceeded": (lambda bank: None, ("gc", "--run", "--max-delete-percent", "0")),
     "is being deleted": (interrupt_deletion, ("gc", "--run", "--max-delete-percent", "100")),

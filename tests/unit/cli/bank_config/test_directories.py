@@ -65,9 +65,9 @@ def test_every_way_to_name_a_directory(command, tmp_path, monkeypatch):
         *(f"{start}{tmp_path}/source/" for start in ("file://", "file:", "FILE://localhost")),
         *("file://./source", "file://~/source", f"file://{tmp_path}/my%20bank%3F?readOnly=true"),
     ):
-        assert BACKUP in command(f"bank ls --bank {shlex.quote(place)}")
+        assert BACKUP in command(f"bank list --bank {shlex.quote(place)}")
         monkeypatch.setenv("CINDERBANK_BANK_FILE", place)
-        assert BACKUP in command("bank ls")
+        assert BACKUP in command("bank list")
 
 
 def test_the_verbs_of_a_bank(command, tmp_path):
@@ -79,13 +79,13 @@ def test_the_verbs_of_a_bank(command, tmp_path):
     assert f"creates a new bank at {tmp_path}/copy" in said
     for verb in (
         *(
-            "ls",
+            "list",
             f"show {BACKUP}",
             "stats",
             "check --level full",
             "verify-store",
             "repair --run",
-            "key ls",
+            "key list",
             "key add new",
         ),
         *("prune --keep-last 1 --yes", f"export {BACKUP} image", f"delete {BACKUP} --yes", "gc --run"),
@@ -97,7 +97,7 @@ def test_the_verbs_of_a_bank(command, tmp_path):
 
 @pytest.mark.parametrize("place", ["./new", "new/", "./new.2026/", "~/new", "file://./new"])
 def test_a_first_try_creates_the_directory(create, command, tmp_path, place):
-    assert "does not exist" in command(f"bank ls --bank {place}", 66)
+    assert "does not exist" in command(f"bank list --bank {place}", 66)
     assert not list(tmp_path.glob("new*"))
     said = create(place)
     assert "new bank" in said and "read the directory" in said
@@ -134,7 +134,7 @@ def test_a_first_try_creates_the_directory(create, command, tmp_path, place):
 def test_what_does_not_become_a_bank(create, command, tmp_path, place, code, said):
     (tmp_path / "prod.yaml").write_text("directory: source\n")
     (tmp_path / "dangling").symlink_to("away")
-    command("bank ls --bank ./source")
+    command("bank list --bank ./source")
     before = sorted(os.listdir(tmp_path))
     assert said in create(place, code)
     assert sorted(os.listdir(tmp_path)) == before
@@ -163,7 +163,7 @@ def test_a_backup_needs_its_configuration_file(run, bank_file):
 @pytest.mark.parametrize("replace", [lambda path: None, Path.mkdir, lambda path: path.symlink_to("away")])
 def test_a_former_configuration_file_does_not_become_a_bank(command, create, tmp_path, replace):
     (path := tmp_path / "nightly").write_text("directory: source\n")
-    command("bank ls --bank nightly")
+    command("bank list --bank nightly")
     path.unlink()
     replace(path)
     before = set(tmp_path.rglob("*"))
@@ -173,14 +173,14 @@ def test_a_former_configuration_file_does_not_become_a_bank(command, create, tmp
 
 @pytest.mark.parametrize("path", ["/etc/no-such-bank", "/run/secrets/no-such-bank"])
 def test_usual_places_of_configuration_files_need_no_local_state(command, path):
-    assert f"configuration file {path}" in command(f"bank ls --bank {path}", 64)
+    assert f"configuration file {path}" in command(f"bank list --bank {path}", 64)
 
 
 def test_a_url_creates_a_bank_under_any_name(create, command, caplog):
     Path("bank.conf").mkdir()
     create(create("./bank.conf", 64).split()[-1])
     assert not caplog.text
-    assert BACKUP in command("bank ls --bank ./bank.conf")
+    assert BACKUP in command("bank list --bank ./bank.conf")
     assert "WARNING" in caplog.text and Path("bank.conf").resolve().as_uri() in caplog.text
 
 
@@ -207,7 +207,7 @@ def test_a_bank_that_was_seen_is_replaced_only_on_purpose(create, command, tmp_p
     (tmp_path / "disk").rename("away")
     assert "Is its disk mounted?" in create("./disk", 66)
     shutil.copytree("source", "disk")  # the next disk of the rotation
-    assert BACKUP in command("bank ls --bank ./disk")
+    assert BACKUP in command("bank list --bank ./disk")
     shutil.rmtree("disk")
     (tmp_path / "disk").mkdir()
     (tmp_path / "link").symlink_to("disk")
@@ -229,10 +229,10 @@ def test_a_lost_header_is_repaired_and_not_replaced(create, command, tmp_path):
     [
         *(
             (f"bank {verb} --bank ./source", 65)
-            for verb in ("history", "policy", "lock", "ls --at 2026-01-01T00:00:00Z")
+            for verb in ("history", "policy", "lock", "list --bucket-time 2026-01-01T00:00:00Z")
         ),
         *(
-            (f"bank ls --bank 'file://./source?{field}'", 64)
+            (f"bank list --bank 'file://./source?{field}'", 64)
             for field in ("lock.days=1", "storageClass=COLD", "serverSideEncryption.algorithm=AES256", "prefix=a")
         ),
         ("init --bank ./source", 64),
@@ -247,7 +247,7 @@ def test_while_another_host_writes_the_bank_can_be_read(command, tmp_path):
     with other_host(tmp_path / "source"):
         for verb in ("gc --run", "verify-store", f"delete {BACKUP} --yes"):
             assert "host lyon is writing" in command(f"bank {verb} --bank 'file://./source?site={SITE}'", 75)
-        for verb in ("ls", "check --level full", "gc", f"export {BACKUP} image"):
+        for verb in ("list", "check --level full", "gc", f"export {BACKUP} image"):
             command(f"bank {verb} --bank ./source")
     assert (tmp_path / "image").read_bytes() == CONTENT
 

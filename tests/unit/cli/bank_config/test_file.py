@@ -24,7 +24,7 @@ def ls(s3, capsys):
     back_up(s3.store, sample("tz"))
 
     def ls(*words, code=0):
-        found = cli.main(["bank", "ls", *words])
+        found = cli.main(["bank", "list", *words])
         out, err = capsys.readouterr()
         assert found == code, err
         assert "hunter2" not in out + err and (code or BACKUP in out)

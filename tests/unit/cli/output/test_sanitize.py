@@ -98,11 +98,11 @@ def test_the_name_of_a_written_file_is_escaped(printed):
 @pytest.mark.parametrize("field", ["keyFiles", "caFile", "accessKeyIDFile", "\x1b[2J\nforged"])
 def test_no_field_of_a_file_controls_the_terminal(printed, s3, bank_file, field):
     bank_file.write_text(s3.bank_file + json.dumps(field) + ": " + json.dumps("db\x1b[2J\nforged"))
-    printed("bank", "ls")
+    printed("bank", "list")
 
 
 def test_json_keeps_its_lines(printed):
-    _, text = printed("bank", "ls", "-o", "json")
+    _, text = printed("bank", "list", "-o", "json")
     assert json.loads(text)["backups"][0]["backupID"] == BACKUP and text.count("\n") > 10
 
 
@@ -116,27 +116,27 @@ def test_a_shell_reads_a_suggested_word_as_it_was_given(word):
 @pytest.mark.parametrize(
     ("line", "advice", "added"),
     [
-        ("bank ls --bank far -n shop", "cinderbank bank check", "--bank=far --namespace=shop"),
-        ("bank ls --bank far --context a", "cinderbank describe backup/db", "--context=a"),
-        ("bank ls --bank 'a b.yaml'", "cinderbank files ls", "'--bank=a b.yaml'"),
-        ("bank ls --bank b.yaml", "cinderbank bank key generate FILE", ""),
-        ("bank ls --bank b.yaml", "cinderbank init", ""),
-        ("bank ls --bank b.yaml", "cinderbank bank delete ID --bank FILE", ""),
-        ("bank ls --bank s3://user:hunter2@bucket", "cinderbank bank check", ""),
-        ("bank ls", "cinderbank bank check", ""),
+        ("bank list --bank far -n shop", "cinderbank bank check", "--bank=far --namespace=shop"),
+        ("bank list --bank far --context a", "cinderbank describe backup/db", "--context=a"),
+        ("bank list --bank 'a b.yaml'", "cinderbank files list", "'--bank=a b.yaml'"),
+        ("bank list --bank b.yaml", "cinderbank bank key generate FILE", ""),
+        ("bank list --bank b.yaml", "cinderbank init", ""),
+        ("bank list --bank b.yaml", "cinderbank bank delete ID --bank FILE", ""),
+        ("bank list --bank s3://user:hunter2@bucket", "cinderbank bank check", ""),
+        ("bank list", "cinderbank bank check", ""),
         ("bank copy 01ARZ3NDEKTSV4RRFFQ69G5FAV --from a.yaml --to b.yaml", "cinderbank bank repair", ""),
-        ("backup db --bank b.yaml --cloud here", "cinderbank wait db", "--bank=b.yaml --os-cloud=here"),
-        ("backup db --bank b.yaml --os-cloud here", "cinderbank wait db --cloud=there", "--bank=b.yaml"),
-        ("backup db --bank b.yaml --clouds c", "cinderbank wait db", "--bank=b.yaml --clouds-file=c"),
+        ("backup db --bank b.yaml --os-cloud here", "cinderbank wait db", "--bank=b.yaml --os-cloud=here"),
+        ("backup db --bank b.yaml --os-cloud here", "cinderbank wait db --os-cloud=there", "--bank=b.yaml"),
+        ("backup db --bank b.yaml --clouds-file c", "cinderbank wait db", "--bank=b.yaml --clouds-file=c"),
         ("rollback --pvc a --bank far -n shop", "cinderbank rollback --undo a", "--bank=far --namespace=shop"),
-        ("backup db --bank b.yaml --cloud here", "cinderbank bank ls", "--bank=b.yaml"),
+        ("backup db --bank b.yaml --os-cloud here", "cinderbank bank list", "--bank=b.yaml"),
         ("backup db --bank far -n shop", "cinderbank wait backup/db", "--namespace=shop"),
         ("backup db --bank far -n shop", "cinderbank get points", "--namespace=shop"),
         ("backup db -n shop --context a", "cinderbank get points -A", "--context=a"),
         ("backup db -n shop --context a", "cinderbank init -n other", "--context=a"),
         ("backup db -n shop", "cinderbank backup --help", ""),
         ("backup db -n shop --kubeconfig k", "kubectl get pvc", "--namespace=shop --kubeconfig=k"),
-        ("init --bank far --cloud here", "cinderbank backup VOLUME", "--bank=far"),
+        ("init --bank far --os-cloud here", "cinderbank backup VOLUME", "--bank=far"),
     ],
 )
 def test_advice_gets_the_options_of_the_command(bank_file, line, advice, added):
@@ -165,7 +165,7 @@ def test_a_terminal_does_not_break_a_command(capsys, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    "line", ["backup db", "restore db", "get", "get volumes", "wait db", "delete db", "schedule db", "bank ls"]
+    "line", ["backup db", "restore db", "get", "get volumes", "wait db", "delete db", "schedule db", "bank list"]
 )
 def test_without_a_kubeconfig_the_bank_file_is_offered(printed, monkeypatch, line):
     monkeypatch.delenv("CINDERBANK_BANK_FILE")

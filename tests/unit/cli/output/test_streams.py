@@ -120,7 +120,7 @@ class World:
         assert cli.main(["bank", "key", "add", "b.key"]) == 0
 
     def has_keys(self, names):
-        listed = json.loads(ended("bank key ls -o json")[1])["dataKeys"]
+        listed = json.loads(ended("bank key list -o json")[1])["dataKeys"]
         return {key for each in listed for key in each["keys"]} == {self.names[each] for each in names}
 
 
@@ -147,7 +147,7 @@ class Row(NamedTuple):
 
 ROWS = {
     "init": Row(
-        f"--site a --endpoint {{s3}} --bucket b --bank second --clouds clouds.yaml {CLUSTER}",
+        f"--site a --endpoint {{s3}} --bucket b --bank second --clouds-file clouds.yaml {CLUSTER}",
         "",
         lambda world: "second" in world.objects("backupbanks"),
         code=1,
@@ -159,7 +159,7 @@ ROWS = {
     "files list": Row("db", "", code=64),
     "files get": Row("db /etc/fstab --to -", "", code=64),
     "schedule": Row(
-        f"--claims app=db --name nightly {CLUSTER}", "nightly", lambda world: world.objects("volumebackuppolicies")
+        f"--selector app=db --name nightly {CLUSTER}", "nightly", lambda world: world.objects("volumebackuppolicies")
     ),
     "standby": Row(
         f"--all-volumes --site far {CLUSTER}", "standby/far", lambda world: "far" in world.objects("volumestandbys")
@@ -257,7 +257,7 @@ def test_a_closed_pipe_stops_no_backup_and_hides_no_damage(world):
     assert ended("bank check", *both)[0] == 1
 
 
-@pytest.mark.parametrize("words", ["bank ls", "bank export {new} -", "bank gc", "--help", "backup --help"])
+@pytest.mark.parametrize("words", ["bank list", "bank export {new} -", "bank gc", "--help", "backup --help"])
 def test_a_reader_that_has_ended_is_no_success_and_gets_no_message(world, words):
     code, _, err = ended(words.format(**world.names), without_reader(1))
     assert code == 74 and "cinderbank" not in err

@@ -1,4 +1,4 @@
-"""`restore --all --claims` lets the sync begin only if no claim is missed, and each has the data that was asked for."""
+"""`restore --all-pvcs` lets the sync begin only if no claim is missed, and each has the data that was asked for."""
 
 import json
 import threading
@@ -65,7 +65,7 @@ class Rebuilt:
         self.kube.put(persistent_volume_path(metadata["name"]), volume)
 
     def run(self, *words):
-        arguments = parse("restore", restore, ["--all", "--claims", *words])
+        arguments = parse("restore", restore, ["--all-pvcs", *words])
         return reserve(OperatorBackend(Cluster(self.kube, "team"), arguments), arguments)
 
 

@@ -1,4 +1,4 @@
-"""What `restore --all` needs to work with thousands of volumes."""
+"""What `restore --all-volumes` needs to work with thousands of volumes."""
 
 from __future__ import annotations
 

@@ -68,7 +68,7 @@ def test_the_plan_for_all_volumes_names_damage_and_replaced_volumes(site):
     store, plan = site
     damaged(store, add(store, 10))
     add(store, 30, B, volume_metadata=restored(20))
-    said = [each for each in plan("--all")["warnings"] if each.startswith(A)]
+    said = [each for each in plan("--all-volumes")["warnings"] if each.startswith(A)]
     assert "replaced" in said[0] and backup_id(30) in said[0]
     assert "damaged" in said[1] and backup_id(10) in said[1]
 
