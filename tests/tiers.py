@@ -34,7 +34,7 @@ REQUIRED_CORE_FILES = (
     "tests/unit/test_docs.py",
     "tests/unit/test_readme_figures.py",
     "tests/unit/test_purity.py",
-    "tests/unit/compat/test_released_names.py",
+    "tests/unit/test_python_interface.py",
     *_RULE_TABLES,
 )
 """In `core` whatever they cost. The first has a whole backup and restore, a policy run and a failover.

@@ -15,7 +15,7 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from cinderbank.bank.index import Geometry
+from cinderbank.bank.format.index import Geometry
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.pipeline import ProgressMeter
 from tests.fakes.backups import BACKUP, IMAGE, OTHER_BACKUP, SITE, VOLUME, backup_transfer, bank_on
@@ -40,7 +40,7 @@ def main(kind: str, directory: Path) -> None:
     store = MemoryStore()
     options = {}
     if kind == "encrypted":
-        from cinderbank.bank.crypto import KeyEncryptionKey
+        from cinderbank.bank.format.crypto import KeyEncryptionKey
 
         options["keks"] = [KeyEncryptionKey(KEY)]
     made = []

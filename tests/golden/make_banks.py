@@ -1,7 +1,7 @@
 """Writes the banks of tests/golden/<release> with the code of that release.
 
     git archive RELEASE | tar x -C TREE
-    PYTHONPATH=TREE/operator:TREE python tests/golden/make_banks.py tests/golden/RELEASE
+    PYTHONPATH=TREE/operator:TREE python TREE/tests/golden/make_banks.py tests/golden/RELEASE
 
 Since version 0.3.0, `patches`, `encrypted-patches` and `locks` are beside them: what TREE's own make_patches.py and
 make_locks.py write. Version 0.4.0 adds `stamps` (make_stamps.py) and `directory` (make_directory.py),
@@ -17,31 +17,29 @@ import sys
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
-from importlib import import_module
 from pathlib import Path
 
 from cinderbank.bank import layout
-from cinderbank.bank.collect import collect
-from cinderbank.bank.crypto import KeyEncryptionKey
+from cinderbank.bank.format.crypto import KeyEncryptionKey
+from cinderbank.bank.format.index import Geometry
+from cinderbank.bank.maintenance.gc import collect
+from cinderbank.bank.verify.check import Checker, CheckPlan, Level
+from cinderbank.ports.jobs import CopyTransfer
 from cinderbank.transfer.backup import run_backup
 from cinderbank.transfer.copy import run_copy
-from tests.fakes.backups import CHUNK, IMAGE, NOW, READER, SITE, VOLUME, backup_transfer, bank_on
+from cinderbank.transfer.pipeline import ProgressMeter
+from tests.fakes.backups import CHUNK, IMAGE, READER, SITE, VOLUME, backup_transfer, bank_on, rotate_kek
 from tests.fakes.glance_images import FakeGlance
 from tests.fakes.object_store import Crash, MemoryStore
 
-IS_FIRST_RELEASE = (Path(layout.__file__).parents[1] / "domain").is_dir()
 OTHER_SITE = "site-b"
 DRILL = "dddddddd-2222-4333-8444-555555555555"
 # Public, and of no other bank.
 REMOVED_KEY, KEY = (hashlib.sha256(text).digest() for text in (b"a removed key", b"the key of the golden bank"))
 
 
-def find(name, first_release, later):
-    return getattr(import_module(f"cinderbank.{first_release if IS_FIRST_RELEASE else later}"), name)
-
-
 def meter(size_bytes):
-    return find("ProgressMeter", "transfer.events", "transfer.pipeline")(size_bytes, lambda progress: None)
+    return ProgressMeter(size_bytes, lambda progress: None)
 
 
 def numbered(number):
@@ -65,7 +63,7 @@ class Story:
         glance.add(IMAGE, data, "sha512")
         bank.open_session(site, numbered(number), VOLUME)
         transfer = replace(backup_transfer(data), site=site, backup_id=numbered(number))
-        geometry = find("Geometry", "bank.geometry", "bank.index")(len(data), CHUNK, 8)
+        geometry = Geometry(len(data), CHUNK, 8)
         run_backup(transfer, bank, glance.api(), meter(len(data)), geometry)
 
     def back_up(self, number, letters, site=SITE):
@@ -75,7 +73,7 @@ class Story:
 
     def copy(self, source, number, site):
         data = self.backups[site, numbered(number)] = source.backups[site, numbered(number)]
-        transfer = find("CopyTransfer", "ports.transfers", "ports")(site, numbered(number), numbered(number), len(data))
+        transfer = CopyTransfer(site, numbered(number), numbered(number), len(data))
         run_copy(transfer, source.bank(site), self.bank(site), meter(len(data)))
 
     def delete(self, number):
@@ -93,23 +91,14 @@ class Story:
         self.store.before_request = lambda count, verb, key: None
 
     def check(self):
-        plan = find("Plan", "bank.check_plan", "bank.check")(find("Level", "bank.check_plan", "bank.check").FULL)
-        more = {"new_run": lambda: numbered(99), "now": lambda: NOW} if IS_FIRST_RELEASE else {}
-        find("Checker", "bank.check", "bank.check")(self.bank(), plan, on_verdict=lambda verdict: None, **more).run()
+        Checker(self.bank(), CheckPlan(Level.FULL), on_verdict=lambda verdict: None).run()
 
     def replace_key(self, new):
-        keys, old_id, kek = self.bank().keys, KeyEncryptionKey(self.keys[0]).id, KeyEncryptionKey(new)
-        if IS_FIRST_RELEASE:
-            import_module("cinderbank.bank.keys").rotate(keys, old_id, kek)
-        else:
-            import_module("tests.fakes.backups").rotate_kek(keys, old_id, kek)
+        rotate_kek(self.bank().keys, KeyEncryptionKey(self.keys[0]).id, KeyEncryptionKey(new))
         self.keys = (new,)
 
     def drill_differs(self, number):
-        if IS_FIRST_RELEASE:
-            self.bank().note_drill(SITE, numbered(number), is_whole=False)
-        else:
-            self.bank().report_difference(SITE, numbered(number), VOLUME, DRILL)
+        self.bank().report_difference(SITE, numbered(number), VOLUME, DRILL)
 
     def save(self, folder):
         folder.mkdir(parents=True)

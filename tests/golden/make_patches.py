@@ -11,7 +11,7 @@ import random
 import sys
 from pathlib import Path
 
-from cinderbank.bank.collect import CollectRules, collect
+from cinderbank.bank.maintenance.gc import GcRules, collect
 from tests.fakes.backups import CHUNK, SITE
 from tests.fakes.volumes import BACKUPS, database
 from tests.golden.make_banks import Story
@@ -31,7 +31,7 @@ def make(*, is_encrypted):
     for number in (1, *range(3, 9)):
         volume.bank().delete(SITE, BACKUPS[number])
         del volume.contents[number]
-    collect(volume.store, SITE, volume.bank().keys, CollectRules(max_delete_percent=100))
+    collect(volume.store, SITE, volume.bank().keys, GcRules(max_delete_percent=100))
     return story_of(volume, is_encrypted=is_encrypted)
 
 

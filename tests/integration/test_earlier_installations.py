@@ -150,28 +150,6 @@ def cluster(site: Site, tmp_path: Path) -> Iterator[Cluster]:
 
 
 @nightly
-@pytest.mark.parametrize("release", RELEASES)
-def test_every_path_of_a_release_is_still_there(release: str) -> None:
-    paths = shell(f"git ls-tree -r --name-only {release} crds deploy", ROOT).split()
-    assert paths
-    assert [each for each in paths if not (ROOT / each).exists() and not is_partial(each)] == []
-
-
-def is_partial(path: str) -> bool:
-    """Helm renders nothing from such a file. A parent chart can use only the names that it defines."""
-    return Path(path).match("deploy/chart/templates/_*.tpl")
-
-
-@nightly
-@pytest.mark.parametrize("release", [SECOND, THIRD, FOURTH, FIFTH, SIXTH])
-def test_every_named_template_of_a_release_is_still_there(release: str) -> None:
-    search = """git grep -h -o 'define "[^"]*"' {} -- deploy/chart"""
-    released = set(shell(search.format(release), ROOT).splitlines())
-    assert released
-    assert released - set(shell(search.format(""), ROOT).splitlines()) == set()
-
-
-@nightly
 def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: Cluster) -> None:
     cluster.install(FIRST, NAMESPACED)
     with cluster.keeping_a_backup():

@@ -30,8 +30,6 @@ STUBS = {page for page in PAGES if (DOCS / page).read_text().startswith("# Moved
 """What a reader of the repository finds under the name of a page that was merged into another."""
 DECISIONS = {page for page in PAGES if page.startswith("adr/")}
 MANUAL = PAGES - STUBS - DECISIONS - {"internals.md", "concurrency.md", "security-checks.md", "testing.md"}
-RELEASED = re.findall(r"(?m)^docs/([^#\n]+)#?(.*)", (ROOT / "tests/releases/pages.list").read_text())
-"""Pairs of a page and an anchor, which can be empty."""
 
 
 @pytest.fixture(scope="module")
@@ -64,33 +62,6 @@ def test_the_site_and_its_search_have_only_the_manual(site: Path) -> None:
     assert built - {"404.html"} == expected
     entries = json.loads((site / "search.json").read_text())["items"]
     assert {each["location"].partition("#")[0] for each in entries} == expected
-
-
-def follow_redirect(file: Path, anchor: str) -> tuple[Path, str]:
-    """Return where a browser ends up that opens `file` from a folder."""
-    text = file.read_text()
-    refresh = re.search(r'http-equiv="refresh" content="0; url=(.*?)"', text)
-    if not refresh:
-        return file, anchor
-    sections = dict(re.findall(r'"#([\w-]+)":"(.*?)"', text))
-    default = f"{refresh[1]}#{anchor}" if anchor else refresh[1]
-    path, _, new_anchor = sections.get(anchor, default).partition("#")
-    return file.parent / path, new_anchor
-
-
-def test_released_pages_and_the_sections_of_stubs_lead_to_a_page_of_the_site(site: Path) -> None:
-    sections = [tuple(each.split("#")) for each in REDIRECTS if "#" in each]
-    for page, anchor in [*RELEASED, *sections]:
-        file, new_anchor = follow_redirect((site / page).with_suffix(".html"), anchor)
-        text = file.read_text()
-        assert "<article" in text, page
-        assert not new_anchor or f'id="{new_anchor}"' in text, (page, anchor)
-
-
-def test_released_pages_and_sections_are_in_the_repository() -> None:
-    assert ("banks.md", "patches") in RELEASED
-    assert [page for page, _ in RELEASED if page not in PAGES] == []
-    assert [(page, anchor) for page, anchor in RELEASED if anchor and anchor not in anchors(DOCS / page)] == []
 
 
 @pytest.mark.parametrize("page", sorted(STUBS))

@@ -42,7 +42,6 @@ RULES = [
     "runs/intents",
     "runs/state",
     "runs/rules",
-    "compat/transport_choice",
     "runs/compat",
     "backup/compat",
     "restore/compat/glance_shortcut",

@@ -16,7 +16,8 @@ from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.bank.maintenance.repair import DefectKind, Repair
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.keyring import read_key_file
-from cinderbank.bank.salvage.backup import BackupSalvage, find_traces
+from cinderbank.bank.salvage.backup import BackupSalvage
+from cinderbank.bank.salvage.lookup import find_traces
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, Level
 from cinderbank.errors import DataCorrupt
 from cinderbank.transfer.backup import run_backup

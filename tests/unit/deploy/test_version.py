@@ -38,7 +38,7 @@ def test_the_cli_prints_it(word, capsys):
 @pytest.mark.parametrize(("project", "is_ours"), [("cinderbank", True), ("another", False)])
 def test_a_source_tree_has_its_own_version_whatever_is_installed(tmp_path, project, is_ours):
     package = tmp_path / "operator/cinderbank"
-    shutil.copytree(ROOT / "operator/cinderbank/compat", package / "compat")
+    package.mkdir(parents=True)
     for name in ("__init__.py", "config.py"):
         shutil.copy(ROOT / "operator/cinderbank" / name, package)
     write_project(tmp_path, project, "9.8.7")

@@ -13,7 +13,7 @@ import pytest
 
 from cinderbank.errors import DataCorrupt, InvalidSpec
 from cinderbank.file_restore.archive import TarMember, decode_name, escape_name, stream_tar, xattr_field
-from cinderbank.file_restore.extract import write_file, write_tree
+from cinderbank.file_restore.extract import write_tree
 
 
 def member(name, content=b"", kind=tarfile.REGTYPE, to="", mode=0o644):
@@ -130,8 +130,6 @@ def test_an_error_at_the_very_end_leaves_nothing(tmp_path):
 
     with pytest.raises(DataCorrupt):
         write_tree(tmp_path / "top", failing(sample()), lambda _: None)
-    with pytest.raises(DataCorrupt):
-        write_file(tmp_path / "top.tar", failing([b"some"]))
     assert os.listdir(tmp_path) == []
 
 

@@ -10,7 +10,7 @@ from cinderbank.bank import layout
 from cinderbank.bank.catalog import search, selector
 from cinderbank.bank.format.crypto import KeyEncryptionKey
 from cinderbank.bank.format.records import CommitRecord
-from cinderbank.client.catalog import from_cluster
+from cinderbank.client.catalog import from_bank
 from cinderbank.controllers.bank.recovery_points import parse_recovery_point
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupSelector
@@ -205,9 +205,8 @@ def test_a_plain_backup_in_an_encrypted_bank_is_named():
 
 def test_only_replaced_volumes_count_as_superseded():
     store = bank_with(of(A, [10], CSI), INTO_CLAIM, of(C, [40]))
-    found = selector.superseded_warnings(
-        each.point for each in from_cluster.in_bank(bank_on(store, now=lambda: LATER), 9)
-    )
+    rows, _ = from_bank.sample_bank(bank_on(store, now=lambda: LATER), 9, None)
+    found = selector.superseded_warnings(each.point for each in rows)
     assert list(found) == [("site-a", A)]
     assert backup_id(30) in found["site-a", A].message
 

@@ -9,7 +9,8 @@ import pytest
 from cinderbank.bank import layout
 from cinderbank.bank.maintenance.gc import GcRules, collect
 from cinderbank.bank.maintenance.repair import Repair
-from cinderbank.bank.salvage.backup import BackupSalvage, find_traces
+from cinderbank.bank.salvage.backup import BackupSalvage
+from cinderbank.bank.salvage.lookup import find_traces
 from cinderbank.bank.verify.check import Checker, CheckOutcome, CheckPlan, Level
 from cinderbank.cli import main
 from cinderbank.stores.filesystem import FilesystemStore

@@ -114,7 +114,7 @@ def test_adopt_takes_nothing_from_an_operator_that_runs(made, run, s3, hours, st
 def test_through_a_backup_bank_only_orphans_of_this_or_a_deleted_namespace_are_adopted(made, s3):
     [ours], [gone], [next_door] = (made([5], tags={OBJECT_TAG: f"{each}/db"}) for each in ("team", "gone", "shop"))
     [unknown] = made([5])
-    backups = from_bank.list_in_bank(bank_on(s3.store, now=lambda: datetime.now(UTC)), 10)
+    backups, _ = from_bank.sample_bank(bank_on(s3.store, now=lambda: datetime.now(UTC)), 10, None)
     pruner = PruneContext(datetime.now(UTC), adopts=True, other_operator="ours runs", other_namespaces={"shop"})
     assert {ours, gone, next_door, unknown} - prune_refusals(backups, pruner).keys() == {ours, gone}
 

@@ -7,11 +7,10 @@ import pytest
 from cinderbank import lineage
 from cinderbank.bank.catalog.selector import Point
 from cinderbank.cli import main
-from cinderbank.cli.retry import spec_alone
-from cinderbank.client.pvc.disaster_recovery import find_bank_pvcs, pvcs_never_seen_bound, with_doubts
+from cinderbank.client.pvc.disaster_recovery import find_bank_pvcs, pvcs_never_seen_bound, with_source_warnings
 from cinderbank.client.pvc.lookup import pvcs_of_stateful_set, require_template_size
-from cinderbank.client.restore import common_run
 from cinderbank.client.restore.dry_run import PlannedRestore
+from cinderbank.client.retry import retry_spec
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import PointKey
 from cinderbank.policy.volume_selection import child_name
@@ -32,75 +31,6 @@ def planned(claim, second, run, site="a"):
     return PlannedRestore(claim, {"kind": "VolumeRestore", "metadata": {}, "spec": {}, "status": status})
 
 
-class Bank:
-    """Answers as dry runs do. Each claim has its backups as {second: run}."""
-
-    def __init__(self, **claims):
-        self.claims, self.rounds = claims, 0
-
-    def plan(self, times):
-        self.rounds += 1
-        return [self._newest(claim, until) for claim, until in times.items()]
-
-    def _newest(self, claim, until):
-        seconds = [each for each in self.claims[claim] if not until or START + timedelta(seconds=each) <= until]
-        if seconds:
-            return planned(claim, max(seconds), self.claims[claim][max(seconds)])
-        failed = {"conditions": [{"type": "Ready", "status": "False", "reason": "NoBackupFits"}]}
-        return PlannedRestore(claim, {"kind": "VolumeRestore", "metadata": {}, "spec": {}, "status": failed})
-
-    def choose(self):
-        return common_run.of_one_run(self.plan(dict.fromkeys(self.claims)), self.plan)
-
-
-@pytest.mark.parametrize(
-    ("a", "b", "expected"),
-    [
-        ({0: "p/1", 100: "p/2"}, {1: "p/1", 101: "p/2"}, "a@100 b@101"),
-        ({0: "p/1", 100: "p/2"}, {1: "p/1"}, "a@0 b@1"),
-        ({0: "p/1", 100: "p/2"}, {1: "p/1", 160: "p/repeat"}, "a@0 b@1"),
-        ({0: "p/1", 100: "p/2", 160: "p/repeat"}, {1: "p/1", 161: "p/repeat"}, "a@160 b@161"),
-        ({0: "p/1", 100: "p/2", 300: "p/4"}, {1: "p/1", 200: "p/3", 400: "p/5"}, "a@0 b@1"),
-        ({0: "p/1", 100: "p/2", 105: None}, {1: "p/1", 110: "p/2"}, "a@100 b@110"),
-        ({0: "p/1", 100: "batch/x"}, {1: "p/1", 9000: "batch/x"}, "a@100 b@9000"),
-        ({hour * HOUR: f"p/{hour}" for hour in range(500)}, {1: "p/0"}, "a@0 b@1"),
-    ],
-    ids=["newest", "failed", "repeated alone", "repeated whole", "in turns", "one between", "by hand", "long ago"],
-)
-def test_the_newest_run_with_every_claim_is_taken(a, b, expected):
-    bank = Bank(a=a, b=b)
-    found = bank.choose()
-    assert " ".join(each.resolved.backup_id for each in found) == expected
-    for each, backups in zip(found, (a, b), strict=True):
-        newest = f"{each.label}@{max(backups)}"
-        assert [newest in text for text in each.warnings] == [True] * (each.resolved.backup_id != newest)
-
-
-def test_a_run_that_is_found_in_the_last_step_counts():
-    steps = {second: f"q/{second}" for second in range(10, 9 + common_run.MOST_STEPS + 1)}
-    assert [each.resolved.backup_id for each in Bank(a={0: "p/1", **steps}, b={1: "p/1"}).choose()] == ["a@0", "b@1"]
-
-
-@pytest.mark.parametrize("runs", [(None, None), ("p/1", "q/1")])
-def test_without_a_common_run_the_claims_and_the_way_out_are_named(runs):
-    with pytest.raises(InvalidSpec, match=r"data of 2027.*wal of 2027.*--mixed-runs") as caught:
-        Bank(data={0: runs[0]}, wal={1: runs[1]}).choose()
-    assert caught.value.reason == "NoCommonRun" and "not complete" not in caught.value.message
-
-
-def test_a_search_that_is_cut_short_says_so():
-    bank = Bank(a={n * 10: f"p/{n}" for n in range(99)}, b={n * 10 + 5: f"q/{n}" for n in range(99)})
-    with pytest.raises(InvalidSpec, match=r"not complete.*--as-of"):
-        bank.choose()
-    assert bank.rounds == common_run.MOST_STEPS + 1
-
-
-def test_idle_claims_join_the_run_but_do_not_choose_it():
-    bank = Bank(later={0: "p/1", 500: "p/2"}, earlier={-500: "p/0"}, same={2: "p/1"}, never={})
-    found = common_run.in_same_run([planned("a", 1, "p/1")], bank.plan(dict.fromkeys(bank.claims)), bank.plan)
-    assert [each.resolved.backup_id for each in found] == ["later@0", "same@2"]
-
-
 def test_a_run_is_known_by_the_bank_alone():
     first, other = (child_name("db", each, START) for each in (A, B))
     later, long = child_name("db", A, START + timedelta(days=1)), "x" * 60
@@ -116,8 +46,8 @@ def test_a_run_is_known_by_the_bank_alone():
 
 def test_a_retried_backup_does_not_complete_the_run_of_its_command():
     failed = {"kind": "VolumeBackup", "metadata": {}, "spec": {"tags": {lineage.BATCH_TAG: "x", "why": "upgrade"}}}
-    assert spec_alone(failed) == {"tags": {"why": "upgrade"}}
-    assert spec_alone({**failed, "spec": {"cancel": True}}) == {}
+    assert retry_spec(failed) == {"tags": {"why": "upgrade"}}
+    assert retry_spec({**failed, "spec": {"cancel": True}}) == {}
 
 
 @pytest.mark.parametrize(
@@ -169,17 +99,16 @@ def test_a_retained_volume_alone_does_not_prove_its_claim():
     }
 
 
-def test_old_claims_and_different_runs_of_one_policy_are_pointed_out():
+def test_old_claims_are_pointed_out():
     plans = [
         planned("gone", 0, "db/0"),
         planned("data", 99 * HOUR, "db/9"),
         planned("wal", 98 * HOUR, "db/8"),
         planned("files", 90 * HOUR, "web/1"),
     ]
-    found = {each.label: [it.reason for it in each.noted] for each in with_doubts(plans, {})}
-    differ = ["BackupsOfDifferentRuns"]
-    assert found == {"gone": ["ClaimMayBeGone"], "data": differ, "wal": differ, "files": []}
-    [alone] = with_doubts(plans[:1], {"a": START + timedelta(days=9)})
+    found = {each.label: [it.reason for it in each.noted] for each in with_source_warnings(plans, {})}
+    assert found == {"gone": ["ClaimMayBeGone"], "data": [], "wal": [], "files": []}
+    [alone] = with_source_warnings(plans[:1], {"a": START + timedelta(days=9)})
     assert "216 hours" in alone.warnings[0]
 
 
