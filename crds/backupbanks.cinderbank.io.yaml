@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 6018f301119196e3
+    cinderbank.io/schema-hash: 097f75dfaeeb484e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -985,10 +985,6 @@ spec:
                     description: True if the object store can refuse to overwrite an object (If-None-Match),
                       also when several clients write at once. The bank is safe without it.
                     type: boolean
-                  rangeReads:
-                    description: Deprecated, without a replacement. The bank does not require range reads,
-                      so they are not tested.
-                    type: boolean
               encryption:
                 description: Encryption state of the bank, and the IDs of its keys. Key IDs are not secret.
                 type: object
@@ -1144,12 +1140,6 @@ spec:
                   namesTaken:
                     description: Number of backups without a RecoveryPoint because another object already
                       has its name.
-                    type: integer
-                    format: int64
-                    minimum: 0
-                  foreignKeys:
-                    description: Deprecated, without a replacement. Unrelated objects among the commit
-                      records are ignored and not counted.
                     type: integer
                     format: int64
                     minimum: 0

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: dd1e4ce08773765b
+    cinderbank.io/schema-hash: d92be56d1506ffbc
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1006,23 +1006,22 @@ spec:
                         maxLength: 255
                         minLength: 1
                       every:
-                        description: 'Deprecated: use interval, which this overrides. Number of runs from
-                          one drilled backup of a volume to the next.'
+                        description: Number of runs from one drilled backup of a volume to the next. It
+                          overrides interval.
                         type: integer
                         format: int64
                         maximum: 1000000
                         minimum: 1
                       successfulHistoryLimit:
-                        description: 'Deprecated: remove it to keep the last drill of each volume. Number
-                          of passed drills to keep per volume.'
+                        description: Number of passed drills to keep per volume. The last drill of each
+                          volume is always kept.
                         type: integer
                         format: int64
                         maximum: 100
                         minimum: 1
                       failedHistoryLimit:
-                        description: 'Deprecated: remove it to keep the last drill of each volume. Number
-                          of drills that could not run to keep per volume. Defaults to 3 if `every` is
-                          set.'
+                        description: Number of drills that could not run to keep per volume. Defaults
+                          to 3 if `every` is set.
                         type: integer
                         format: int64
                         maximum: 100

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 79cf7af34862a934
+    cinderbank.io/schema-hash: fbe2d4f4092c2a6a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -494,10 +494,6 @@ spec:
                 type: integer
                 format: int64
                 minimum: 0
-              lookedAtTime:
-                description: 'Deprecated: use lastReadTime.'
-                type: string
-                format: date-time
             default:
               conditions:
               - type: Ready

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 38c565956eb746c6
+    cinderbank.io/schema-hash: d36223333c2b441f
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -162,8 +162,7 @@ spec:
               selector:
                 description: Selects the volumes to back up. A volume is selected if it matches any of
                   the fields and does not match exclude. A run takes the snapshots close together, before
-                  it transfers any data. This field is required, unless the deprecated field group is
-                  set.
+                  it transfers any data. This field is required, unless group is set.
                 type: object
                 properties:
                   volumeIDs:
@@ -567,7 +566,7 @@ spec:
                           the volume to a Job. Raw and Vdi copy it into a Glance image of that format,
                           and a Vdi image contains only used data. Glance chooses between Raw and Vdi.
                           Auto uses the first of Ceph, Device and Glance that is possible, with the reasons
-                          in status.noCeph and status.noDevice. Qcow2 is deprecated and means Glance.
+                          in status.noCeph and status.noDevice. Qcow2 means Glance.
                         type: string
                         default: Auto
                         enum:
@@ -723,9 +722,9 @@ spec:
                         - message: each hook needs a unique name
                           rule: self.all(a, self.exists_one(b, a.name == b.name))
                       copies:
-                        description: 'Deprecated: use spec.copyTo of the BackupBank. Other banks that
-                          get a copy once the backup is Completed. The copies are deleted with the backup.
-                          A bank that is removed from this list keeps its copy.'
+                        description: 'Not supported: use spec.copyTo of the BackupBank. No copy is made
+                          or deleted, and the condition Copied is False. A policy with this field makes
+                          backups, but deletes nothing and is not Ready.'
                         type: array
                         items:
                           description: Another bank that gets a copy of the backup.
@@ -941,22 +940,22 @@ spec:
                     maxLength: 255
                     minLength: 1
                   every:
-                    description: 'Deprecated: use interval, which this overrides. Number of runs from
-                      one drilled backup of a volume to the next.'
+                    description: Number of runs from one drilled backup of a volume to the next. It overrides
+                      interval.
                     type: integer
                     format: int64
                     maximum: 1000000
                     minimum: 1
                   successfulHistoryLimit:
-                    description: 'Deprecated: remove it to keep the last drill of each volume. Number
-                      of passed drills to keep per volume.'
+                    description: Number of passed drills to keep per volume. The last drill of each volume
+                      is always kept.
                     type: integer
                     format: int64
                     maximum: 100
                     minimum: 1
                   failedHistoryLimit:
-                    description: 'Deprecated: remove it to keep the last drill of each volume. Number
-                      of drills that could not run to keep per volume. Defaults to 3 if `every` is set.'
+                    description: Number of drills that could not run to keep per volume. Defaults to 3
+                      if `every` is set.
                     type: integer
                     format: int64
                     maximum: 100
@@ -1060,8 +1059,8 @@ spec:
                     self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                     ''))].all(s, s >= 1 && s <= 2592000)
               group:
-                description: 'Deprecated: use selector, and hooks in the template. The volumes of a Cinder
-                  group, which are backed up as a set.'
+                description: Selects the volumes of a Cinder group instead of selector. They are backed
+                  up as a set, without a group snapshot.
                 type: object
                 required:
                 - groupID
@@ -1085,8 +1084,8 @@ spec:
                     - Declared
                     - Required
               verify:
-                description: 'Deprecated: use spec.maintenance.check of the BackupBank. BankChecks of
-                  the template''s banks, on a schedule.'
+                description: 'Not supported: use spec.maintenance.check of the BackupBank. No BankCheck
+                  is started, and the policy is not Ready.'
                 type: object
                 required:
                 - schedule
@@ -1132,10 +1131,10 @@ spec:
                 - message: samplePercent is required with level Sample, and not allowed otherwise
                   rule: has(self.samplePercent) == (!has(self.level) || self.level == 'Sample')
               concurrencyPolicy:
-                description: 'Deprecated: remove it to get the behavior of Forbid, which skips a volume
-                  whose previous backup is still running. Allow creates another backup, and Replace also
-                  cancels the previous one. Both skip a volume with 10 running backups. The field has
-                  no effect with group.'
+                description: What a run does with a volume whose previous backup is still running. Forbid,
+                  the default, skips the volume. Allow creates another backup, and Replace also cancels
+                  the previous one. Both skip a volume with 10 running backups. The field has no effect
+                  with group.
                 type: string
                 enum:
                 - Allow
@@ -1435,12 +1434,12 @@ spec:
                           maxItems: 10
                     maxItems: 20
                   going:
-                    description: 'Deprecated: use toDelete.'
+                    description: Written only by version 0.6.0 and earlier. Use toDelete.
                     type: integer
                     format: int64
                     minimum: 0
                   deletedInRun:
-                    description: 'Deprecated: use status.deletedInRun.'
+                    description: Written only by version 0.6.0 and earlier. Use status.deletedInRun.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1557,31 +1556,9 @@ spec:
                       type: string
                       maxLength: 255
                     maxItems: 20
-              drills:
-                description: 'Deprecated: use condition Drilled. Counts of the drills of spec.drill.'
-                type: object
-                required:
-                - working
-                - waiting
-                properties:
-                  working:
-                    description: Number of running drills.
-                    type: integer
-                    format: int64
-                    minimum: 0
-                  waiting:
-                    description: Number of drills that are due and queued.
-                    type: integer
-                    format: int64
-                    minimum: 0
-                  foundDifferent:
-                    description: Number of drills that found a difference.
-                    type: integer
-                    format: int64
-                    minimum: 0
               verify:
-                description: 'Deprecated: use status.nextCheckTime of the BackupBank. State of the schedule
-                  of spec.verify; condition Checked has the result.'
+                description: Written only by version 0.6.0 and earlier, for spec.verify. Use status.nextCheckTime
+                  of the BackupBank.
                 type: object
                 properties:
                   nextRunTime:

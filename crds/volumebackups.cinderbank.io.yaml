@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: e70e92ad08d8c656
+    cinderbank.io/schema-hash: 70a17e408b2064d0
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -529,7 +529,7 @@ spec:
                   to a Job. Raw and Vdi copy it into a Glance image of that format, and a Vdi image contains
                   only used data. Glance chooses between Raw and Vdi. Auto uses the first of Ceph, Device
                   and Glance that is possible, with the reasons in status.noCeph and status.noDevice.
-                  Qcow2 is deprecated and means Glance.
+                  Qcow2 means Glance.
                 type: string
                 default: Auto
                 enum:
@@ -709,9 +709,9 @@ spec:
                 - message: each hook needs a unique name
                   rule: self.all(a, self.exists_one(b, a.name == b.name))
               copies:
-                description: 'Deprecated: use spec.copyTo of the BackupBank. Other banks that get a copy
-                  once the backup is Completed. The copies are deleted with the backup. A bank that is
-                  removed from this list keeps its copy.'
+                description: 'Not supported: use spec.copyTo of the BackupBank. No copy is made or deleted,
+                  and the condition Copied is False. A policy with this field makes backups, but deletes
+                  nothing and is not Ready.'
                 type: array
                 items:
                   description: Another bank that gets a copy of the backup.
@@ -1654,8 +1654,7 @@ spec:
                   Retain and then back to Delete.
                 type: boolean
               copies:
-                description: 'Deprecated: use status.copies of the BackupBank. The copies of spec.copies;
-                  condition Copied is True when all exist.'
+                description: The copies that version 0.6.0 or earlier has made for spec.copies.
                 type: array
                 items:
                   description: One copy of the backup in another bank.
@@ -1684,9 +1683,8 @@ spec:
                           of a VolumeBackup'
                         rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
                     phase:
-                      description: The phase is Pending, Copying, and then Completed. After an error it
-                        is Retrying, or Stalled if manual action is needed. While the object is being
-                        deleted, it is Deleting and then Deleted, or Left if the copy stays in its bank.
+                      description: Completed if the copy was made. The operator removes the entries with
+                        another phase.
                       type: string
                       enum:
                       - Pending

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 01bff3b06cc36260
+    cinderbank.io/schema-hash: 5aaf363c481c8088
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1477,7 +1477,7 @@ spec:
                     format: int64
                     minimum: 0
                   lostBytes:
-                    description: 'Deprecated: use bytes.'
+                    description: Written only by version 0.6.0 and earlier. Use bytes.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1784,28 +1784,6 @@ spec:
                       if the backup was made alone.'
                     type: string
                     maxLength: 128
-                  backupID:
-                    description: 'Deprecated: use status.backupID.'
-                    type: string
-                    maxLength: 26
-                    x-kubernetes-validations:
-                    - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
-                        of a VolumeBackup'
-                      rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
-                  transport:
-                    description: 'Deprecated: use status.transport. Unset with the Device transport.'
-                    type: string
-                    enum:
-                    - Raw
-                    - Qcow2
-                  volumeType:
-                    description: 'Deprecated: use status.placement.volumeType.'
-                    type: string
-                    maxLength: 1024
-                  availabilityZone:
-                    description: 'Deprecated: use status.placement.availabilityZone.'
-                    type: string
-                    maxLength: 1024
               different:
                 description: Where the scratch volume of a drill differs from the backup, in whole chunks.
                 type: object
@@ -2009,8 +1987,8 @@ spec:
                   may outlast the phase Completed; the condition CleanedUp shows when it is deleted.
                 type: boolean
               drill:
-                description: 'Deprecated: use status.transport, status.different and condition Verified.
-                  Unset with the Device transport.'
+                description: Written only by version 0.6.0 and earlier. Use status.transport, status.different
+                  and the condition Verified.
                 type: object
                 required:
                 - transport
@@ -2068,11 +2046,6 @@ spec:
                               format: int64
                               minimum: 0
                         maxItems: 100
-              manifestDigest:
-                description: 'Deprecated: use status.manifestDigest of the VolumeBackup. Never set.'
-                type: string
-                maxLength: 128
-                pattern: ^[a-z0-9]+:[0-9a-f]+$
             x-kubernetes-validations:
             - message: the phases Completed, Failed and Canceled are final
               rule: '!has(oldSelf.phase) || !(oldSelf.phase in [''Canceled'', ''Completed'', ''Failed''])

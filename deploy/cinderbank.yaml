@@ -395,7 +395,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 6018f301119196e3
+    cinderbank.io/schema-hash: 097f75dfaeeb484e
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -1372,10 +1372,6 @@ spec:
                     description: True if the object store can refuse to overwrite an object (If-None-Match),
                       also when several clients write at once. The bank is safe without it.
                     type: boolean
-                  rangeReads:
-                    description: Deprecated, without a replacement. The bank does not require range reads,
-                      so they are not tested.
-                    type: boolean
               encryption:
                 description: Encryption state of the bank, and the IDs of its keys. Key IDs are not secret.
                 type: object
@@ -1531,12 +1527,6 @@ spec:
                   namesTaken:
                     description: Number of backups without a RecoveryPoint because another object already
                       has its name.
-                    type: integer
-                    format: int64
-                    minimum: 0
-                  foreignKeys:
-                    description: Deprecated, without a replacement. Unrelated objects among the commit
-                      records are ignored and not counted.
                     type: integer
                     format: int64
                     minimum: 0
@@ -2157,7 +2147,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: dd1e4ce08773765b
+    cinderbank.io/schema-hash: d92be56d1506ffbc
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -3155,23 +3145,22 @@ spec:
                         maxLength: 255
                         minLength: 1
                       every:
-                        description: 'Deprecated: use interval, which this overrides. Number of runs from
-                          one drilled backup of a volume to the next.'
+                        description: Number of runs from one drilled backup of a volume to the next. It
+                          overrides interval.
                         type: integer
                         format: int64
                         maximum: 1000000
                         minimum: 1
                       successfulHistoryLimit:
-                        description: 'Deprecated: remove it to keep the last drill of each volume. Number
-                          of passed drills to keep per volume.'
+                        description: Number of passed drills to keep per volume. The last drill of each
+                          volume is always kept.
                         type: integer
                         format: int64
                         maximum: 100
                         minimum: 1
                       failedHistoryLimit:
-                        description: 'Deprecated: remove it to keep the last drill of each volume. Number
-                          of drills that could not run to keep per volume. Defaults to 3 if `every` is
-                          set.'
+                        description: Number of drills that could not run to keep per volume. Defaults
+                          to 3 if `every` is set.
                         type: integer
                         format: int64
                         maximum: 100
@@ -3514,7 +3503,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 79cf7af34862a934
+    cinderbank.io/schema-hash: fbe2d4f4092c2a6a
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4000,10 +3989,6 @@ spec:
                 type: integer
                 format: int64
                 minimum: 0
-              lookedAtTime:
-                description: 'Deprecated: use lastReadTime.'
-                type: string
-                format: date-time
             default:
               conditions:
               - type: Ready
@@ -4024,7 +4009,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 38c565956eb746c6
+    cinderbank.io/schema-hash: d36223333c2b441f
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -4178,8 +4163,7 @@ spec:
               selector:
                 description: Selects the volumes to back up. A volume is selected if it matches any of
                   the fields and does not match exclude. A run takes the snapshots close together, before
-                  it transfers any data. This field is required, unless the deprecated field group is
-                  set.
+                  it transfers any data. This field is required, unless group is set.
                 type: object
                 properties:
                   volumeIDs:
@@ -4583,7 +4567,7 @@ spec:
                           the volume to a Job. Raw and Vdi copy it into a Glance image of that format,
                           and a Vdi image contains only used data. Glance chooses between Raw and Vdi.
                           Auto uses the first of Ceph, Device and Glance that is possible, with the reasons
-                          in status.noCeph and status.noDevice. Qcow2 is deprecated and means Glance.
+                          in status.noCeph and status.noDevice. Qcow2 means Glance.
                         type: string
                         default: Auto
                         enum:
@@ -4739,9 +4723,9 @@ spec:
                         - message: each hook needs a unique name
                           rule: self.all(a, self.exists_one(b, a.name == b.name))
                       copies:
-                        description: 'Deprecated: use spec.copyTo of the BackupBank. Other banks that
-                          get a copy once the backup is Completed. The copies are deleted with the backup.
-                          A bank that is removed from this list keeps its copy.'
+                        description: 'Not supported: use spec.copyTo of the BackupBank. No copy is made
+                          or deleted, and the condition Copied is False. A policy with this field makes
+                          backups, but deletes nothing and is not Ready.'
                         type: array
                         items:
                           description: Another bank that gets a copy of the backup.
@@ -4957,22 +4941,22 @@ spec:
                     maxLength: 255
                     minLength: 1
                   every:
-                    description: 'Deprecated: use interval, which this overrides. Number of runs from
-                      one drilled backup of a volume to the next.'
+                    description: Number of runs from one drilled backup of a volume to the next. It overrides
+                      interval.
                     type: integer
                     format: int64
                     maximum: 1000000
                     minimum: 1
                   successfulHistoryLimit:
-                    description: 'Deprecated: remove it to keep the last drill of each volume. Number
-                      of passed drills to keep per volume.'
+                    description: Number of passed drills to keep per volume. The last drill of each volume
+                      is always kept.
                     type: integer
                     format: int64
                     maximum: 100
                     minimum: 1
                   failedHistoryLimit:
-                    description: 'Deprecated: remove it to keep the last drill of each volume. Number
-                      of drills that could not run to keep per volume. Defaults to 3 if `every` is set.'
+                    description: Number of drills that could not run to keep per volume. Defaults to 3
+                      if `every` is set.
                     type: integer
                     format: int64
                     maximum: 100
@@ -5076,8 +5060,8 @@ spec:
                     self.find('[0-9]+d').replace('d', '')) + 604800 * int('0' + self.find('[0-9]+w').replace('w',
                     ''))].all(s, s >= 1 && s <= 2592000)
               group:
-                description: 'Deprecated: use selector, and hooks in the template. The volumes of a Cinder
-                  group, which are backed up as a set.'
+                description: Selects the volumes of a Cinder group instead of selector. They are backed
+                  up as a set, without a group snapshot.
                 type: object
                 required:
                 - groupID
@@ -5101,8 +5085,8 @@ spec:
                     - Declared
                     - Required
               verify:
-                description: 'Deprecated: use spec.maintenance.check of the BackupBank. BankChecks of
-                  the template''s banks, on a schedule.'
+                description: 'Not supported: use spec.maintenance.check of the BackupBank. No BankCheck
+                  is started, and the policy is not Ready.'
                 type: object
                 required:
                 - schedule
@@ -5148,10 +5132,10 @@ spec:
                 - message: samplePercent is required with level Sample, and not allowed otherwise
                   rule: has(self.samplePercent) == (!has(self.level) || self.level == 'Sample')
               concurrencyPolicy:
-                description: 'Deprecated: remove it to get the behavior of Forbid, which skips a volume
-                  whose previous backup is still running. Allow creates another backup, and Replace also
-                  cancels the previous one. Both skip a volume with 10 running backups. The field has
-                  no effect with group.'
+                description: What a run does with a volume whose previous backup is still running. Forbid,
+                  the default, skips the volume. Allow creates another backup, and Replace also cancels
+                  the previous one. Both skip a volume with 10 running backups. The field has no effect
+                  with group.
                 type: string
                 enum:
                 - Allow
@@ -5451,12 +5435,12 @@ spec:
                           maxItems: 10
                     maxItems: 20
                   going:
-                    description: 'Deprecated: use toDelete.'
+                    description: Written only by version 0.6.0 and earlier. Use toDelete.
                     type: integer
                     format: int64
                     minimum: 0
                   deletedInRun:
-                    description: 'Deprecated: use status.deletedInRun.'
+                    description: Written only by version 0.6.0 and earlier. Use status.deletedInRun.
                     type: integer
                     format: int64
                     minimum: 0
@@ -5573,31 +5557,9 @@ spec:
                       type: string
                       maxLength: 255
                     maxItems: 20
-              drills:
-                description: 'Deprecated: use condition Drilled. Counts of the drills of spec.drill.'
-                type: object
-                required:
-                - working
-                - waiting
-                properties:
-                  working:
-                    description: Number of running drills.
-                    type: integer
-                    format: int64
-                    minimum: 0
-                  waiting:
-                    description: Number of drills that are due and queued.
-                    type: integer
-                    format: int64
-                    minimum: 0
-                  foundDifferent:
-                    description: Number of drills that found a difference.
-                    type: integer
-                    format: int64
-                    minimum: 0
               verify:
-                description: 'Deprecated: use status.nextCheckTime of the BackupBank. State of the schedule
-                  of spec.verify; condition Checked has the result.'
+                description: Written only by version 0.6.0 and earlier, for spec.verify. Use status.nextCheckTime
+                  of the BackupBank.
                 type: object
                 properties:
                   nextRunTime:
@@ -5646,7 +5608,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: e70e92ad08d8c656
+    cinderbank.io/schema-hash: 70a17e408b2064d0
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -6167,7 +6129,7 @@ spec:
                   to a Job. Raw and Vdi copy it into a Glance image of that format, and a Vdi image contains
                   only used data. Glance chooses between Raw and Vdi. Auto uses the first of Ceph, Device
                   and Glance that is possible, with the reasons in status.noCeph and status.noDevice.
-                  Qcow2 is deprecated and means Glance.
+                  Qcow2 means Glance.
                 type: string
                 default: Auto
                 enum:
@@ -6347,9 +6309,9 @@ spec:
                 - message: each hook needs a unique name
                   rule: self.all(a, self.exists_one(b, a.name == b.name))
               copies:
-                description: 'Deprecated: use spec.copyTo of the BackupBank. Other banks that get a copy
-                  once the backup is Completed. The copies are deleted with the backup. A bank that is
-                  removed from this list keeps its copy.'
+                description: 'Not supported: use spec.copyTo of the BackupBank. No copy is made or deleted,
+                  and the condition Copied is False. A policy with this field makes backups, but deletes
+                  nothing and is not Ready.'
                 type: array
                 items:
                   description: Another bank that gets a copy of the backup.
@@ -7292,8 +7254,7 @@ spec:
                   Retain and then back to Delete.
                 type: boolean
               copies:
-                description: 'Deprecated: use status.copies of the BackupBank. The copies of spec.copies;
-                  condition Copied is True when all exist.'
+                description: The copies that version 0.6.0 or earlier has made for spec.copies.
                 type: array
                 items:
                   description: One copy of the backup in another bank.
@@ -7322,9 +7283,8 @@ spec:
                           of a VolumeBackup'
                         rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
                     phase:
-                      description: The phase is Pending, Copying, and then Completed. After an error it
-                        is Retrying, or Stalled if manual action is needed. While the object is being
-                        deleted, it is Deleting and then Deleted, or Left if the copy stays in its bank.
+                      description: Completed if the copy was made. The operator removes the entries with
+                        another phase.
                       type: string
                       enum:
                       - Pending
@@ -7473,7 +7433,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cinderbank
   annotations:
-    cinderbank.io/schema-hash: 01bff3b06cc36260
+    cinderbank.io/schema-hash: 5aaf363c481c8088
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -8942,7 +8902,7 @@ spec:
                     format: int64
                     minimum: 0
                   lostBytes:
-                    description: 'Deprecated: use bytes.'
+                    description: Written only by version 0.6.0 and earlier. Use bytes.
                     type: integer
                     format: int64
                     minimum: 0
@@ -9249,28 +9209,6 @@ spec:
                       if the backup was made alone.'
                     type: string
                     maxLength: 128
-                  backupID:
-                    description: 'Deprecated: use status.backupID.'
-                    type: string
-                    maxLength: 26
-                    x-kubernetes-validations:
-                    - message: 'must be a backup ID: 26 upper-case letters and digits, as in status.backupID
-                        of a VolumeBackup'
-                      rule: self.matches(r'^[0-9A-HJKMNP-TV-Z]{26}$')
-                  transport:
-                    description: 'Deprecated: use status.transport. Unset with the Device transport.'
-                    type: string
-                    enum:
-                    - Raw
-                    - Qcow2
-                  volumeType:
-                    description: 'Deprecated: use status.placement.volumeType.'
-                    type: string
-                    maxLength: 1024
-                  availabilityZone:
-                    description: 'Deprecated: use status.placement.availabilityZone.'
-                    type: string
-                    maxLength: 1024
               different:
                 description: Where the scratch volume of a drill differs from the backup, in whole chunks.
                 type: object
@@ -9474,8 +9412,8 @@ spec:
                   may outlast the phase Completed; the condition CleanedUp shows when it is deleted.
                 type: boolean
               drill:
-                description: 'Deprecated: use status.transport, status.different and condition Verified.
-                  Unset with the Device transport.'
+                description: Written only by version 0.6.0 and earlier. Use status.transport, status.different
+                  and the condition Verified.
                 type: object
                 required:
                 - transport
@@ -9533,11 +9471,6 @@ spec:
                               format: int64
                               minimum: 0
                         maxItems: 100
-              manifestDigest:
-                description: 'Deprecated: use status.manifestDigest of the VolumeBackup. Never set.'
-                type: string
-                maxLength: 128
-                pattern: ^[a-z0-9]+:[0-9a-f]+$
             x-kubernetes-validations:
             - message: the phases Completed, Failed and Canceled are final
               rule: '!has(oldSelf.phase) || !(oldSelf.phase in [''Canceled'', ''Completed'', ''Failed''])

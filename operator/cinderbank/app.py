@@ -15,8 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cinderbank.address_filter import LOOPBACK_NETWORKS, deny_networks
-from cinderbank.api.compat import DEPRECATED, has_ranges_as_objects, owes_copies, warnings_of
-from cinderbank.compat.backup_copies import BackupCopies
+from cinderbank.api.volume_restore import has_ranges_as_objects
 from cinderbank.config import Settings, installed_version
 from cinderbank.controllers.bank.check_reconciler import CheckReconciler
 from cinderbank.controllers.bank.copies import CopyReconciler
@@ -40,6 +39,7 @@ from cinderbank.controllers.runs.devices import delete_device
 from cinderbank.controllers.runs.queueing import is_in_set
 from cinderbank.controllers.runs.recent_reads import RecentReads
 from cinderbank.controllers.runs.restores import RestoreReconciler
+from cinderbank.controllers.runs.unsupported_copies import has_outdated_copy_status
 from cinderbank.controllers.runs.vanished import VanishedRuns, is_abandoned
 from cinderbank.controllers.standby.reconciler import StandbyReconciler
 from cinderbank.controllers.standby.restores import StandbyRestores
@@ -75,7 +75,7 @@ from cinderbank.kube.paused_applications import PausedApplications
 from cinderbank.kube.pvc.watch import PvcWatches
 from cinderbank.kube.set_index import SetIndex
 from cinderbank.kube.standby_watch import StandbyWatch
-from cinderbank.kube.status_writer import KubeEvents, StatusWriter, WriteLimit
+from cinderbank.kube.status_writer import KubeEvents, StatusWriter
 from cinderbank.kube.watch import Informer, Resync
 from cinderbank.kube.work_queue import RunQueue, Work, Workers, WorkQueue, is_between_steps, reconcile
 from cinderbank.logs import configure_logs, redact
@@ -122,8 +122,6 @@ def run_operator(settings: Settings) -> int:
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: stop.set())
     configure_logs(as_json=settings.log_format == "json", level=settings.log_level)
-    for warning in settings.warnings():
-        log.warning("%s", warning)
     deny_networks((*settings.denied_networks, *(() if settings.allow_loopback else LOOPBACK_NETWORKS)))
     try:
         api = connect(
@@ -156,6 +154,13 @@ def _wait_for_leadership(settings: Settings, lease: LeaderLease, stop: threading
         return lease.wait(stop)
     finally:
         probes.close()  # the operator opens the port again
+
+
+def _has_status_to_convert(key: Key, raw: Raw) -> bool:
+    """Return True if the operator must rewrite a status that an earlier release has stored."""
+    if key.kind == VOLUME_BACKUP:
+        return has_outdated_copy_status(raw)
+    return key.kind == VOLUME_RESTORE and has_ranges_as_objects(raw)
 
 
 class _Observer(NamedTuple):
@@ -198,7 +203,7 @@ class Operator:
             VOLUME_STANDBY: partial(errors.run, standbys.reconcile),
             VOLUME_BACKUP_POLICY: PolicyReconciler(context, rollbacks=rollbacks).reconcile,  # it reports its failures
             BACKUP_BANK: partial(errors.run, copies.reconcile),
-            VOLUME_BACKUP: partial(errors.run, BackupCopies(context, backups.reconcile).reconcile),
+            VOLUME_BACKUP: partial(errors.run, backups.reconcile),
             VOLUME_RESTORE: partial(errors.run, restores.reconcile),
             BANK_CHECK: partial(errors.run, CheckReconciler(context).reconcile),
         }
@@ -395,13 +400,11 @@ class Operator:
         for observer in self._observers:
             if observer.accepts(seen, raw):
                 observer.observe(seen.key, raw)
-        if seen.key.kind in (VOLUME_BACKUP, VOLUME_RESTORE) and (owes_copies(raw) or has_ranges_as_objects(raw)):
-            self._queue.remind(seen.key)  # work remains, although the inventory counts the object as finished
+        if _has_status_to_convert(seen.key, raw):
+            self._queue.remind(seen.key)  # work remains, although the inventory may count the object as finished
         if seen.key.kind in (VOLUME_BACKUP, VOLUME_RESTORE) and is_abandoned(raw):
             self._look_for_orphans()
         if seen.must_run:
-            for warning in warnings_of(raw):
-                self._context.events.say(raw, DEPRECATED, warning, warning=True)
             self._queue.add(seen.key, self._staggered_delay_seconds(seen.next_try_at))
         for secret in seen.secrets:
             self._queue.remind(secret, self._settings.blocked_retry_seconds)
@@ -494,14 +497,7 @@ class Operator:
         events = KubeEvents(api, socket.gethostname(), clean=redact)
         clouds = CloudCache(secrets, settings.connection_cache_size, folder / "ca", limiter)
         roles = AllowedRoles(settings.web_identity_roles, settings.sts_endpoints, settings.web_identity_token_file)
-        rate = settings.status_write_rate
-        writer = StatusWriter(
-            api,
-            events,
-            count=lambda outcome: metrics.status_writes.labels(outcome).inc(),
-            progress_seconds=settings.progress_interval_seconds,
-            limit=None if rate is None else WriteLimit(rate, settings.status_write_burst),
-        )
+        writer = StatusWriter(api, events, count=lambda outcome: metrics.status_writes.labels(outcome).inc())
         return Context(
             api=api,
             writer=writer,

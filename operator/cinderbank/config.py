@@ -138,25 +138,6 @@ class Settings(BaseModel):
     """Path of the web identity token in the Pods of the operator and its Jobs. The audience of the token must not be
     the Kubernetes API."""
 
-    status_writes_per_second: float | None = Field(default=None, gt=0, le=1000)
-    """Deprecated: limit the operator with Kubernetes API Priority and Fairness. Maximum total number of status updates
-    per second. By default there is no limit, or a limit of 5 if `CINDERBANK_STATUS_WRITE_BURST` is set."""
-    status_write_burst: int = Field(default=20, ge=1, le=10_000)
-    """Deprecated: limit the operator with Kubernetes API Priority and Fairness. Number of status updates that may
-    exceed `CINDERBANK_STATUS_WRITES_PER_SECOND` in a burst."""
-    progress_interval_seconds: PositiveSeconds = 10
-    """Deprecated: remove it to use an interval of 10 seconds. Minimum time between two status updates of an object that
-    change only its progress."""
-
-    @property
-    def status_write_rate(self) -> float | None:
-        """Status updates per second; None for no limit."""
-        return self.status_writes_per_second or (5 if "status_write_burst" in self.model_fields_set else None)
-
-    def warnings(self) -> list[str]:
-        settings = ((env_variable_name(name), _setting_description(name)) for name in sorted(self.model_fields_set))
-        return [f"{name} still works. {text}" for name, text in settings if text.startswith("Deprecated")]
-
     @field_validator(
         "namespaces", "csi_auth_urls", "denied_networks", "web_identity_roles", "sts_endpoints", mode="before"
     )

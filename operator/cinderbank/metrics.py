@@ -103,10 +103,6 @@ GAUGES = {
     "policy_missed_runs": (BY_OBJECT, "Number of missed runs since the policy was created."),
     "policy_last_success_timestamp_seconds": (BY_OBJECT, "Unix time at which the last good backup was completed."),
     "policy_drilled": (BY_OBJECT, "1 if the last restore drill of every volume restored identical data, else 0."),
-    "policy_checked": (
-        BY_OBJECT,
-        "Deprecated: use cinderbank_bank_intact. 1 if the last checks of spec.verify found all banks intact, else 0.",
-    ),
     "unprotected_volumes": (
         ("namespace", "secret", "cloud"),
         "Number of volumes of the project that no policy of the namespace selects.",
@@ -121,7 +117,7 @@ GAUGES = {
 }
 """Labels and description of each gauge."""
 COMPUTED_COUNTERS = ("policy_missed_runs",)
-"""These are computed like gauges, but for Prometheus they are counters. The gauge of the same name is deprecated."""
+"""These are computed like gauges, but for Prometheus they are counters."""
 
 Gauges = Mapping[str, Mapping[Any, float | None]]
 """The values of gauges in GAUGES, by label value (a tuple if there are several). None is left out."""
@@ -152,7 +148,6 @@ class Metrics(Collector):
             "Bytes of volume data that transfers have processed, by direction (backup, restore).",
             "direction",
         )
-        self.labels["bytes"] = self.labels["processed_bytes"]
         self.read_bytes = self._counter(
             "read_bytes",
             "Bytes of volume data that backups have read. The Ceph transport skips holes and unchanged data. With other"
@@ -231,14 +226,8 @@ class Metrics(Collector):
     def collect(self) -> Iterator[Metric]:
         gauges = self._compute_gauges()
         for name, (labels, text) in GAUGES.items():
-            values = gauges.get(name, {})
-            if name in COMPUTED_COUNTERS:
-                yield _add_samples(CounterMetricFamily(f"cinderbank_{name}", text, labels=labels), values)
-            help_text = f"Deprecated: use cinderbank_{name}_total." if name in COMPUTED_COUNTERS else text
-            yield _add_samples(GaugeMetricFamily(f"cinderbank_{name}", help_text, labels=labels), values)
-        processed = {each.labels["direction"]: each.value for found in self.bytes.collect() for each in found.samples}
-        help_text = "Deprecated: use cinderbank_processed_bytes_total."
-        yield _add_samples(CounterMetricFamily("cinderbank_bytes", help_text, labels=self.labels["bytes"]), processed)
+            family = CounterMetricFamily if name in COMPUTED_COUNTERS else GaugeMetricFamily
+            yield _add_samples(family(f"cinderbank_{name}", text, labels=labels), gauges.get(name, {}))
 
 
 def _add_samples(family: CounterMetricFamily | GaugeMetricFamily, values: Mapping[Any, float | None]) -> Metric:

@@ -94,29 +94,21 @@ def test_lost_and_different_ranges_are_remembered(release):
     assert drilled.stored.record.memory.different.count == 1
 
 
-@pytest.mark.parametrize(
-    ("scenario", "path"),
-    [
-        ("salvage", "lost.lostBytes"),
-        ("dry-run", "plan.backupID"),
-        ("dry-run", "plan.transport"),
-        ("dry-run", "plan.volumeType"),
-        ("dry-run", "plan.availabilityZone"),
-        ("drill", "drill.transport"),
-        ("drill", "drill.compared"),
-        ("drill-that-differs", "drill.different"),
-    ],
-)
-def test_a_deprecated_status_field_has_the_value_that_its_release_wrote(scenario, path):
+def rewritten_status(scenario):
+    """Returns the last status of a restore of version 0.1.0, as the operator writes it after a change of the spec."""
     state = STATES["40f5e9e", scenario][-1]
     site = continued(state)
     site.stored.change(replace(site.stored.record, identity=replace(site.stored.record.identity, generation=2)))
     result = site.tick()
-    written = RestoreReconciler.status.of(
+    return RestoreReconciler.status.of(
         result.memory, result.report, state["object"]["status"], 2, site.clock.now()
     ).dump()
-    outer, inner = path.split(".")
-    assert written[outer][inner] == state["object"]["status"][outer][inner]
+
+
+def test_the_ranges_of_the_first_release_are_written_under_their_present_names():
+    assert rewritten_status("salvage")["lost"] == {"count": 1, "bytes": 4096, "ranges": ["8192-12287"]}
+    drilled = rewritten_status("drill-that-differs")
+    assert (drilled["different"]["count"], "drill" in drilled) == (1, False)
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])

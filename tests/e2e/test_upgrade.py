@@ -158,17 +158,22 @@ def test_a_run_of_a_group_with_copies_is_taken_over(stage, gate, tmp_path, group
 
         first = found.backups_of("nightly")
         for name in first:
-            found.holds("vbk", name, "Copied")
+            found.completed("vbk", name)
+            assert condition(found.home.get("vbk", name), "Copied")["reason"] == "CopiesNotSupported"
         found.home.wait("vbp", "nightly", lambda o: not o["metadata"].get("finalizers"), seconds=SECONDS)
         assert site.cloud.temporaries() == []
 
-        found.holds("vbp", "nightly", "Checked")
         # Without a schedule, the first run is not kept for 48 hours.
         found.apply("policy", trigger="second", suspend=True, **spec)
+        policy = found.home.wait("vbp", "nightly", lambda o: o["status"]["retention"]["toDelete"] == 2, seconds=SECONDS)
+        assert {condition(policy, it)["reason"] for it in ("Ready", "RetentionApplied")} == {"CopiesNotSupported"}
+        assert len(found.backups_of("nightly")) == 4
+
+        found.home.patch("bank", "main", {"spec": {"copyTo": {"name": "far"}}})
+        found.holds("bank", "main", "Copied")
+        found.home.patch("vbp", "nightly", {"spec": {"verify": None, "template": {"spec": {"copies": None}}}})
         for name in first:
             found.home.wait_gone("vbk", name, seconds=SECONDS)
+        found.holds("vbp", "nightly", "Ready")
         second = [found.home.get("vbk", name) for name in found.backups_of("nightly")]
-        assert [[condition(each, it)["status"] for it in ("Copied", "Together")] for each in second] == [
-            ["True"] * 2
-        ] * 2
-        assert {each["reason"] for each in found.home.events("nightly")} >= {"Deprecated"}
+        assert [condition(each, "Together")["status"] for each in second] == ["True"] * 2

@@ -9,7 +9,7 @@ from cinderbank.kube.paths import object_path
 from cinderbank.kube.status_writer import remove_finalizer
 from cinderbank.model import FINALIZER
 from tests.stage.namespace import Refused
-from tests.stage.releases import GOLDEN, RELEASES, samples, shared_cluster, stored
+from tests.stage.releases import GOLDEN, RELEASES, samples, shared_cluster, stored, without_removed_fields
 
 STRICT = ("--server-side", "--validate=strict")
 
@@ -28,7 +28,7 @@ def test_the_samples_apply_with_strict_validation(home, release):
     assert len(home.run("apply", *STRICT, "--dry-run=server", *files).splitlines()) == len(files)
 
 
-def test_every_deprecated_field_applies_with_strict_validation(home):
+def test_every_field_of_the_first_policies_applies_with_strict_validation(home):
     policy = samples("40f5e9e")["policy"]
     del policy["spec"]["selector"]
     policy["spec"] |= {"group": {"groupID": "0f6c2d7e-6d3e-4a52-9d6c-0a4e5b1f7c11"}, "concurrencyPolicy": "Replace"}
@@ -59,6 +59,7 @@ def test_the_objects_of_a_cluster_with_teams_are_valid(home, release):
 
 
 def assert_apply_with_their_status(home, objects):
+    objects = [without_removed_fields(each) for each in objects]
     listed = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
     home.run("apply", *STRICT, "-f-", stdin=listed)
     found = json.loads(home.run("apply", *STRICT, "--subresource=status", "-ojson", "-f-", stdin=listed))["items"]

@@ -260,7 +260,7 @@ def own_and_cluster_credentials_do_not_mix(site):
     site.edit(BANK, "team", copyTo={"name": "own", "plainCopy": "Allowed"})
     site.edit(BANK, "team", "own", copyTo={"name": "cluster"})
     site.run(120)
-    assert "cannot be used with a ClusterBackupBank" in str(site.get(BACKUP, "team", "copied")["status"])
+    assert "CopiesNotSupported" in str(site.get(BACKUP, "team", "copied")["status"])
     assert not [key for key in site.stores[isolation_cases.OWN_ENDPOINT].objects if "chunks/" in key]
     site.assert_isolated(volume)
 

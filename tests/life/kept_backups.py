@@ -1,5 +1,6 @@
 """Scenes in which a requested run, a rollback or a team's policy must not cost a backup."""
 
+from cinderbank.api.view import ClusterBackupBank, VolumeBackup, VolumeBackupPolicy
 from cinderbank.kube.paths import object_path
 from tests.life import cluster_restore
 from tests.life.clock import DAY, HOUR, MINUTE
@@ -149,6 +150,45 @@ def the_rules_of_the_cluster_keep_the_backups_of_a_team(site):
     assert preview[-1]["why"] == ["ClusterRules"]
     _run(site, f"delete backup/{preview[-1]['name']} -n team --yes")
     assert _runs(site, "db") == ["08 06h"]
+
+
+def a_policy_with_copies_still_protects_its_pvc(site):
+    _retain(site, keepLast=1, keepDaily=None, keepMonthly=None)
+    _add_team_policy(site, {"copies": [{"bankRef": {"name": "far"}}]}, keepLast=1)
+    _wait(site, DAY)
+    assert _runs(site, "db") == ["05 18h", "06 06h"]
+    assert VolumeBackupPolicy(site.get(POLICY, "team", "db")).condition("Ready").reason == "CopiesNotSupported"
+    parent = ClusterBackupBank(site.get(PARENT, ""))
+    assert (parent.holds("Ready"), parent.holds("Protected")) == (True, True)
+    volume_id = site.volume("team", "db").id
+    assert volume_id not in [each["spec"]["source"]["volumeID"] for each in _backups(site)], "no stand-in is needed"
+
+
+def a_deleted_backup_leaves_the_copies_of_its_spec(site):
+    """At the upgrade, one copy is complete and another is in progress."""
+    for name, data in SECRETS.items():
+        site.add_secret("team", name, data)
+    for name in ("own", "far"):
+        site.create("BackupBank", "team", name, SPEC["bank"] | {"s3": SPEC["bank"]["s3"] | {"bucket": name}})
+    site.edit("BackupBank", "team", "own", copyTo={"name": "far"})
+    spec = {"bankRef": {"name": "own"}, "cloudCredentialsRef": SPEC["cloudCredentialsRef"], "deletionPolicy": "Delete"}
+    site.create(BACKUP, "team", "old", spec | {"source": {"volumeID": site.volume("team", "data").id}})
+    site.run(10 * MINUTE)
+    site.edit("BackupBank", "team", "own", copyTo=None)
+    backup_id = site.get(BACKUP, "team", "old")["status"]["backupID"]
+    phases = {"far": "Completed", "near": "Copying"}
+    entry = {"backupID": backup_id, "reason": "Copying", "message": ""}
+    copies = [entry | {"bank": name, "phase": phase} for name, phase in phases.items()]
+    site.edit(BACKUP, "team", "old", copies=[{"bankRef": {"name": name}} for name in phases])
+    site.kube.merge_patch(f"{object_path(BACKUP, 'team', 'old')}/status", {"status": {"copies": copies}})
+    site.run(MINUTE)
+    backup = VolumeBackup(site.get(BACKUP, "team", "old"))
+    assert (backup.holds("Copied"), [each.bank for each in backup.status.copies]) == (False, ["far"])
+
+    _run(site, "delete backup/old -n team --yes")
+    assert site.kube.get(object_path(BACKUP, "team", "old")) is None
+    assert backup_id not in site.command("bank", "list", "-n", "team", "--bank", "own", "-o", "json").out
+    assert backup_id in site.command("bank", "list", "-n", "team", "--bank", "far", "-o", "json").out
 
 
 def the_rules_of_the_cluster_outlast_an_edit_of_the_default_policy(site):

@@ -1,5 +1,6 @@
 """The earlier releases: their source trees, samples and stored objects."""
 
+import copy
 import io
 import json
 import subprocess
@@ -12,6 +13,23 @@ ROOT = Path(__file__).resolve().parents[2]
 GOLDEN = ROOT / "tests/golden/objects"
 RELEASES = ("40f5e9e", "1ea27619", "25a3c5f8", "d1297eaa", "3eb6abe2", "eb1d62bc")
 """The commits of versions 0.1.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0 and 0.6.0."""
+REMOVED_STATUS_FIELDS = {
+    "BackupBank": ("capabilities.rangeReads", "catalog.foreignKeys"),
+    "RecoveryPoint": ("lookedAtTime",),
+    "VolumeBackupPolicy": ("drills",),
+    "VolumeRestore": ("manifestDigest", "plan.backupID", "plan.transport", "plan.volumeType", "plan.availabilityZone"),
+}
+"""Releases have stored these, and today's CRDs lack them."""
+
+
+def without_removed_fields(raw):
+    """Returns a stored object as the API server returns it with today's CRDs."""
+    pruned = copy.deepcopy(raw)
+    for path in REMOVED_STATUS_FIELDS.get(raw["kind"], ()):
+        parent, _, name = path.rpartition(".")
+        part = pruned["status"].get(parent, {}) if parent else pruned["status"]
+        part.pop(name, None)
+    return pruned
 
 
 def unpack(release, folder):

@@ -42,8 +42,6 @@ class CatalogStatus(ApiModel):
     another key. Their condition Ready says why."""
     names_taken: Count = 0
     """Number of backups without a RecoveryPoint because another object already has its name."""
-    foreign_keys: Count | None = None
-    """Deprecated, without a replacement. Unrelated objects among the commit records are ignored and not counted."""
     reason: Annotated[str, Field(max_length=64)] | None = None
     """Why the last sync failed; unset if it succeeded."""
     message: Annotated[str, Field(max_length=1024)] | None = None
@@ -102,8 +100,6 @@ class Capabilities(ApiModel):
     conditional_put: bool
     """True if the object store can refuse to overwrite an object (If-None-Match), also when several clients write at
     once. The bank is safe without it."""
-    range_reads: bool | None = None
-    """Deprecated, without a replacement. The bank does not require range reads, so they are not tested."""
 
 
 class EncryptionStatus(ApiModel):

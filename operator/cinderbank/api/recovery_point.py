@@ -142,8 +142,6 @@ class RecoveryPointStatus(ApiModel):
     after that time. Unset if the backup has no lock."""
     revision: Count | None = None
     """For internal use. Records which fields the operator supported when it read the backup."""
-    looked_at_time: Time | None = None
-    """Deprecated: use lastReadTime."""
 
 
 def point_status(
@@ -153,7 +151,7 @@ def point_status(
     Apart from `server`, it has at most 8 KiB of ASCII text or 28 KiB of any text, whatever the bank contains."""
     conditions = merge_conditions(_point_conditions(found, degraded), previous, generation, now)
     if isinstance(found, UnreadableBackup):
-        return RecoveryPointStatus(conditions=conditions, last_read_time=now, looked_at_time=now).dump()
+        return RecoveryPointStatus(conditions=conditions, last_read_time=now).dump()
     backup = found.about
     server = ServerDescription.from_text(backup.server)
     pvc = source_pvc(backup.tags, backup.volume_metadata)
@@ -163,7 +161,6 @@ def point_status(
     return RecoveryPointStatus(
         conditions=conditions,
         last_read_time=now,
-        looked_at_time=now,
         backup_name=sanitize_text(backup.backup_name, MAX_NAME_LENGTH),
         description=sanitize_text(backup.description, MAX_DESCRIPTION_LENGTH),
         volume_name=sanitize_text(backup.volume_name, MAX_NAME_LENGTH),

@@ -397,11 +397,12 @@ class RunStatus(ApiModel):
             "temporaries": report.temporaries[:MAX_TEMPORARIES],
         }
         try:
-            return cls.model_validate(values).with_deprecated(memory, before)
+            return cls.model_validate(values).with_fields_of(before)
         except ValidationError as error:
             raise BrokenInvariant(f"status does not fit its own schema: {error}") from error
 
-    def with_deprecated(self, memory: Memory, previous: Mapping[str, object]) -> Self:
+    def with_fields_of(self, previous: Mapping[str, object]) -> Self:
+        """Return this status with the parts of the `previous` one that are not derived from the run's state."""
         return self
 
 

@@ -10,8 +10,8 @@ from typing import Annotated, Literal, Self
 from pydantic import Field, ValidationError
 
 from cinderbank.api.bank_status import COPIED
-from cinderbank.api.compat import COPIES_RULES, MOST_COPIES, CopyStatuses, CopyTarget
 from cinderbank.api.run_status import INITIAL_STATUS, RunStatus
+from cinderbank.api.unsupported_fields import COPIES_RULES, MOST_COPIES, CopyStatuses, CopyTarget
 from cinderbank.backup import sets
 from cinderbank.backup.server_metadata import ServerDescription
 from cinderbank.backup.steps import (
@@ -36,6 +36,7 @@ from cinderbank.model import (
     BackupULID,
     CloudCredentialsRef,
     Column,
+    Conditions,
     Count,
     Duration,
     FieldRule,
@@ -129,6 +130,11 @@ class LossStatus(ApiModel):
     """What was found, and what to do about it."""
 
 
+class _CopyFields(ApiModel):
+    copies: CopyStatuses | None = None
+    conditions: Conditions | None = None
+
+
 class VolumeBackupStatus(RunStatus):
     """The state of the backup. Only the operator writes it."""
 
@@ -165,17 +171,15 @@ class VolumeBackupStatus(RunStatus):
     """True if deletionPolicy was already Delete when the object adopted its backup. Deleting the object then keeps the
     backup. To enable deletion, set deletionPolicy to Retain and then back to Delete."""
     copies: CopyStatuses | None = None
-    """Deprecated: use status.copies of the BackupBank. The copies of spec.copies; condition Copied is True when all
-    exist."""
+    """The copies that version 0.6.0 or earlier has made for spec.copies."""
 
-    def with_deprecated(self, memory: state.Memory, previous: Mapping[str, object]) -> Self:
-        """Return this status with the `previous` copies and condition Copied, which another reconciler writes."""
-        if previous.get("copies"):
-            with suppress(ValidationError):
-                before = self.model_validate({name: previous.get(name) for name in ("copies", "conditions")})
-                copied = (each for each in before.conditions or () if each.type == COPIED)
-                conditions = (*(self.conditions or ()), *copied)
-                return self.model_copy(update={"copies": before.copies, "conditions": conditions})
+    def with_fields_of(self, previous: Mapping[str, object]) -> Self:
+        """Keep the copies and the condition Copied, which controllers/runs/unsupported_copies.py writes."""
+        before = {"copies": previous.get("copies"), "conditions": previous.get("conditions")}
+        with suppress(ValidationError):
+            kept = _CopyFields.model_validate(before)
+            copied = [each for each in kept.conditions or () if each.type == COPIED]
+            return self.model_copy(update={"copies": kept.copies, "conditions": (*(self.conditions or ()), *copied)})
         return self
 
 
@@ -416,7 +420,7 @@ class VolumeBackupSpec(ApiModel):
     """How the volume is read. Ceph reads only the changed data of the snapshot, with a key that the administrator has
     configured. Device attaches a copy of the volume to a Job. Raw and Vdi copy it into a Glance image of that format,
     and a Vdi image contains only used data. Glance chooses between Raw and Vdi. Auto uses the first of Ceph, Device and
-    Glance that is possible, with the reasons in status.noCeph and status.noDevice. Qcow2 is deprecated and means Glance."""
+    Glance that is possible, with the reasons in status.noCeph and status.noDevice. Qcow2 means Glance."""
     encrypted_volumes: EncryptedVolumes = EncryptedVolumes.REENCRYPT
     """How to back up a volume that Cinder encrypts. Reencrypt reads the plaintext from a device and encrypts it with
     the bank's encryption key. EscrowKey copies the ciphertext through Glance, and stores the volume's key from the key
@@ -435,8 +439,8 @@ class VolumeBackupSpec(ApiModel):
     """Commands that run in Pods of this namespace, in the listed order before the snapshots and in reverse order after
     them. They run once per set. The namespace and the Pods must allow hooks; see docs/hooks.md."""
     copies: Annotated[tuple[CopyTarget, ...], Field(max_length=MOST_COPIES)] | None = None
-    """Deprecated: use spec.copyTo of the BackupBank. Other banks that get a copy once the backup is Completed. The
-    copies are deleted with the backup. A bank that is removed from this list keeps its copy."""
+    """Not supported: use spec.copyTo of the BackupBank. No copy is made or deleted, and the condition Copied is False.
+    A policy with this field makes backups, but deletes nothing and is not Ready."""
 
     def to_request(self, name: str) -> BackupRequest:
         """Convert to the request that the rules work with. `name` is metadata.name. Raises InvalidSpec."""

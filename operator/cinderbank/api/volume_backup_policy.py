@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import Field, ValidationError, create_model
 
-from cinderbank.api.compat import DrillCounts, HistoryLimit, PolicyVerify, VerifyStatus, VolumeGroup
+from cinderbank.api.unsupported_fields import PolicyVerify, VerifyStatus
 from cinderbank.api.volume_backup import VolumeBackupSpec
 from cinderbank.api.volume_restore import EmptyIfNone, Mappings
 from cinderbank.errors import InvalidSpec
@@ -103,9 +103,9 @@ class RetentionStatus(ApiModel):
     """A partial list of the retention decisions. It begins with the VolumeBackups to delete, oldest first, followed by
     the newest ones that are kept."""
     going: Count | None = None
-    """Deprecated: use toDelete."""
+    """Written only by version 0.6.0 and earlier. Use toDelete."""
     deleted_in_run: Count | None = None
-    """Deprecated: use status.deletedInRun."""
+    """Written only by version 0.6.0 and earlier. Use status.deletedInRun."""
 
 
 class EarlierBackups(ApiModel):
@@ -222,19 +222,19 @@ class VolumeBackupPolicyStatus(ApiModel):
     credentials, only the first one by name reports them."""
     root_disks_left_out: RootDisksLeftOut | None = None
     """Selected servers whose root disk is not backed up. Unset if spec.selector.servers.rootDisks is true or false."""
-    drills: DrillCounts | None = None
-    """Deprecated: use condition Drilled. Counts of the drills of spec.drill."""
     verify: VerifyStatus | None = None
-    """Deprecated: use status.nextCheckTime of the BackupBank. State of the schedule of spec.verify; condition Checked
-    has the result."""
+    """Written only by version 0.6.0 and earlier, for spec.verify. Use status.nextCheckTime of the BackupBank."""
 
     @classmethod
     def readable(cls, raw: Mapping[str, Any] | None) -> VolumeBackupPolicyStatus:
         """Parse a JSON status, and drop its invalid fields, because a policy can continue without any of them."""
         values = raw or {}
-        if isinstance(old := values.get("retention"), Mapping):  # it may have only the deprecated names
-            retention = {"toDelete": old.get("going", 0), **old}
-            values = {"deletedInRun": old.get("deletedInRun", 0), **values, "retention": retention}
+        if isinstance(values.get("retention"), Mapping):
+            # Version 0.1.0 stored these two counts only here. They are read, and not written again.
+            retention = dict(values["retention"])
+            retention.setdefault("toDelete", retention.pop("going", 0))
+            deleted_in_run = retention.pop("deletedInRun", 0)
+            values = {"deletedInRun": deleted_in_run, **values, "retention": retention}
         try:
             return cls.model_validate(values)
         except ValidationError as error:
@@ -245,10 +245,7 @@ class VolumeBackupPolicyStatus(ApiModel):
         """Return a copy with the fields of `memory`, the state that must survive a restart. `to` reads it back."""
         run = None if memory.run is None else ActiveRunStatus.model_validate(memory.run)
         values = {each.name: getattr(memory, each.name) for each in fields(memory)}
-        retention = self.retention and self.retention.model_copy(
-            update={"going": self.retention.to_delete, "deleted_in_run": memory.deleted_in_run}
-        )
-        return self.model_copy(update={**values, "run": run, "retention": retention})
+        return self.model_copy(update={**values, "run": run})
 
 
 KeepCount = Annotated[int, Field(ge=0, le=10_000)] | None
@@ -478,6 +475,17 @@ class RetentionSpec(ApiModel):
         return None if after is None else parse_age(after, "spec.retention.expireGoneAfter")
 
 
+class VolumeGroup(ApiModel):
+    """A Cinder group whose volumes are backed up as a set."""
+
+    group_id: Annotated[str, *uuid_checks("must be a group's UUID as shown by `openstack volume group list`")]
+    """ID (UUID) of the group in Cinder. A run backs up the volumes that the group has at that time."""
+    consistency: Literal["Preferred", "Declared", "Required"] = "Preferred"
+    """Whether the backups must capture the same point in time, which requires hooks. If it is Declared or Required and
+    there are no hooks, the backups are still created, but the policy is not Ready. The condition OneMoment shows the
+    result."""
+
+
 class PolicyDrill(ApiModel):
     """Restore drills: backups are restored into a scratch volume, which is compared with the backup and deleted."""
 
@@ -493,15 +501,14 @@ class PolicyDrill(ApiModel):
     availability_zone: CinderName | None = None
     """Availability zone of the scratch volumes. Defaults to the zone of the volume."""
     every: Annotated[int, Field(ge=1, le=1_000_000)] | None = None
-    """Deprecated: use interval, which this overrides. Number of runs from one drilled backup of a volume to the next."""
+    """Number of runs from one drilled backup of a volume to the next. It overrides interval."""
     successful_history_limit: Annotated[int, Field(ge=1, le=100)] | None = None
-    """Deprecated: remove it to keep the last drill of each volume. Number of passed drills to keep per volume."""
-    failed_history_limit: HistoryLimit | None = None
-    """Deprecated: remove it to keep the last drill of each volume. Number of drills that could not run to keep per
-    volume. Defaults to 3 if `every` is set."""
+    """Number of passed drills to keep per volume. The last drill of each volume is always kept."""
+    failed_history_limit: Annotated[int, Field(ge=0, le=100)] | None = None
+    """Number of drills that could not run to keep per volume. Defaults to 3 if `every` is set."""
 
     def to_history(self) -> DrillHistory:
-        """Return how many passed and failed drills the deprecated fields keep per volume."""
+        """Return how many passed and failed drills are kept per volume."""
         passed, failed = (0, 0) if self.every is None else (1, 3)
         return DrillHistory(
             self.successful_history_limit or passed,
@@ -558,8 +565,8 @@ class VolumeBackupPolicySpec(ApiModel):
     waits. The run displaces no scheduled backup, and is kept for at least 48 hours."""
     selector: VolumeSelector | None = None
     """Selects the volumes to back up. A volume is selected if it matches any of the fields and does not match exclude.
-    A run takes the snapshots close together, before it transfers any data. This field is required, unless the
-    deprecated field group is set."""
+    A run takes the snapshots close together, before it transfers any data. This field is required, unless
+    group is set."""
     max_volumes: Annotated[int, Field(ge=1, le=10_000)] = 1000
     """Maximum number of volumes to back up, as a protection against a selector that matches far too many. Volumes that
     already have backups of this policy come first, then the others by ID. Condition Ready says how many are left
@@ -583,11 +590,11 @@ class VolumeBackupPolicySpec(ApiModel):
     """Recovery point objective: the maximum age of the newest good backup of each volume, made by this policy.
     Condition RPOMet says whether it is met, also during an outage of the cloud."""
     group: VolumeGroup | None = None
-    """Deprecated: use selector, and hooks in the template. The volumes of a Cinder group, which are backed up as a set."""
+    """Selects the volumes of a Cinder group instead of selector. They are backed up as a set, without a group snapshot."""
     verify: PolicyVerify | None = None
-    """Deprecated: use spec.maintenance.check of the BackupBank. BankChecks of the template's banks, on a schedule."""
+    """Not supported: use spec.maintenance.check of the BackupBank. No BankCheck is started, and the policy is not Ready."""
     concurrency_policy: Concurrency | None = None
-    """Deprecated: remove it to get the behavior of Forbid, which skips a volume whose previous backup is still running.
+    """What a run does with a volume whose previous backup is still running. Forbid, the default, skips the volume.
     Allow creates another backup, and Replace also cancels the previous one. Both skip a volume with 10 running backups.
     The field has no effect with group."""
 

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections import abc
 from dataclasses import replace
-from typing import Annotated, Literal, Self
+from typing import Annotated, Any, Literal, Self
 
 from pydantic import BeforeValidator, Field, PlainSerializer, WithJsonSchema, model_validator
 
 from cinderbank import facts
-from cinderbank.api.compat import ByteBounds, Difference, DrillStatus
 from cinderbank.api.run_status import INITIAL_STATUS, AccessModes, Metadata, RunStatus, StorageClassName
 from cinderbank.api.volume_backup import CancelSwitch, RetryLimit, ShortName, TimeoutsSpec
 from cinderbank.errors import InvalidSpec
@@ -34,6 +33,7 @@ from cinderbank.model import (
     Tags,
     Text,
     Time,
+    TruncateTo,
     VolumeUUID,
     condition_path,
     exactly_one_rule,
@@ -43,7 +43,6 @@ from cinderbank.model import (
     set_once_rule,
     type_adapter,
 )
-from cinderbank.restore.drill import read_back_format
 from cinderbank.restore.placement import PlacementRequest
 from cinderbank.restore.pvc_state import (
     MAX_CAUSE_CHARACTERS,
@@ -55,7 +54,7 @@ from cinderbank.restore.pvc_state import (
 )
 from cinderbank.restore.standby_state import StandbyMode, StandbyStage
 from cinderbank.restore.steps import OnDelete, PvcRequest, RestoreMemory, RestoreRequest
-from cinderbank.runs import intents, state
+from cinderbank.runs import state
 from cinderbank.runs.pvc.interface import MAX_FIELDS_CHARACTERS, FileSystem, ReclaimPolicy, VolumeMode, is_object_name
 
 CinderText = Annotated[str, Field(max_length=255)]
@@ -280,14 +279,6 @@ class PlanStatus(ApiModel):
     """What would make the restore fail or change its result."""
     run: Annotated[str, Field(max_length=128)] | None = None
     """The run that made the backup: POLICY/TIME, set/NAME or batch/ID. Unset if the backup was made alone."""
-    backup_id: BackupULID | None = None
-    """Deprecated: use status.backupID."""
-    transport: Literal["Raw", "Qcow2"] | None = None
-    """Deprecated: use status.transport. Unset with the Device transport."""
-    volume_type: ShortText | None = None
-    """Deprecated: use status.placement.volumeType."""
-    availability_zone: ShortText | None = None
-    """Deprecated: use status.placement.availabilityZone."""
 
 
 def _parse_byte_range(value: object) -> object:
@@ -324,20 +315,59 @@ class LostRangesStatus(ApiModel):
 
     count: Annotated[int, Field(ge=1)]
     """Number of ranges."""
-    total_bytes: Count | None = Field(alias="bytes", default=None)
+    lost_bytes: Count | None = Field(alias="bytes", default=None)
     """Total size of the ranges in bytes."""
-    lost_bytes: Count | None = None
-    """Deprecated: use bytes."""
+    earlier_bytes: Count | None = Field(alias="lostBytes", default=None)
+    """Written only by version 0.6.0 and earlier. Use bytes."""
     ranges: Annotated[tuple[StoredByteRange, ...], Field(max_length=MAX_LOST_RANGES)]
     """The first and last byte of the first 100 ranges, for example 4194304-8388607."""
 
     @model_validator(mode="after")
-    def _sync_deprecated_size(self) -> Self:
-        size_bytes = self.lost_bytes if self.total_bytes is None else self.total_bytes
-        if size_bytes is None:
-            raise ValueError("bytes is missing")
-        vars(self).update(total_bytes=size_bytes, lost_bytes=size_bytes)
+    def _require_size(self) -> Self:
+        if self.lost_bytes is None:
+            if self.earlier_bytes is None:
+                raise ValueError("bytes is missing")
+            vars(self)["lost_bytes"] = self.earlier_bytes  # version 0.1.0 stored only this
         return self
+
+
+class ByteBounds(ApiModel):
+    """A range of the volume."""
+
+    first_byte: Count
+    """Offset of the first byte, counted from 0."""
+    last_byte: Count
+    """Offset of the last byte."""
+
+
+class Difference(ApiModel):
+    """Where the scratch volume differs from the backup."""
+
+    count: Annotated[int, Field(ge=1)]
+    """Number of ranges."""
+    different_bytes: Count
+    """Total size of the ranges in bytes."""
+    ranges: Annotated[tuple[ByteBounds, ...], Field(max_length=MAX_LOST_RANGES)]
+    """The first 100 ranges."""
+
+
+class DrillStatus(ApiModel):
+    """How a drill has read its scratch volume back through Glance."""
+
+    transport: Literal["Raw", "Qcow2", "Vdi"]
+    """Format of the image."""
+    transport_reason: Annotated[str, TruncateTo(128)] | None = None
+    """Why this format was chosen, if it is the same as status.transport."""
+    compared: bool = False
+    """True if the whole volume was compared."""
+    different: Difference | None = None
+    """The ranges in which the volume differs from the backup."""
+
+
+def has_ranges_as_objects(raw: abc.Mapping[str, Any]) -> bool:
+    """Return True if status.lost.ranges has the objects of version 0.1.0, which make the API server refuse an apply."""
+    lost = (raw.get("status") or {}).get("lost") or {}
+    return any(isinstance(each, abc.Mapping) for each in lost.get("ranges") or ())
 
 
 class RollbackStatus(ApiModel):
@@ -449,43 +479,15 @@ class VolumeRestoreStatus(RunStatus):
     """True if the clone is made from a temporary snapshot of that volume. The snapshot may outlast the phase Completed;
     the condition CleanedUp shows when it is deleted."""
     drill: DrillStatus | None = None
-    """Deprecated: use status.transport, status.different and condition Verified. Unset with the Device transport."""
-    manifest_digest: Annotated[str, Field(max_length=128, pattern="^[a-z0-9]+:[0-9a-f]+$")] | None = None
-    """Deprecated: use status.manifestDigest of the VolumeBackup. Never set."""
+    """Written only by version 0.6.0 and earlier. Use status.transport, status.different and the condition Verified."""
 
     @model_validator(mode="after")
     def _migrate_drill_difference(self) -> Self:
+        """Version 0.1.0 stored the difference only in status.drill."""
         if self.different is None and self.drill is not None and (found := self.drill.different) is not None:
             ranges = tuple((each.first_byte, each.last_byte) for each in found.ranges)
             vars(self)["different"] = RangesStatus(count=found.count, bytes=found.different_bytes, ranges=ranges)
         return self
-
-    def with_deprecated(self, memory: state.Memory, previous: abc.Mapping[str, object]) -> Self:
-        assert isinstance(memory, RestoreMemory)
-        plan, placement = self.plan, self.placement
-        if plan is not None:
-            deprecated = {
-                "backup_id": self.backup_id,
-                "transport": self.transport if self.transport in ("Raw", "Qcow2") else None,
-                "volume_type": placement and placement.volume_type,
-                "availability_zone": placement and placement.availability_zone,
-            }
-            plan = plan.model_copy(update=deprecated)
-        reads_back = intents.find(memory, intents.DRILL_IMAGE) or previous.get("drill")  # intents end with the run
-        return self.model_copy(update={"plan": plan, "drill": _deprecated_drill_status(memory) if reads_back else None})
-
-
-def _deprecated_drill_status(memory: RestoreMemory) -> DrillStatus:
-    transport, found, different = read_back_format(memory), memory.different, None
-    if found is not None:
-        ranges = tuple(ByteBounds(first_byte=first, last_byte=last) for first, last in found.ranges)
-        different = Difference(count=found.count, different_bytes=found.lost_bytes, ranges=ranges)
-    return DrillStatus(
-        transport="Raw" if transport is state.Transport.RAW else "Vdi",
-        transport_reason=memory.transport_reason if transport is memory.transport else None,
-        compared=found is not None or (memory.outcome is not None and memory.outcome.phase is state.Phase.COMPLETED),
-        different=different,
-    )
 
 
 class RestoreSet(ApiModel):

@@ -23,7 +23,6 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | `ensure_session` | the bank has no intent of this backup | OpenSession, or Conclude(Failed: SessionBroken) |
 | `ensure_transport` | no transport is chosen yet | ChooseTransport |
 | `commit_if_ready` | the manifest exists and no transfer runs | `Seal` (the commit), or Conclude(Failed) if the manifest is not ours or may be wrong; see flattening.py |
-| `leaving_glance` | version 0.3.0 chose Glance although a device was possible | see compat.py |
 | `monitor_transfer` | a transfer runs or has ended | Wait, ForgetTransfer, FallBack, DistrustStamps, GiveUpCeph, GiveUpDevice, Conclude(Failed) |
 | `prepare_transfer` | otherwise | the steps of the chosen transport, up to StartTransfer; see transport/, snapshot.py, root_disk.py and image_proof.py |
 
@@ -36,7 +35,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cinderbank.backup.adoption import adopt_existing
-from cinderbank.backup.compat import leaving_glance
 from cinderbank.backup.encryption import check_encrypted_source, delete_key_first, own_image_ids
 from cinderbank.backup.flattening import require_same_parent
 from cinderbank.backup.image_proof import with_findings
@@ -379,7 +377,6 @@ RULES = (
     ensure_session,
     ensure_transport,
     commit_if_ready,
-    leaving_glance,
     monitor_transfer,
     prepare_transfer,
 )

@@ -96,13 +96,10 @@ def _plan_for_backup(cluster: Cluster, backup: VolumeBackup, *, keeps_data: bool
     _refuse_past_view(backup.spec.bank_ref.name, bank, ", or delete only the object with --keep-data")
     source, backup_id, now = or_empty(status.source, SourceVolume), status.backup_id or "", datetime.now(UTC)
     effect = _describe_erasure(backup_id, source.name or source.id, status.locked_until, now)
-    names = [each.bank_ref.name for each in backup.spec.copies or ()]
-    if bank.cluster_bank:
-        names = []  # no team can delete these copies
-    effect += "".join(f" Its copy in bank/{name} is also deleted." for name in names)
     effect += locked_data_note("The backup", status.locked_until, now)
-    for copy in (each for each in status.copies or () if each.bank in names):
-        effect += locked_data_note(f"The copy in bank/{copy.bank}", copy.locked_until, now)
+    for copy in status.copies or ():
+        if bank.copy_to is None or bank.copy_to.name != copy.bank:
+            effect += f" Its copy in bank/{copy.bank} stays."
     return DeletionPlan(raw, effect + _copy_effect(cluster, bank, backup_id, now), erases=True)
 
 

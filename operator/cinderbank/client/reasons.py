@@ -23,7 +23,7 @@ ORDINARY_REASONS = frozenset({
     "StoppingPods", "WaitingForClaim",
     "InUse", "NotCommitted", "NotCompared", "NotObserved", "RootDiskCopiedLater",
     "Checking", "Copying", "Filling", "HandingOver", "Updating", "WaitingForStandby",
-    "DeletesLimited", "DryRun", "NewestFailed", "NoBackupYet", "NoCheckYet",
+    "DeletesLimited", "DryRun", "NewestFailed", "NoBackupYet",
     "AdoptedKept", "EarlierBackups", "NamespaceSuspended", "NoDrillYet", "SearchingBank", "Suspended",
     "VolumesNotSelected",
 })  # fmt: skip
@@ -32,7 +32,7 @@ ORDINARY_REASONS = frozenset({
 TRANSIENT_REASONS = frozenset({
     "NoCheckSlot", "NoCollectionSlot", "NoTransferSlot", "WaitingForQuota",
     "CheckRunning", "CollectionRunning", "TransferRunning", "PodEnding", "PodLost",
-    "BackupNotCompleted", "CopiesMissing",
+    "BackupNotCompleted",
     "Detaching", "ImageBusy", "ImageNotActive", "SwapBlocked", "VolumeBusy", "WaitingForHookPods",
     "Conflict", "KubernetesUnavailable", "NotConfirmed", "OutcomeUnknown", "TransientError",
 })  # fmt: skip

@@ -22,7 +22,7 @@ def standbys_of(api: KubeApi, namespace: str, bank_name: str) -> list[VolumeStan
     """List the VolumeStandbys of a bank, including those that read it through another BackupBank."""
     try:
         found = [*map(VolumeStandby, api.list_all(kind_path(VOLUME_STANDBY, namespace)))]
-    except (Forbidden, SourceGone):  # the RBAC rules and CRDs of an earlier release lack this kind
+    except (Forbidden, SourceGone):  # narrow RBAC rules, or the installed CRDs, may lack this kind
         return []
 
     def bank_id(name: str) -> str:

@@ -1,4 +1,4 @@
-"""Watches VolumeStandbys. kopf is not used: an older Role lacks this kind, and a 403 would end all its watches."""
+"""Watches VolumeStandbys. kopf is not used: a narrow Role may lack this kind, and a 403 would end all its watches."""
 
 from __future__ import annotations
 

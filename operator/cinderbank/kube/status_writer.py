@@ -43,8 +43,8 @@ REFUSAL_CODES = frozenset({400, 403, 413, 422})
 _REFUSAL_PATTERN = re.compile("webhook|too large")
 """Matches a 500 that is a refusal: a webhook does not respond, or etcd rejects the size."""
 REFUSAL_BACKOFF = BackoffCurve(5, 300)
-MAX_WAIT_SECONDS = 10.0
-"""A write waits at most this long for the rate limit, because it occupies a worker thread."""
+PROGRESS_SECONDS = 10.0
+"""Minimum time between two writes of a status that change only its progress."""
 
 
 def apply_status(api: KubeApi, target: Mapping[str, Any], status: Mapping[str, Any]) -> dict[str, Any]:
@@ -91,25 +91,6 @@ def _patch_if_unchanged(api: KubeApi, target: Mapping[str, Any], *operations: Ma
     return api.json_patch(path, [*tests, *operations], FIELD_MANAGER)
 
 
-class WriteLimit:
-    """A token bucket that allows `burst` writes at once, then `per_second`. Thread-safe."""
-
-    def __init__(self, per_second: float, burst: int, clock: Callable[[], float] = time.monotonic) -> None:
-        self._per_second, self._burst, self._clock = per_second, burst, clock
-        self._tokens, self._counted_at = float(burst), clock()
-        self._lock = threading.Lock()
-
-    def take(self, *, may_owe: bool) -> float:
-        """Return the seconds until a token is available. Take it if that is now, or in advance if `may_owe`."""
-        with self._lock:
-            now = self._clock()
-            self._tokens = min(self._burst, self._tokens + (now - self._counted_at) * self._per_second)
-            self._counted_at = now
-            seconds = max(0.0, (1 - self._tokens) / self._per_second)
-            self._tokens -= may_owe or not seconds
-            return seconds
-
-
 class StatusWriter:
     """Writes statuses; thread-safe. `count` gets `written`, `unchanged`, `held_back` or `refused` for each one."""
 
@@ -120,11 +101,7 @@ class StatusWriter:
         *,
         count: Callable[[str], None] = lambda outcome: None,
         clock: Callable[[], float] = time.monotonic,
-        progress_seconds: float = 10.0,
-        limit: WriteLimit | None = None,
     ) -> None:
-        self._progress_seconds = progress_seconds
-        self._limit = limit
         self._api = api
         self._events = events
         self._count = count
@@ -142,15 +119,10 @@ class StatusWriter:
             return None
         only_progress = _without_progress(status) == _without_progress(previous)
         may_skip = only_progress and "progress" in previous
-        if may_skip and (not self._progress_is_due(target, status) or self._take_token(may_owe=False)):
+        if may_skip and not self._progress_is_due(target, status):
             self._count("held_back")
             return None
-        if not may_skip and (seconds := self._take_token(may_owe=True)):
-            time.sleep(min(seconds, MAX_WAIT_SECONDS))
-        return self._write(target, status)
-
-    def _take_token(self, *, may_owe: bool) -> float:
-        return 0.0 if self._limit is None else self._limit.take(may_owe=may_owe)
+        return self.write_now(target, status)
 
     def forget(self, uid: str) -> None:
         with self._lock:
@@ -163,18 +135,12 @@ class StatusWriter:
         if last is None:
             return True
         seconds = self._clock() - last
-        return seconds >= self._progress_seconds and (
-            seconds >= 30 or _percent(status) - _percent(target["status"]) >= 1
-        )
+        return seconds >= PROGRESS_SECONDS and (seconds >= 30 or _percent(status) - _percent(target["status"]) >= 1)
 
     def write_now(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any]:
         """Write the status. It is durable when this returns. Raises Unavailable (StatusRefused) if the API server
         refuses it, with a growing `retry_after_seconds`, as the cause can be corrected. An Event reports the refusal,
-        because the object itself cannot. The write counts toward the rate limit, but never waits for it."""
-        self._take_token(may_owe=True)
-        return self._write(target, status)
-
-    def _write(self, target: Mapping[str, Any], status: dict[str, Any]) -> dict[str, Any]:
+        because the object itself cannot."""
         size_bytes = len(json.dumps(status))
         if size_bytes > STATUS_LIMIT_BYTES and target["kind"] not in _KINDS_THAT_LIST_VOLUMES:
             name = target["metadata"]["name"]

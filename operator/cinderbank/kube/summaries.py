@@ -427,7 +427,6 @@ def _policy_metrics(policy: VolumeBackupPolicy) -> dict[str, float | None]:
         "policy_namespace_suspended": reports_suspension(policy),
         "policy_suspended_in_use": policy.condition("Ready").reason == SUSPENDED_IN_USE,
         "policy_drilled": policy.holds("Drilled"),
-        "policy_checked": policy.holds("Checked"),
         "policy_volumes_selected": max(0, status.volumes_selected),
         "policy_volumes_covered": max(0, status.volumes_covered),
         "policy_missed_runs": max(0, status.missed),

@@ -58,7 +58,7 @@ AuthType = Literal["password", "v3password", "v3applicationcredential", "token",
 """Other types prompt (v3oidcdeviceauthz), run programs or read files of this machine (v3kerberos,
 v3oauth2mtlsclientcredential, v3k8s...), or have no token that Cinder accepts."""
 TOKEN_TYPES = ("token", "v3token")
-"""Deprecated: a token expires within hours."""
+"""These work until the token expires, which takes some hours."""
 
 SECRET_KEYS = ("password", "application_credential_secret", "token")
 

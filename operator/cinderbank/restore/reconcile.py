@@ -67,7 +67,6 @@ from cinderbank.restore.unfinished import unfinished_volumes, with_own_volumes
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import try_observe
 from cinderbank.runs.conditions import ConditionInputs, accepted_condition, cleaned_up_condition, kstatus_conditions
-from cinderbank.runs.image_format import is_glance_shortcut
 from cinderbank.runs.pvc.interface import REPLACE_FORBIDDEN, RollbackChecks
 from cinderbank.runs.quota_steps import request_admission
 from cinderbank.runs.reconcile import RunKind
@@ -237,8 +236,7 @@ def _observe_work(seen: RestoreObserved, context: ReconcileContext, *, cleaning:
         tag = (intents.RESTORE_TAG, uid)
         seen = try_observe(seen, lambda o: replace(o, volumes=context.cinder.volumes_tagged(*tag)), "volume")
         seen = with_own_volumes(try_observe(seen, lambda o: with_device(o, context, *tag), "volume"))
-    needs_glance = not memory.is_direct and not is_glance_shortcut(memory)
-    if needs_glance or intents.find(memory, intents.IMAGE) or (cleaning and may_have_image(memory)):
+    if not memory.is_direct or intents.find(memory, intents.IMAGE) or (cleaning and may_have_image(memory)):
         name = intents.restore_image_name(uid)
         seen = try_observe(seen, lambda o: replace(o, images=context.glance.images_named(name)), "image")
     if request.drill:

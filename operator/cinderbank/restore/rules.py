@@ -26,7 +26,6 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | ensure_finalizer | someone removed our finalizer | AddFinalizer |
 | ensure_pinned | the backup is not protected in the bank yet | PinReader |
 | wait_in_queue | nothing is created yet, and other restores come first | BackOff |
-| leaving_glance | version 0.3.0 chose Glance although a device was possible | see restore.compat.glance_shortcut |
 | clone_without_snapshot_quota | the quota is insufficient for the snapshot of a delta restore | GiveUpSnapshot |
 | wait_for_quota | the quota is insufficient for the new volume | Wait, BackOff; see runs.quota_steps |
 | choose_next_transport | a transport was given up | DeleteVolume (after a Ceph job), ChooseTransport, Conclude(Failed) |
@@ -61,7 +60,6 @@ from cinderbank.facts import (
 from cinderbank.lineage import IMPORTER_TAG, run_id_from_tags
 from cinderbank.ports.bank import BackupDescription, source_volume_facts
 from cinderbank.restore.compat.flattening import flattening
-from cinderbank.restore.compat.glance_shortcut import leaving_glance
 from cinderbank.restore.delta import fall_back_from_delta, plan_delta
 from cinderbank.restore.delta_snapshot import clone_without_snapshot_quota, delete_delta_snapshot
 from cinderbank.restore.drill import next_step_for_report
@@ -579,7 +577,6 @@ RULES = (
     ensure_finalizer,
     ensure_pinned,
     wait_in_queue,
-    leaving_glance,
     clone_without_snapshot_quota,
     wait_for_quota,
     choose_next_transport,

@@ -14,13 +14,12 @@ from cinderbank.facts import GIB
 from cinderbank.ports.bank import BackupDescription
 from cinderbank.runs import intents
 from cinderbank.runs.qcow2_layout import SECTOR_BYTES, max_qcow2_length_bytes
-from cinderbank.runs.state import M, Memory, Transport, TransportChoice
+from cinderbank.runs.state import M, Transport, TransportChoice
 
 IMAGE_FORMAT_REFUSED = "ImageFormatRefused"
 """Reason of the error if the cloud refuses to create or upload an image because of its disk_format."""
 
 CONTENT_IS_IMAGE = "ContentIsImage"
-GLANCE_IS_FASTER = "GlanceIsFaster"
 RAW_FALLBACK_SUFFIX = "; continuing with a raw image"
 
 REFUSED_AS_RAW = frozenset({"qcow2", "vmdk", "vhd", "vpc", "vhdx", "vdi", "qed"})
@@ -104,14 +103,7 @@ def with_fallback(memory: M, choice: TransportChoice) -> M:
 
 
 def with_choice(memory: M, choice: TransportChoice) -> M:
-    """Record the chosen transport. The reason why Device was ruled out (`no_device`) survives later choices."""
-    no_device = choice.no_device or memory.no_device
-    return replace(memory, transport=choice.transport, transport_reason=choice.reason, no_device=no_device)
-
-
-def is_glance_shortcut(memory: Memory) -> bool:
-    """Return True if version 0.3.0 chose Glance although a device was possible (runs/compat.py)."""
-    return memory.no_device is not None and memory.no_device.reason == GLANCE_IS_FASTER
+    return replace(memory, transport=choice.transport, transport_reason=choice.reason)
 
 
 def with_transport_advice(message: str, asked: Transport) -> str:

@@ -80,8 +80,6 @@ class RunKind(Generic[L]):
     """Returns True if somebody may be using what the run has created. Then the run never times out."""
     longest_wait_seconds: Callable[[Any, datetime], float] = lambda memory, now: math.inf
     """Limits the wait for the next reconciliation, also during a back-off."""
-    may_leave_glance: Callable[[L, Any], bool] = lambda o, memory: False
-    """Not used. Callers of version 0.3.0 may pass it."""
     is_harmless: Callable[[Step], bool] = field(default=is_bookkeeping, kw_only=True)
     """Returns True for a step that does no damage if it was decided on facts that are some seconds old."""
     can_status_wait: Callable[[Step, Any], bool] = field(default=can_status_wait, kw_only=True)

@@ -100,8 +100,6 @@ class TransportChoice:
     reason: str
     """One stable CamelCase word."""
     message: str
-    no_device: NoDevice | None = field(default=None, kw_only=True)
-    """Why no device is used, if one could be. Only compat/transport_choice.py sets it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -311,9 +309,6 @@ class RunObserved(Record):
     """True if the volume can be used as a device. Observed only until a transport is chosen."""
     ceph: tuple[CephAccess, ...] = field(default=(), kw_only=True)
     """The Ceph clusters that may be used. Observed to choose the transport, and before each job."""
-    runs_at_once: int = field(default=1, kw_only=True)
-    no_glance: str = field(default="", kw_only=True)
-    """`runs_at_once` and `no_glance` are never observed. They remain for compat/transport_choice.py and its callers."""
     device: DeviceFacts | None = None
     moved: frozenset[VolumeId] = frozenset()
     """The IDs of the `volumes` that are in the project of the nodes."""

@@ -113,7 +113,7 @@ def test_a_deletion_names_the_locks_of_copies(shop):
     copy = {"bank": "near", "phase": "Completed", "lockedUntil": LATER}
     shop.backup(spec={"copies": [{"bankRef": {"name": "near"}}]}, status={"copies": [copy]})
     said = shop.run("delete backup/db --dry-run")
-    assert re.search(f"bank/near[^.]*{billed_until(LATER)}", said)
+    assert "Its copy in bank/near stays." in said
     assert re.search(f"bank/far.*deleted.* 7 days.*{billed_until(MUCH_LATER)}", said)
     assert f"{shown(LATER)} in bank/near" in shop.run("describe backup/db")
     shop.bank("far", at=EARLIER)

@@ -52,8 +52,8 @@ def choose(o: BackupObserved) -> TransportChoice:
 
 def prepare(o: BackupObserved) -> Step:
     if o.memory.transport is Transport.QCOW2:  # chosen by an earlier release
-        message = "transport Qcow2 is deprecated for backups; continuing with a raw image"
-        return FallBack(TransportChoice(Transport.RAW, "Deprecated", message))
+        message = "an earlier release chose a qcow2 image, which backups do not read; continuing with a raw image"
+        return FallBack(TransportChoice(Transport.RAW, "Qcow2NotRead", message))
     volume = extension_step(o) or read_image(o) or ensure_clone(o)
     if isinstance(volume, Step):
         return volume

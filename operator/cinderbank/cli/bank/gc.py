@@ -94,8 +94,7 @@ def gc(arguments: argparse.Namespace) -> int:
         report = collect(bank.store, bank.site, bank.keys, rules, lambda text: bar.tell(0, text))
         hint = held_space_hint(bank.store)
     if arguments.output == "json":
-        # foreignKeys stays for compatibility. It is null because garbage collection does not list foreign objects.
-        formats.print_json({**_with_camel_keys(asdict(report)), "foreignKeys": None})
+        formats.print_json(_with_camel_keys(asdict(report)))
     else:
         _print_report(report)
     if hint:

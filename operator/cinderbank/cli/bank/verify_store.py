@@ -47,9 +47,7 @@ def verify_store(arguments: argparse.Namespace) -> int:
     tested = None if health.capabilities is None else asdict(health.capabilities)
     document["capabilities"] = tested and {camel_case(name): is_supported for name, is_supported in tested.items()}
     if arguments.output == "json":
-        # rangeReads stays for compatibility. A bank does not depend on range requests, so they are not tested.
-        capabilities = tested and {**document["capabilities"], "rangeReads": None}
-        formats.print_json({**document, "capabilities": capabilities, "problems": list(health.problems), "keys": risks})
+        formats.print_json({**document, "problems": list(health.problems), "keys": risks})
     else:
         formats.print_fields(document)
         if tested is None:

@@ -253,7 +253,7 @@ def is_served(before: BackupBankStatus) -> bool:
 def _tested_capabilities(before: BackupBankStatus) -> StoreCapabilities | None:
     if before.capabilities is None:
         return None
-    return StoreCapabilities(**before.capabilities.model_dump(exclude={"range_reads"}))
+    return StoreCapabilities(**before.capabilities.model_dump())
 
 
 def _requeue_delay(due: float | None) -> float:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Collection
 from dataclasses import dataclass
 from functools import partial
@@ -14,21 +13,12 @@ from cinderbank.errors import InvalidSpec, prefix_errors
 from cinderbank.jobs.job import JobCloud
 from cinderbank.kube.client import KubeSecret, KubeSecrets
 from cinderbank.openstack.cinder import OpenStackCinder
-from cinderbank.openstack.compat import OpenStackGroups
 from cinderbank.openstack.glance import OpenStackGlance
 from cinderbank.openstack.key_manager import OpenStackKeyManager
 from cinderbank.openstack.nova import OpenStackNova
 from cinderbank.openstack.rate_limit import ProjectLists, RateLimiter
-from cinderbank.openstack.session import (
-    TOKEN_TYPES,
-    Connection,
-    LoginLimiter,
-    connect,
-    describe_connection,
-    parse_cloud,
-)
-
-log = logging.getLogger(__name__)
+from cinderbank.openstack.session import Connection, LoginLimiter, connect, describe_connection, parse_cloud
+from cinderbank.openstack.volume_groups import OpenStackGroups
 
 CLOUDS_YAML = "clouds.yaml"
 CACERT = "cacert"
@@ -103,8 +93,6 @@ class CloudCache:
 
     def _connect(self, secret: KubeSecret, cloud_name: str, cacert: Path | None) -> CloudClients:
         entry = parse_cloud(secret.data[CLOUDS_YAML], cloud_name)
-        if entry.auth_type in TOKEN_TYPES:
-            log.warning("%s: auth_type token is deprecated, as a token expires; use an application credential", secret)
         connection = connect(
             entry,
             cacert=cacert,

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from cinderbank.api.compat import DrillCounts
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.policy.objects import PolicyObjects
 from cinderbank.controllers.policy.status import PolicyResult, ValidPolicy
+from cinderbank.controllers.policy.unsupported_fields import deletion_refusal
 from cinderbank.errors import CinderbankError, Conflict
 from cinderbank.facts import Condition, VolumeId
 from cinderbank.kube.objects import VOLUME_RESTORE
@@ -15,7 +15,6 @@ from cinderbank.model import parse_duration
 from cinderbank.policy.clock_jumps import with_plausible_times
 from cinderbank.policy.drills import RunInterval, drilled_condition, plan_drills
 from cinderbank.policy.schedule import RunRules
-from cinderbank.policy.volume_selection import ChildState
 
 
 def run_drills(
@@ -40,17 +39,12 @@ def run_drills(
         plan = plan_drills(spacing, max_running, state.children, drills, selected, state.now, spec.to_history())
         for child in plan.start:
             objects.create_drill(state.key, state.spec, child)
-        for each in plan.delete:
-            objects.delete_drill(state.key.namespace, each.name, each.uid)
+        if deletion_refusal(state.spec) is None:
+            for each in plan.delete:
+                objects.delete_drill(state.key.namespace, each.name, each.uid)
     except Conflict:
         raise
     except CinderbankError as error:  # the next reconciliation tries again
         context.metrics.error(error.reason)
         return replace(outcome, drilled=Condition("Drilled", "False", error.reason, error.message))
-    states = [each.state for each in drills]
-    counts = DrillCounts(
-        working=states.count(ChildState.WORKING) + len(plan.start),
-        waiting=plan.waiting,
-        found_different=states.count(ChildState.DIFFERENT),
-    )
-    return replace(outcome, drilled=drilled_condition(drills, selected, plan.waiting), drills=counts)
+    return replace(outcome, drilled=drilled_condition(drills, selected, plan.waiting))

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import cache
 from typing import Any
 
-from cinderbank.api.compat import GROUP_TAG, owes_copies
 from cinderbank.api.volume_backup import VOLUME_NAME_ANNOTATION, BackupSet
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec
 from cinderbank.backup.server_metadata import ServerDescription
@@ -29,7 +28,7 @@ from cinderbank.kube.objects import VOLUME_BACKUP, VOLUME_BACKUP_POLICY, VOLUME_
 from cinderbank.kube.paths import kind_path, object_path, pvc_path
 from cinderbank.kube.pvc.client import KubePvcs
 from cinderbank.kube.summaries import child_of
-from cinderbank.lineage import root_disk_id
+from cinderbank.lineage import GROUP_TAG, root_disk_id
 from cinderbank.policy.clock_jumps import with_plausible_times
 from cinderbank.policy.consistency_groups import Lineages, recovery_points
 from cinderbank.policy.histories import newest_in_groups
@@ -71,7 +70,6 @@ LATE_CREATION_DELAY = timedelta(minutes=5)
 _MAX_SELECTOR_VALUES = 50
 """Keeps the URL of a list short."""
 MAX_SPEC_TAGS = 32
-COPIES_MISSING = "CopiesMissing"
 
 DamagedBackups = frozenset[tuple[str, BackupId]]
 """Site and id of backups."""
@@ -344,17 +342,13 @@ class PolicyObjects:
 
         Checks in the bank that the newest `min_good` good backups of each volume exist, and all members of its newest
         groups; the others have the state LOST or UNREADABLE. With 0 the bank is not read.
-        A backup that lacks one of its spec.copies is WORKING, with the reason COPIES_MISSING: the copies of an older
-        backup are deleted with it, and may be the only ones.
         """
         path = kind_path(VOLUME_BACKUP, key.namespace)
         found = {child.name: child for child in others if child.volume_id not in volumes}
         labels = f"{POLICY_LABEL}={key.name},{VOLUME_LABEL} in ({','.join(sorted(volumes))})"
         # the items of a list have no kind, which is not needed here
         listed = [
-            replace(child, state=ChildState.WORKING, reason=COPIES_MISSING)
-            if child.state is ChildState.GOOD and owes_copies(raw)
-            else child
+            child
             for raw in self._api.list_all(path, labels)
             if (child := child_of(raw)) is not None and self._counts_for(key, child)
         ]
@@ -445,10 +439,6 @@ class PolicyObjects:
         with suppress(Conflict, SourceGone):
             self._api.merge_patch(object_path(VOLUME_BACKUP, key.namespace, child.name), patch)
 
-    def labelled(self, kind: str, key: Key) -> Iterator[Raw]:
-        """Yield the objects with the label of this policy. Only their names tell whether the policy has created them."""
-        return self._api.list_all(kind_path(kind, key.namespace), f"{POLICY_LABEL}={key.name}")
-
     def create(
         self,
         kind: str,
@@ -533,8 +523,5 @@ class PolicyObjects:
         )
 
     def delete_drill(self, namespace: str, name: str, uid: str) -> None:
-        self.delete(VOLUME_RESTORE, namespace, name, uid)
-
-    def delete(self, kind: str, namespace: str, name: str, uid: str) -> None:
         with suppress(Conflict, SourceGone):
-            self._api.delete(object_path(kind, namespace, name), uid)
+            self._api.delete(object_path(VOLUME_RESTORE, namespace, name), uid)

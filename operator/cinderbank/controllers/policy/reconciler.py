@@ -18,8 +18,6 @@ from cinderbank.backup.source import NOT_DESCRIBED
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.cluster_access import NOT_ALLOWED
 from cinderbank.controllers.context.owner_cache import SCAN_SLICE_DELAY
-from cinderbank.controllers.policy.compat_checks import verify
-from cinderbank.controllers.policy.compat_volume_group import holds_snapshot, release, with_members
 from cinderbank.controllers.policy.coverage import check_coverage
 from cinderbank.controllers.policy.drills import run_drills
 from cinderbank.controllers.policy.due_work import DueWork, decide_due_work
@@ -35,7 +33,6 @@ from cinderbank.controllers.policy.status import (
     PolicyResult,
     PolicyState,
     ValidPolicy,
-    VerifyResult,
     blocked_status,
     build_status,
     failed_status,
@@ -48,8 +45,9 @@ from cinderbank.controllers.policy.status import (
     suspended_status,
 )
 from cinderbank.controllers.policy.suspension import find_attached, read_suspension
+from cinderbank.controllers.policy.volume_group import holds_snapshot, release, with_members
 from cinderbank.errors import BrokenInvariant, CinderbankError, Conflict, Forbidden, InvalidSpec, Permanent, needs_human
-from cinderbank.facts import Condition, VolumeFacts, VolumeId
+from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.kube.client import find_object
 from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import Key, Raw
@@ -244,7 +242,7 @@ class PolicyReconciler:
             retention = PolicyRetention(self._context, self.objects, state, rules, outcome)
             state, outcome = retention.apply(volumes, selection.volumes)
         unprotected = self._find_unprotected(state, volumes, work.covered)
-        outcome = replace(outcome, unprotected=unprotected, checks=self._run_checks(state, rules))
+        outcome = replace(outcome, unprotected=unprotected)
         selected = frozenset(each.id for each in selection.volumes)
         outcome = run_drills(self._context, self.objects, state, rules, selected, outcome)
         verified = self.objects.standing(state.key, state.children, coverage.lines)
@@ -256,7 +254,7 @@ class PolicyReconciler:
             return SCAN_SLICE_DELAY.total_seconds()
         must_poll = _waits_for_bank(state, outcome, verified) or _waits_for_volumes(state, selection, coverage)
         max_seconds = self._context.retry_seconds if must_poll else MAX_DELAY_SECONDS
-        due_times = rpo_at, self._rollbacks.stale_until(state), *_scheduled_times(work, outcome, selection)
+        due_times = rpo_at, self._rollbacks.stale_until(state), *_scheduled_times(work, selection)
         return min(max_seconds, *(_seconds_until(at, state.now) for at in due_times))
 
     def _warn_of_root_disks(self, state: ValidPolicy, selection: Selection, decision: RunDecision) -> None:
@@ -406,17 +404,6 @@ class PolicyReconciler:
         retry = MAX_DELAY_SECONDS if human else self._context.retry_seconds
         return min(retry, _seconds_until(rpo_deadline, state.now))
 
-    def _run_checks(self, state: ValidPolicy, rules: RunRules) -> VerifyResult | None:
-        """Reconcile the BankChecks of spec.verify. An error is returned in the condition Checked, and not raised."""
-        if state.spec.verify is None:
-            return None
-        try:
-            return verify(self.objects, state, state.spec.verify, rules)
-        except CinderbankError as error:
-            self._context.metrics.error(error.reason)
-            status = state.before.verify and state.before.verify.model_copy(update={"next_run_time": None})
-            return VerifyResult(status, Condition("Checked", "False", error.reason, error.message), is_running=True)
-
 
 def _restart_expiry_after_gap(state: ValidPolicy, rules: RunRules) -> ValidPolicy:
     """Forget since when volumes are gone after a long outage or a clock jump, which must not expire their backups."""
@@ -447,9 +434,8 @@ def _waits_for_bank(state: ValidPolicy, outcome: PolicyResult, verified: Verifie
     """Return True if the policy waits for a change of its bank, which no watch reports to it."""
     is_unreadable = verified.error is not None
     is_read_only = state.bank_refusal is not None
-    is_being_checked = outcome.checks is not None and outcome.checks.is_running
     are_orphans_unknown = outcome.recalled is not None and outcome.recalled.left is None
-    return is_unreadable or is_read_only or is_being_checked or are_orphans_unknown
+    return is_unreadable or is_read_only or are_orphans_unknown
 
 
 def _waits_for_volumes(state: ValidPolicy, selection: Selection, coverage: Coverage) -> bool:
@@ -466,17 +452,14 @@ def _waits_for_volumes(state: ValidPolicy, selection: Selection, coverage: Cover
     return state.now - state.since < NEW_POLICY_AGE
 
 
-def _scheduled_times(work: DueWork, outcome: PolicyResult, selection: Selection) -> list[datetime | None]:
-    times = [
+def _scheduled_times(work: DueWork, selection: Selection) -> list[datetime | None]:
+    return [
         work.decision.next_at,
         work.repeat_at,
         work.catch_up_at,
         work.after_rollback_at,
         selection.floor.next_lapse_at,
     ]
-    if outcome.checks and outcome.checks.status:
-        times.append(outcome.checks.status.next_run_time)
-    return times
 
 
 def _seconds_until(at: datetime | None, now: datetime) -> float:

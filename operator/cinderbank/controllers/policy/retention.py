@@ -16,9 +16,10 @@ from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.policy.adoption import confirm_gone, find_and_adopt_orphans, find_gone_volumes
 from cinderbank.controllers.policy.cluster_rules import read_cluster_rules
 from cinderbank.controllers.policy.memory import persist_memory
-from cinderbank.controllers.policy.objects import COPIES_MISSING, PolicyObjects
+from cinderbank.controllers.policy.objects import PolicyObjects
 from cinderbank.controllers.policy.ownership import DeletionGuard
 from cinderbank.controllers.policy.status import PolicyResult, ValidPolicy
+from cinderbank.controllers.policy.unsupported_fields import deletion_refusal
 from cinderbank.errors import CinderbankError, Permanent, Unavailable
 from cinderbank.facts import VolumeFacts, VolumeId
 from cinderbank.policy.cluster_rules import ClusterRules, kept_by_clusters
@@ -50,8 +51,6 @@ class _Verified:
     lost: list[str] = field(default_factory=list)
     """The names of the backups that the bank does not have intact."""
     unreadable: list[Child] = field(default_factory=list)
-    uncopied: list[str] = field(default_factory=list)
-    """The names of the backups that do not count yet, because they lack one of their spec.copies."""
 
 
 class PolicyRetention:
@@ -77,7 +76,9 @@ class PolicyRetention:
         rules = self._read_rules(volumes, selected)
         if rules is not None:
             rules, verdicts = self._decide_from_inventory(rules)
-            if not self._state.spec.retention.dry_run and not all(each.kept for each in verdicts):
+            if refusal := deletion_refusal(self._state.spec):
+                self._report(refusal)  # the status still shows what the rules would delete
+            elif not self._state.spec.retention.dry_run and not all(each.kept for each in verdicts):
                 self._try_to_delete(rules, verdicts)
         return self._state, self._outcome
 
@@ -162,7 +163,6 @@ class PolicyRetention:
                 verified.to_delete += [each for each in verdicts if not each.kept and each.child.state is state]
                 verified.lost += _lost_names(verdicts)
                 verified.unreadable += [each.child for each in verdicts if each.child.state is ChildState.UNREADABLE]
-                verified.uncopied += [each.child.name for each in verdicts if each.child.reason == COPIES_MISSING]
                 if len(verified.to_delete) >= DELETE_BATCH_SIZE:
                     break
             if verified.to_delete:
@@ -197,9 +197,6 @@ class PolicyRetention:
         if verified.unreadable and not verified.to_delete:
             condition = unreadable_condition("RetentionApplied", verified.unreadable)
             self._report(Unavailable(condition.message, reason=condition.reason))
-        if verified.uncopied and not verified.to_delete:
-            message = f"older backups are kept until {min(verified.uncopied)} has the copies of its spec.copies"
-            self._report(Unavailable(message, reason=COPIES_MISSING))
 
     def _only_owned(self, verdicts: Sequence[RetentionVerdict]) -> list[RetentionVerdict]:
         """Leave out the backups that another namespace or cluster owns, or whose owner cannot be read."""

@@ -10,10 +10,10 @@ from cinderbank.api.view import VolumeBackupPolicy
 from cinderbank.api.volume_backup_policy import VolumeBackupPolicySpec, VolumePattern
 from cinderbank.backup.root_disk import root_disk_of
 from cinderbank.controllers.context.clients import Context
-from cinderbank.controllers.policy.compat_volume_group import with_members
 from cinderbank.controllers.policy.floor import read_floor
 from cinderbank.controllers.policy.objects import PolicyObjects
 from cinderbank.controllers.policy.status import ValidPolicy
+from cinderbank.controllers.policy.volume_group import with_members
 from cinderbank.errors import CinderbankError
 from cinderbank.facts import ServerFacts, VolumeFacts, VolumeId
 from cinderbank.kube.inventory import ProjectKey

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from cinderbank import facts
-from cinderbank.api.compat import DrillCounts, VerifyStatus
 from cinderbank.api.suspension import NAMESPACE_SUSPENDED, SUSPENDED, SUSPENDED_IN_USE
 from cinderbank.api.volume_backup_policy import (
     MAX_LISTED,
@@ -25,7 +24,8 @@ from cinderbank.api.volume_backup_policy import (
 )
 from cinderbank.controllers.context.clients import status_conditions
 from cinderbank.controllers.policy.objects import VerifiedBackups
-from cinderbank.errors import CinderbankError, format_names
+from cinderbank.controllers.policy.unsupported_fields import unsupported_fields_error
+from cinderbank.errors import CinderbankError, InvalidSpec, format_names
 from cinderbank.facts import Condition, VolumeFacts, VolumeId
 from cinderbank.kube.inventory import ProjectKey
 from cinderbank.kube.objects import Key, Raw
@@ -69,7 +69,7 @@ from cinderbank.time_format import format_time
 # | a run is active | True | False | False | Current |
 # | a backup failed once or is lost; hooks failed; a team's policy is late (the reason says so) | True | False | False | Current |
 # | cloud, bank, Secret or PVCs cannot be read; a new policy has no bound PVC yet | False | True | False | InProgress |
-# | invalid schedule or time zone; a read-only bank; no or too many volumes selected; a volume lost, or attached in a suspended namespace; backups rejected, not started, Stalled or failing again | False | False | True | Failed |
+# | invalid schedule or time zone; an unsupported field; a read-only bank; no or too many volumes selected; a volume lost, or attached in a suspended namespace; backups rejected, not started, Stalled or failing again | False | False | True | Failed |
 
 NO_STATUS_TIMEOUT = timedelta(minutes=10)
 FIRST_PVC_TIMEOUT = timedelta(minutes=5)
@@ -245,13 +245,6 @@ class ValidPolicy(PolicyState):
 
 
 @dataclass(frozen=True, slots=True)
-class VerifyResult:
-    status: VerifyStatus | None
-    checked: facts.Condition
-    is_running: bool = False
-
-
-@dataclass(frozen=True, slots=True)
 class OrphanSearch:
     """The search for a policy's orphans: its backups in the bank that have no VolumeBackup."""
 
@@ -289,8 +282,6 @@ class PolicyResult:
     repeat_at: datetime | None = None
     was_repeat: bool = False
     """True if the run that has just ended was a repeat."""
-    drills: DrillCounts | None = None
-    checks: VerifyResult | None = None
     recalled: OrphanSearch | None = None
     gone: Mapping[VolumeId, datetime] | None = None
     """Since when each volume with expiring backups is gone. None, like `recalled`, if retention stopped earlier."""
@@ -311,8 +302,7 @@ def build_status(
     met, rpo_due_at = (
         (None, None) if has_nothing_remaining(tick.spec, selection) else _evaluate_rpo(tick, required, standing)
     )
-    checked = outcome.checks.checked if outcome.checks else None
-    conditions += filter(None, (met, _evaluate_retention(tick, outcome), outcome.drilled, checked))
+    conditions += filter(None, (met, _evaluate_retention(tick, outcome), outcome.drilled))
     ends = [before.last_success_time, *(child.ended_at for child in newest.values())]
     last_success_at = max((each for each in ends if each and not is_in_future(each, tick.now)), default=None)
     status = before.model_copy(
@@ -332,8 +322,7 @@ def build_status(
             "released_volume_ids": tuple(sorted(coverage.released)[:MAX_RELEASED_VOLUMES]) or None,
             "observed_selector": tick.spec.volumes.digest(),
             "root_disks_left_out": root_disks_status(selection),
-            "drills": outcome.drills,
-            "verify": outcome.checks and outcome.checks.status,
+            "verify": None,
             "retention": _retention_status(tick, outcome),
             **_history_fields(outcome),
             "unprotected": _unprotected_status(outcome.unprotected),
@@ -374,6 +363,17 @@ def _baseline_conditions(state: ValidPolicy, selection: Selection, left_out: int
     return selection_conditions(state.spec, selection, left_out)
 
 
+def _unmet_request(spec: VolumeBackupPolicySpec) -> InvalidSpec | None:
+    """Return what the spec asks for in vain. The policy still makes its backups."""
+    if error := unsupported_fields_error(spec):
+        return error
+    group = spec.group
+    if group is not None and group.consistency != "Preferred" and not spec.template.spec.hooks:
+        message = f"spec.group.consistency is {group.consistency}, but {NOT_ONE_MOMENT}"
+        return InvalidSpec(message, reason="NotOneMoment")
+    return None
+
+
 def _health_conditions(
     state: ValidPolicy, outcome: PolicyResult, selection: Selection, verified: VerifiedBackups
 ) -> list[Condition]:
@@ -401,10 +401,8 @@ def _health_conditions(
         readiness = error_conditions(verified.error)
     elif needs_person:
         readiness = stalled_conditions(succeeded.reason, succeeded.message)
-    elif group is not None and group.consistency != "Preferred" and not state.spec.template.spec.hooks:
-        readiness = stalled_conditions(
-            "NotOneMoment", f"spec.group.consistency is {group.consistency}, but {NOT_ONE_MOMENT}"
-        )
+    elif unmet := _unmet_request(state.spec):
+        readiness = stalled_conditions(unmet.reason, unmet.message)
     elif bad := [each for each in others if each.status == "False"]:
         readiness = ready_conditions(bad[0].reason, f"{bad[0].message}. {baseline[0].message}")
     else:
@@ -491,7 +489,7 @@ def blocked_status(
     if about.suspended_site:
         return _with_suspension(before, about, conditions), None
     # An outage of the cloud does not change these.
-    kept = (_previous_condition(before, type_) for type_ in ("BackupsMade", "Drilled", "Checked"))
+    kept = (_previous_condition(before, type_) for type_ in ("BackupsMade", "Drilled"))
     met, rpo_due_at = _evaluate_rpo(about, volumes, standing) if volumes else _rpo_without_volumes(about)
     conditions += filter(None, (*kept, met))
     changes = {

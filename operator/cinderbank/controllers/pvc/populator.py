@@ -217,7 +217,7 @@ class Populator:
         if not pvc.storage_class:
             return Provisioning(CSI_DRIVER)
         path = f"/apis/storage.k8s.io/v1/storageclasses/{quote(pvc.storage_class, safe='')}"
-        with suppress(Forbidden):  # the RBAC rules of an earlier release do not allow this
+        with suppress(Forbidden):  # narrow RBAC rules may not allow this
             found = self._context.api.get(path)
             if found is None:
                 return None

@@ -20,6 +20,7 @@ from cinderbank.controllers.context.selection import why_deletion_is_dropped
 from cinderbank.controllers.ownership import Ownership, requests_adoption
 from cinderbank.controllers.runs.recent_reads import RecentReads
 from cinderbank.controllers.runs.reconciler import RunReconciler
+from cinderbank.controllers.runs.unsupported_copies import has_outdated_copy_status, update_copy_status
 from cinderbank.errors import InvalidSpec
 from cinderbank.facts import BackupId, NamedBackup
 from cinderbank.kube.objects import Key, Raw
@@ -53,6 +54,11 @@ class BackupReconciler(RunReconciler):
         self._namespaces.pop(key.uid, None)
         self._counted_bytes.pop(key.uid, None)
         super().forget(key)
+
+    def reconcile(self, key: Key, raw: Raw) -> float | None:
+        if has_outdated_copy_status(raw):
+            raw = update_copy_status(self._context, key, raw)
+        return super().reconcile(key, raw)
 
     def _record_result(self, key: Key, before: Memory, result: ReconcileResult, started_at: float) -> None:
         super()._record_result(key, before, result, started_at)

@@ -9,9 +9,13 @@ from datetime import datetime
 from functools import partial
 from typing import Any, cast
 
-from cinderbank.api.compat import has_ranges_as_objects
 from cinderbank.api.view import VolumeRestore
-from cinderbank.api.volume_restore import LostRangesStatus, VolumeRestoreSpec, VolumeRestoreStatus
+from cinderbank.api.volume_restore import (
+    LostRangesStatus,
+    VolumeRestoreSpec,
+    VolumeRestoreStatus,
+    has_ranges_as_objects,
+)
 from cinderbank.bank.layout import is_backup_id, is_site, is_uuid
 from cinderbank.controllers.context.clients import Context
 from cinderbank.controllers.context.cluster_access import unrestricted

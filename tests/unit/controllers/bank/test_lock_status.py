@@ -5,13 +5,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from cinderbank.api.view import RecoveryPoint, VolumeBackup
+from cinderbank.api.view import RecoveryPoint
 from cinderbank.bank.object_lock.locks import LockSetting
 from cinderbank.bank.store.versions import LockMode
 from cinderbank.facts import JobAbsent
 from tests.fakes.backups import BACKUP, NOW, SITE, back_up, bank_on, sample
 from tests.fakes.versioned_store import VersionedMemoryStore
-from tests.unit.compat import test_backup_copies
 from tests.unit.controllers.bank import test_catalog_sync, test_copies, test_lost_backups
 from tests.unit.controllers.bank.test_lost_backups import house  # noqa: F401
 from tests.unit.controllers.policy import test_reconciler
@@ -50,25 +49,6 @@ def test_a_recovery_point_has_the_lock_also_if_an_earlier_release_wrote_it(lock)
     points.api.requests.clear()
     points.sync()
     assert [verb for verb, _ in points.api.requests] == ["LIST"]
-
-
-def test_a_copy_has_the_lock_of_its_own_bank():
-    copies = test_backup_copies.House("far", "near")
-    copies.stores["far"] = VersionedMemoryStore()
-    copies.bank = lambda name: bank_on(copies.stores[name], lock=LOCK if name == "far" else None)
-    copies.settle()
-    status = VolumeBackup(copies.kube.get(test_backup_copies.PATH)).status
-    assert locked_until(copies.stores["far"]) is not None
-    assert [each.locked_until for each in status.copies] == [locked_until(copies.stores["far"]), None]
-    assert status.locked_until is None
-
-
-@pytest.mark.parametrize("of_past", ["main", "far"])
-def test_a_backup_is_not_copied_from_or_into_the_past(of_past):
-    copies = test_backup_copies.House("far")
-    copies.bank = lambda name: past() if name == of_past else bank_on(copies.stores[name])
-    copies.settle()
-    assert ([each["reason"] for each in copies.status["copies"]], copies.started) == (["BankReadOnly"], [])
 
 
 def test_copy_to_a_bank_of_the_past_says_why_nothing_is_copied():

@@ -476,3 +476,15 @@ def test_a_policy_is_not_ready_while_the_status_of_a_backup_cannot_be_written() 
     child["status"] = {"conditions": [{"type": "Reconciling", "status": "True"}]}
     house.tick()
     assert house.condition("Ready") == ("True", "OnSchedule")
+
+
+@pytest.mark.parametrize(
+    ("policy", "canceled"), [("Forbid", [False]), ("Allow", [False] * 10), ("Replace", [True] * 9 + [False])]
+)
+def test_a_run_treats_running_backups_as_concurrency_policy_says(policy, canceled):
+    house = House(concurrencyPolicy=policy)
+    house.clouds.found = [volume(1)]
+    for _ in range(11):
+        house.clock.advance(24 * HOUR)
+        house.settle()
+    assert [each["spec"].get("cancel", False) for each in house.children()] == canceled

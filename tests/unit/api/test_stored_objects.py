@@ -4,7 +4,7 @@ import pytest
 
 from cinderbank.api.kinds import ALL_RESOURCES, RESOURCES
 from cinderbank.kube.summaries import summarize
-from tests.stage.releases import RELEASES, shared_cluster, stored
+from tests.stage.releases import RELEASES, shared_cluster, stored, without_removed_fields
 
 KINDS = {each.kind: each for each in ALL_RESOURCES}
 
@@ -32,11 +32,22 @@ def test_every_value_of_a_cluster_with_teams_is_read(release):
     assert_are_read_whole(objects)
 
 
+@pytest.mark.parametrize("release", [RELEASES[0], RELEASES[-1]])
+def test_a_status_with_removed_fields_loads_and_has_their_values_elsewhere(release):
+    raw = [each["object"] for each in stored(release, "runs") if each["scenario"] == "dry-run"][-1]
+    plan = raw["status"]["plan"]
+    status = KINDS["VolumeRestore"].status.read(raw["status"], "status")
+    assert (status.backup_id, status.transport) == (plan["backupID"], plan["transport"])
+    placement = status.placement.volume_type, status.placement.availability_zone
+    assert placement == (plan["volumeType"], plan["availabilityZone"])
+    assert_are_read_whole([raw])
+
+
 def assert_are_read_whole(objects):
     for raw in objects:
         for part in ("spec", "status"):
             read = getattr(KINDS[raw["kind"]], part).read(raw[part], part).dump()
-            assert set(leaves(raw[part])) - set(leaves(read)) == set(), raw["metadata"]["name"]
+            assert set(leaves(without_removed_fields(raw)[part])) <= set(leaves(read)), raw["metadata"]["name"]
 
 
 @pytest.mark.parametrize("release", RELEASES)

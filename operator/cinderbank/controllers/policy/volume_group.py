@@ -1,4 +1,4 @@
-"""The deprecated spec.group of a policy: selects the volumes of the group, and deletes group snapshots that are left."""
+"""Selects the volumes of a policy's spec.group, and deletes the group snapshots that version 0.1.0 has left."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Cinder's generic volume groups, for the deprecated spec.group of a VolumeBackupPolicy."""
+"""Cinder's generic volume groups, for spec.group of a VolumeBackupPolicy."""
 
 from __future__ import annotations
 
