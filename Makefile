@@ -32,10 +32,10 @@ demo-down: ## Stop the demo and delete its data
 	@test ! -e .rig || $(PYTHON) -m tests.rig down
 
 test: .venv/ready ## Run lint, type and import checks and the core tests on fakes (four minutes, no root; SUITES= selects others)
-	@$(VENV)/python -m tests.suites $(or $(SUITES),$(RINGS),quick)
+	@$(VENV)/python -m tests.suites $(or $(SUITES),quick)
 
 test-real: .venv/ready ## Run the tests on real OpenStack, Kubernetes, S3 and Chromium, and the other tests on fakes (SUITES=)
-	@$(VENV)/python -m tests.suites $(or $(SUITES),$(RINGS),real)
+	@$(VENV)/python -m tests.suites $(or $(SUITES),real)
 
 check: .venv/ready ## Run lint, type and import checks and the suites `unit` and `crash`
 	@$(VENV)/python -m tests.suites style types layers unit crash

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Renders the chart into the files for kubectl: cinderbank.yaml, the optional rights beside it, and the resources of the
-kustomizations in base/, rbac-cluster/, overlays/ and persistent-volumes/.
+kustomizations in base/, overlays/ and persistent-volumes/.
 
 `make manifest` runs it. Needs `helm`: the one that the variable HELM names, else the one on PATH.
 With --check nothing is written, and it exits with 1 when a file is not what the chart makes.
@@ -94,8 +94,6 @@ def kustomize_resources(helm: str) -> dict[str, str]:
         "base/service.yaml": (whole, chart.of("operator", kind="Service")),
         "base/deployment.yaml": (whole, chart.of("operator", kind="Deployment")),
         "base/jobs-and-lease.yaml": (whole, own_rights),
-        "rbac-cluster/operator.yaml": (whole, chart.of("rights")),
-        "rbac-cluster/users.yaml": (whole, chart.of("users")),
         "overlays/namespaced/role.yaml": ("the chart with namespaces={...}", as_role(chart.of("rights"))),
         "overlays/namespaced/watch-claims.yaml": (
             "the chart with namespaces={...} and persistentVolumes=true",

@@ -50,8 +50,8 @@ WITHOUT_RIG = {
     "sweeps": ["-m", "tests.suites", "sweeps"],
     "releases": pytest(
         "tests/unit/bank/test_earlier_releases.py",
-        "tests/unit/compat/test_run_decisions.py",
-        "tests/unit/compat/test_kept_backups.py",
+        "tests/unit/policy/test_run_decisions.py",
+        "tests/unit/policy/test_kept_backups.py",
         "tests/unit/cli/backends/test_server_ports.py",
     ),
     "life": pytest("-n", "auto", "--dist", "worksteal", "tests/life"),

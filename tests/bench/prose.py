@@ -32,7 +32,7 @@ Pod and the cleanup. The first three columns are cinderbank's [transports](trans
 
 {seconds}
 
-<a id="twelve-volumes-at-once"></a>The twelve volumes have 1 GiB each, and four each are 5, 50 and 100 % full. Their time ends
+The twelve volumes have 1 GiB each, and four each are 5, 50 and 100 % full. Their time ends
 when the last one has finished. Both tools use their default concurrency, which is 8 for cinderbank and 15 for cinder-backup.
 Each restore is compared with the original.
 """,
@@ -74,7 +74,7 @@ During the 30-day test, the peak memory of a Job was {peak_mib} MiB.
     "peers": """
 ### One volume at a time
 
-<a id="the-columns-device-and-glance"></a>The Device and Glance transports need no Ceph key, so they are what the tenants of a
+The Device and Glance transports need no Ceph key, so they are what the tenants of a
 cloud get. The table shows their seconds for the cases that the headline lacks. cinderbank needs a snapshot and a temporary
 volume, while cinder-backup reads the detached volume directly.
 
@@ -82,7 +82,6 @@ volume, while cinder-backup reads the detached volume directly.
 
 On NFS, the ratios are {on_nfs}.
 
-<a id="where-the-seconds-of-device-go"></a>
 The Device transport has a fixed overhead. It takes {prepare} s to create the snapshot and the volume, {attach} s to attach it and
 start the Pod, and {detach} s to detach it and clean up. Most of this is spent waiting for the kubelet, which checks its volumes
 every 10 s. These waits overlap when several volumes are processed in parallel.

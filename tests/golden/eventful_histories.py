@@ -4,7 +4,7 @@
     PYTHONPATH=TREE/operator python -m tests.golden.eventful_histories 200 > tests/golden/RELEASE/kept_backups.jsonl
 
 It works with the code of 0.6.0 and later. A policy's backups are VolumeBackup objects, so each release reads their times
-itself. A seed must always give the same history. tests/unit/compat/test_kept_backups.py compares today's code with the file.
+itself. A seed must always give the same history. tests/unit/policy/test_kept_backups.py compares today's code with the file.
 """
 
 import json

@@ -3,7 +3,7 @@
     git archive RELEASE | tar x -C TREE
     PYTHONPATH=TREE/operator python -m tests.golden.make_run_decisions 300 > tests/golden/RELEASE/run_decisions.jsonl
 
-tests/unit/compat/test_run_decisions.py compares today's code with that.
+tests/unit/policy/test_run_decisions.py compares today's code with that.
 """
 
 import hashlib

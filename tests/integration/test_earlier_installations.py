@@ -172,7 +172,7 @@ def test_the_namespaced_overlay_gives_no_right_in_other_namespaces(cluster: Clus
 @nightly
 @pytest.mark.parametrize(
     ("release", "earlier", "now"),
-    [(FIRST, WHOLE, WHOLE), (FIRST, PARTS, PARTS), (FIRST, WHOLE, ONE_FILE), (SECOND, ONE_FILE, ONE_FILE), (SECOND, ONE_FILE, WHOLE),
+    [(FIRST, WHOLE, WHOLE), (FIRST, PARTS, WHOLE), (FIRST, WHOLE, ONE_FILE), (SECOND, ONE_FILE, ONE_FILE), (SECOND, ONE_FILE, WHOLE),
      (THIRD, ONE_FILE, ONE_FILE), (THIRD, WHOLE, WHOLE), (FOURTH, ONE_FILE, ONE_FILE), (FOURTH, WHOLE, WHOLE),
      (FIFTH, ONE_FILE, ONE_FILE), (FIFTH, WHOLE, WHOLE), (SIXTH, ONE_FILE, ONE_FILE), (SIXTH, WHOLE, WHOLE)],
     ids=["first-whole", "first-parts", "first-to-one-file", "second-one-file", "second-to-whole", "third-one-file", "third-whole",

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import posixpath
 import re
 import shutil
 import subprocess
@@ -24,12 +23,9 @@ NOT_RENDERED = re.compile(r"<p>(?:(?!</p>).)*?\n((?:- |1\. |\| ?---|```)[^\n]*)"
 
 DOCS = ROOT / "docs"
 CONFIG = yaml.safe_load((ROOT / "mkdocs.yml").read_text())
-REDIRECTS: dict[str, str] = CONFIG["plugins"]["redirects"]["redirect_maps"]
 PAGES = {str(path.relative_to(DOCS)) for path in DOCS.rglob("*.md")}
-STUBS = {page for page in PAGES if (DOCS / page).read_text().startswith("# Moved\n")}
-"""What a reader of the repository finds under the name of a page that was merged into another."""
 DECISIONS = {page for page in PAGES if page.startswith("adr/")}
-MANUAL = PAGES - STUBS - DECISIONS - {"internals.md", "concurrency.md", "security-checks.md", "testing.md"}
+MANUAL = PAGES - DECISIONS - {"internals.md", "concurrency.md", "security-checks.md", "testing.md"}
 
 
 @pytest.fixture(scope="module")
@@ -62,15 +58,6 @@ def test_the_site_and_its_search_have_only_the_manual(site: Path) -> None:
     assert built - {"404.html"} == expected
     entries = json.loads((site / "search.json").read_text())["items"]
     assert {each["location"].partition("#")[0] for each in entries} == expected
-
-
-@pytest.mark.parametrize("page", sorted(STUBS))
-def test_a_stub_and_its_redirects_lead_to_the_same_places(page: str) -> None:
-    expected = {}
-    for anchor, link in re.findall(r'(?:<a id="([\w-]+)"></a>)?\[.*?\]\((.*?)\)', (DOCS / page).read_text()):
-        old = f"{page}#{anchor}" if anchor else page
-        expected[old] = posixpath.normpath(posixpath.join(posixpath.dirname(page), link))
-    assert {old: new for old, new in REDIRECTS.items() if old.partition("#")[0] == page} == expected
 
 
 def test_the_manual_links_to_no_page_that_the_site_leaves_out() -> None:

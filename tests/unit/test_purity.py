@@ -74,7 +74,7 @@ RULES = [
     "restore/drill",
     "restore/encryption",
     "restore/image_properties",
-    "restore/compat/flattening",
+    "restore/unfinished_flattening",
     "restore/placement",
     "restore/pvc/reservation",
     "restore/rules",

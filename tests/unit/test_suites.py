@@ -38,9 +38,8 @@ def test_the_measured_files_exist_and_the_required_ones_are_in_core():
     assert suites_of(Path("tests/unit/test_new.py"), set()) == ["core"]
 
 
-@pytest.mark.parametrize("variable", ["SUITES", "RINGS"])
-def test_make_takes_the_suites_from_either_variable(variable):
-    command = ["make", "--dry-run", "test", f"{variable}=unit e2e", f"PYTHON={sys.executable}"]
+def test_make_takes_the_suites_from_a_variable():
+    command = ["make", "--dry-run", "test", "SUITES=unit e2e", f"PYTHON={sys.executable}"]
     printed = subprocess.check_output(command, cwd=ROOT, env={"PATH": os.environ["PATH"]}, text=True)
     assert "tests.suites unit e2e" in printed
 

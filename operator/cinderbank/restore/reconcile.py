@@ -16,7 +16,6 @@ from cinderbank.facts import (
     TransferSucceeded,
     size_gib,
 )
-from cinderbank.restore.compat.flattening import with_snapshots
 from cinderbank.restore.delta import with_delta_candidates
 from cinderbank.restore.delta_snapshot import with_delta_snapshots
 from cinderbank.restore.drill import with_drill_images
@@ -64,6 +63,7 @@ from cinderbank.restore.transport import ceph
 from cinderbank.restore.transport.direct import ProveVolume
 from cinderbank.restore.transport.registry import TRANSPORTS
 from cinderbank.restore.unfinished import unfinished_volumes, with_own_volumes
+from cinderbank.restore.unfinished_flattening import with_snapshots
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import try_observe
 from cinderbank.runs.conditions import ConditionInputs, accepted_condition, cleaned_up_condition, kstatus_conditions

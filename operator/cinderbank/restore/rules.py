@@ -11,7 +11,7 @@ The rules are evaluated from top to bottom. The first one that returns a step wi
 | handle_finished | the outcome is final | DeleteSnapshot of a delta restore; add or remove the finalizer; DeleteVolume if deleted with onDelete Delete; Idle |
 | ignore_unstarted | the object was deleted before it got our finalizer | Idle |
 | back_off_offline_undo | an undo has begun, and its cloud cannot be opened | BackOff |
-| flattening | version 0.1.0 has begun to flatten the volume | see restore.compat.flattening |
+| flattening | version 0.1.0 has begun to flatten the volume | see restore.unfinished_flattening |
 | return_lease | a restore that has failed or was canceled uses a standby volume | see restore.standby.rules |
 | clean_up_after_success | the volume is ready and its PVC bound | DeleteImage until it is gone, DeleteSecret, UnpinReader, Finish |
 | clean_up_everything | it has failed, was canceled, or is an ended drill | clean-up: transfer, device, PVC, volume, image, snapshot, secret; UnpinReader, Finish |
@@ -59,7 +59,6 @@ from cinderbank.facts import (
 )
 from cinderbank.lineage import IMPORTER_TAG, run_id_from_tags
 from cinderbank.ports.bank import BackupDescription, source_volume_facts
-from cinderbank.restore.compat.flattening import flattening
 from cinderbank.restore.delta import fall_back_from_delta, plan_delta
 from cinderbank.restore.delta_snapshot import clone_without_snapshot_quota, delete_delta_snapshot
 from cinderbank.restore.drill import next_step_for_report
@@ -130,6 +129,7 @@ from cinderbank.restore.transport.glance import (
 )
 from cinderbank.restore.transport.registry import TRANSPORTS, choose_transport
 from cinderbank.restore.unfinished import unfinished_volumes
+from cinderbank.restore.unfinished_flattening import flattening
 from cinderbank.runs import intents
 from cinderbank.runs.cleanup import pick_cleanup_step
 from cinderbank.runs.image_format import with_transport_advice

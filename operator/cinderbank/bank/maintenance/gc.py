@@ -15,13 +15,12 @@ from datetime import UTC, datetime, timedelta
 from functools import cached_property, partial
 from itertools import groupby
 
-from cinderbank.bank import compat as bank_compat
-from cinderbank.bank import layout
+from cinderbank.bank import first_format, layout
 from cinderbank.bank.format.records import VOID_RECORD, DeletionRecord, TombstoneCause
 from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.maintenance import repair, stale_listings
-from cinderbank.bank.maintenance.compat import RECORD_NOT_DUE
 from cinderbank.bank.maintenance.deletion import Sweeper, SweepPlan, SweepPlanner
+from cinderbank.bank.maintenance.first_format import RECORD_NOT_DUE
 from cinderbank.bank.maintenance.references import (
     DEAD_AFTER,
     ENDED_SESSION_RETENTION,
@@ -393,8 +392,8 @@ class GarbageCollector:
         freed_bytes = sum(each.bytes for session, each in plan.deletable.items() if session not in unfinished)
         sweeper.delete(stale)
         sweeper.delete(self._stale_probes())
-        sweeper.delete(bank_compat.take_over_proofs(self._store, known, self._now))
-        sweeper.delete(bank_compat.second_copies(self._store, known))
+        sweeper.delete(first_format.take_over_proofs(self._store, known, self._now))
+        sweeper.delete(first_format.second_copies(self._store, known))
         freed = {volume: needs for volume, needs in scanned.items() if not needs.kept}
         unfinished |= self._delete_metadata(known, plan, freed, unfinished, sweeper)
         kept = plan.borrowed | unfinished

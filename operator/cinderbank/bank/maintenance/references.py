@@ -27,7 +27,7 @@ from cinderbank.bank.format.index_parts import read_part_body
 from cinderbank.bank.format.manifest import PartRef
 from cinderbank.bank.format.records import COMMIT_VOID, DeletionRecord, Tombstone, TombstoneCause
 from cinderbank.bank.layout import CommitKey, SessionRef
-from cinderbank.bank.maintenance.compat import RECORD_NOT_DUE, LegacyDeletions
+from cinderbank.bank.maintenance.first_format import RECORD_NOT_DUE, LegacyDeletions
 from cinderbank.bank.metadata import state
 from cinderbank.bank.metadata.inventory import BankInventory, Volume, make_deletion_record, write_deletion_record
 from cinderbank.bank.metadata.keyring import Keyring, keys_of_backup

@@ -20,10 +20,10 @@ import numpy as np
 
 from cinderbank.bank import layout
 from cinderbank.bank.catalog.listing import list_both_copies
-from cinderbank.bank.compat import SingleCopies
 from cinderbank.bank.data.commit import commit_record_for, ensure_locked
 from cinderbank.bank.data.damage_scope import DamageWriter, find_reported_object
 from cinderbank.bank.data.reader import BackupReader
+from cinderbank.bank.first_format import SingleCopies
 from cinderbank.bank.format.chunk import max_object_bytes, may_be_chunk
 from cinderbank.bank.format.index import ENTRY_BYTES, MAX_PART_ENTRIES, Entry
 from cinderbank.bank.format.index_parts import decode_part
@@ -40,7 +40,7 @@ from cinderbank.bank.format.records import (
     TombstoneCause,
 )
 from cinderbank.bank.layout import CommitKey, SessionRef
-from cinderbank.bank.maintenance.compat import deletions_to_record, describe_voided
+from cinderbank.bank.maintenance.first_format import deletions_to_record, describe_voided
 from cinderbank.bank.maintenance.references import (
     DEAD_AFTER,
     ENDED_SESSION_RETENTION,

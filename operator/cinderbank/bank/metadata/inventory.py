@@ -28,7 +28,7 @@ from cinderbank.bank.format.records import (
 )
 from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.metadata import state
-from cinderbank.bank.metadata.compat import is_voided
+from cinderbank.bank.metadata.first_format import is_voided
 from cinderbank.bank.store import redundancy
 from cinderbank.bank.store.interface import ObjectStore, has_stale_listings, map_parallel
 from cinderbank.errors import Conflict, DataCorrupt

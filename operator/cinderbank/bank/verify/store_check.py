@@ -220,7 +220,7 @@ def _describe_problems(store: ObjectStore, found: StoreCapabilities) -> list[str
         problems.append(
             f"the store at {store.where()} ignores or refuses If-None-Match: sessions of dead operators can be"
             " discarded, but not ended by garbage collection, and an attempt that was presumed dead can make its own"
-            " backup unreadable (docs/concurrency.md)"
+            " backup unreadable (docs/how-it-works.md#known-cases-of-data-loss)"
         )
     is_swift = getattr(store, "is_swift", False)  # a healthy cluster passes every test
     if has_stale_listings(store):

@@ -150,7 +150,7 @@ def examine_objects(objects: Sequence[Raw]) -> Iterator[Finding]:
                 text = (
                     f"{title(raw)} stores whole chunks, so an incremental backup of a database is almost as large as a"
                     " full one. Once every site that uses this bank runs version 0.3.0 or later, set spec.patches:"
-                    " true (docs/banks.md#patches)."
+                    " true (docs/banks.md#enable-patches-in-an-older-bank)."
                 )
                 yield Finding("note", "bank", text)
     if reserved := [title(raw) for raw in objects if is_reserved(raw)]:

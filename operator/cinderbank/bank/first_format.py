@@ -1,7 +1,7 @@
 """Deals with what version 0.1.0 left in a bank, or still writes at a site that is not upgraded.
 
-    objects without a second copy   no loss; maintenance writes the copy            `SingleCopies`, bank.maintenance.repair
-    tombstones without a cause      deletions without a deletion record             `second_copies`, bank.maintenance.compat
+    objects without a second copy   no loss; maintenance writes the copy            `SingleCopies`, maintenance.repair
+    tombstones without a cause      deletions without a deletion record             `second_copies`, maintenance.first_format
     proofs                          a difference becomes the report of a drill      `take_over_proofs`
 
 Its JSON objects have no `sum`, which distinguishes them from those of all later releases.

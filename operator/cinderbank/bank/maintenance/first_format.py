@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Set
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from cinderbank.bank.compat import has_legacy_tombstone
+from cinderbank.bank.first_format import has_legacy_tombstone
 from cinderbank.bank.format.records import Tombstone
 from cinderbank.bank.layout import CommitKey, SessionRef
 from cinderbank.bank.metadata import state

@@ -1,1 +1,0 @@
-"""Completes the restores that earlier releases have started."""
